@@ -27,6 +27,7 @@ struct proposers {
     uint64_t last_round;    /* the highest round of a ballot that this loop has used or seen */
     uint64_t last_given_up; /* it no longer holds the ballots up to this round */
     uint64_t vote_losses;   /* of the replica, when they were last given up */
+    uint64_t held;          /* their part of env->request_bytes */
 
     /* Memory that each step uses anew. */
     struct register_state state;

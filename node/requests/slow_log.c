@@ -84,6 +84,10 @@ static struct held_up find_held_up(const struct requests *requests, const struct
              request->writing.started
                  ? request->write_quorum.targets[request->place.self].asked_us
                  : next_forward_us(requests, request, request->writing.begun_us));
+    if (request->stage == REQUEST_PROPOSING && request->proposing.awaited_us > longest.us) {
+        longest = (struct held_up){place_member(&request->place, request->proposing.awaited)->name,
+                                   request->proposing.awaited_us};
+    }
     for (unsigned i = 0; i < request->place.list.count; i++) {
         const char *name = place_member(&request->place, i)->name;
         const struct read_target *get = &request->read_quorum.targets[i];

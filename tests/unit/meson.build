@@ -17,7 +17,7 @@ foreach name : [
   'empty_context', 'item_hashes', 'lanes', 'last_copy', 'listing', 'loops', 'node', 'node_auth',
   'node_damage', 'node_disk', 'node_expiry', 'node_forming', 'node_keys', 'node_memory',
   'node_moves', 'node_reads', 'node_repair', 'node_retry', 'node_room', 'register_records',
-  'repair_status', 'split_retry', 'store_files', 'trust', 'data_types']
+  'register_requests', 'repair_status', 'split_retry', 'store_files', 'trust', 'data_types']
   unit_tests += {'node/' + name: node_rig_dep}
 endforeach
 foreach name : ['control_copies', 'control_epochs', 'control_features', 'control_founding',

@@ -10,8 +10,7 @@
 static enum request_next register_start(struct requests *requests, struct request *request)
 {
     const char *old = cluster_lacks_feature(requests->cluster, FEATURE_REGISTERS);
-    /* A former owner forwards a write that it has proposed: a refusal says that nothing was done.
-     */
+    /* A refusal means that nothing was done, so a write that was proposed here is forwarded. */
     const bool is_handed_over = request->forwarded_here && !request->forwarding.lost;
 
     if (old && is_handed_over) /* this node may learn of the upgrade a moment later */
@@ -49,7 +48,7 @@ void register_request_of(const struct request *request, struct register_request 
 
 /* --- answers --- */
 
-/* With the head of the answer's map, which counts `version` and `layout`, too. */
+/* Begins the answer's map. Its size includes `version` and `layout`, which answer_done adds. */
 void register_describe(const struct register_state *state, struct buffer *entries)
 {
     pack_map(entries, 3 + (state->expires_ms != 0));
@@ -126,6 +125,9 @@ enum request_next register_answer(struct requests *requests, struct request *req
     const enum register_verdict verdict = request->proposing.outcome.verdict;
     const char *why = "the register has reached the highest version, 2^53 - 1";
 
+    if (request_outgrows_answers(requests, request, shown.size) &&
+        request_queue_again(requests, request, shown.size))
+        return REQUEST_ENDS;
     if (verdict == REGISTER_DONE)
         return answer_done(requests, request, shown);
     if (verdict == REGISTER_ID_TOO_OLD || verdict == REGISTER_ID_AHEAD)

@@ -82,6 +82,7 @@ void asking_begin(struct requests *requests, struct proposer *proposer, enum rou
     const struct after own = replica_after_register(requests->replica, &proposer->op.key);
 
     proposer->phase = PROPOSER_ASKS;
+    proposer->round_us = requests->env->now_us;
     requests->env->counters.register_rounds[kind]++;
     round_init(&proposer->round, kind, &proposer->place);
     proposer->unasked = proposer->round.open & ~(UINT32_C(1) << proposer->place.self);
@@ -120,7 +121,7 @@ void asking_end(struct requests *requests, struct proposer *proposer)
     }
 }
 
-/* A step ends only its own proposer, and begins no round before the own record was read again. */
+/* `next` stays valid: proposer_step frees no other proposer, and adds none to this list. */
 void proposers_durable(struct requests *requests)
 {
     const struct replica *replica = requests->replica;

@@ -5,7 +5,10 @@
  */
 #include "node/requests/registers/private.h"
 
-enum { BATCH_REQUESTS_MAX = 512 }; /* each write searches the receipts of those before it */
+enum {
+    BATCH_REQUESTS_MAX = 512,  /* each write searches the receipts of those before it */
+    BATCH_SHOWN_MAX = 4 << 20, /* bytes in the answers to the gets of one batch */
+};
 
 /* A request that arrives later must wait for a round that begins after it. */
 void batch_take(struct proposer *proposer)
@@ -48,7 +51,7 @@ static struct request *take_first(struct proposer *proposer)
     return request;
 }
 
-/* After a pause of the process, their timers may fire later. */
+/* After a pause of the process, a turn can begin before the timers of late requests fire. */
 void batch_fail_late(struct requests *requests, struct proposer *proposer)
 {
     struct request *next = TAILQ_FIRST(&proposer->batch), *request;
@@ -79,8 +82,8 @@ static struct register_rules rules_of(const struct requests *requests,
             config->register_receipts_max ? config->register_receipts_max : REGISTER_RECEIPTS_MAX};
 }
 
-/* A write without an id needs one, in case its round must be repeated. The memory of a request
- * serves one request at a time, so it can be a caller. */
+/* A write without an id needs one, in case its round must be repeated. Each `struct request`
+ * is reused for one request at a time, so it acts as one caller with growing ids. */
 static void draw_id(struct requests *requests, struct request *request, uint64_t forgotten_ms)
 {
     const uint64_t id_ms = MAX(requests->env->wall_ms, forgotten_ms + 1);
@@ -152,13 +155,32 @@ void batch_mark_proposed(struct proposer *proposer)
 
 /* --- ending --- */
 
+void batch_note_wait(const struct requests *requests, const struct proposer *proposer,
+                     struct request *request, unsigned owner)
+{
+    const uint64_t from_us = MAX(proposer->round_us, request->begun_us);
+
+    if (requests->env->now_us > from_us + request->proposing.awaited_us &&
+        request->place.epoch->changed == proposer->place.epoch->changed) {
+        request->proposing.awaited = owner;
+        request->proposing.awaited_us = requests->env->now_us - from_us;
+    }
+}
+
+/* Each answer to a get is a copy of the value. Past the limit, gets stay for the next batch. */
 void batch_answer(struct requests *requests, struct proposer *proposer)
 {
-    struct request *request;
+    const struct bytes shown = buffer_bytes(&proposer->shown);
+    struct request *next = TAILQ_FIRST(&proposer->batch), *request;
+    uint64_t copied = 0;
 
-    while ((request = take_first(proposer))) {
-        request_advance(requests, request,
-                        register_answer(requests, request, buffer_bytes(&proposer->shown)));
+    while ((request = next)) {
+        next = TAILQ_NEXT(request, proposing.in_queue);
+        if (!request_writes(request) && copied >= BATCH_SHOWN_MAX)
+            continue;
+        copied += request_writes(request) ? 0 : shown.size;
+        batch_remove(proposer, request);
+        request_advance(requests, request, register_answer(requests, request, shown));
     }
 }
 
@@ -168,6 +190,7 @@ void batch_decline(struct requests *requests, struct proposer *proposer, enum me
 
     while ((request = take_first(proposer))) {
         request->forwarding.refusal = why;
+        request->proposing.awaited_us = 0;
         request->proposing.refusals[request->place.self] = (uint8_t)why;
         request_advance(requests, request, REQUEST_DECLINES);
     }

@@ -12,7 +12,7 @@ enum proposer_phase {
     PROPOSER_PAUSES, /* after a round has failed */
 };
 
-/* It exists only while it has requests. All else that it knows is in this node's own record. */
+/* A proposer exists only while it has requests. Its lasting state is this node's own record. */
 struct proposer {
     struct proposer *next; /* of another register at the same position */
     struct request_queue waiting, batch;
@@ -21,7 +21,7 @@ struct proposer {
     struct timer timer;
     unsigned failures;     /* of turns in a row */
     uint64_t turn_ms;      /* how long the last turn took */
-    uint64_t no_quorum_ms; /* since when turns have found no quorum; 0: the last one did */
+    uint64_t no_quorum_ms; /* when turns began to lack a quorum; 0: the last one had one */
     bool has_led;          /* the last turn ended with an accepted proposal */
     bool outbid;           /* an owner has promised a higher ballot than the own record shows */
 
@@ -31,10 +31,12 @@ struct proposer {
     uint64_t vote_losses; /* of the replica, when the turn began */
     struct ballot ballot;
     struct buffer promised; /* the newest record among the replies to a prepare */
-    struct buffer shown;    /* what the batch's gets are answered */
+    struct buffer shown;    /* the packed value for the batch's gets */
+    uint64_t held;          /* bytes counted in env->request_bytes for these two buffers */
 
     /* The present round. */
     struct round round;
+    uint64_t round_us;    /* when it began */
     uint64_t predecessor; /* the item hash of the own record before the round; 0: none */
     uint32_t unasked;     /* a read asks these owners only if the others do not suffice */
     struct call *calls[PREFLIST_MAX];
@@ -58,6 +60,9 @@ bool batch_apply(struct requests *requests, struct proposer *proposer,
 /* Appends that state. */
 void batch_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
 void batch_mark_proposed(struct proposer *proposer);
+/* For the slow log: the request has waited for this owner since the round began. */
+void batch_note_wait(const struct requests *requests, const struct proposer *proposer,
+                     struct request *request, unsigned owner);
 void batch_answer(struct requests *requests, struct proposer *proposer);
 void batch_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why);
 void batch_fail_without_quorum(struct requests *requests, struct proposer *proposer);

@@ -16,6 +16,7 @@ enum {
     NO_QUORUM_MS = 200, /* an owner that has just started or entered an epoch is ready by then */
     PAUSE_MS_MAX = 250,
     PROPOSAL_KEPT_MAX = 64 << 10,
+    MODEST_BYTES = 64 << 10, /* a smaller record is never refused for lack of memory */
 };
 
 static void take_record(void *owner, struct replica_op *op, int outcome,
@@ -56,11 +57,25 @@ static struct proposer *find_or_add(struct requests *requests, const struct stor
     return proposer;
 }
 
-static void proposer_free(struct proposer *proposer)
+/* A turn keeps up to two copies of the record. False: other turns hold too much already. */
+static bool reserve_buffers(struct requests *requests, struct proposer *proposer, size_t size)
+{
+    if (size > MODEST_BYTES &&
+        requests->proposers.held > requests->env->config.inflight_bytes_max / 2)
+        return false;
+    proposer->held = 2 * size;
+    requests->proposers.held += proposer->held;
+    requests->env->request_bytes += proposer->held;
+    return true;
+}
+
+static void release_buffers(struct requests *requests, struct proposer *proposer)
 {
     buffer_fini(&proposer->promised);
     buffer_fini(&proposer->shown);
-    mem_free(proposer);
+    requests->proposers.held -= proposer->held;
+    requests->env->request_bytes -= proposer->held;
+    proposer->held = 0;
 }
 
 static void remove_proposer(struct requests *requests, struct proposer *proposer)
@@ -73,7 +88,7 @@ static void remove_proposer(struct requests *requests, struct proposer *proposer
     *link = proposer->next;
     if (first)
         map_set(&requests->proposers.table, slot, first);
-    proposer_free(proposer);
+    mem_free(proposer);
 }
 
 /* --- turns --- */
@@ -98,7 +113,7 @@ static void end_turn(struct requests *requests, struct proposer *proposer, uint6
 {
     asking_end(requests, proposer);
     batch_put_back(proposer);
-    buffer_clear(&proposer->promised);
+    release_buffers(requests, proposer);
     epoch_free(TAKE(proposer->place.epoch));
     if (TAILQ_EMPTY(&proposer->waiting)) {
         remove_proposer(requests, proposer);
@@ -164,7 +179,7 @@ static void begin_round(struct requests *requests, struct proposer *proposer, en
     proposer_step(requests, proposer);
 }
 
-/* No other process uses this run, and this one never uses a round again. */
+/* The ballot is unique: `run` names this process, and `last_round` only grows. */
 static void prepare(struct requests *requests, struct proposer *proposer,
                     struct register_record *own)
 {
@@ -271,6 +286,9 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
     if (found && !register_decode(found->object, &own))
         outcome = STORE_E_UNREADABLE;
     refusal = check_own(requests, proposer, outcome);
+    if (refusal == MESSAGE_DONE && begins && found &&
+        !reserve_buffers(requests, proposer, found->object.size))
+        refusal = MESSAGE_OVERLOADED;
     if (refusal != MESSAGE_DONE) {
         decline_turn(requests, proposer, refusal);
         return;
@@ -312,7 +330,12 @@ static void end_round(struct requests *requests, struct proposer *proposer,
                       enum round_result result)
 {
     const enum round_kind kind = proposer->round.kind;
+    struct request *request;
 
+    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    {
+        batch_note_wait(requests, proposer, request, proposer->round.last);
+    }
     asking_end(requests, proposer);
     proposer->turn_ms = requests->env->now_ms - proposer->began_ms;
     if (result != ROUND_NO_QUORUM)
@@ -394,6 +417,7 @@ enum request_next proposing_start(struct requests *requests, struct request *req
     request->stage = REQUEST_PROPOSING;
     request->proposing.proposer = proposer;
     request->proposing.in_batch = false;
+    request->proposing.awaited_us = 0;
     TAILQ_INSERT_TAIL(&proposer->waiting, request, proposing.in_queue);
     return REQUEST_WAITS;
 }
@@ -408,6 +432,8 @@ enum request_next proposing_fail_late(struct requests *requests, struct request 
     else if (proposer && proposer->phase == PROPOSER_ASKS &&
              proposer->place.epoch->changed == request->place.epoch->changed)
         silent = proposer->round.open & ~proposer->unasked;
+    if (silent && proposer->phase == PROPOSER_ASKS)
+        batch_note_wait(requests, proposer, request, (unsigned)__builtin_ctz(silent));
     return register_fail_missing(requests, request, RPC_TIMEOUT, silent);
 }
 
@@ -435,7 +461,8 @@ void proposers_fini(struct requests *requests)
             while (!TAILQ_EMPTY(&proposer->waiting))
                 batch_remove(proposer, TAILQ_FIRST(&proposer->waiting));
             epoch_free(proposer->place.epoch);
-            proposer_free(proposer);
+            release_buffers(requests, proposer);
+            mem_free(proposer);
         }
     }
     map_fini(&proposers->table);

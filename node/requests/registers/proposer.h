@@ -17,8 +17,10 @@ struct request_proposing {
     TAILQ_ENTRY(request) in_queue;
     bool in_batch;
     struct register_outcome outcome; /* if the present round succeeds */
-    struct request_id drawn;         /* the last id that was drawn for a request in this memory */
+    struct request_id drawn;         /* the last id that this struct's requests have drawn */
     uint8_t refusals[PREFLIST_MAX];  /* why each owner could not help, as in struct round */
+    unsigned awaited;                /* the owner for which a round has waited longest */
+    uint64_t awaited_us;             /* how long; 0: for none */
 };
 
 enum request_next proposing_start(struct requests *requests, struct request *request);
@@ -31,7 +33,7 @@ void proposers_fini(struct requests *requests);
 
 /* operations/register.c */
 void register_request_of(const struct request *request, struct register_request *ret_request);
-/* Packs what gets show of the state. */
+/* Packs the value and its expiry, for the answers to gets. */
 void register_describe(const struct register_state *state, struct buffer *entries);
 /* Answers with the request's outcome. `shown`: from register_describe. */
 enum request_next register_answer(struct requests *requests, struct request *request,

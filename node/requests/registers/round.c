@@ -13,6 +13,7 @@ void round_refusal(struct round *round, unsigned owner, enum message_outcome out
 {
     assert(round->open & (UINT32_C(1) << owner));
     round->open &= ~(UINT32_C(1) << owner);
+    round->last = owner;
     round->refusals[owner] = (uint8_t)outcome;
 }
 

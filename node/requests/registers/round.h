@@ -21,6 +21,7 @@ struct round {
     uint32_t open;         /* they may still reply */
     uint32_t agreed, objected;
     uint32_t without_vote;
+    unsigned last;                  /* the owner that has replied last */
     uint8_t refusals[PREFLIST_MAX]; /* enum message_outcome; MESSAGE_ABSENT: it does not vote */
 };
 

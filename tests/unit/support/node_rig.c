@@ -171,6 +171,7 @@ void node_rig_step(struct node_rig *rig, unsigned index, struct event *event)
     event->now_ms = rig->now_ms;
     event->now_us = rig->now_ms * 1000;
     event->wall_ms = node_rig_wall_ms(rig);
+    event->answers_pile_up = rig->machines[index].answers_pile_up;
     whole_step(&rig->machines[index].whole, event, &rig->machines[index].effects);
 }
 

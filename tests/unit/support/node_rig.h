@@ -56,6 +56,7 @@ struct node_rig_machine {
     const struct node_bucket *bucket; /* with its defaults; NULL: none */
     uint64_t inflight_bytes_max;
     uint64_t busy_us; /* what its driver says of itself */
+    bool answers_pile_up;
     uint32_t slow_request_ms;
     unsigned conflicts;  /* lines of the log that say "forming conflict" */
     unsigned slow_lines; /* of the log, and the last of them */

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Requests for registers in whole nodes, when owners freeze or values are large. */
+#include "tests/unit/node/machine_fixture.h"
+
+#include <stdio.h>
+
+enum { LARGE = 256 << 10, INFLIGHT_MAX = 2 << 20 };
+
+static const uint8_t large[LARGE];
+static unsigned first, second, third; /* the owners of the register "k" */
+
+static unsigned owner_of(struct fixture *f, const char *key, unsigned rank)
+{
+    const struct cluster *cluster = &node_of(f, 0)->cluster;
+    struct place place;
+
+    cluster_place_register(cluster, cluster->epoch, text("b"), text(key), &place);
+    return (unsigned)(place_member(&place, rank)->id - node_rig_id(0));
+}
+
+static struct fixture *formed(void **state, void (*configure)(struct node_config *config))
+{
+    struct fixture *f = *state;
+
+    node_rig_init(&f->rig, 3, 3);
+    f->rig.configure = configure;
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 3000);
+    first = owner_of(f, "k", 0);
+    second = owner_of(f, "k", 1);
+    third = owner_of(f, "k", 2);
+    return f;
+}
+
+static void put(struct fixture *f, unsigned machine, const char *key, struct bytes value)
+{
+    assert_string_equal(code(f, node_rig_put_register(&f->rig, machine, key, value)), "");
+}
+
+static uint32_t get(struct fixture *f, unsigned machine)
+{
+    return node_rig_ask(&f->rig, machine, RPC_REGISTER_GET, &f->options);
+}
+
+/* Otherwise admission would queue the requests of a new client. */
+static void expect_small_answers(struct fixture *f)
+{
+    for (unsigned i = 0; i < 16; i++)
+        assert_string_equal(code(f, get(f, first)), "");
+}
+
+static void freeze_others(struct fixture *f, bool frozen)
+{
+    f->rig.machines[second].frozen = f->rig.machines[third].frozen = frozen;
+    node_rig_release(&f->rig);
+}
+
+static void test_a_forwarded_request_leaves_a_frozen_proposer(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint32_t request;
+
+    put(f, second, "k", text("v"));
+    f->rig.machines[first].frozen = true;
+    request = get(f, second);
+    node_rig_run(&f->rig, 350);
+    assert_null(node_rig_code(&f->rig, request));
+    node_rig_run(&f->rig, 200);
+    assert_non_null(node_rig_code(&f->rig, request));
+    assert_string_equal(code(f, request), "");
+    assert_true(node_rig_number(&f->rig, request, "version", NULL) > 0);
+}
+
+static void log_slow_requests(struct node_config *config)
+{
+    config->slow_request_ms = 100;
+}
+
+static void test_the_slow_log_names_the_owner_that_a_round_waited_for(void **state)
+{
+    struct fixture *f = formed(state, log_slow_requests);
+    const struct node_rig_machine *machine = &f->rig.machines[first];
+    char expected[200];
+
+    put(f, first, "k", text("v"));
+    freeze_others(f, true);
+    (void)node_rig_put_register(&f->rig, first, "k", text("w"));
+    node_rig_run(&f->rig, 200);
+    f->rig.machines[third].frozen = false;
+    node_rig_release(&f->rig);
+    (void)snprintf(expected, sizeof(expected), "stage=proposing held_up_by=%s held_up_ms=200 ",
+                   node_of(f, third)->env.config.name);
+    assert_non_null(strstr(machine->slow_line, expected));
+}
+
+static void test_a_batch_answers_only_some_gets_of_a_large_value(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    const uint64_t *reads = &node_of(f, first)->env.counters.register_rounds[0];
+    uint32_t requests[49];
+    uint64_t before;
+
+    expect_small_answers(f);
+    put(f, second, "k", bytes_of(large, LARGE));
+    before = *reads;
+    freeze_others(f, true);
+    for (unsigned i = 0; i < ARRAY_SIZE(requests); i++)
+        requests[i] = get(f, first);
+    freeze_others(f, false);
+    for (unsigned i = 0; i < ARRAY_SIZE(requests); i++)
+        assert_string_equal(code(f, requests[i]), "");
+    assert_int_equal(*reads - before, 1 + 3); /* the first get, and then 16 in each batch */
+}
+
+static void test_a_large_answer_waits_while_answers_pile_up(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint32_t request;
+
+    expect_small_answers(f);
+    put(f, second, "k", bytes_of(large, LARGE));
+    f->rig.machines[first].answers_pile_up = true;
+    request = get(f, first);
+    assert_null(node_rig_code(&f->rig, request));
+    f->rig.machines[first].answers_pile_up = false;
+    node_rig_run(&f->rig, 200);
+    assert_string_equal(code(f, request), "");
+}
+
+static void limit_memory(struct node_config *config)
+{
+    config->inflight_bytes_max = INFLIGHT_MAX;
+}
+
+static void test_the_records_of_proposers_are_counted_and_limited(void **state)
+{
+    struct fixture *f = formed(state, limit_memory);
+    const struct env *env = &node_of(f, first)->env;
+    char keys[8][NODE_RIG_KEY_SIZE];
+    uint32_t requests[ARRAY_SIZE(keys)];
+
+    for (unsigned i = 0, salt = 0; i < ARRAY_SIZE(keys); salt++) {
+        (void)snprintf(keys[i], sizeof(keys[i]), "k%u", salt);
+        if (owner_of(f, keys[i], 0) == first)
+            put(f, second, keys[i++], bytes_of(large, LARGE));
+    }
+    expect_small_answers(f);
+    put(f, first, "k", text("v"));
+    freeze_others(f, true);
+    for (unsigned i = 0; i < ARRAY_SIZE(keys); i++)
+        requests[i] = node_rig_put_register(&f->rig, first, keys[i], text("v"));
+    assert_in_range(env->request_bytes, INFLIGHT_MAX / 2, INFLIGHT_MAX);
+    freeze_others(f, false);
+    node_rig_run(&f->rig, 1000);
+    for (unsigned i = 0; i < ARRAY_SIZE(keys); i++)
+        assert_true(!code(f, requests[i])[0] || strcmp(code(f, requests[i]), "overloaded") == 0);
+    assert_int_equal(env->request_bytes, 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_forwarded_request_leaves_a_frozen_proposer),
+        TEST(test_the_slow_log_names_the_owner_that_a_round_waited_for),
+        TEST(test_a_batch_answers_only_some_gets_of_a_large_value),
+        TEST(test_a_large_answer_waits_while_answers_pile_up),
+        TEST(test_the_records_of_proposers_are_counted_and_limited),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
