@@ -87,6 +87,8 @@ void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_
 void checker_survived(struct checker *checker, unsigned machine, const struct object *object);
 void checker_given_up(struct checker *checker, unsigned machine); /* it may go on running */
 
+/* The latest Unix time that two clocks may have shown. */
+uint64_t checker_agreed_ms(const struct checker *checker);
 /* Whether the value has expired, or seemed so to two clocks. */
 bool checker_expired(const struct checker *checker, unsigned value);
 /* An owner has written this object to its disk. */

@@ -20,17 +20,23 @@ bool checker_all_over(const struct object *object, uint64_t wall_ms)
     return true;
 }
 
-bool checker_expired(const struct checker *checker, unsigned value)
+uint64_t checker_agreed_ms(const struct checker *checker)
 {
-    const struct value *put = &checker->ledger.values[value];
     int64_t most_ms = 0, second_ms = 0;
-    uint64_t wall_ms = checker->epoch_ms + *checker->now_us / 1000;
+    const uint64_t wall_ms = checker->epoch_ms + *checker->now_us / 1000;
 
     for (unsigned i = 0; i < LEDGER_NODES; i++) {
         second_ms = MAX(second_ms, MIN(most_ms, checker->ahead_ms[i]));
         most_ms = MAX(most_ms, checker->ahead_ms[i]);
     }
-    wall_ms += (uint64_t)(checker->sole_member ? most_ms : second_ms);
+    return wall_ms + (uint64_t)(checker->sole_member ? most_ms : second_ms);
+}
+
+bool checker_expired(const struct checker *checker, unsigned value)
+{
+    const struct value *put = &checker->ledger.values[value];
+    const uint64_t wall_ms = checker_agreed_ms(checker);
+
     /* The attempts of a put are one write, so it may end with any of them. */
     for (unsigned i = 0; i < put->mint_count; i++)
         if (put->mints[i].expires_ms > 0 && put->mints[i].expires_ms <= wall_ms)

@@ -113,6 +113,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 
     options.scripted = true;
     options.registers = fnmatch("registers_*", scenario->name, 0) == 0;
+    options.types = fnmatch("types_*", scenario->name, 0) == 0;
     options.n_max = scenario->copies > 0 ? scenario->copies : 3;
     options.nodes = scenario->nodes > 0 ? scenario->nodes : SCENARIO_NODES;
     if (scenario->loops > 0)
@@ -135,8 +136,9 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 bool cluster_scenarios(const struct cluster_options *options, const char *only)
 {
     static const struct scenario *const lists[] = {
-        scenarios_basic,      scenarios_expiry, scenarios_library,   scenarios_members,
-        scenarios_operations, scenarios_purge,  scenarios_registers, scenarios_repair};
+        scenarios_basic,     scenarios_expiry,     scenarios_library,
+        scenarios_members,   scenarios_operations, scenarios_purge,
+        scenarios_registers, scenarios_repair,     scenarios_types};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

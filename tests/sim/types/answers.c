@@ -189,8 +189,11 @@ static void check_shown(struct sim_cluster *cluster, unsigned key, const struct 
                         const struct sight *sight, const struct types_shown *shown)
 {
     const struct types_key *held = &cluster->types_checker.keys[key];
-    uint32_t covered = 0;
+    uint32_t covered = 0, may_hide = 1U << types_item(0, 0);
 
+    for (unsigned i = 0; i < held->mint_count; i++)
+        if (types_may_have_expired(cluster, held->mints[i].expires_ms))
+            may_hide |= 1U << held->adds[held->mints[i].add].item;
     ADDS_FOR_EACH(add, &sight->adds)
     {
         const unsigned item = held->adds[add].item;
@@ -199,7 +202,7 @@ static void check_shown(struct sim_cluster *cluster, unsigned key, const struct 
             types_broken(cluster, key, "a get sees add %u, which was refused", add);
         if (item / TYPES_NAMES != ITEM_VALUE || shown->values[item] == add)
             covered |= 1U << item;
-        if (item > 0 && adds_have(&held->minted, add) && !(shown->items >> item & 1) &&
+        if (adds_have(&held->minted, add) && !((shown->items | may_hide) >> item & 1) &&
             !types_may_be_gone(cluster, key, add))
             types_broken(cluster, key, "node %u hides add %u, which its context covers", op->node,
                          add);

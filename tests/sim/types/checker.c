@@ -127,6 +127,27 @@ bool types_may_have_expired(const struct sim_cluster *cluster, uint64_t expires_
                                                (uint64_t)cluster->types_checker.ahead_ms;
 }
 
+/* One wrong clock may hide an item, but must not destroy it. */
+static bool may_be_dropped(const struct sim_cluster *cluster, uint64_t expires_ms)
+{
+    return expires_ms > 0 && expires_ms <= checker_agreed_ms(&cluster->checker);
+}
+
+/* An element or a value whose `expires_ms` has passed replaces others, and is never stored. */
+static bool may_be_replaced_unseen(const struct sim_cluster *cluster, const struct types_key *key,
+                                   const struct types_add *add)
+{
+    for (const struct types_add *other = key->adds; other < key->adds + key->add_count; other++) {
+        const struct types_op *op = &key->ops[other->op];
+
+        if (other->item == add->item && op->state != OP_REFUSED &&
+            may_be_dropped(cluster, op->options.expires_ms) &&
+            (op->state != OP_DONE || op->attempts > 1 || op->end_us >= key->ops[add->op].begin_us))
+            return true;
+    }
+    return false;
+}
+
 bool types_may_be_gone(struct sim_cluster *cluster, unsigned key, unsigned add)
 {
     struct types_key *held = &cluster->types_checker.keys[key];
@@ -134,13 +155,14 @@ bool types_may_be_gone(struct sim_cluster *cluster, unsigned key, unsigned add)
     if (adds_have(&held->removable, add))
         return true;
     for (unsigned i = 0; i < held->mint_count && adds_have(&held->minted, add); i++) {
-        if (!types_may_have_expired(cluster, held->mints[i].expires_ms))
+        if (!may_be_dropped(cluster, held->mints[i].expires_ms))
             continue;
         adds_put(&held->removable, held->mints[i].add);
         adds_join(&held->removable, &held->mints[i].replaces);
     }
-    return adds_have(&held->removable, add) ||
-           types_may_have_expired(cluster, held->adds[add].expires_ms);
+    if (adds_have(&held->minted, add) && may_be_replaced_unseen(cluster, held, &held->adds[add]))
+        adds_put(&held->removable, add);
+    return adds_have(&held->removable, add) || may_be_dropped(cluster, held->adds[add].expires_ms);
 }
 
 /* --- the report ----------------------------------------------------------------------------- */

@@ -170,6 +170,7 @@ void types_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wipe
                         uint64_t since_us);
 /* The machines that may have lost a copy of this write, by bit. */
 unsigned types_losers(const struct sim_cluster *cluster, const struct types_op *op);
+/* By the clock that was furthest ahead. */
 bool types_may_have_expired(const struct sim_cluster *cluster, uint64_t expires_ms);
 /* Whether a remove or its expiry may have taken the add. */
 bool types_may_be_gone(struct sim_cluster *cluster, unsigned key, unsigned add);

@@ -46,6 +46,8 @@ void types_init(struct sim_cluster *cluster)
     if (!(is_drawn && !cluster->options.scripted) && !cluster->options.types)
         return;
     cluster->types_checker.enabled = true;
+    config->counter_idle_max = 1;
+    config->counter_shares_max = 2;
     if (cluster->options.scripted)
         return;
     draw_style(cluster, &cluster->types.style);

@@ -218,7 +218,7 @@ static bool shrink(struct sim_cluster *cluster, unsigned key)
         if (cluster->heap.now_us > until_us)
             types_broken(cluster, key, "a busy counter keeps its old shares");
         if (!succeeds(cluster, &order) ||
-            !cluster_run(cluster, cluster->heap.now_us + SECOND_US / 10))
+            !cluster_run(cluster, cluster->heap.now_us + SECOND_US / 4))
             return false;
     }
     return true;
@@ -235,8 +235,10 @@ static bool delete_key(struct sim_cluster *cluster, unsigned key)
     return read_all(cluster, key, order.node) && succeeds(cluster, &order);
 }
 
+/* Folding and purging take many epochs, so only some random runs wait for them. */
 bool types_checker_end(struct sim_cluster *cluster)
 {
+    const bool is_thorough = cluster->options.scripted || prng_chance(&cluster->types.prng, 250000);
     CLEANUP(object_fini) struct object object = {0};
 
     for (unsigned key = 0; key < TYPES_KEYS; key++) {
@@ -247,8 +249,8 @@ bool types_checker_end(struct sim_cluster *cluster)
                 types_broken(cluster, key, "the owners have lost the key without any damage");
             continue;
         }
-        if (!judge(cluster, key, &object) || !shrink(cluster, key) ||
-            (prng_chance(&cluster->types.prng, 500000) && !delete_key(cluster, key)))
+        if (!judge(cluster, key, &object) ||
+            (is_thorough && !(shrink(cluster, key) && delete_key(cluster, key))))
             return false;
     }
     return !cluster->checker.failed;

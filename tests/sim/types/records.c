@@ -116,7 +116,9 @@ static bool check_values(struct sim_cluster *cluster, unsigned machine, unsigned
         adds_join(&present, &types_mint_of(held, version->dot)->replaces);
     }
     adds_join(&present, &held->removable);
-    for (const struct types_mint *mint = held->mints; mint != held->mints + known; mint++) {
+    for (unsigned i = 0; i < known; i++) {
+        const struct types_mint *mint = &held->mints[i];
+
         if (!adds_have(&present, mint->add) && version_vector_covers(&object->clock, mint->dot) &&
             !types_may_be_gone(cluster, key, mint->add))
             types_broken(cluster, key, "node %u drops add %u, which no remove has seen", machine,
@@ -147,9 +149,10 @@ static void print_tally(const struct counter_tally *tally)
 {
     printf(" [%llu-%llu]:%llu", (unsigned long long)tally->base.since,
            (unsigned long long)tally->base.through, (unsigned long long)tally->base.count);
-    for (const struct share *share = tally->shares; share != tally->shares + tally->count; share++)
-        printf(" %llu/%04x:%llu", (unsigned long long)share->epoch,
-               (unsigned)(share->actor & 0xffff), (unsigned long long)share->count);
+    for (unsigned i = 0; i < tally->count; i++)
+        printf(" %llu/%04x:%llu", (unsigned long long)tally->shares[i].epoch,
+               (unsigned)(tally->shares[i].actor & 0xffff),
+               (unsigned long long)tally->shares[i].count);
 }
 
 static void print_record(const struct sim_cluster *cluster, unsigned machine, unsigned key,

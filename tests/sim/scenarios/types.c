@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rules of counters, sets and maps, each in the case that needs it. A, B and C are the only
+ * nodes. Requests wait for one node, so they succeed on both sides of a split. The checker judges
+ * every record and answer, and the key at the end. */
+#include "tests/sim/scenarios/scenario.h"
+
+enum { A, B, C, ELEMENT = ITEM_ELEMENT * TYPES_NAMES, FIELD = ITEM_MAP_COUNTER * TYPES_NAMES };
+enum { PLAIN = 0, COUNTER = ITEM_COUNTER * TYPES_NAMES };
+
+static struct types_order order_for(struct sim_cluster *cluster, unsigned node,
+                                    enum rpc_method method)
+{
+    struct types_order order = types_order(cluster, 0, node, method);
+
+    order.op.options.r = order.op.options.w = 1;
+    order.op.options.pr = order.op.options.pw = 0;
+    order.op.options.set |= method == RPC_CHANGE ? RPC_OPTION_R : 0;
+    return order;
+}
+
+static struct types_order adding(struct sim_cluster *cluster, unsigned node, unsigned item)
+{
+    struct types_order order = order_for(cluster, node, item == PLAIN ? RPC_PUT : RPC_CHANGE);
+
+    order.op.type = item == PLAIN ? DATA_NONE : data_type_of_kind(item / TYPES_NAMES);
+    order.op.items[0] = item;
+    order.op.add_count = 1;
+    return order;
+}
+
+/* With the context of the last read. COUNTER stands for the whole key. */
+static struct types_order removing(struct sim_cluster *cluster, unsigned node, unsigned item)
+{
+    struct types_order order = order_for(cluster, node, item == COUNTER ? RPC_DELETE : RPC_CHANGE);
+
+    order.context = &cluster->types.contexts[0][0];
+    if (item == COUNTER)
+        return order;
+    order.op.type = data_type_of_kind(item / TYPES_NAMES);
+    order.op.removes = 1U << item | (item == FIELD ? 1U << types_item(ITEM_VALUE, 0) : 0);
+    return order;
+}
+
+/* Waits until the other nodes have the write, too. */
+static bool ends_with(struct sim_cluster *cluster, struct types_order order, enum rpc_error error)
+{
+    const struct types_op *op = types_call(cluster, &order);
+
+    if (op && (op->error != error || op->state == OP_UNKNOWN))
+        types_broken(cluster, 0, "scenario: the last request has another outcome than expected");
+    return rest(cluster, SECOND_US / 20);
+}
+
+static bool add(struct sim_cluster *cluster, unsigned node, unsigned item)
+{
+    return ends_with(cluster, adding(cluster, node, item), RPC_OK);
+}
+
+static bool take(struct sim_cluster *cluster, unsigned node, unsigned item)
+{
+    return ends_with(cluster, removing(cluster, node, item), RPC_OK);
+}
+
+static bool look(struct sim_cluster *cluster, unsigned node)
+{
+    return ends_with(cluster, order_for(cluster, node, RPC_GET), RPC_OK);
+}
+
+/* Waits until the nodes have noticed it. */
+static bool isolate(struct sim_cluster *cluster, unsigned node)
+{
+    types_set_cut(cluster, node, true);
+    return rest(cluster, 8 * SECOND_US);
+}
+
+static bool reunite(struct sim_cluster *cluster)
+{
+    network_heal(&cluster->network);
+    return cluster_quiet(cluster);
+}
+
+static bool restart(struct sim_cluster *cluster, unsigned node)
+{
+    driver_kill(&cluster->driver, node);
+    driver_start(&cluster->driver, node);
+    return rest(cluster, 2 * SECOND_US);
+}
+
+/* All nodes count at once. The counter has more shares than it may, so epochs follow. */
+static bool count_for(struct sim_cluster *cluster, unsigned rounds)
+{
+    for (unsigned i = 0; i < rounds * TYPES_CLIENTS; i++) {
+        struct types_order order = adding(cluster, i % TYPES_CLIENTS, COUNTER);
+
+        order.client = order.node;
+        order.more = i % TYPES_PIPELINE_MAX;
+        types_issue(cluster, &order);
+        if (order.client == C && !rest(cluster, SECOND_US / 3))
+            return false;
+    }
+    return true;
+}
+
+/* Epochs pass without a write of the counter, because another key waits to be purged. */
+static bool pass_epochs(struct sim_cluster *cluster)
+{
+    const uint64_t until = cluster->membership.epoch->number + 4;
+
+    while (cluster->membership.epoch->number < until)
+        if (!script_run(cluster, "A put; A delete; purged;"))
+            return false;
+    return true;
+}
+
+static bool busy_counter(struct sim_cluster *cluster)
+{
+    return count_for(cluster, 4) && look(cluster, A) && pass_epochs(cluster) &&
+           count_for(cluster, 24) && take(cluster, B, COUNTER) && count_for(cluster, 2) &&
+           expect(cluster, cluster->types_checker.folds > 0, "shares are folded") &&
+           expect(cluster, cluster->types_checker.batched > 0, "increments are batched");
+}
+
+static bool delete_beside_increment(struct sim_cluster *cluster)
+{
+    return add(cluster, A, COUNTER) && look(cluster, B) && add(cluster, A, COUNTER) &&
+           isolate(cluster, A) && take(cluster, B, COUNTER) && add(cluster, A, COUNTER) &&
+           reunite(cluster);
+}
+
+/* The key is purged and used again. An old context must not take the new increments. */
+static bool context_outlives_key(struct sim_cluster *cluster)
+{
+    return add(cluster, A, COUNTER) && add(cluster, A, COUNTER) && look(cluster, A) &&
+           take(cluster, A, COUNTER) && cluster_purged(cluster) && add(cluster, B, COUNTER) &&
+           take(cluster, C, COUNTER);
+}
+
+static bool remove_needs_its_add(struct sim_cluster *cluster)
+{
+    return isolate(cluster, A) && add(cluster, A, ELEMENT) && add(cluster, A, ELEMENT + 1) &&
+           look(cluster, A) && ends_with(cluster, removing(cluster, B, ELEMENT), RPC_STALE) &&
+           reunite(cluster) && take(cluster, B, ELEMENT);
+}
+
+static bool concurrent_add_wins(struct sim_cluster *cluster)
+{
+    return add(cluster, A, ELEMENT) && look(cluster, A) && add(cluster, B, ELEMENT) &&
+           take(cluster, C, ELEMENT);
+}
+
+/* The empty version of a field has the reset that the concurrent version lacks. */
+static bool strip_keeps_reset(struct sim_cluster *cluster)
+{
+    return add(cluster, C, FIELD) && look(cluster, A) && add(cluster, A, FIELD + 1) &&
+           isolate(cluster, A) && take(cluster, B, FIELD) && add(cluster, A, FIELD) &&
+           restart(cluster, A) && add(cluster, A, FIELD + 1) && restart(cluster, A) &&
+           add(cluster, A, FIELD + 1) && reunite(cluster) && cluster_purged(cluster) &&
+           expect(cluster, cluster->types_checker.purges > 0, "the map is stripped");
+}
+
+/* Increments with different windows arrive together. */
+static bool windows(struct sim_cluster *cluster)
+{
+    cluster->driver.config.turn_us_max = 5000;
+    for (unsigned i = 0; i < 4 * TYPES_CLIENTS; i++) {
+        struct types_order order = adding(cluster, A, COUNTER);
+
+        order.client = i % TYPES_CLIENTS;
+        order.op.options.ttl_ms = order.client * UINT64_C(700);
+        order.op.options.set |= order.client > 0 ? RPC_OPTION_TTL_MS : 0;
+        types_issue(cluster, &order);
+        if (order.client == C && !(rest(cluster, SECOND_US / 2) && look(cluster, B)))
+            return false;
+    }
+    return true;
+}
+
+/* The first attempt, at B, replaces an add that A has never had. A removes the retry. */
+static bool removed_retry(struct sim_cluster *cluster)
+{
+    struct types_order order;
+
+    if (!isolate(cluster, A) || !add(cluster, B, ELEMENT))
+        return false;
+    order = adding(cluster, B, ELEMENT);
+    order.retries = 1;
+    cluster->workload.targets = 1U << A;
+    network_block(&cluster->network, B, TYPES_ENDPOINT, true);
+    cluster->driver.machines[B].disturbed_us = cluster->heap.now_us + 1; /* its answer is lost */
+    return ends_with(cluster, order, RPC_OK) && look(cluster, A) && take(cluster, A, ELEMENT) &&
+           reunite(cluster);
+}
+
+/* The first twins leave the clocks of A and B, so C's old version returns beside its successor. */
+static bool forgotten_twin(struct sim_cluster *cluster)
+{
+    return add(cluster, A, COUNTER) && add(cluster, B, COUNTER) && isolate(cluster, C) &&
+           restart(cluster, B) && add(cluster, B, COUNTER) && add(cluster, A, COUNTER) &&
+           reunite(cluster);
+}
+
+/* An old client's put replaces the plain value, and leaves the other types. */
+static bool collision(struct sim_cluster *cluster)
+{
+    struct types_order put_order;
+
+    if (!isolate(cluster, A) || !isolate(cluster, B) || !add(cluster, A, COUNTER) ||
+        !add(cluster, B, ELEMENT) || !add(cluster, C, PLAIN) || !reunite(cluster) ||
+        !look(cluster, A))
+        return false;
+    put_order = adding(cluster, B, PLAIN);
+    put_order.context = &cluster->types.contexts[0][0];
+    put_order.op.removes = 1U << PLAIN;
+    return ends_with(cluster, put_order, RPC_OK) && add(cluster, C, COUNTER) &&
+           add(cluster, A, ELEMENT + 1) &&
+           ends_with(cluster, adding(cluster, A, FIELD), RPC_WRONG_TYPE);
+}
+
+/* The first owner applies a forwarded increment, and is cut off before it answers. */
+static bool forwarded_once(struct sim_cluster *cluster)
+{
+    const unsigned first = types_owner(cluster, 0, 0);
+    const unsigned other = (unsigned)__builtin_ctz(~types_owners(cluster, 0));
+    const struct types_order order = adding(cluster, other, COUNTER);
+
+    if (!add(cluster, other, COUNTER))
+        return false;
+    network_block(&cluster->network, first, other, true);
+    types_issue(cluster, &order);
+    if (!rest(cluster, SECOND_US / 10))
+        return false;
+    return restart(cluster, first) && reunite(cluster);
+}
+
+const struct scenario scenarios_types[] = {
+    {.name = "types_busy_counter", .run = busy_counter, .nodes = 3, .loops = 1},
+    {.name = "types_delete_beside_increment", .run = delete_beside_increment, .nodes = 3},
+    {.name = "types_context_outlives_key", .run = context_outlives_key, .nodes = 3},
+    {.name = "types_remove_needs_its_add", .run = remove_needs_its_add, .nodes = 3},
+    {.name = "types_concurrent_add_wins", .run = concurrent_add_wins, .nodes = 3},
+    {.name = "types_strip_keeps_reset", .run = strip_keeps_reset, .nodes = 3},
+    {.name = "types_windows", .run = windows, .nodes = 3, .loops = 1},
+    {.name = "types_removed_retry", .run = removed_retry, .nodes = 3},
+    {.name = "types_forgotten_twin", .run = forgotten_twin, .nodes = 3},
+    {.name = "types_collision", .run = collision, .nodes = 3},
+    {.name = "types_forwarded_once", .run = forwarded_once, .nodes = 4},
+    {0},
+};
