@@ -400,6 +400,15 @@ static void read_tally(struct reader *reader, struct counter_tally *tally)
     }
 }
 
+size_t counter_resets_size(struct bytes bytes)
+{
+    CLEANUP(tally_fini) struct counter_tally added = {0};
+    struct reader reader = {.rest = bytes};
+
+    read_tally(&reader, &added);
+    return reader.failed ? 0 : reader.rest.size;
+}
+
 bool counter_decode(struct counter *counter, struct bytes bytes)
 {
     struct reader reader = {.rest = bytes};

@@ -59,5 +59,7 @@ unsigned counter_unfolded(const struct counter *counter);
 /* Equal counters have equal bytes. Decoding replaces `counter`; false leaves it empty. */
 void counter_encode(const struct counter *counter, struct buffer *buffer);
 MUST_CHECK bool counter_decode(struct counter *counter, struct bytes bytes);
+/* The bytes at the end of an encoded counter that hold its resets and their number. */
+size_t counter_resets_size(struct bytes bytes);
 /* Joins the encoded counter. Bytes that are no counter change nothing. */
 void counter_join_encoded(struct counter *counter, struct bytes bytes);

@@ -382,18 +382,22 @@ size_t typed_strip(struct object *object)
 
 /* --- contexts --- */
 
+/* A delete needs only what was added. Resets that are not folded yet can be far larger. */
 void typed_note_counters(struct context *context, const struct object *object)
 {
     buffer_clear(&context->counters);
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
+        size_t size;
 
         if (!version_is_counter(version) || (version->flags & VERSION_DELETED))
             continue;
         buffer_append_u8(&context->counters, version->type);
         buffer_append_u64(&context->counters, version->expires_ms);
-        buffer_append_u32(&context->counters, (uint32_t)version->value.size);
-        buffer_append(&context->counters, version->value.data, version->value.size);
+        size = version->value.size - counter_resets_size(item_payload(version));
+        buffer_append_u32(&context->counters, (uint32_t)size + 1);
+        buffer_append(&context->counters, version->value.data, size);
+        buffer_append_u8(&context->counters, 0); /* the number of resets */
     }
 }
 

@@ -109,7 +109,7 @@ void items_fini(struct items *items);
 
 struct typed_usage {
     unsigned items, counters;    /* versions, also expired and empty ones */
-    size_t bytes, counter_bytes; /* of all items, and of the counters as a context holds them */
+    size_t bytes, counter_bytes; /* of all items, and at most of the counters in a context */
 };
 struct typed_usage typed_usage(const struct object *object);
 
