@@ -121,6 +121,19 @@ static bool busy_counter(struct sim_cluster *cluster)
            expect(cluster, cluster->types_checker.batched > 0, "increments are batched");
 }
 
+/* Until a fold, each epoch's reset repeats all shares. A context has no room for that. */
+static bool context_has_no_resets(struct sim_cluster *cluster)
+{
+    const struct buffer *context = &cluster->types.contexts[0][0];
+    size_t size;
+
+    if (!add(cluster, A, COUNTER) || !look(cluster, A) || !add(cluster, A, COUNTER))
+        return false;
+    size = context->size;
+    return take(cluster, A, COUNTER) && look(cluster, A) &&
+           expect(cluster, context->size <= size + 2, "a reset does not enlarge the context");
+}
+
 static bool delete_beside_increment(struct sim_cluster *cluster)
 {
     return add(cluster, A, COUNTER) && look(cluster, B) && add(cluster, A, COUNTER) &&
@@ -235,6 +248,7 @@ static bool forwarded_once(struct sim_cluster *cluster)
 
 const struct scenario scenarios_types[] = {
     {.name = "types_busy_counter", .run = busy_counter, .nodes = 3, .loops = 1},
+    {.name = "types_context_has_no_resets", .run = context_has_no_resets, .nodes = 3},
     {.name = "types_delete_beside_increment", .run = delete_beside_increment, .nodes = 3},
     {.name = "types_context_outlives_key", .run = context_outlives_key, .nodes = 3},
     {.name = "types_remove_needs_its_add", .run = remove_needs_its_add, .nodes = 3},

@@ -5,6 +5,8 @@
 #include "proto/model/context_token.h"
 #include "tests/sim/world/cluster.h"
 
+enum { CHOICES_MAX = 100 };
+
 /* What a context covers. */
 struct sight {
     struct context context;
@@ -155,8 +157,32 @@ bool types_read_shown(const struct types_key *key, const msgpack_object *result,
     return fits;
 }
 
-/* A context leaves out empty versions, so it tells a counter's value only if no other reset has
- * taken one of its increments. */
+/* A context has no resets. So the value must be what is left after some of the known ones. */
+static bool is_left(const struct types_key *key, const struct add_set *added, bool shows,
+                    uint64_t value)
+{
+    const struct add_set *resets = (const struct add_set *)key->resets.data;
+    CLEANUP(buffer_fini) struct buffer choices = {0};
+
+    adds_list(&choices, added);
+    for (size_t i = key->resets.size / sizeof(*resets), tried = 0;;) {
+        struct add_set left;
+
+        for (; tried < choices.size; tried += sizeof(left)) {
+            left = *(const struct add_set *)(choices.data + tried);
+            if (value == types_sum(key, &left) && shows == (adds_next(&left, 0) < TYPES_ADDS))
+                return true;
+        }
+        if (i-- == 0 || tried > CHOICES_MAX * sizeof(left))
+            return i < SIZE_MAX; /* too many are left to try */
+        for (size_t at = 0; at < tried; at += sizeof(left)) {
+            left = *(const struct add_set *)(choices.data + at);
+            adds_take(&left, &resets[i]);
+            adds_list(&choices, &left);
+        }
+    }
+}
+
 static void check_counter(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
                           const struct sight *sight, const struct types_shown *shown, unsigned item)
 {
@@ -164,7 +190,7 @@ static void check_counter(struct sim_cluster *cluster, unsigned key, const struc
     const struct types_counter *counters = (const struct types_counter *)sight->counters.data;
     const uint64_t begin_ms = cluster->checker.epoch_ms + op->begin_us / 1000 +
                               (uint64_t)cluster->types_checker.behind_ms;
-    struct add_set live = {0}, certain;
+    struct add_set live = {0};
 
     for (size_t i = 0; i < sight->counters.size / sizeof(*counters); i++) {
         const struct types_counter *counter = &counters[i];
@@ -174,13 +200,8 @@ static void check_counter(struct sim_cluster *cluster, unsigned key, const struc
         if (types_may_have_expired(cluster, counter->expires_ms))
             return;
         adds_join(&live, &counter->added);
-        adds_take(&live, &counter->reset);
     }
-    certain = live;
-    adds_take(&certain, &held->reset);
-    if (memcmp(&certain, &live, sizeof(live)) == 0 &&
-        (shown->values[item] != types_sum(held, &live) ||
-         (shown->items >> item & 1) != (adds_next(&live, 0) < TYPES_ADDS)))
+    if (!is_left(held, &live, shown->items >> item & 1, shown->values[item]))
         types_broken(cluster, key, "node %u shows another value of item %u than its context saw",
                      op->node, item);
 }
@@ -242,7 +263,7 @@ static void check_get(struct sim_cluster *cluster, unsigned key, const struct ty
 
     if (!unpack_bytes(unpack_find(result, "context"), &token) ||
         !types_read_shown(&cluster->types_checker.keys[key], result, &shown)) {
-        types_broken(cluster, key, "node %u gives a malformed answer", op->node);
+        types_broken(cluster, key, "node %u gives a malformed answer, or no context", op->node);
         return;
     }
     if (cluster->checker.outsiders >> op->node & 1)

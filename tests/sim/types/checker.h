@@ -68,6 +68,15 @@ static inline void adds_take(struct add_set *set, const struct add_set *other)
         set->words[i] &= ~other->words[i];
 }
 
+/* Appends the set to a list of sets, unless the list has it. */
+static inline void adds_list(struct buffer *list, const struct add_set *set)
+{
+    for (size_t end = list->size; end > 0; end -= sizeof(*set))
+        if (memcmp(list->data + end - sizeof(*set), set, sizeof(*set)) == 0)
+            return;
+    buffer_append(list, set, sizeof(*set));
+}
+
 /* The first one from `add` on; TYPES_ADDS: there is none. */
 static inline unsigned adds_next(const struct add_set *set, unsigned add)
 {
@@ -126,6 +135,7 @@ struct types_key {
     struct map dots;          /* the index of each mint, plus 1 */
     struct map parts;         /* the shares and bases that have existed: see counters.c */
     struct buffer tallies;    /* of all stored counters, oldest first */
+    struct buffer resets;     /* each different struct add_set that a counter had reset */
     struct add_set minted;    /* elements and values that were applied */
     struct add_set removable; /* a remove had the right to take them, or they expired */
     struct add_set replaced;  /* by some mint */

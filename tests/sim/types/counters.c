@@ -251,6 +251,7 @@ static void check_value(struct reading *reading, const struct counter *counter,
                             value.shows != (adds_next(&left, 0) < TYPES_ADDS)))
         reading->wrong = "a counter's value is not the sum of the increments that are left";
     adds_join(&held->reset, &sets->reset);
+    adds_list(&held->resets, &sets->reset);
 }
 
 /* An expired window may begin anew on a node whose clock is behind. Outsiders have epochs of their
