@@ -28,8 +28,8 @@ static int best_owner(const struct requests *requests, const struct request *req
         const struct peer *peer = request_peer(requests, request, i);
         bool tried = request->forwarding.tried & (1U << i);
 
-        if (!tried && request_on_register(request) &&
-            ((int)i == request->place.self || (peer_usable(peer) && !seems_frozen(requests, peer))))
+        if (!tried && request_on_register(request) && !request_target_down(requests, request, i) &&
+            ((int)i == request->place.self || !seems_frozen(requests, peer)))
             return (int)i;
         if (tried || !peer_usable(peer))
             continue;
