@@ -51,6 +51,7 @@ unsigned register_checker_begin(struct sim_cluster *cluster, unsigned key,
     if (!op->has_id)
         return index;
     checker->ids_ahead_ms = MAX(checker->ids_ahead_ms, ahead_ms);
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map holds a number */
     map_set(&checker->keys[key].writes, name_of(&op->id), (void *)(uintptr_t)(index + 1));
     return index;
 }
@@ -96,7 +97,7 @@ void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
         const struct request_id *id = (const void *)reader_bytes(&reader, sizeof(*id)).data;
         const uint64_t version = reader_u64(&reader), sum = reader_u64(&reader);
         const bool wrote = reader_u8(&reader) == REGISTER_DONE;
-        const uintptr_t number = (uintptr_t)map_get(&held->writes, name_of(id));
+        const uintptr_t number = id ? (uintptr_t)map_get(&held->writes, name_of(id)) : 0;
 
         if (number > 0 && request_id_compare(&held->history.ops[number - 1].id, id) == 0)
             note_effect(cluster, key, &held->history.ops[number - 1], wrote ? version : 0,

@@ -100,10 +100,10 @@ bool register_checker_histories(struct sim_cluster *cluster); /* false: one is n
 
 /* From the driver (register_copies.c). */
 void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
-                             const struct store_record *record, uint64_t write);
+                             const struct store_record *stored, uint64_t write);
 void register_checker_stepped(struct sim_cluster *cluster, const struct driver_part *part);
 void register_checker_purged(struct sim_cluster *cluster, unsigned machine,
-                             const struct store_record *record);
+                             const struct store_record *stored);
 void register_checker_doubted(struct sim_cluster *cluster, unsigned machine);
 /* The machine has lost its power, or, if `wiped`, any of its data. */
 void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped);

@@ -254,10 +254,11 @@ void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t 
 
     for (unsigned i = 0; i < DRIVER_NODES; i++)
         synced += held->copies[i].synced_rank >= rank;
-    if (2 * synced <= owners && !held->excused_us)
+    if (2 * synced <= owners && !held->excused_us) {
         register_broken(cluster, key,
                         "version %" PRIu64 " is shown, but only %u nodes have synced it", rank / 2,
                         synced);
+    }
     if (rank <= held->shown_rank)
         return;
     held->shown_rank = rank;
@@ -322,6 +323,7 @@ void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
     buffer_append_u64(&held->copies[machine].unsynced, write);
     buffer_append_u64(&held->copies[machine].unsynced, rank_of(held, &view));
     stamp = tree_hash(record.step, bytes_of(&record.ballot, sizeof(record.ballot))) | 1;
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map holds a number */
     state = (void *)(uintptr_t)(tree_hash(0, record.state) | 1);
     known = map_get(&held->stamps, stamp);
     if (known && known != state)
@@ -415,10 +417,11 @@ static bool update_copy(struct sim_cluster *cluster, struct register_key *held,
             replica_votes_on_registers(&node->replica, &copy->at);
     changed |=
         votes != copy->votes || copy->synced != (copy->unsynced.size == 0) || digest != copy->epoch;
-    if (votes != copy->votes && cluster->options.log)
+    if (votes != copy->votes && cluster->options.log) {
         printf("%11.6f node %u %s register %zu\n", (double)cluster->heap.now_us / 1e6,
                part->machine->index, votes ? "votes for" : "does not vote for",
                (size_t)(held - cluster->register_checker.keys));
+    }
     if (digest != copy->epoch) {
         copy->asked = membership_owners(cluster, node->cluster.layout, held->at.position);
         copy->other = membership_owners(

@@ -96,13 +96,14 @@ static bool treat(const struct step *step)
         step->driver->config.hint_bytes_max = 1;
     else if (how == FREE)
         subject(step)->knobs.free_bytes = (uint64_t)step->command.number << 10;
-    else if (how == FREEZE)
+    else if (how == FREEZE) {
         driver_freeze(step->driver, step->node,
                       step->driver->heap->now_us + step->command.number * UINT64_C(1000));
-    else if (how == CLOCK)
+    } else if (how == CLOCK) {
         subject(step)->skew_ms = step->command.number;
-    else if (how == STALL)
+    } else if (how == STALL) {
         subject(step)->knobs.sync_us_max = step->command.number * 1000;
+    }
     if (how == FREE)
         driver_tell_space(step->driver, step->node);
     if (how == START || how == JOIN || how == WIPE || how == RESTORE)

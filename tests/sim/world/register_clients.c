@@ -51,7 +51,7 @@ static void rest(struct sim_cluster *cluster, struct register_client *client)
     if (!cluster->registers.drawing)
         return;
     if (draw_chance(cluster, 700000))
-        pause_us += beat_us - cluster->heap.now_us % beat_us;
+        pause_us += beat_us - cluster->heap.now_us % MAX(beat_us, UINT64_C(1));
     plan(cluster, client, REGISTERS_NEXT, pause_us);
 }
 

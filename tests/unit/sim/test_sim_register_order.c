@@ -105,10 +105,10 @@ static void test_an_expiry_is_on_time_and_final(void **state)
     FITS(LEASE(1, 1), GET(3, 1, 0), CREATE(4, 2));
     MISFITS(LEASE(1, 1), CREATE(3, 2));
     MISFITS(LEASE(1, 1), GET(4, 1, 0));
-#define SLOW_LEASE OP(1, PUT, DONE, .version = 1, .ttl_ms = 1, .end_us = 9 * SECOND_US)
-    FITS(SLOW_LEASE, GET(2, 1, 0), ABSENT(3));
-    MISFITS(SLOW_LEASE, GET(2, 1, 0), ABSENT(3), GET(4, 1, 0));
-    MISFITS(SLOW_LEASE, GET(2, 1, 0), ABSENT(3), OP(4, TOUCH, DONE, .version = 2));
+#define SLOW_LEASE OP(1, PUT, DONE, .version = 1, .ttl_ms = 3500, .end_us = 9 * SECOND_US)
+    FITS(SLOW_LEASE, GET(4, 1, 0), ABSENT(5));
+    MISFITS(SLOW_LEASE, GET(4, 1, 0), ABSENT(5), GET(6, 1, 0));
+    MISFITS(SLOW_LEASE, GET(4, 1, 0), ABSENT(5), OP(6, TOUCH, DONE, .version = 2));
 }
 
 int main(void)
