@@ -176,13 +176,17 @@ assert reports.get('daily').value['text'] == 'newer'
 
 
 def test_the_recipes_work_as_written(cluster):
-    node = cluster.start('abc')[0]
+    node, *others = cluster.start('abc')
     for name, heading in {'names': '## Unique names', 'locks': '## Locks', 'counts': 'and quotas',
                           'rates': '## Rate limits', 'sessions': '## Sessions',
                           'baskets': '## A cart', 'views': '## Views and likes'}.items():
         python(cluster, f'{name}.py', snippet(RECIPES, 'python', heading))
     python(cluster, 'conflict.py', RECIPES_IN_CONFLICT)
     assert node.call('get', 'rates', 'ann', {'typed': True})['expires_ms']
+    for other in others:
+        other.kill()
+    cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
+    python(cluster, 'alone.py', cart.replace("('baskets')", "('baskets', w=1, pw=0, r=1)"))
 
 
 if __name__ == '__main__':
