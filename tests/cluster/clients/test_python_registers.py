@@ -280,7 +280,7 @@ def test_a_lock_is_renewed_and_its_loss_is_reported(cluster):
         kept, stolen, doubted = lock('kept', holder='ann'), lock('stolen', holder='ann'), lock('doubted')
         began = time.monotonic()
         fails('RuntimeError', 'in use', kept.acquire)
-        assert fails('Conflict', '', lock, 'kept', wait_ms=0).version >= kept.token
+        assert fails('Conflict', 'is held', lock, 'kept', wait_ms=0).version >= kept.token
         fails('BadRequest', '100 ms', lock, 'k', ttl_ms=10)
         db.registers.touch('b', 'doubted', ttl_ms=1500)  # like a renewal whose answer was lost
         db.registers.delete('b', 'stolen')
@@ -301,6 +301,24 @@ def test_a_lock_is_renewed_and_its_loss_is_reported(cluster):
         with contextlib.suppress(KeyError), db.lock('b', 'k'):
             db.registers.delete('b', 'k')
             raise KeyError('the release must not hide this')
+
+        def outage_after(errors):
+            """The put after `errors` is stored, but seems to fail."""
+            def attempt(lease):
+                if errors:
+                    raise errors.pop()
+                yield from real_try(lease)
+                if not stored:
+                    stored.append(lease.token)
+                    raise shoal.Timeout('timeout', 'no answer')
+            real_try, stored = shoal._lease.Lease._try, []
+            return mock.patch('shoal._lease.Lease._try', attempt)
+
+        outage = shoal.Unavailable('unavailable', 'no majority')
+        with outage_after([outage]):
+            fails('Unavailable', 'no majority', lock, 'waited')
+        with outage_after([outage, shoal.Conflict('conflict', '')]):
+            lock('waited', ttl_ms=HOUR_MS, wait_ms=20000).release()
 
         proxy.faults = {'register_touch': WITHHOLD}
         cut_off = lock('cut off', ttl_ms=600)

@@ -16,6 +16,7 @@ const TTL_MS_MIN = 100;
 const TRUSTED_SHARE = 0.9; // of the ttl; the rest is for late timers and the nodes' clocks
 const WATCH_MS = 250; // timers stop while the machine is suspended
 const RETRY_MS_MAX = 600; // long enough for an idle client to let the process end
+const TEMPORARY = ['unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'];
 
 /** @implements {Api} */
 export class Lock {
@@ -46,13 +47,21 @@ export class Lock {
     if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
     const lock = new Lock(registers, names, { timeout_ms: timeoutMs, ...settings });
     const until = now() + waitMs;
-    for (let round = 1; ; round++) {
+    for (let round = 1, foundHeld = false; ; round++) {
       signal?.throwIfAborted();
       try {
         await lock.#take();
         break;
-      } catch (error) {
-        if (!(error instanceof Conflict) || now() >= until) throw error;
+      } catch (cause) {
+        const error = /** @type {ShoalError} */ (cause);
+        if (error instanceof Conflict) {
+          if (lock.#inDoubt) await lock.#delete().catch(() => {}); // the holder may be an attempt that failed
+          [foundHeld, lock.#inDoubt] = [true, false];
+          if (now() >= until) throw errorOf('conflict', `the lock ${lock.#names.join('/')} is held`, error.details);
+        } else {
+          if (!(foundHeld && TEMPORARY.includes(error.code)) || now() >= until) throw error;
+          lock.#inDoubt = true;
+        }
       }
       await sleep(Math.max(Math.min(backoffMs(round), until - now()), 0));
     }
@@ -143,12 +152,16 @@ export class Lock {
     this.signal.throwIfAborted();
     this.#inDoubt ||= this.#renewing;
     try {
-      await this.#asHolder(now() + this.#timeoutMs, (options) => this.#registers.delete(...this.#names, options));
+      await this.#delete();
     } catch (error) {
       if (!(error instanceof Conflict)) throw error;
       this.#lose('its register has changed');
       throw this.#loss.signal.reason;
     }
+  }
+
+  #delete() {
+    return this.#asHolder(now() + this.#timeoutMs, (options) => this.#registers.delete(...this.#names, options));
   }
 
   /**

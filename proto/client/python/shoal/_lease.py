@@ -17,6 +17,7 @@ from ._system import now
 
 _RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9  # of the ttl, from when the last put or touch was sent
 _UNDO_S = 0.25
+_TEMPORARY = 'unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'
 
 
 class Lease:
@@ -42,12 +43,20 @@ class Lease:
 
     def acquire(self) -> Steps[None]:
         limit, waits = now() + self._options.get('wait_ms', math.inf) / 1000, pauses()
+        found_held = in_doubt = False
         while True:
             try:
                 return (yield from self._try())
-            except Conflict:
+            except Conflict as conflict:
+                if in_doubt:  # the holder may be an attempt that failed
+                    yield from self._undo()
+                found_held, in_doubt = True, False
                 if now() >= limit:
+                    raise error_of('conflict', f'{self._title()} is held', conflict.details) from None
+            except ShoalError as error:
+                if not (found_held and error.code in _TEMPORARY) or now() >= limit:
                     raise
+                in_doubt = True
             yield max(min(next(waits), limit - now()), 0)
 
     def renew(self, on_lost: Callable[[], object]) -> Steps[None]:
@@ -145,8 +154,11 @@ class Lease:
         self._loss = self._loss or (taken if isinstance(error, Conflict) else error.message)
 
     def _lost_error(self) -> ShoalError:
+        return error_of('lock_lost', f'{self._title()} is lost: {self._loss}')
+
+    def _title(self) -> str:
         bucket, key = (part.decode(errors='replace') for part in self._name)
-        return error_of('lock_lost', f'the lock {key!r} in {bucket!r} is lost: {self._loss}')
+        return f'the lock {key!r} in {bucket!r}'
 
 
 def _ending(request: Request, until: float) -> Request:
