@@ -152,8 +152,8 @@ static const char *certificate_fault(long result)
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
-        return "has a certificate from an unknown authority: the CA file lacks it, or the chain is "
-               "incomplete";
+        return "has a certificate from an unknown authority: no CA file was given for it, or the "
+               "chain is incomplete";
     default:
         return NULL;
     }

@@ -35,6 +35,8 @@ async function conditions() {
   const high = await registers.put('b', 'k', 'v', { afterVersion: 2 ** 40 });
   await rejects(registers.delete('b', 'k', { ifMatch: 1 }), conflict(high.version));
   await rejects(registers.put('b', 'k', 'v', { w: 1 }), /unknown option 'w'/);
+  await rejects(db.put('b', 'k', 'v', { ifAbsent: true }), /only registers/);
+  await rejects(db.add('b', 'k', 1, { min: 0 }), /only registers/);
   await rejects(registers.touch('b', 'k'), /ttlMs/);
 }
 
@@ -77,9 +79,22 @@ async function handles() {
 }
 
 async function waitingForALock() {
+  // An outage ends only a first attempt. The put that times out is stored.
+  const faults = ['unavailable', 'conflict', 'unavailable', 'timeout'];
+  const realPut = db.registers.put;
+  db.registers.put = async (...parameters) => {
+    const code = String(parameters[1]) === 'waited' && faults.shift();
+    const done = (!code || code === 'timeout') && await realPut.apply(db.registers, parameters);
+    if (code) throw code === 'conflict' ? new Conflict(code, '') : Object.assign(new Error(code), { code });
+    return done;
+  };
+  await rejects(db.lock('b', 'waited'), { code: 'unavailable' });
+  await (await db.lock('b', 'waited', { ttlMs: 3_600_000, waitMs: 20000 })).release();
+  db.registers.put = realPut;
+
   const first = await db.lock('b', 'lock', { ttlMs: 1000, holder: 'ann' });
   ok(await text('lock') === first.holder && first.holder.startsWith('ann '));
-  await rejects(db.lock('b', 'lock', { waitMs: 0 }), Conflict);
+  await rejects(db.lock('b', 'lock', { waitMs: 0 }), { name: 'Conflict', message: /is held/ });
   await rejects(db.lock('b', 'lock', { signal: AbortSignal.timeout(20) }), { name: 'TimeoutError' });
   const { token } = first;
   const next = db.lock('b', 'lock');

@@ -88,6 +88,7 @@ def check_mistakes(tool):
             ('register set b k', "not 'set'"), ('register put b k', 'one value'),
             ('register get b k v', 'too many'), ('register add b k', 'AMOUNT'),
             ('register add b k 1.5', 'integer'), (f'register add b k {2 ** 63}', 'integer'),
+            ('put b k v --if-absent', 'only registers'), ('counter add b k 1 --min 0', 'only registers'),
             ('register touch b k', '--ttl-ms'), ('register put b k v --max 1', '--max has no meaning'),
             ('register put b k v --if-absent --if-match 1', 'exclude'),
             ('register put b k v --if-match -1', 'from 0'), ('lock b k --', 'COMMAND'),

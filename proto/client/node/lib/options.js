@@ -10,6 +10,8 @@ const WRITE = [...READ, 'w', 'pw', 'dw', 'returnBody'];
 const INCREMENT = ['n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expiresMs', 'timeoutMs'];
 const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId', 'retry'];
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
+const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
+const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap'];
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger', 'tls', 'caFile', 'certificateFile',
     'keyFile', 'serverName'],
@@ -125,6 +127,9 @@ export function protocolOptions(method, options) {
   if (options === undefined || options === null) return result;
   for (const [name, value] of Object.entries(options)) {
     if (!KNOWN[method].includes(name)) {
+      if (CONDITIONS.includes(name) && PLAIN_WRITES.includes(method)) {
+        throw new TypeError(`unknown option '${name}'; only registers have conditions: use .registers`);
+      }
       throw new TypeError(`unknown option '${name}'; known: ${KNOWN[method].join(', ')}`);
     }
     // A delete that has lost its context would remove values that nobody has read.

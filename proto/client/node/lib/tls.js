@@ -7,7 +7,7 @@ import { checkServerIdentity, connect, createSecureContext } from 'node:tls';
 
 const FILE_BYTES_MAX = 1 << 20;
 const UNKNOWN_AUTHORITY =
-  'has a certificate from an unknown authority: the CA file lacks it, or the chain is incomplete';
+  'has a certificate from an unknown authority: no CA file was given for it, or the chain is incomplete';
 /** @type {Record<string, string>} */
 const FAULTS = {
   CERT_HAS_EXPIRED: 'has a certificate that has expired',

@@ -19,8 +19,8 @@ _ANSWER_BYTES_MAX = 64 << 20
 _ANSWER_VALUES_MAX = 1 << 17
 _RECORD_BYTES = 1 << 14
 _SEAL_BYTES = 1 << 16
-_UNKNOWN_AUTHORITY = ('has a certificate from an unknown authority: the CA file lacks it, or the chain '
-                      'is incomplete')
+_UNKNOWN_AUTHORITY = ('has a certificate from an unknown authority: no CA file was given for it, or the '
+                      'chain is incomplete')
 _CERTIFICATE_FAULTS = {  # by OpenSSL's X509_V_ERR_*
     9: 'has a certificate that is not valid yet: compare the clocks',
     10: 'has a certificate that has expired',

@@ -33,6 +33,8 @@ _KINDS: dict[str, type | tuple[type, ...]] = {
     'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
     'holder': str, 'expires_ms': int,
 }  # all others are bool
+_CONDITIONS = 'if_absent', 'if_exists', 'if_match', 'min', 'max'
+_PLAIN_WRITES = 'put', 'delete', 'update', 'add', 'change'
 _FOR_THE_READ = ReadOptions.__annotations__.keys() - {'explain'}
 
 
@@ -61,13 +63,16 @@ def check_options(method: str, options: Mapping[str, object]) -> Options:
     """Returns a copy without the options that are None."""
     checked: Options = {}
     for name, value in options.items():
+        if name in _CONDITIONS and method in _PLAIN_WRITES:
+            raise TypeError(f'unknown option {name!r}; only registers have conditions: use .registers')
         if name not in KNOWN[method]:
             raise TypeError(f'unknown option {name!r}; known: {", ".join(KNOWN[method])}')
         # A delete that has lost its context would remove values that nobody has read.
         if value is None and (method, name) != ('delete', 'context'):
             continue
         if not isinstance(value, _KINDS.get(name, bool)):
-            raise TypeError(f'option {name!r} cannot be {type(value).__name__}')
+            advice = '; give a datetime.timedelta, or milliseconds as ttl_ms' if name == 'ttl' else ''
+            raise TypeError(f'option {name!r} cannot be {type(value).__name__}{advice}')
         if isinstance(value, int) and not -1 << 63 <= value < 1 << 63:
             raise error_of('bad_request', f'option {name!r} is out of range')
         if isinstance(value, timedelta):

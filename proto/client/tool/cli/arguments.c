@@ -243,8 +243,14 @@ static bool check(struct arguments *arguments, flag_set seen)
     const struct command_text *command = &help_commands[arguments->command];
 
     for (unsigned i = 0; i < help_flag_count; i++) {
-        if ((seen & (flag_set)1 << i) && !(help_flags[i].commands & 1U << arguments->command))
-            return complain("--%s has no meaning for %s", help_flags[i].name, command->name);
+        const struct flag *flag = &help_flags[i];
+
+        if ((seen & (flag_set)1 << i) && !(flag->commands & 1U << arguments->command)) {
+            return complain("--%s has no meaning for %s%s", flag->name, command->name,
+                            flag->commands == 1U << COMMAND_REGISTER
+                                ? "; only registers have it: see shoal help register"
+                                : "");
+        }
     }
     if (arguments->positional_count < command->min ||
         (arguments->command == COMMAND_LOCK && !arguments->program))

@@ -37,7 +37,7 @@ static const char *advice(const struct shoal_reply *reply)
         {"unreachable", "does a node run there, and is it its client port (listen_client)? Name "
                         "others with --node or SHOAL_NODES"},
         {"unavailable", "ask for less (--r, --w, --pr, --pw), or try again when more nodes are up"},
-        {"incomplete", "try again, or take --notfound-ok"},
+        {"incomplete", "try again, or ask for less: --r 1"},
         {"timeout", "try again"},
         {"unknown", "read the key to see; repeating the put is safe with --request-id and --retry"},
         {"context_expired", "get the key again and use its new context"},
@@ -68,6 +68,8 @@ static const char *advice(const struct shoal_reply *reply)
     if (reply->method >= SHOAL_REGISTER_GET && reply->method <= SHOAL_REGISTER_ADD &&
         strcmp(code, "unavailable") == 0)
         return "try again when a majority of the owners is up";
+    if (reply->method == SHOAL_GET && strcmp(code, "incomplete") == 0)
+        return "try again, or ask for less: --r 1, or shoal get --notfound-ok";
     if (tool_lacks_types(reply))
         code = "unknown_method";
     if (reply->method == SHOAL_LIST && strcmp(code, "unavailable") == 0)
