@@ -74,7 +74,15 @@ struct horizon {
 };
 
 /* Why partitions must be compared before they vote on registers. A later one is graver. */
-enum doubt { DOUBT_NONE, DOUBT_EARLIER, DOUBT_CRASHED, DOUBT_COPIED, DOUBT_OLDER, DOUBT_LOST };
+enum doubt {
+    DOUBT_NONE,
+    DOUBT_EARLIER,
+    DOUBT_CUT,
+    DOUBT_CRASHED,
+    DOUBT_COPIED,
+    DOUBT_OLDER,
+    DOUBT_LOST
+};
 
 struct trust {
     enum doubt doubt; /* never DOUBT_LOST: `catching_up` says that */
@@ -341,6 +349,7 @@ void votes_tick(struct replica *replica);
 
 /* --- trust after a start --- */
 
+void trust_log_was_cut(struct replica *replica); /* recovery has found an unfinished write */
 void trust_greeted(struct replica *replica, const struct message *hello);
 /* How many partitions do not vote on registers yet, and why. */
 unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why);

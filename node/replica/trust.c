@@ -42,6 +42,16 @@ void trust_begin(struct replica *replica)
     }
 }
 
+/* Damage to the last synced write looks the same, and a reply may have relied on that write. */
+void trust_log_was_cut(struct replica *replica)
+{
+    assert(!replica->repair);
+    if (replica->trust.doubt != DOUBT_NONE || replica->env->config.trust_store)
+        return;
+    replica->trust.doubt = DOUBT_CUT;
+    replica_save_state(replica, false);
+}
+
 static void doubt_all(struct replica *replica)
 {
     replica->trust.doubt = DOUBT_OLDER;
@@ -101,6 +111,7 @@ const char *trust_explain(enum doubt doubt)
         [DOUBT_NONE] = "",
         [DOUBT_EARLIER] = "the store was not compared since an upgrade, a change of loops or of "
                           "owners, or a doubtful start" COMPARE OR_TRUST,
+        [DOUBT_CUT] = "the last write in the log is unfinished or damaged" COMPARE OR_TRUST,
         [DOUBT_CRASHED] = "the machine went down without a clean stop, or its disk is a "
                           "snapshot" COMPARE OR_TRUST,
         [DOUBT_COPIED] = "the store's files are copies" COMPARE OR_TRUST,

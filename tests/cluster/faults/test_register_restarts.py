@@ -44,6 +44,15 @@ def test_registers_go_on_in_a_rolling_restart_with_an_owner_down(cluster):
             wait_until(f'{node.name} serves', node.start().serves)
         assert [add(b, f'k{i}') for i in range(8)] == [count] * 8
 
+    b.kill()
+    log = max((path for path in b.data.rglob('*.log') if path.read_bytes().strip(b'\0')))
+    with open(log, 'r+b') as file:
+        file.seek(len(file.read().rstrip(b'\0')) - 1)
+        file.write(b'\0' + b'?' * 100)
+    assert 'unfinished or damaged' in wait_compared(b.start())
+    b.kill()
+    wait_until('b serves', b.start('--trust-store').serves)
+
     c.stop()
     c.settings['loops'] = 1
     assert 'change of loops' in wait_compared(c.start())

@@ -11,7 +11,7 @@
  *  - after the faults it is not usable, its copies differ, or it stays although it is deleted
  *
  * Some faults exceed what registers tolerate: a second loss of data before the first is repaired,
- * the loss of the only copy, damage that passes for an unfinished write, or a clock that is far
+ * the loss of the only copy, damage that leaves no trace, or a clock that is far
  * behind after a purge. From then on the affected key is *excused*, and only its stamps and its end
  * are checked. */
 #pragma once

@@ -131,15 +131,14 @@ static void forgive_losses(struct sim_cluster *cluster, unsigned key)
     held->losers = 0;
 }
 
-/* After a kill, damage to the last synced write passes for an unfinished write, and nobody learns
- * of the loss. */
+/* After a kill, damage that leaves no trace of the last synced write goes unnoticed. */
 static void check_unnoticed_damage(struct sim_cluster *cluster, struct register_key *held,
                                    const struct register_copy *copy)
 {
     struct store_status status;
 
     store_status(copy->part->node->replica.store, &status);
-    if (status.corrupt_bytes == 0 && copy->readable &&
+    if (status.corrupt_bytes == 0 && status.torn_bytes == 0 && copy->readable &&
         rank_of(held, &copy->view) < copy->synced_rank)
         excuse(cluster, (unsigned)(held - cluster->register_checker.keys),
                "damage has cut the log off");
