@@ -60,7 +60,8 @@ def check_repeats(nodes):
         assert node.call('register_add', 'b', 'sum', 5, {**options, 'retry': True}) == first
     old = {'request_id': new_id(1)}
     stale = refused('stale', 'too old', nodes[1].call, 'register_add', 'b', 'sum', 1, old)
-    unknown = refused('unknown', 'read it', nodes[1].call, 'register_add', 'b', 'sum', 1, {**old, 'retry': True})
+    old['retry'] = True
+    unknown = refused('unknown', 'read it', nodes[1].call, 'register_add', 'b', 'sum', 1, old)
     assert (stale.details['may_apply'], unknown.details['may_apply']) == (False, True)
     options = {'request_id': new_id(stale.details['after_ms'] + 1)}
     assert nodes[1].call('register_add', 'b', 'sum', 1, options)['value'] == 6
