@@ -144,7 +144,7 @@ static bool delete_beside_increment(struct sim_cluster *cluster)
 /* The key is purged and used again. An old context must not take the new increments. */
 static bool context_outlives_key(struct sim_cluster *cluster)
 {
-    return add(cluster, A, COUNTER) && add(cluster, A, COUNTER) && look(cluster, A) &&
+    return add(cluster, C, COUNTER) && add(cluster, A, COUNTER) && look(cluster, A) &&
            take(cluster, A, COUNTER) && cluster_purged(cluster) && add(cluster, B, COUNTER) &&
            take(cluster, C, COUNTER);
 }

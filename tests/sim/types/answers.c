@@ -121,7 +121,7 @@ static bool read_item(const struct types_key *key, unsigned kind, const msgpack_
     struct bytes bytes = {0};
     const int item = !name || unpack_bytes(name, &bytes) ? types_item_find(kind, bytes) : -1;
 
-    if (item < 0 || shown->items >> item & 1)
+    if (item < 0 || !value || shown->items >> item & 1)
         return false;
     shown->items |= 1U << item;
     if (kind_is_counter(kind))

@@ -86,8 +86,10 @@ static inline unsigned adds_next(const struct add_set *set, unsigned add)
     return TYPES_ADDS;
 }
 
+/* NOLINTBEGIN(bugprone-macro-parentheses) */
 #define ADDS_FOR_EACH(add, set)                                                                    \
     for (unsigned add = adds_next(set, 0); (add) < TYPES_ADDS; (add) = adds_next(set, (add) + 1))
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 struct types_op {
     enum rpc_method method;

@@ -33,7 +33,7 @@ static void plan(struct sim_cluster *cluster, const struct types_client *client,
 static void rest(struct sim_cluster *cluster, struct types_client *client)
 {
     const uint64_t beat_us =
-        MAX(cluster->types.style.beat_us, cluster->workload.slow ? SLOW_BEAT_US : 0U);
+        MAX(cluster->types.style.beat_us, cluster->workload.slow ? SLOW_BEAT_US : 1U);
 
     client->attempt++;
     if (cluster->types.drawing)

@@ -212,13 +212,14 @@ static void check_base(struct reading *reading, const struct tally_base *base)
     const uint64_t name = name_part(reading, base->through, UINT64_MAX, 0, 0);
     const struct part *first = map_get(&reading->held->parts, name);
 
-    if (!first)
+    if (!first) {
         (void)keep_part(
             reading, name,
             &(struct part){.since = base->since, .count = base->count, .total = base->total});
-    else if (first->since != base->since || first->count != base->count ||
-             first->total != base->total)
+    } else if (first->since != base->since || first->count != base->count ||
+               first->total != base->total) {
         reading->wrong = "two bases that end in the same epoch differ";
+    }
 }
 
 static void excuse(struct reading *reading)

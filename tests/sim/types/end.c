@@ -258,9 +258,10 @@ bool types_checker_end(struct sim_cluster *cluster)
 
 bool types_checker_erased(struct sim_cluster *cluster)
 {
-    for (unsigned key = 0; key < TYPES_KEYS; key++)
+    for (unsigned key = 0; key < TYPES_KEYS; key++) {
         if (cluster->types.deleted >> key & 1 &&
             hash_on(cluster, types_owner(cluster, key, 0), key))
             types_broken(cluster, key, "the key was deleted, and is not erased");
+    }
     return !cluster->checker.failed;
 }

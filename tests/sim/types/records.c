@@ -149,10 +149,11 @@ static void print_tally(const struct counter_tally *tally)
 {
     printf(" [%llu-%llu]:%llu", (unsigned long long)tally->base.since,
            (unsigned long long)tally->base.through, (unsigned long long)tally->base.count);
-    for (unsigned i = 0; i < tally->count; i++)
+    for (unsigned i = 0; i < tally->count; i++) {
         printf(" %llu/%04x:%llu", (unsigned long long)tally->shares[i].epoch,
                (unsigned)(tally->shares[i].actor & 0xffff),
                (unsigned long long)tally->shares[i].count);
+    }
 }
 
 static void print_record(const struct sim_cluster *cluster, unsigned machine, unsigned key,
