@@ -125,6 +125,14 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
     return false;
 }
 
+void writing_drop_expired(const struct requests *requests, struct object *object)
+{
+    /* Another member's clock must agree, so that one wrong clock destroys no sibling. */
+    const uint64_t wall_ms = MIN(requests->env->wall_ms, requests->peers->clocks.latest_ms);
+
+    (void)object_expire(object, wall_ms - MIN(wall_ms, (uint64_t)EXPIRED_MS));
+}
+
 /* Lets the operation change the object, and checks the result. REQUEST_WRITES: store it. */
 static enum request_next change_object(struct requests *requests, struct request *request,
                                        struct object_change *change)
@@ -133,8 +141,6 @@ static enum request_next change_object(struct requests *requests, struct request
     struct object *object = change->object;
     size_t bytes_before = object_value_bytes(object);
     unsigned count_before = object->version_count;
-    /* Another member's clock must agree, so that one wrong clock destroys no sibling. */
-    const uint64_t wall_ms = MIN(requests->env->wall_ms, requests->peers->clocks.latest_ms);
     enum request_next next;
 
     buffer_clear(&replica->news);
@@ -145,7 +151,7 @@ static enum request_next change_object(struct requests *requests, struct request
     next = request->operation->apply(requests, request, change);
     if (next != REQUEST_WRITES)
         return next;
-    (void)object_expire(object, wall_ms - MIN(wall_ms, (uint64_t)EXPIRED_MS));
+    writing_drop_expired(requests, object);
     if (!object_fits(object)) {
         return fail_local(
             requests, request, RPC_TOO_LARGE,

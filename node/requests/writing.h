@@ -30,6 +30,7 @@ struct request_writing {
 };
 
 enum request_next writing_start(struct requests *requests, struct request *request);
+void writing_drop_expired(const struct requests *requests, struct object *object);
 void writing_plan_read(struct requests *requests, struct request *request,
                        struct read_options *options);
 enum request_next writing_after_read(struct requests *requests, struct request *request);

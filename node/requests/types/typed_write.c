@@ -68,6 +68,8 @@ static uint64_t complete_epoch(const struct requests *requests, const struct req
 void typed_begin(struct requests *requests, const struct request *request,
                  const struct object_change *change, struct edit_rules *ret_rules)
 {
+    /* Before the edit, so that typed_end sees the twins that this makes idle. */
+    writing_drop_expired(requests, change->object);
     *ret_rules = (struct edit_rules){.seen = request->has_context ? &request->context : NULL,
                                      .actor = replica_actor_for(requests->replica, change->record),
                                      .id = request->writing.name,
