@@ -78,7 +78,7 @@ static struct register_outcome run(struct copy *copy, struct register_request re
     return outcome;
 }
 
-#define RUN(what, ...) run(copy, (struct register_request){.action = REGISTER_##what, __VA_ARGS__})
+#define RUN(...)       run(copy, (struct register_request){.action = REGISTER_##__VA_ARGS__})
 #define TEXT(text)     .value = bytes_of_string(text)
 #define MATCH(version) .condition = REGISTER_IF_MATCH, .match = (version)
 #define UNBOUNDED      .min = INT64_MIN, .max = INT64_MAX
