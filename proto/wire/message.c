@@ -5,6 +5,14 @@
 #include "proto/model/register.h"
 #include "proto/msgpack/read.h"
 
+/* With sanitizers, clang would take minutes for the inlined copies of each field's code. */
+#ifdef __has_feature
+#if __has_feature(address_sanitizer)
+#undef ALWAYS_INLINE
+#define ALWAYS_INLINE __attribute__((noinline))
+#endif
+#endif
+
 /* ROW(key on the wire, member of struct message, type, min, max). Keys ascend. A bound that depends
  * on the configuration is checked by the field's user. */
 #define FIELD_TABLE(ROW)                                                                           \
