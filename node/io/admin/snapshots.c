@@ -75,6 +75,7 @@ static struct metrics *sum_parts(const struct snapshots *snapshots, struct io_me
 {
     struct metrics *sum = mem_alloc(sizeof(*sum));
 
+    assert(snapshots->count > 0);
     for (unsigned i = 0; i < snapshots->count; i++) {
         struct snapshot *part = snapshots->parts[i];
 
