@@ -476,6 +476,7 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
 static int prepare(void *context, struct threads *threads, char *ret_error)
 {
     struct setup *setup = context;
+    int r;
 
     log_start_line(setup);
     log_sockets(setup);
@@ -485,7 +486,10 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
     if (setup->admin_address.port == 0)
         return 0;
     setup->admin = mem_alloc(sizeof(*setup->admin));
-    return open_admin(setup, threads->control_loop.ev, ret_error);
+    r = open_admin(setup, threads->control_loop.ev, ret_error);
+    if (r != 0)
+        snapshots_fini(&setup->snapshots);
+    return r;
 }
 
 static void end_process(void *context)
