@@ -81,15 +81,15 @@ static int join_record(struct replica *replica, const struct replica_op *op, str
 }
 
 struct after join_serve(struct replica *replica, const struct replica_op *op, int outcome,
-                        const struct store_record *found, uint64_t predecessor, struct bytes sent,
+                        const struct store_record *found, struct join_request join,
                         struct message *reply)
 {
     const bool absent = outcome == STORE_E_ABSENT;
     int r = replica_register_outcome(replica, op, outcome);
 
-    if (r == 0 && sent.size > 0)
-        r = join_record(replica, op, sent, found, reply);
-    else if (r == 0 && absent == (predecessor == 0) && op->item_hash == predecessor)
+    if (r == 0 && join.record.size > 0)
+        r = join_record(replica, op, join.record, found, reply);
+    else if (r == 0 && absent == (join.predecessor == 0) && op->item_hash == join.predecessor)
         reply->flags |= MESSAGE_AGREED;
     reply->outcome = replica_outcome(replica, r);
     if (r != 0) {

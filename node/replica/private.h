@@ -30,11 +30,17 @@ void replica_count_unsent(struct replica *replica, struct replica_op *op, uint64
 /* serve.c: frees those of the chain that are peers' operations. */
 void serve_free_ops(struct replica_op *op);
 
+/* What a proposer has sent. */
+struct join_request {
+    uint64_t predecessor;
+    struct bytes record; /* empty for a read */
+};
+
 /* join.c. The first is a `skips_read`. The second completes the reply, and returns what that must
  * wait for. */
 bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent);
 struct after join_serve(struct replica *replica, const struct replica_op *op, int outcome,
-                        const struct store_record *found, uint64_t predecessor, struct bytes sent,
+                        const struct store_record *found, struct join_request join,
                         struct message *reply);
 
 /* hint_intake.c: a hint arrived on this link; adds the sender's credit to the reply. */
