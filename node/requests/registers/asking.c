@@ -45,29 +45,34 @@ bool asking_reaches_quorum(const struct requests *requests, const struct place *
     return round_is_quorum(&round, reachable_owners(requests, place));
 }
 
+/* Takes and returns owners by bit. */
+static uint32_t cheapest_owner(const struct requests *requests, const struct place *place,
+                               uint32_t owners)
+{
+    uint64_t least = UINT64_MAX;
+    uint32_t best = owners & -owners;
+
+    for (; owners; owners &= owners - 1) {
+        const struct peer *peer = requests_peer(requests, place, (unsigned)__builtin_ctz(owners));
+        const uint64_t cost = peer->behind ? UINT64_MAX : peer_cost(requests->peers, peer);
+
+        if (cost < least) {
+            least = cost;
+            best = owners & -owners;
+        }
+    }
+    return best;
+}
+
 /* The cheapest other owners that make a quorum with this node. */
 static uint32_t enough_owners(const struct requests *requests, const struct proposer *proposer)
 {
     const uint32_t self = UINT32_C(1) << proposer->place.self;
-    uint32_t left = reachable_owners(requests, &proposer->place) & ~self, chosen = 0;
+    const uint32_t others = reachable_owners(requests, &proposer->place) & ~self;
+    uint32_t chosen = 0;
 
-    while (left && !round_is_quorum(&proposer->round, chosen | self)) {
-        uint64_t least = UINT64_MAX;
-        uint32_t best = left & -left;
-
-        for (uint32_t rest = left; rest; rest &= rest - 1) {
-            const struct peer *peer =
-                requests_peer(requests, &proposer->place, (unsigned)__builtin_ctz(rest));
-            const uint64_t cost = peer->behind ? UINT64_MAX : peer_cost(requests->peers, peer);
-
-            if (cost < least) {
-                least = cost;
-                best = rest & -rest;
-            }
-        }
-        chosen |= best;
-        left &= ~best;
-    }
+    while (chosen != others && !round_is_quorum(&proposer->round, chosen | self))
+        chosen |= cheapest_owner(requests, &proposer->place, others & ~chosen);
     return chosen;
 }
 
