@@ -33,7 +33,8 @@ static void use(struct object *object)
 
     assert(object_compare(object, object) == OBJECT_EQUAL);
     assert(object_shown(object, 1000, false, shown) <= object->version_count);
-    assert(object_shown(object, 1000, true, shown) <= 1);
+    for (unsigned i = object_shown(object, 1000, true, shown); i > 1; i--)
+        assert(version_is_item(shown[i - 1])); /* one plain winner, then one item of each type */
     mem_free(shown);
     (void)object_digest(object, tree_key, bytes_of(NULL, 0), bytes_of(NULL, 0));
 
