@@ -120,8 +120,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (!reader.failed && decode(&a, first) && decode(&b, reader.rest))
         join(&a, &b);
-    if (decode(&a, bytes_of(data, size)))
-        use(&a);
+    if (decode(&a, bytes_of(data, size))) {
+        /* As in a merge: that drops surplus traces, and the versions that a trace makes dead. */
+        object_clear(&b);
+        object_join(&b, &a);
+        use(&b);
+    }
     use_register(bytes_of(data, size));
     return 0;
 }
