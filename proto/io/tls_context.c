@@ -93,19 +93,20 @@ static BIO *read_pem(const char *path, char *ret_error)
         got = BIO_read(file, text.data + text.size, (int)(FILE_SIZE_MAX + 1 - text.size));
         text.size += (size_t)MAX(got, 0);
     }
-    if (text.size == 0)
+    if (text.size == 0) {
         refuse(ret_error, "%s %s%s", path, errno ? "cannot be read: " : "is empty",
                errno ? strerror(errno) : "");
-    else if (text.size > FILE_SIZE_MAX)
+    } else if (text.size > FILE_SIZE_MAX) {
         refuse(ret_error, "%s is larger than 1 MiB", path);
-    else if (text_file_is_utf16(buffer_bytes(&text)))
+    } else if (text_file_is_utf16(buffer_bytes(&text))) {
         refuse(ret_error, "%s " TEXT_FILE_UTF16, path);
-    else if (text.size > 1 && text.data[0] == 0x30 && text.data[1] >= 0x80)
+    } else if (text.size > 1 && text.data[0] == 0x30 && text.data[1] >= 0x80) {
         refuse(ret_error, "%s is binary (DER or PKCS #12): convert it to PEM", path);
-    else if ((clean = BIO_new(BIO_s_secmem())))
+    } else if ((clean = BIO_new(BIO_s_secmem()))) {
         copy_clean(buffer_bytes(&text), clean);
-    else
+    } else {
         refuse(ret_error, "%s cannot be read: out of memory", path);
+    }
     explicit_bzero(text.data, text.size);
     return clean;
 }

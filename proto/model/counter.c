@@ -75,6 +75,7 @@ static void drop_shares_before(struct counter_tally *tally, uint64_t epoch)
 {
     const unsigned old = share_index(tally, &(struct share){.epoch = epoch});
 
+    assert(old == 0 || tally->shares);
     tally->count -= old;
     if (old > 0)
         memmove(tally->shares, tally->shares + old, tally->count * sizeof(*tally->shares));

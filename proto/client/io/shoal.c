@@ -259,15 +259,16 @@ static void send_records(struct shoal *shoal, struct connection *connection)
     for (;;) {
         struct bytes output = client_output(&shoal->client, connection->link);
         ssize_t sent;
+        bool seals;
 
         output.size = MIN(output.size, (size_t)SEAL_SIZE);
-        if (tls->wire.size == 0 && output.size > 0 && !tls->shaking) {
-            if (tls_seal(tls->stream, output, &tls->wire) != 0) {
-                give_up(shoal, connection, tls_failure(tls->stream));
-                return;
-            }
-            client_sent(&shoal->client, connection->link, output.size, shoal_now_us());
+        seals = tls->wire.size == 0 && output.size > 0 && !tls->shaking;
+        if (seals && tls_seal(tls->stream, output, &tls->wire) != 0) {
+            give_up(shoal, connection, tls_failure(tls->stream));
+            return;
         }
+        if (seals)
+            client_sent(&shoal->client, connection->link, output.size, shoal_now_us());
         if (tls->wire.size == 0)
             break;
         sent = send(connection->fd, tls->wire.data, tls->wire.size, MSG_NOSIGNAL);
