@@ -35,6 +35,12 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
     peers_close(&node->peers);
 }
 
+static void take_progress(struct node *node, struct bytes bytes)
+{
+    assert(bytes.size <= sizeof(node->progress));
+    memcpy(&node->progress, bytes.data, bytes.size);
+}
+
 void receive_control(struct node *node, const struct event *event)
 {
     struct bytes bytes;
@@ -71,8 +77,7 @@ void receive_control(struct node *node, const struct event *event)
         cluster_note_refusal(&node->cluster, &note, bytes);
         break;
     case NOTE_PROGRESS:
-        assert(bytes.size <= sizeof(node->progress));
-        memcpy(&node->progress, bytes.data, bytes.size);
+        take_progress(node, bytes);
         break;
     case NOTE_ANSWER:
         receive_answer(node, &note, bytes);
