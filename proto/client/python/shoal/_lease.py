@@ -36,7 +36,7 @@ class Lease:
         self._loss = ''  # its reason
 
     def lost(self) -> bool:
-        """Once true it stays true, whatever a late renewal achieves."""
+        """Once true it stays true, even if a late renewal succeeds."""
         if self.token and not (self._loss or self.ended) and now() >= self._sent + _LOST_AFTER * self._ttl:
             self._loss = 'it was not renewed in time'
         return bool(self._loss)

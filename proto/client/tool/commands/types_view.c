@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How `shoal get` shows counters, sets and maps to people. Each item takes one line, whatever its
- * bytes are. */
+ * How `shoal get` shows counters, sets and maps to people. Each item takes one line, even if it
+ * contains line breaks. */
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/cli/wait.h"
