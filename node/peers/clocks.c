@@ -34,6 +34,7 @@ void peer_clock_sample(struct peers *peers, struct peer *peer, const struct mess
                        uint64_t asked_ms)
 {
     assert(answer->kind == MESSAGE_HELLO || answer->kind == MESSAGE_PONG);
+    round_trip_add(&peer->round_trip, peers->env->now_ms - asked_ms);
     if (answer->clock_ms)
         remote_clock_sample(&peer->clock, answer->clock_ms, asked_ms, peers->env->now_ms);
     peer->told_wall_ms = answer->wall_ms;

@@ -39,7 +39,8 @@ static void check_silence(struct peers *peers, struct peer *peer)
                     peer->id, peer_name(peers, peer));
         calls_report(peers, &peer->interactive, ARRIVAL_DOWN);
     }
-    if (quiet || peer->interactive.down || remote_clock_due(&peer->clock, peers->env->now_ms))
+    if (quiet || peer->interactive.down || remote_clock_due(&peer->clock, peers->env->now_ms) ||
+        round_trip_unconfirmed(&peer->round_trip))
         (void)lane_ping(peers, &peer->interactive, 0);
     if (peer->interactive.down && peer->interactive.greeted &&
         peer->interactive.heard_awake_ms + LINK_SILENCE_MS <= peers->awake_ms)

@@ -8,6 +8,7 @@
 #include "node/base/latency.h"
 #include "node/base/map.h"
 #include "node/cluster/cluster.h"
+#include "proto/base/round_trip.h"
 #include "proto/wire/remote_clock.h"
 
 #include <sys/queue.h>
@@ -63,9 +64,10 @@ struct peer {
     struct address address;
     uint64_t features; /* of its hello */
     struct latency latency;
-    struct lane interactive;    /* for calls that a client waits for */
-    struct lane bulk;           /* for hints, read repair and anti-entropy */
-    uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
+    struct round_trip round_trip; /* from hellos and pings */
+    struct lane interactive;      /* for calls that a client waits for */
+    struct lane bulk;             /* for hints, read repair and anti-entropy */
+    uint64_t orphaned_awake_ms;   /* when the interactive link was last missing */
     struct remote_clock clock;
     struct peer_wall wall;
     uint64_t told_wall_ms, told_awake_ms; /* the Unix time that it told last (0: none), and when */
@@ -212,6 +214,12 @@ static inline void peer_set_behind(struct peer *peer, bool behind)
 {
     assert(!peer->local);
     peer->behind = behind;
+}
+
+/* The network's share of a call to the peer, without queues and disks. 0: not known, or NULL. */
+static inline uint64_t peer_round_trip_ms(const struct peer *peer)
+{
+    return peer ? peer->round_trip.ms : 0;
 }
 
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
