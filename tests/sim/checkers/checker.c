@@ -63,7 +63,7 @@ void checker_written(struct checker *checker, unsigned machine, unsigned loop, u
                      struct bytes bytes)
 {
     struct checker_unsynced *list = &checker->unsynced[machine][loop];
-    uint8_t bit = (uint8_t)(1U << machine);
+    uint16_t bit = (uint16_t)(1U << machine);
     unsigned number;
     size_t at = 0;
 
@@ -88,7 +88,7 @@ void checker_written(struct checker *checker, unsigned machine, unsigned loop, u
 void checker_synced(struct checker *checker, unsigned machine, unsigned loop, uint64_t change)
 {
     struct checker_unsynced *list = &checker->unsynced[machine][loop];
-    uint8_t bit = (uint8_t)(1U << machine);
+    uint16_t bit = (uint16_t)(1U << machine);
     unsigned kept = 0;
 
     for (unsigned i = 0; i < list->count; i++) {
@@ -98,7 +98,7 @@ void checker_synced(struct checker *checker, unsigned machine, unsigned loop, ui
             list->values[kept++] = list->values[i];
             continue;
         }
-        value->unsynced &= (uint8_t)~bit;
+        value->unsynced &= (uint16_t)~bit;
         value->synced |= bit;
     }
     list->count = kept;
@@ -115,7 +115,7 @@ void checker_doubted(struct checker *checker, unsigned machine, unsigned loop)
 
 /* A delete leaves no bytes that could be recognized, nor does a put at a node that has its
  * successor already: such copies are judged by time. */
-static void lose_writes(struct checker *checker, uint8_t bit, bool wiped, uint64_t silent_since_us)
+static void lose_writes(struct checker *checker, uint16_t bit, bool wiped, uint64_t silent_since_us)
 {
     for (unsigned i = 0; i < checker->ledger.op_count; i++) {
         struct op *op = &checker->ledger.ops[i];
@@ -127,7 +127,7 @@ static void lose_writes(struct checker *checker, uint8_t bit, bool wiped, uint64
                                       ledger_may_be_gone(&checker->ledger, op->value));
 
         if (wiped)
-            op->wiped |= (uint8_t)(bit & checker_ever_owners(checker, op->key));
+            op->wiped |= (uint16_t)(bit & checker_ever_owners(checker, op->key));
         if (unseen && (wiped || recent))
             op->lost |= bit;
         if (silent_since_us > 0 && (op->lost | value->lost) & bit)
@@ -136,13 +136,13 @@ static void lose_writes(struct checker *checker, uint8_t bit, bool wiped, uint64
 }
 
 /* What was not synced is gone. */
-static void lose_values(struct checker *checker, struct checker_unsynced *list, uint8_t bit)
+static void lose_values(struct checker *checker, struct checker_unsynced *list, uint16_t bit)
 {
     for (unsigned i = 0; i < list->count; i++) {
         struct value *value = &checker->ledger.values[list->values[i]];
 
         value->lost |= bit;
-        value->unsynced &= (uint8_t)~bit;
+        value->unsynced &= (uint16_t)~bit;
     }
     list->count = 0;
 }
@@ -150,7 +150,7 @@ static void lose_values(struct checker *checker, struct checker_unsynced *list, 
 static void lose_copies(struct checker *checker, unsigned machine, bool wiped,
                         uint64_t silent_since_us)
 {
-    uint8_t bit = (uint8_t)(1U << machine);
+    uint16_t bit = (uint16_t)(1U << machine);
 
     for (unsigned i = 1; wiped && i < checker->ledger.value_count; i++) {
         struct value *value = &checker->ledger.values[i];
@@ -167,7 +167,7 @@ static void lose_copies(struct checker *checker, unsigned machine, bool wiped,
 void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_t silent_since_us)
 {
     for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
-        lose_values(checker, &checker->unsynced[machine][loop], (uint8_t)(1U << machine));
+        lose_values(checker, &checker->unsynced[machine][loop], (uint16_t)(1U << machine));
     lose_copies(checker, machine, wiped, silent_since_us);
 }
 
@@ -177,7 +177,7 @@ void checker_survived(struct checker *checker, unsigned machine, const struct ob
         const unsigned value = ledger_value_find(&checker->ledger, object->versions[i].value);
 
         if (value)
-            checker->ledger.values[value].synced |= (uint8_t)(1U << machine);
+            checker->ledger.values[value].synced |= (uint16_t)(1U << machine);
     }
 }
 
@@ -292,7 +292,7 @@ static void note_owned(struct checker *checker, unsigned key, unsigned machine,
         struct mint *mint = ledger_mint_find(&checker->ledger, key, object->versions[i].dot);
 
         if (mint)
-            mint->owned |= (uint8_t)(1U << machine);
+            mint->owned |= (uint16_t)(1U << machine);
     }
 }
 

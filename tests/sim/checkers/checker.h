@@ -38,15 +38,15 @@ struct checker {
     struct ledger ledger;
     struct cluster_keys keys;
     const uint64_t *now_us;
-    uint8_t owners[LEDGER_KEYS];       /* machines, by bit; 0: no layout yet */
-    uint8_t other_owners[LEDGER_KEYS]; /* those of any layout so far */
+    uint16_t owners[LEDGER_KEYS];       /* machines, by bit; 0: no layout yet */
+    uint16_t other_owners[LEDGER_KEYS]; /* those of any layout so far */
     struct version_vector held[LEDGER_KEYS]
                               [LEDGER_NODES]; /* all that a machine has stored as an owner */
     struct version_vector on_disk[LEDGER_KEYS]
                                  [LEDGER_NODES]; /* its versions, written since its last loss */
     uint64_t horizons[LEDGER_NODES];             /* the latest that a machine has had */
-    uint8_t outsiders; /* machines that were given up or restored, and may serve in an old epoch */
-    uint8_t doomed;    /* machines that were given up, and that some member may still listen to */
+    uint16_t outsiders; /* machines that were given up or restored, and may serve in an old epoch */
+    uint16_t doomed;    /* machines that were given up, and that some member may still listen to */
     unsigned copies_lacking; /* of n_max, in the smallest layout so far */
     unsigned n_max;
     uint64_t epoch_ms; /* the Unix time at which the run began */

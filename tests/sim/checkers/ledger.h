@@ -13,7 +13,7 @@
 
 enum {
     LEDGER_KEYS = 12,
-    LEDGER_NODES = 8,
+    LEDGER_NODES = 16,
     LEDGER_LOOPS = 3,      /* of a node */
     LEDGER_OWNERS_MAX = 5, /* of one key */
     LEDGER_CODE_SIZE = 24,
@@ -68,10 +68,10 @@ struct op {
     struct context covers;
     char code[LEDGER_CODE_SIZE]; /* when it failed */
     struct due *due;             /* gets, while open: the key's when it began */
-    uint8_t outsiders;  /* machines that may have served it after the cluster left them behind */
-    uint8_t wiped;      /* owners that have lost their store since it began, by bit */
+    uint16_t outsiders; /* machines that may have served it after the cluster left them behind */
+    uint16_t wiped;     /* owners that have lost their store since it began, by bit */
     bool lost_silently; /* perhaps, by a node that still votes */
-    uint8_t lost;       /* machines whose copy without a value may have been destroyed, by bit */
+    uint16_t lost;      /* machines whose copy without a value may have been destroyed, by bit */
 };
 
 struct mint { /* one time that a put was carried out */
@@ -79,7 +79,7 @@ struct mint { /* one time that a put was carried out */
     struct request_id id; /* as it is stored */
     uint64_t at_us;
     uint64_t expires_ms; /* Unix time; 0: never */
-    uint8_t owned;       /* the machines that have stored it, other than as a hint */
+    uint16_t owned;      /* the machines that have stored it, other than as a hint */
     bool purged;         /* it was replaced, and an owner may have forgotten that */
 };
 
@@ -88,9 +88,9 @@ struct value {
     size_t size;
     unsigned mint_count;
     struct mint *mints;           /* oldest first */
-    uint8_t written, synced;      /* machines that ever had it on disk, by bit */
-    uint8_t unsynced;             /* machines that have it, but not safely */
-    uint8_t lost, lost_synced;    /* machines whose copy (synced copy) may have been destroyed */
+    uint16_t written, synced;     /* machines that ever had it on disk, by bit */
+    uint16_t unsynced;            /* machines that have it, but not safely */
+    uint16_t lost, lost_synced;   /* machines whose copy (synced copy) may have been destroyed */
     uint64_t write[LEDGER_NODES]; /* the change that brought it, while it is not synced */
 };
 

@@ -107,7 +107,7 @@ static void learn_owners(struct sim_cluster *cluster, const struct epoch *epoch)
     checker_layout_has(&cluster->checker, MIN(epoch->from->owner_count, epoch->to->owner_count));
     for (unsigned key = 0; key < LEDGER_KEYS; key++)
         cluster->checker.other_owners[key] |=
-            (uint8_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
+            (uint16_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
 }
 
 static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
@@ -167,7 +167,7 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
     membership->entered_us = cluster->heap.now_us;
     membership->ever_listed |= membership->listed;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
-        cluster->checker.owners[key] = (uint8_t)owners_of(cluster, epoch_read_layout(epoch), key);
+        cluster->checker.owners[key] = (uint16_t)owners_of(cluster, epoch_read_layout(epoch), key);
         cluster->first_owner[key] =
             membership_owner(cluster, epoch_read_layout(epoch), position_of(cluster, key), 0);
     }
@@ -280,7 +280,7 @@ void membership_on_erasing(void *context, const struct driver_part *part,
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);
         owners =
-            (uint8_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
+            (uint16_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
         if (owners >> node & 1)
             continue; /* a purge */
         if (cluster->options.log)

@@ -9,9 +9,9 @@ void checker_sent(struct checker *checker, struct op *op, unsigned receivers)
 {
     const unsigned outsiders = receivers & checker->outsiders ? checker->outsiders : 0;
 
-    op->outsiders |= (uint8_t)outsiders;
-    op->lost |= (uint8_t)(outsiders | checker->doomed);
-    op->wiped |= (uint8_t)((outsiders | checker->doomed) & checker_ever_owners(checker, op->key));
+    op->outsiders |= (uint16_t)outsiders;
+    op->lost |= (uint16_t)(outsiders | checker->doomed);
+    op->wiped |= (uint16_t)((outsiders | checker->doomed) & checker_ever_owners(checker, op->key));
 }
 
 void checker_set_outsiders(struct checker *checker, unsigned outsiders, unsigned doomed)
@@ -21,8 +21,8 @@ void checker_set_outsiders(struct checker *checker, unsigned outsiders, unsigned
     for (unsigned i = 0; i < LEDGER_NODES; i++)
         if ((checker->doomed & ~doomed) >> i & 1) /* hints went to it until now */
             checker_given_up(checker, i);
-    checker->outsiders = (uint8_t)outsiders;
-    checker->doomed = (uint8_t)doomed;
+    checker->outsiders = (uint16_t)outsiders;
+    checker->doomed = (uint16_t)doomed;
     for (unsigned i = 0; added && i < checker->ledger.op_count; i++)
         if (checker->ledger.ops[i].state == OP_OPEN)
             checker_sent(checker, &checker->ledger.ops[i], added);

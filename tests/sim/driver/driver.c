@@ -6,12 +6,14 @@
 #include <stdio.h>
 
 const char driver_cluster_name[] = "simulated";
-static const char *const names[DRIVER_NODES] = {"alpha",   "beta", "gamma", "delta",
-                                                "epsilon", "zeta", "eta",   "theta"};
+static const char *const names[DRIVER_NODES] = {
+    "alpha", "beta",  "gamma",  "delta", "epsilon", "zeta", "eta",     "theta",
+    "iota",  "kappa", "lambda", "mu",    "nu",      "xi",   "omicron", "pi"};
 
 enum {
     WALL_MS = 1700000000, /* seconds: the wall clock when the run begins */
     IDLE_TICKS_MAX = 1000,
+    FIRST_CLONE_HOST = 108,
 };
 
 bool driver_running(const struct driver *driver, unsigned machine)
@@ -63,7 +65,7 @@ bool driver_frozen(const struct driver *driver, const struct machine *machine)
     return machine->frozen_until_us > driver->heap->now_us;
 }
 
-static void init_parts(struct driver *driver, struct machine *machine)
+static void init_parts(struct machine *machine, struct prng *prng)
 {
     for (unsigned i = 0; i < DRIVER_PARTS_MAX; i++) {
         struct driver_part *part = &machine->parts[i];
@@ -72,13 +74,15 @@ static void init_parts(struct driver *driver, struct machine *machine)
         part->number = i;
         part->writes_end = &part->writes;
         part->mail_end = &part->mail;
-        disk_init(&part->disk, prng_next(&driver->prng));
+        disk_init(&part->disk, prng_next(prng));
     }
 }
 
 void driver_init(struct driver *driver, struct heap *heap, struct network *network,
                  const struct driver_config *config, uint64_t seed)
 {
+    struct prng further = {.state = ~seed}; /* machines that few runs use draw apart */
+
     *driver = (struct driver){.heap = heap,
                               .network = network,
                               .config = *config,
@@ -92,21 +96,23 @@ void driver_init(struct driver *driver, struct heap *heap, struct network *netwo
     network_take_down(network, DRIVER_NOWHERE, NETWORK_POWERED_OFF);
     for (unsigned i = 0; i < DRIVER_MACHINES; i++) {
         struct machine *machine = &driver->machines[i];
+        const unsigned node = i % DRIVER_NODES;
+        struct prng *prng = node < DRIVER_FEW_NODES ? &driver->prng : &further;
 
         machine->index = i;
-        machine->id = prng_next(&driver->prng) | 1;
-        machine->clock_us = (1 + prng_below(&driver->prng, 1000000)) * 1000;
+        machine->id = prng_next(prng) | 1;
+        machine->clock_us = (1 + prng_below(prng, 1000000)) * 1000;
         machine->inbox_end = &machine->inbox;
-        machine->loops = config->loops[i % DRIVER_NODES];
-        machine->name = names[i % DRIVER_NODES];
-        if (i % DRIVER_NODES < config->nodes)
-            machine->host = (uint8_t)(i < DRIVER_NODES ? 1 + i : 100 + i);
+        machine->loops = config->loops[node];
+        machine->name = names[node];
+        if (node < config->nodes)
+            machine->host = (uint8_t)(node + (i == node ? 1 : FIRST_CLONE_HOST));
         for (unsigned seed_at = 0; seed_at < DRIVER_NODES; seed_at++)
-            machine->seeds[seed_at] = i - i % DRIVER_NODES + seed_at;
+            machine->seeds[seed_at] = i - node + seed_at;
         assert(machine->loops >= 1 && machine->loops <= DRIVER_LOOPS_MAX);
-        init_parts(driver, machine);
+        init_parts(machine, prng);
         (void)snprintf(machine->boot_id, sizeof(machine->boot_id), "boot-%u-%016llx", i,
-                       (unsigned long long)prng_next(&driver->prng));
+                       (unsigned long long)prng_next(prng));
         network_take_down(network, i, NETWORK_KILLED);
     }
 }

@@ -18,7 +18,8 @@
 #include "tests/sim/world/network.h"
 
 enum {
-    DRIVER_NODES = 8,                   /* at most, in the whole run */
+    DRIVER_NODES = 16,                  /* at most, in the whole run */
+    DRIVER_FEW_NODES = 8,               /* the same in a run without regions */
     DRIVER_MACHINES = 2 * DRIVER_NODES, /* the nodes, then their clones */
     DRIVER_NOWHERE = DRIVER_MACHINES,   /* the endpoint of addresses that no machine has: silent */
     DRIVER_ENDPOINTS,                   /* those of clients follow */
@@ -173,6 +174,7 @@ struct driver_hooks {
 
 struct driver_config {
     unsigned nodes, partitions, n_max, zones;
+    unsigned nodes_max; /* DRIVER_FEW_NODES or DRIVER_NODES */
     uint64_t segment_bytes, hint_bytes_max;
     uint32_t epoch_ms;            /* as in struct node_config */
     uint32_t turn_us_max;         /* how long a turn may collect events */

@@ -262,7 +262,7 @@ unsigned driver_add(struct driver *driver)
 {
     const unsigned index = driver->nodes++;
 
-    assert(index < DRIVER_NODES);
+    assert(index < driver->config.nodes_max);
     driver->machines[index].key_step = driver->machines[__builtin_ctz(driver->members)].key_step;
     driver_move(driver, index);
     return index;

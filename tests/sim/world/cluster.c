@@ -126,10 +126,11 @@ static void draw_loops(struct sim_cluster *cluster, struct driver_config *config
 {
     bool several = prng_chance(&cluster->prng, 500000);
 
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < DRIVER_FEW_NODES; i++) {
         config->loops[i] = several ? 1 + (unsigned)prng_below(&cluster->prng, DRIVER_LOOPS_MAX) : 1;
         if (cluster->options.loops > 0)
             config->loops[i] = cluster->options.loops;
+        config->loops[DRIVER_FEW_NODES + i] = config->loops[i];
     }
     if (several && prng_chance(&cluster->prng, 500000))
         config->reshard_per_million = 300000;
@@ -143,6 +144,7 @@ static void draw_driver(struct sim_cluster *cluster, struct driver_config *confi
     static const uint64_t nodes[] = {3, 3, 4, 5, 5, 5};
 
     *config = (struct driver_config){
+        .nodes_max = DRIVER_FEW_NODES,
         .partitions = 16,
         .zones = (unsigned)pick(&cluster->prng, zones, ARRAY_SIZE(zones)),
         .segment_bytes = pick(&cluster->prng, segments, ARRAY_SIZE(segments)),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A simulated cluster: up to eight whole nodes, clients, faults and checkers over one heap and
+ * A simulated cluster: up to 16 whole nodes, clients, faults and checkers over one heap and
  * one network, everything from one seed. sim_cluster (cluster_main.c) runs scripted scenarios
  * (scenario.h) and random ones. */
 #pragma once

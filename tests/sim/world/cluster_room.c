@@ -67,7 +67,7 @@ bool cluster_grow_when_full(struct sim_cluster *cluster)
     unsigned node;
 
     /* With four copies, a new zone can force an old member to take partitions. */
-    if (cluster->driver.nodes == DRIVER_NODES || cluster->n_max > 3)
+    if (cluster->driver.nodes == cluster->driver.config.nodes_max || cluster->n_max > 3)
         return true;
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
         set_free(cluster, i, left);

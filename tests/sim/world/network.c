@@ -48,7 +48,9 @@ void network_init(struct network *network, struct heap *heap, unsigned endpoints
         .streams_count = 1,
         .sent_datagrams = mem_alloc(endpoints * sizeof(uint64_t)),
         .sent_bytes = mem_alloc(endpoints * sizeof(uint64_t)),
+        .sites = mem_alloc(endpoints),
     };
+    memset(network->sites, NETWORK_ANYWHERE, endpoints);
     network_set_all(network, &network_lan);
 }
 
@@ -64,6 +66,7 @@ void network_fini(struct network *network)
     mem_free(network->streams);
     mem_free(network->sent_datagrams);
     mem_free(network->sent_bytes);
+    mem_free(network->sites);
     *network = (struct network){0};
 }
 
@@ -108,6 +111,36 @@ bool network_is_down(const struct network *network, unsigned endpoint)
     assert(endpoint < network->endpoints);
 
     return network->down[endpoint] != 0;
+}
+
+/* NULL: the two endpoints are near each other. */
+static struct network_line *line_between(struct network *network, unsigned from, unsigned to)
+{
+    const unsigned here = network->sites[from], there = network->sites[to];
+
+    if (here == there || here == NETWORK_ANYWHERE || there == NETWORK_ANYWHERE)
+        return NULL;
+    return &network->lines[here][there];
+}
+
+static bool is_blocked(struct network *network, unsigned from, unsigned to)
+{
+    const struct network_line *line = line_between(network, from, to);
+
+    return network_between(network, from, to)->blocked || (line && line->cut);
+}
+
+/* When these bytes have crossed their line, behind all that was sent before. */
+static uint64_t cross_us(struct network *network, unsigned from, unsigned to, size_t size)
+{
+    struct network_line *line = line_between(network, from, to);
+
+    if (!line)
+        return network->heap->now_us;
+    line->busy_until_us = MAX(line->busy_until_us, network->heap->now_us);
+    if (line->bytes_per_s > 0)
+        line->busy_until_us += size * UINT64_C(1000000) / line->bytes_per_s;
+    return line->busy_until_us + line->delay_us;
 }
 
 static struct network_packet *packet_new(struct network *network, enum packet_kind kind,
@@ -159,13 +192,14 @@ void network_send(struct network *network, unsigned from, unsigned to, struct by
 
     network->sent_datagrams[from]++;
     network->sent_bytes[from] += bytes.size;
-    if (conditions->blocked || prng_chance(&network->prng, conditions->loss_per_million))
+    if (is_blocked(network, from, to) || prng_chance(&network->prng, conditions->loss_per_million))
         return;
     if (prng_chance(&network->prng, conditions->repeat_per_million))
         copies = 2;
     for (unsigned i = 0; i < copies; i++)
         packet_schedule(network, packet_new(network, PACKET_DATAGRAM, from, to, bytes),
-                        network->heap->now_us + draw_delay_us(network, conditions));
+                        cross_us(network, from, to, bytes.size) +
+                            draw_delay_us(network, conditions));
 }
 
 static uint64_t retransmit_us(unsigned tries)
@@ -199,7 +233,7 @@ static void flow_send(struct network *network, network_stream stream, unsigned s
     unsigned to = state->endpoint[1 - side];
     const struct network_conditions *conditions = network_between(network, from, to);
     struct network_packet *packet = packet_new(network, kind, from, to, bytes);
-    uint64_t due_us = network->heap->now_us + draw_delay_us(network, conditions);
+    uint64_t due_us = cross_us(network, from, to, bytes.size) + draw_delay_us(network, conditions);
 
     for (unsigned tries = 0; tries < RETRANSMIT_TRIES_MAX; tries++) {
         if (!prng_chance(&network->prng, conditions->loss_per_million))
@@ -388,20 +422,19 @@ static void packet_stall(struct network *network, struct network_packet *packet)
 
 static bool packet_stalls(struct network *network, const struct network_packet *packet)
 {
-    if (network_between(network, packet->from, packet->to)->blocked ||
+    if (is_blocked(network, packet->from, packet->to) ||
         network_between(network, packet->from, packet->to)->streams_blocked)
         return true;
     if (network->down[packet->to] == NETWORK_POWERED_OFF)
         return true;
-    return packet->kind == PACKET_SYN &&
-           network_between(network, packet->to, packet->from)->blocked;
+    return packet->kind == PACKET_SYN && is_blocked(network, packet->to, packet->from);
 }
 
 /* A kernel's answer to something for a stream that it does not hold: ends the sender's side, if
  * the way back is open; else the sender finds out by a later packet, or by its own timeout. */
 static void refuse(struct network *network, const struct network_packet *packet)
 {
-    if (!network_between(network, packet->to, packet->from)->blocked)
+    if (!is_blocked(network, packet->to, packet->from))
         side_break(network, packet->stream, packet->side);
 }
 
@@ -445,7 +478,7 @@ static enum network_event_kind packet_arrival(struct network *network,
         network->delivered = packet;
         if (network_is_down(network, packet->to))
             return NETWORK_NOTHING;
-        if (network_between(network, packet->from, packet->to)->blocked)
+        if (is_blocked(network, packet->from, packet->to))
             return NETWORK_NOTHING;
         return NETWORK_DATAGRAM;
     }

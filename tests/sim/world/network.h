@@ -13,8 +13,10 @@
  * Everything is repeatable: same seed and same calls, same deliveries, same heap trace.
  *
  * A process with several sockets is either several endpoints or one endpoint with several `tag`s.
- * Not modelled: bandwidth, half-closed streams, lost acknowledgements of a stream (a stream's
- * direction stalls only while that direction is blocked; connecting needs both). */
+ * Endpoints may stand at sites. All traffic from one site to another shares a line, which adds its
+ * own delay, has a bandwidth, and can be cut.
+ * Not modelled: bandwidth within a site, half-closed streams, lost acknowledgements of a stream (a
+ * stream's direction stalls only while that direction is blocked; connecting needs both). */
 #pragma once
 
 #include "proto/base/prng.h"
@@ -37,6 +39,15 @@ struct network_conditions {
 
 /* A local network that works: 100 to 500 us, nothing lost. */
 static const struct network_conditions network_lan = {.delay_min_us = 100, .delay_max_us = 500};
+
+enum { NETWORK_SITES = 5, NETWORK_ANYWHERE = NETWORK_SITES /* near every site */ };
+
+struct network_line { /* from one site to another */
+    uint32_t delay_us;
+    uint64_t bytes_per_s; /* 0: no limit */
+    bool cut;
+    uint64_t busy_until_us; /* it has sent all that it was given by then */
+};
 
 enum network_down {
     NETWORK_KILLED = 1, /* the process: its kernel resets its streams and refuses new ones */
@@ -81,7 +92,7 @@ struct network_stream_state { /* private; [0] is the side that connected */
     struct network_flow flow[2]; /* [i]: what side i sends */
 };
 
-/* Public: the counters and `stream_timeout_us`. The rest is private. */
+/* Public: the counters, sites, lines and `stream_timeout_us`. The rest is private. */
 struct network {
     struct heap *heap;
     struct prng prng;
@@ -95,6 +106,8 @@ struct network {
     struct network_packet *delivered;    /* whose bytes the last event borrows */
     uint64_t *sent_datagrams;            /* by sender; the lost ones included */
     uint64_t *sent_bytes;                /* by sender: datagram bytes without headers */
+    uint8_t *sites;                      /* by endpoint; NETWORK_ANYWHERE after network_init */
+    struct network_line lines[NETWORK_SITES][NETWORK_SITES];
 };
 
 /* `heap` must outlive the network. All endpoints are up, all pairs as `network_lan`. */

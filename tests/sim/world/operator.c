@@ -183,7 +183,8 @@ void operator_tidy(struct sim_cluster *cluster)
 
 static bool may_add(const struct sim_cluster *cluster)
 {
-    return cluster->driver.nodes < DRIVER_NODES && !faults_rotating(&cluster->faults);
+    return cluster->driver.nodes < cluster->driver.config.nodes_max &&
+           !faults_rotating(&cluster->faults);
 }
 
 static unsigned start_new(struct sim_cluster *cluster, bool joins)

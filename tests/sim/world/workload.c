@@ -183,7 +183,7 @@ static void transmit(struct workload *workload, struct workload_client *client, 
 
     op->attempts++;
     op->node = node;
-    checker_sent(workload->checker, op, client->shares ? UINT8_MAX : 1U << node);
+    checker_sent(workload->checker, op, client->shares ? UINT16_MAX : 1U << node);
     start_timeout(workload, client);
     if (client->shares) {
         submit(workload, client);

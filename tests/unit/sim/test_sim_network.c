@@ -293,6 +293,28 @@ static uint64_t trace_of(uint64_t seed)
     return trace;
 }
 
+static void test_line_delays_queues_and_is_cut(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    fixture_init(&f);
+    f.network.sites[0] = f.network.sites[1] = 0;
+    f.network.sites[2] = 1;
+    f.network.lines[0][1] = (struct network_line){.delay_us = SECOND_US, .bytes_per_s = 1};
+    network_send(&f.network, 0, 2, text("a"));
+    network_send(&f.network, 1, 2, text("b"));
+    network_send(&f.network, 0, 1, text("c"));
+    assert_string_equal(run(&f, 2 * SECOND_US), "1dc;");
+    assert_string_equal(run(&f, 3 * SECOND_US), "2da;");
+    assert_string_equal(run(&f, 4 * SECOND_US), "2db;");
+    f.network.lines[0][1].cut = true;
+    network_send(&f.network, 0, 2, text("d"));
+    network_send(&f.network, 2, 0, text("e"));
+    assert_string_equal(run(&f, 10 * SECOND_US), "0de;");
+    fixture_fini(&f);
+}
+
 static void test_same_seed_same_trace(void **state)
 {
     (void)state;
@@ -314,6 +336,7 @@ int main(void)
         cmocka_unit_test(test_killed_process_resets_its_streams_and_refuses_new_ones),
         cmocka_unit_test(test_machine_without_power_is_silent_and_forgets),
         cmocka_unit_test(test_broken_stream_loses_what_is_under_way),
+        cmocka_unit_test(test_line_delays_queues_and_is_cut),
         cmocka_unit_test(test_same_seed_same_trace),
     };
 
