@@ -22,6 +22,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
         peers_follow_layout(&node->peers);
         peers_redial_refused(&node->peers);
         votes_check(&node->replica);
+        waiting_renew(&node->waiting);
         node->env.facts_changed = true;
     }
     background_enter_epoch(&node->background);

@@ -8,6 +8,7 @@
 #include "node/listing/listing.h"
 #include "node/node.h"
 #include "node/requests/requests.h"
+#include "node/waiting/waiting.h"
 #include "ring/progress.h"
 #include "ring/room.h"
 
@@ -24,6 +25,7 @@ struct node {
     struct replica replica;
     struct requests requests;
     struct listing listing;
+    struct waiting waiting;
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */

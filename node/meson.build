@@ -10,6 +10,7 @@ subdir('clients')
 subdir('replica')
 subdir('requests')
 subdir('listing')
+subdir('waiting')
 subdir('background')
 subdir('control')
 subdir('status')
@@ -22,6 +23,6 @@ node_lib = static_library('node',
   'receive_control.c',
   'receive_peer.c',
   'room.c',
-  dependencies: [status_dep, listing_dep, control_dep])
-node_dep = declare_dependency(link_with: node_lib, dependencies: [status_dep, listing_dep, control_dep])
+  dependencies: [status_dep, listing_dep, waiting_dep, control_dep])
+node_dep = declare_dependency(link_with: node_lib, dependencies: [status_dep, listing_dep, waiting_dep, control_dep])
 subdir('io')

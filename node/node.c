@@ -35,6 +35,7 @@ int node_new(const struct node_config *config, struct node **ret_node,
     replica_init(&node->replica, &node->env, &node->cluster, &node->peers);
     requests_init(&node->requests, &node->replica, &node->clients);
     listing_init(&node->listing, &node->replica, &node->clients);
+    waiting_init(&node->waiting, &node->peers, &node->clients);
     background_init(&node->background, &node->replica, node->loops);
     if (load_files(node, ret_error) != 0) {
         node_free(node);
@@ -52,6 +53,7 @@ void node_free(struct node *node)
     replica_fini(&node->replica);
     requests_fini(&node->requests);
     listing_fini(&node->listing);
+    waiting_fini(&node->waiting);
     background_fini(&node->background);
     clients_fini(&node->clients);
     peers_fini(&node->peers);
@@ -130,6 +132,7 @@ void node_drain(struct node *node)
         return;
     node->env.phase = NODE_STOPPING;
     node->stopping.until_ms = node->env.now_ms + DRAIN_MS;
+    waiting_stop(&node->waiting);
     effects_log(node->env.effects, LOG_INFO, "stopping loop=%u requests=%u", node->env.config.loop,
                 node->requests.count);
 }
@@ -177,12 +180,14 @@ static void tick_modules(struct node *node, uint64_t worked_us)
     assert(node->requests.queued_count <= node->requests.count);
     requests_wake(&node->requests);
     listing_wake(&node->listing);
+    waiting_wake(&node->waiting);
     background_wake(&node->background);
     if (node->env.now_ms < peers_wake_ms(&node->peers))
         return;
     peers_tick(&node->peers);
     receive_peer(node);
     tokens_tick(&node->clients);
+    subscriptions_tick(&node->replica);
     if (node->replica.store) {
         replica_tick(&node->replica);
         background_tick(&node->background, gap_ms, worked_us);
@@ -225,6 +230,8 @@ static void end_turn(struct node *node, bool again)
     do {
         settle(node, true);
     } while (node->replica.starting.count > 0);
+    if (node->replica.subscriptions.changed.size > 0)
+        subscriptions_notify(&node->replica);
     if (node->replica.store)
         store_turn_end(node->replica.store, again, node->env.effects);
 }
@@ -248,9 +255,11 @@ static void dispatch(struct node *node, const struct event *event)
         receive_client_garbage(node, &event->address, event->bytes);
         break;
     case EVENT_CLIENT_FINISHED:
+        waiting_hurry(&node->waiting, event->from);
         clients_half_closed(&node->clients, event);
         break;
     case EVENT_CLIENT_CLOSED:
+        waiting_forget(&node->waiting, event->from);
         clients_closed(&node->clients, event);
         break;
     case EVENT_LINK_UP:
@@ -322,6 +331,7 @@ uint64_t node_wake_ms(const struct node *node)
     uint64_t wake_ms = MIN(requests_wake_ms(&node->requests), peers_wake_ms(&node->peers));
 
     wake_ms = MIN(wake_ms, listing_wake_ms(&node->listing));
+    wake_ms = MIN(wake_ms, node->waiting.wake_ms);
     return MIN(wake_ms, background_wake_ms(&node->background));
 }
 

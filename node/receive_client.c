@@ -130,7 +130,10 @@ void receive_answer(struct node *node, const struct note *note, struct bytes byt
 
 static void coordinate(struct node *node, struct client_call *call)
 {
-    requests_begin(&node->requests, call->client, call->request, call->event);
+    if (call->request->options.set & RPC_OPTION_WAIT_MS)
+        waiting_begin(&node->waiting, call->client, call->request);
+    else
+        requests_begin(&node->requests, call->client, call->request, call->event);
 }
 
 static void begin_page(struct node *node, struct client_call *call)

@@ -68,6 +68,8 @@ static void end_forward(struct node *node, const struct arrival *end)
 {
     if (end->call.kind == CALL_DROP)
         listing_reply(&node->listing, &end->call, end->message);
+    else if (end->call.kind == CALL_WAIT)
+        waiting_reply(&node->waiting, &end->call, end->message);
     else
         tell_coordinator(node, end);
 }
@@ -125,6 +127,20 @@ static void end_join(struct node *node, const struct arrival *end)
 {
     if (end->call.kind == CALL_JOIN)
         requests_joined(&node->requests, &end->call, end->message);
+}
+
+static void serve_watch(struct node *node, uint64_t link, const struct message *request)
+{
+    subscriptions_add(&node->replica, link, request);
+}
+
+/* An owner tells the loop that has the key, and that loop tells those that have the clients. */
+static void end_watch(struct node *node, const struct arrival *end)
+{
+    if (end->link & LOCAL_LINK)
+        waiting_notice(&node->waiting, end->message->id);
+    else
+        subscriptions_relay(&node->replica, end->message->id);
 }
 
 #define HANDLERS(name, link, feature, request, reply)                                              \
@@ -227,6 +243,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
         break;
     case ARRIVAL_REPLY:
     case ARRIVAL_LOST:
+    case ARRIVAL_NOTICE:
         handlers[arrival->asked].end(node, arrival);
         break;
     case ARRIVAL_DOWN:
@@ -239,6 +256,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
         if (arrival->message->flags & MESSAGE_OLDER)
             votes_told_older(&node->replica, arrival->message->name);
         trust_greeted(&node->replica, arrival->message);
+        waiting_renew(&node->waiting);
         layout_fetch_tick(node);
         break;
     case ARRIVAL_LINK_GONE:

@@ -34,9 +34,10 @@ BEGIN {
     module("replica", "node/peers")
     module("requests", "node/replica node/clients")
     module("listing", "node/replica node/clients")
+    module("waiting", "node/peers node/clients")
     module("background", "node/replica")
     module("control", "node/cluster")
-    allowed["node"] = " node node/status node/listing" allowed["node/requests"] allowed["node/background"]
+    allowed["node"] = " node node/status node/listing node/waiting" allowed["node/requests"] allowed["node/background"]
     module("status", "node")
     module("io", "node node/control")
 

@@ -7,6 +7,7 @@ enum {
     RESERVE_BYTES = 56 << 20, /* of a loop's memory, that keys may not take, ... */
     RESERVE_PERCENT = 60,     /* ... or this, if it is less */
     ROOM_MIN = 16 << 20,      /* with less, values of 1 MiB would hardly move */
+    WAITING_BYTES_MAX = 256 << 20,
 };
 
 #define UNLIMITED (UINT64_C(1) << 50)
@@ -43,6 +44,7 @@ struct buffer_limits buffer_limits_of(const struct node_config *config, uint64_t
         .reads = room / 32,
         .tls = room / BUFFER_LIMITS_TLS_PART,
         .handshakes = room / 16,
+        .waiting = MIN(room / 16, (uint64_t)WAITING_BYTES_MAX),
         .ids = room / 16,
         .spare = room / 64,
         .store = {.unsynced = MAX(room / 8, config->chosen.unsynced), .buffer = room / 16}};

@@ -23,8 +23,9 @@ struct buffer_limits {
     uint64_t reads;    /* from the disk */
     uint64_t tls;      /* TLS connections of clients */
     uint64_t handshakes;
-    uint64_t ids;   /* of recent puts */
-    uint64_t spare; /* an empty buffer, or a list of free structs, that is kept for reuse */
+    uint64_t waiting; /* requests that wait for a change; half as much for subscriptions */
+    uint64_t ids;     /* of recent puts */
+    uint64_t spare;   /* an empty buffer, or a list of free structs, that is kept for reuse */
     struct store_memory_limits store;
 };
 

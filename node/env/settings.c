@@ -84,6 +84,8 @@ static const struct setting table[] = {
      "unanswered requests of one connection"},
     {"client_bytes_max", SETTING_SIZE, AT(client_bytes_max), KIB, TIB, {.number = 8 * MIB},
      "unanswered bytes of one connection"},
+    {"waiting_requests_max", SETTING_NUMBER, AT(waiting_requests_max), 1, COUNT_MAX,
+     {.number = 65536}, "requests that wait for a change, in each loop"},
     {"read_repair_chance", SETTING_PERCENT, AT(read_repair_chance), 0, PER_MILLION,
      {.number = PER_MILLION / 10}, "gets that ask every owner"},
     {"memory_max", SETTING_SIZE, AT(memory_max), 0, TIB, {0},

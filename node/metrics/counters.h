@@ -42,6 +42,7 @@ struct counters {
     uint64_t register_rounds[3]; /* reads, prepares, accepts */
     uint64_t changes, increments_batched, counter_folds;
     uint64_t slow;
+    uint64_t waits, waits_ended, wait_reads; /* requests with `wait_ms`, and their reads */
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */
     uint64_t operations[METRICS_OPERATIONS][MESSAGE_OUTCOME_END]; /* of peers */

@@ -170,6 +170,16 @@ static void gauge(struct buffer *text, const char *name, const char *help, uint6
     exposition_one(text, name, EXPOSITION_GAUGE, help, value);
 }
 
+static void waiting_text(const struct counters *c, struct buffer *text)
+{
+    gauge(text, "shoal_requests_waiting", "Requests that wait for a change.",
+          c->waits - c->waits_ended);
+    counter(text, "shoal_waits_total", "Requests with wait_ms that this node has admitted.",
+            c->waits);
+    counter(text, "shoal_wait_reads_total", "Reads that looked for a change for waiting requests.",
+            c->wait_reads);
+}
+
 static void counters_text(const struct counters *c, struct buffer *text)
 {
     counter(text, "shoal_forwards_sent_total",
@@ -488,6 +498,7 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
     histograms_text(&metrics->counters, text);
     operations_text(&metrics->counters, text);
     counters_text(&metrics->counters, text);
+    waiting_text(&metrics->counters, text);
     load_text(&metrics->load, text);
     replicas_text(&metrics->repair, &metrics->load.copies, text);
     purge_text(metrics, text);

@@ -284,6 +284,11 @@ static void queue_message(struct peers *peers, struct link *link, const struct m
                                             .from_member = link->of_member,
                                             .link = link->id,
                                             .message = message});
+    } else if (message->kind == MESSAGE_CHANGED) {
+        peers_queue(peers, (struct arrival){.kind = ARRIVAL_NOTICE,
+                                            .asked = MESSAGE_WATCH,
+                                            .link = link->id,
+                                            .message = message});
     } else if (link->lane && !call_answered(peers, link->lane, message)) {
         link_refuse(peers, link, "it answered with a message of another kind");
     }

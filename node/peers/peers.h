@@ -86,6 +86,7 @@ enum call_kind {
     CALL_PAGE, /* for a merged slice */
     CALL_SCAN, /* for one owner's slice */
     CALL_DROP, /* a delete for `drop` */
+    CALL_WAIT, /* a read for requests that wait for a change */
     CALL_HANDOFF,
     CALL_EXCHANGE,
     CALL_OFFER,
@@ -119,6 +120,7 @@ enum arrival_kind {
     ARRIVAL_REPLY,       /* link, message, peer, call: the call has ended */
     ARRIVAL_LOST,        /* peer, call, outcome: the call has ended without a reply */
     ARRIVAL_DOWN,        /* peer, call: the peer is believed down, but may still reply */
+    ARRIVAL_NOTICE,      /* link, message, asked: the reply to a subscription */
     ARRIVAL_GREETED,     /* link, message: a hello was accepted */
     ARRIVAL_LINK_GONE,   /* link */
     ARRIVAL_FORGOTTEN,   /* peer: never returned; frees it after its lost calls were taken */

@@ -12,6 +12,7 @@ void replica_init(struct replica *replica, struct env *env, const struct cluster
                                 .run = env->config.run,
                                 .good_copies = mem_alloc(env->config.partitions),
                                 .recent = recent_new(env->keys.tree_key)};
+    TAILQ_INIT(&replica->subscriptions.by_age);
 }
 
 void replica_enter_epoch(struct replica *replica)
@@ -87,6 +88,7 @@ struct damaged_key replica_take_damaged(struct replica *replica)
 
 void replica_fini(struct replica *replica)
 {
+    subscriptions_fini(replica);
     MAP_FOR_EACH (struct reply_link, link, &replica->reply_links)
         replica_list_move(&replica->starting, &link->waiting);
     replica_list_move(&replica->starting, &replica->large);

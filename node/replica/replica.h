@@ -97,6 +97,14 @@ struct purge_times {
     uint64_t entered_wall_ms; /* when the present epoch began here; kept in store/state */
 };
 
+/* The loops that want to hear of the next change of a record. */
+struct subscriptions {
+    struct map table;                  /* by position: a chain of struct subscription */
+    TAILQ_HEAD(, subscription) by_age; /* oldest first */
+    unsigned count;
+    struct buffer changed; /* u64: the subscribed positions that were written in this turn */
+};
+
 struct replica {
     struct env *env;
     const struct cluster *cluster;
@@ -163,6 +171,7 @@ struct replica {
     uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 
     struct trust trust;
+    struct subscriptions subscriptions;
     struct horizon horizon;
     uint64_t unfolded_in; /* the last epoch in which a counter had too many shares; it should end */
     struct purge_times purge_times; /* late_retries.c */
@@ -269,6 +278,17 @@ MUST_CHECK int replica_write_register(struct replica *replica, const struct stor
 /* What a message must wait for until this register's record is synced. */
 struct after replica_after_register(const struct replica *replica, const struct store_key *key);
 bool replica_no_room_for_register(const struct replica *replica, const struct store_key *key);
+
+/* --- subscriptions (proto/WAITING.md) --- */
+
+/* Takes a WATCH. That of a local loop is also passed on to the other owners. */
+void subscriptions_add(struct replica *replica, uint64_t link, const struct message *request);
+void subscriptions_note_write(struct replica *replica, uint64_t position);
+void subscriptions_notify(struct replica *replica); /* of the writes of this turn */
+/* Another owner has written: tells the local loops. */
+void subscriptions_relay(struct replica *replica, uint64_t position);
+void subscriptions_tick(struct replica *replica);
+void subscriptions_fini(struct replica *replica);
 
 /* --- damage markers (node/store/README.md) --- */
 

@@ -18,6 +18,8 @@ int replica_write(struct replica *replica, const struct store_record *record)
     assert(record->key.space == STORE_HINT || record->target_count == 0);
     if (r == 0 && write)
         replica->appended = write;
+    if (replica->subscriptions.count > 0)
+        subscriptions_note_write(replica, record->key.position);
     if (record->key.bucket.size == 0 && r == 0) {
         replica->register_writes[record->key.position % REGISTER_WRITE_SLOTS] = replica->appended;
         replica_need_feature(replica, FEATURE_REGISTERS);

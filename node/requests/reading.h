@@ -32,6 +32,10 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
 enum request_next reading_timer(struct requests *requests, struct request *request, bool over,
                                 bool half);
 
+/* operations/get_version.c: packs the entries that node/waiting needs in the answer to a get. */
+void get_pack_version(const struct requests *requests, const struct request *request,
+                      struct buffer *answer);
+
 /* read_repair.c */
 void read_repair(struct requests *requests, struct request *request);
 

@@ -39,7 +39,7 @@ static void pack_differs(unsigned differs, struct buffer *buffer)
 
 static void pack_limits(const struct node *node, struct buffer *buffer)
 {
-    pack_entry_map(buffer, "limits", 11);
+    pack_entry_map(buffer, "limits", 12);
     pack_entry_uint(buffer, "bucket_bytes", BUCKET_SIZE_MAX);
     pack_entry_uint(buffer, "key_bytes", KEY_SIZE_MAX);
     pack_entry_uint(buffer, "value_bytes", node->env.config.value_bytes_max);
@@ -48,6 +48,7 @@ static void pack_limits(const struct node *node, struct buffer *buffer)
     pack_entry_uint(buffer, "request_bytes", scan_request.size_max);
     pack_entry_uint(buffer, "context_bytes", CONTEXT_TOKEN_SIZE_MAX);
     pack_entry_uint(buffer, "timeout_ms", TIMEOUT_MS_MAX);
+    pack_entry_uint(buffer, "wait_ms", TIMEOUT_MS_MAX);
     pack_entry_uint(buffer, "ttl_ms", TTL_MS_MAX);
     pack_entry_uint(buffer, "connection_requests", node->env.config.client_requests_max);
     pack_entry_uint(buffer, "connection_bytes", node->env.config.client_bytes_max);

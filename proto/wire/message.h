@@ -68,7 +68,12 @@ enum {
     /* A round of a register. The objects are records of proto/model/register.h. */                \
     ROW(join, INTERACTIVE, MESSAGE_FEATURE_REGISTERS,                                              \
         (JOIN, 19, F(id) | F(cluster_id) | F(key), F(object) | F(predecessor) | F(epoch)),         \
-        (JOINED, 20, F(id) | F(outcome), F(flags) | F(cluster_id) | F(store_id) | F(object)))
+        (JOINED, 20, F(id) | F(outcome), F(flags) | F(cluster_id) | F(store_id) | F(object)))  \
+    /* A subscription, whose id is a ring position. It is no call: the reply comes only if a       \
+     * record changes there. Between local loops the request has the record's name. */             \
+    ROW(watch, INTERACTIVE, 1 << 7,                                                                \
+        (WATCH, 21, F(id), F(bucket) | F(key)),                                                    \
+        (CHANGED, 22, F(id), 0))
 /* clang-format on */
 
 #define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),

@@ -38,6 +38,7 @@ enum rpc_option_scope { RPC_PER_REQUEST, RPC_PER_BUCKET /* a bucket may give it 
 #define RPC_FOR_WRITE_QUORUMS (RPC_FOR_PLAIN_WRITES | RPC_FOR(CHANGE) | RPC_FOR(DROP))
 #define RPC_FOR_CREATING      (RPC_FOR(REGISTER_PUT) | RPC_FOR(REGISTER_ADD))
 #define RPC_FOR_CONDITIONAL   (RPC_FOR_CREATING | RPC_FOR(REGISTER_DELETE) | RPC_FOR(REGISTER_TOUCH))
+#define RPC_FOR_WAITING       (RPC_FOR(GET) | RPC_FOR(REGISTER_GET))
 #define RPC_FOR_ALL           UINT64_MAX
 static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and each method");
 
@@ -97,7 +98,10 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(DELETED, deleted, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LIST))                             \
     X(TYPED, typed, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                  \
     /* Unix time, instead of ttl_ms. With 0 nothing expires. */                                    \
-    X(EXPIRES_MS, expires_ms, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR(CHANGE))
+    X(EXPIRES_MS, expires_ms, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR(CHANGE))              \
+    /* See proto/WAITING.md. Version 0 stands for a key or register without a value. */            \
+    X(WAIT_MS, wait_ms, COUNT, 0, 0, TIMEOUT_MS_MAX, PER_REQUEST, RPC_FOR_WAITING)                 \
+    X(VERSION, version, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WAITING)
 /* clang-format on */
 
 enum {

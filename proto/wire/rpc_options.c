@@ -339,6 +339,8 @@ static int check_typed(const struct rpc_options *options, struct rpc_refusal *re
 static int check_combination(const struct rpc_options *options, enum rpc_method method,
                              struct rpc_refusal *ret_refusal)
 {
+    if ((options->set & (RPC_OPTION_VERSION | RPC_OPTION_WAIT_MS)) == RPC_OPTION_VERSION)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'version' needs 'wait_ms'");
     if (options->deleted && !options->registers)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'deleted' needs 'registers'");
     if (options->registers && options->set & (RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW)) {

@@ -72,6 +72,7 @@ cluster_tests = {
   'tool_output': 'output is checked and escaped',
   'top': 'hot keys are shown to those who may see them',
   'verdict': 'the dashboard is healthy only when nothing is stuck',
+  'waiting': 'a wait ends with the change',
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.

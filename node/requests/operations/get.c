@@ -40,11 +40,11 @@ static void answer_values(struct requests *requests, struct request *request)
     size_t begin = 0;
 
     assert(read->outcome == READ_OK || (head && read->outcome == READ_E_DAMAGED));
-    if (request->options.typed)
+    if (request->options.set & (RPC_OPTION_TYPED | RPC_OPTION_WAIT_MS))
         begin = pack_map_begin(answer);
     else
         pack_map(answer, 4U + head + request->options.explain);
-    if (begin)
+    if (request->options.typed)
         answer_pack_typed(requests, request, &read->merged, answer);
     else if (read->outcome == READ_OK)
         answer_pack_values(requests, request, &read->merged, answer);
@@ -62,8 +62,11 @@ static void answer_values(struct requests *requests, struct request *request)
     pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
     if (request->options.explain)
         explain_read(requests, request, answer);
-    if (begin)
+    if (begin) {
+        if (request->options.set & RPC_OPTION_WAIT_MS)
+            get_pack_version(requests, request, answer);
         pack_map_end(answer, begin);
+    }
     histogram_add(&requests->env->counters.siblings[0], &histogram_count,
                   read->merged.version_count);
     histogram_add(&requests->env->counters.get_bytes, &histogram_bytes, answer->size);

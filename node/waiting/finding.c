@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/waiting/private.h"
+#include "proto/msgpack/read.h"
+
+static bool is_named(struct bytes name, const char *text)
+{
+    return bytes_equal(name, bytes_of_string(text));
+}
+
+/* The answer to a get ends with `changed` and `next_expiry_ms` (get_pack_version). The answer for a
+ * register has neither: it may come from an older node. */
+static bool decode_result(struct bytes result, struct finding *finding)
+{
+    struct reader reader = {.rest = result};
+    struct packed map;
+    bool internal = false;
+
+    if (!packed_next(&reader, &map) || map.type != PACKED_MAP)
+        return false;
+    finding->entries = bytes_of(reader.rest.data, 0);
+    for (uint64_t i = 0; i < map.number; i++) {
+        struct reader inside = {0};
+        struct packed value;
+        struct bytes name;
+
+        if (!packed_bytes(&reader, &name) || !packed_take(&reader, &scan_answer, &inside.rest) ||
+            !packed_next(&inside, &value))
+            return false;
+        if (is_named(name, "version")) {
+            finding->version = value.number;
+        } else if (is_named(name, "expires_ms") || is_named(name, "next_expiry_ms")) {
+            finding->expires_ms = value.number;
+        } else if (is_named(name, "changed")) {
+            finding->outdates_context = value.number;
+            internal = true;
+        }
+        if (!internal) {
+            finding->entries.size = (size_t)(reader.rest.data - finding->entries.data);
+            finding->entry_count++;
+        }
+    }
+    return true;
+}
+
+bool finding_decode(struct bytes answer, struct finding *ret_finding)
+{
+    struct reader reader = {.rest = answer};
+    struct rpc_response response;
+    uint64_t id;
+
+    (void)reader_u16(&reader); /* the head of an array of four, and the type */
+    if (rpc_response_decode(answer, &response) != 0 || !packed_uint(&reader, UINT32_MAX, &id))
+        return false;
+    *ret_finding = (struct finding){.failed = response.failed, .rest = reader.rest};
+    if (!response.failed)
+        return decode_result(response.result, ret_finding);
+    ret_finding->error = rpc_error_of(response.code);
+    ret_finding->message = response.message;
+    return true;
+}
+
+void finding_answer(const struct finding *finding, uint32_t id, bool changed, struct buffer *answer)
+{
+    rpc_answer_begin(answer, id);
+    if (finding->failed) {
+        answer->size--; /* the error takes the place of nil */
+        buffer_append(answer, finding->rest.data, finding->rest.size);
+        return;
+    }
+    pack_map(answer, finding->entry_count + 1);
+    buffer_append(answer, finding->entries.data, finding->entries.size);
+    pack_entry_bool(answer, "changed", changed);
+}

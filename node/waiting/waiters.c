@@ -1,0 +1,322 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/waiting/private.h"
+#include "proto/base/memory.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    RETRY_MS = 1000,
+    EXPECTED_BYTES = 1 << 20,    /* of the first answers, so that few reads begin at once */
+    ANSWERS_BYTES_MAX = 4 << 20, /* made of one read; further waiters get the next one */
+};
+
+/* --- answers --- */
+
+/* The watch stays, even without waiters. */
+static void remove_waiter(struct waiting *waiting, struct waiter *waiter)
+{
+    struct waiting_client *owner = waiter->client;
+    struct client *client = map_get(&waiting->clients->connections, owner->id);
+
+    if (waiter->owed && client)
+        client_answered(waiting->clients, client);
+    TAILQ_REMOVE(waiter->last_read ? &waiter->watch->ending : &waiter->watch->waiting, waiter,
+                 in_watch);
+    TAILQ_REMOVE(&owner->waiters, waiter, in_client);
+    if (TAILQ_EMPTY(&owner->waiters))
+        mem_free(map_remove(&waiting->by_client, owner->id));
+    timers_cancel(&waiting->waiter_timers, &waiter->timer);
+    waiting->count--;
+    waiting->bytes -= sizeof(*waiter);
+    waiting->env->counters.waits_ended++;
+    mem_free(waiter);
+}
+
+static struct rpc_request request_of(const struct waiter *waiter)
+{
+    return (struct rpc_request){
+        .id = waiter->id, .method = waiter->watch->method, .bucket = waiter->watch->bucket};
+}
+
+static void send_error(struct waiting *waiting, uint64_t client, const struct rpc_request *request,
+                       enum rpc_error error, const char *why)
+{
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    rpc_error_encode(&answer, request->id, error, why, &RPC_RETRY_AFTER(RETRY_MS, RPC_UNSAID));
+    client_note_error(waiting->clients, error, why, client);
+    waiting->env->counters.requests[request->method][error]++;
+    clients_send(waiting->clients, client, &answer, (struct after){0});
+}
+
+static void fail_waiter(struct waiting *waiting, struct waiter *waiter, enum rpc_error error,
+                        const char *why)
+{
+    const struct rpc_request request = request_of(waiter);
+    struct watch *watch = waiter->watch;
+
+    send_error(waiting, waiter->client->id, &request, error, why);
+    remove_waiter(waiting, waiter);
+    watch_free_if_empty(waiting, watch);
+}
+
+/* A wait is no latency, so `top` gets the time of the last read, and the histograms nothing. */
+static void count_answer(struct waiting *waiting, const struct waiter *waiter,
+                         const struct finding *finding)
+{
+    const struct watch *watch = waiter->watch;
+    const uint64_t took_us = waiting->env->now_us - watch->read_us;
+    char message[RPC_MESSAGE_SIZE_MAX];
+
+    waiting->env->counters.requests[watch->method][finding->error]++;
+    if (finding->error != RPC_OK) {
+        (void)snprintf(message, sizeof(message), "%.*s", (int)finding->message.size,
+                       (const char *)finding->message.data);
+        client_note_error(waiting->clients, finding->error, message, waiter->client->id);
+    }
+    if (top_wants(&waiting->clients->top, waiting->env->now_ms, took_us)) {
+        clients_sample(waiting->clients, waiter->client->id,
+                       (struct top_request){.now_ms = waiting->env->now_ms,
+                                            .took_us = took_us,
+                                            .on_register = watch->method == RPC_REGISTER_GET,
+                                            .bucket = watch->bucket,
+                                            .key = watch->key});
+    }
+}
+
+/* The client's token may have been revoked during the wait. */
+static void answer_waiter(struct waiting *waiting, struct waiter *waiter,
+                          const struct finding *finding, bool changed)
+{
+    struct client *client = map_get(&waiting->clients->connections, waiter->client->id);
+    const struct rpc_request request = request_of(waiter);
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    if (clients_allow(waiting->clients, client, &request)) {
+        finding_answer(finding, waiter->id, changed, &answer);
+        count_answer(waiting, waiter, finding);
+        clients_send(waiting->clients, client->id, &answer, (struct after){0});
+    }
+    remove_waiter(waiting, waiter);
+}
+
+/* A change or an error ends every wait that began before the read. Otherwise the read only answers
+ * those whose wait had ended before it. False: too many bytes were sent, and some are left. */
+static bool answer_queue(struct waiting *waiting, struct waiter_queue *queue,
+                         const struct finding *finding, bool changed)
+{
+    struct waiter *next = TAILQ_FIRST(queue), *waiter;
+    uint64_t sent = 0;
+
+    while ((waiter = next)) {
+        const uint64_t needs = changed || finding->failed ? waiter->first_read : waiter->last_read;
+
+        next = TAILQ_NEXT(waiter, in_watch);
+        if (needs > waiter->watch->reads)
+            continue;
+        if (sent >= ANSWERS_BYTES_MAX)
+            return false;
+        sent += finding->rest.size;
+        answer_waiter(waiting, waiter, finding, changed);
+    }
+    return true;
+}
+
+static void take_finding(struct waiting *waiting, struct watch *watch, struct bytes answer)
+{
+    struct finding finding = {0};
+    bool changed = false, done = finding_decode(answer, &finding);
+
+    if (done && !finding.failed) {
+        changed = watch->has_version ? finding.version != watch->version : finding.outdates_context;
+        if (!changed && !watch->has_version) {
+            watch->has_version = true;
+            watch->version = finding.version;
+        }
+    }
+    done = done && answer_queue(waiting, &watch->ending, &finding, changed);
+    if (done && (changed || finding.failed))
+        done = answer_queue(waiting, &watch->waiting, &finding, changed);
+    watch->is_due |= !done;
+    watch_plan(waiting, watch, finding.expires_ms);
+    watch_free_if_empty(waiting, watch);
+}
+
+void waiting_reply(struct waiting *waiting, const struct call_for *call,
+                   const struct message *reply)
+{
+    const struct bytes answer = reply ? reply->payload : bytes_of(NULL, 0);
+    struct watch *watch = call->owner;
+
+    assert(waiting->reads > 0);
+    waiting->reads--;
+    waiting->expected_bytes = MAX(answer.size, waiting->expected_bytes / 8 * 7);
+    if (watch) {
+        watch->call = NULL;
+        take_finding(waiting, watch, answer);
+    }
+    watches_run(waiting);
+}
+
+/* --- time --- */
+
+static void end_wait(struct waiting *waiting, struct waiter *waiter)
+{
+    struct watch *watch = waiter->watch;
+
+    if (waiter->last_read)
+        return;
+    waiter->last_read = watch->reads + 1;
+    TAILQ_REMOVE(&watch->waiting, waiter, in_watch);
+    TAILQ_INSERT_TAIL(&watch->ending, waiter, in_watch);
+    timers_set(&waiting->waiter_timers, &waiter->timer, waiting->env->now_ms + watch->timeout_ms);
+    watch_want_read(waiting, watch);
+}
+
+void waiting_run_timers(struct waiting *waiting)
+{
+    struct timer *timer;
+
+    while ((timer = timers_pop(&waiting->waiter_timers, waiting->env->now_ms))) {
+        struct waiter *waiter = CONTAINER_OF(timer, struct waiter, timer);
+
+        if (waiter->last_read) {
+            fail_waiter(waiting, waiter, RPC_TIMEOUT,
+                        "the wait is over, and the key could not be read within timeout_ms");
+        } else {
+            end_wait(waiting, waiter);
+        }
+    }
+    watches_run(waiting);
+}
+
+/* --- admission --- */
+
+/* False: it is admitted. */
+static bool refuse(struct waiting *waiting, uint64_t client, const struct rpc_request *request)
+{
+    const struct env *env = waiting->env;
+    const struct cluster *cluster = waiting->peers->cluster;
+    char why[RPC_MESSAGE_SIZE_MAX];
+
+    if (env->phase != NODE_SERVING || !cluster->layout) {
+        send_error(waiting, client, request, RPC_NOT_READY,
+                   env->phase >= NODE_STOPPING ? "this node is stopping; use another"
+                                               : "this node does not serve yet; use another");
+        return true;
+    }
+    if (waiting->count < env->config.waiting_requests_max && waiting->bytes < env->limits.waiting)
+        return false;
+    (void)snprintf(why, sizeof(why),
+                   "%u requests wait for a change here (waiting_requests_max allows %" PRIu32
+                   " for each loop, and they may take %" PRIu64
+                   " bytes of memory); try again later or use another node",
+                   waiting->count, env->config.waiting_requests_max, env->limits.waiting);
+    send_error(waiting, client, request, RPC_OVERLOADED, why);
+    return true;
+}
+
+void waiting_begin(struct waiting *waiting, struct client *client,
+                   const struct rpc_request *request)
+{
+    struct waiting_client *owner = map_get(&waiting->by_client, client->id);
+    struct waiter *waiter;
+    struct watch *watch;
+
+    if (refuse(waiting, client->id, request))
+        return;
+    if (!owner) {
+        owner = mem_alloc(sizeof(*owner));
+        owner->id = client->id;
+        TAILQ_INIT(&owner->waiters);
+        map_set(&waiting->by_client, client->id, owner);
+    }
+    watch = watch_for(waiting, request);
+    waiter = mem_alloc(sizeof(*waiter));
+    *waiter = (struct waiter){
+        .client = owner, .watch = watch, .id = request->id, .first_read = watch->reads + 1};
+    TAILQ_INSERT_TAIL(&owner->waiters, waiter, in_client);
+    TAILQ_INSERT_TAIL(&watch->waiting, waiter, in_watch);
+    waiting->count++;
+    waiting->bytes += sizeof(*waiter);
+    waiting->env->counters.waits++;
+    timers_set(&waiting->waiter_timers, &waiter->timer,
+               waiting->env->now_ms + request->options.wait_ms);
+    watch_want_read(waiting, watch);
+    if (request->options.wait_ms == 0)
+        end_wait(waiting, waiter);
+    watches_run(waiting);
+}
+
+/* --- connections --- */
+
+void waiting_hurry(struct waiting *waiting, uint64_t client)
+{
+    struct waiting_client *owner = map_get(&waiting->by_client, client);
+    struct waiter *waiter;
+
+    if (!owner)
+        return;
+    TAILQ_FOREACH(waiter, &owner->waiters, in_client)
+    {
+        if (!waiter->owed)
+            client_owe_answer(map_get(&waiting->clients->connections, client));
+        waiter->owed = true;
+        end_wait(waiting, waiter);
+    }
+    watches_run(waiting);
+}
+
+void waiting_forget(struct waiting *waiting, uint64_t client)
+{
+    const struct waiting_client *owner;
+
+    while ((owner = map_get(&waiting->by_client, client))) {
+        struct waiter *waiter = TAILQ_FIRST(&owner->waiters);
+        struct watch *watch = waiter->watch;
+
+        waiter->owed = false;
+        remove_waiter(waiting, waiter);
+        watch_free_if_empty(waiting, watch);
+    }
+}
+
+/* Each waiter has a timer. */
+static struct waiter *any_waiter(struct waiting *waiting)
+{
+    struct timer *timer = timers_pop(&waiting->waiter_timers, UINT64_MAX);
+
+    return timer ? CONTAINER_OF(timer, struct waiter, timer) : NULL;
+}
+
+void waiting_stop(struct waiting *waiting)
+{
+    struct waiter *waiter;
+
+    while ((waiter = any_waiter(waiting)))
+        fail_waiter(waiting, waiter, RPC_NOT_READY, "this node is stopping; use another");
+}
+
+void waiting_init(struct waiting *waiting, struct peers *peers, struct clients *clients)
+{
+    *waiting = (struct waiting){.env = peers->env,
+                                .peers = peers,
+                                .clients = clients,
+                                .expected_bytes = EXPECTED_BYTES,
+                                .wake_ms = UINT64_MAX};
+    TAILQ_INIT(&waiting->due);
+}
+
+void waiting_fini(struct waiting *waiting)
+{
+    const struct waiter *waiter;
+
+    while ((waiter = any_waiter(waiting)))
+        waiting_forget(waiting, waiter->client->id);
+    assert(waiting->count == 0 && waiting->bytes == 0);
+    map_fini(&waiting->by_client);
+    map_fini(&waiting->by_position);
+    timers_fini(&waiting->waiter_timers);
+    timers_fini(&waiting->watch_timers);
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Gets that wait for a change (proto/WAITING.md). This module owns them while they wait, in the
+ * loop that has their connection. Only the files at the top of node/ call it.
+ *
+ * A waiting request holds no epoch, no call and no place in the limits of other requests. Equal
+ * ones share a *watch*, which reads the key with ordinary gets, sent to the local loop that has the
+ * key. Before each read it subscribes at the owners (replica/subscriptions.c). It reads again when
+ * an owner has written, when a value expires, when links or owners have changed, when a wait ends,
+ * and every few seconds. Only reads decide an answer, so a lost notice can only delay it.
+ *
+ *     waiters.c    admits the requests, times them, and answers them
+ *     watches.c    decides when to read, and sends the reads
+ *     finding.c    takes the answer to a read apart, and makes the clients' answers of it */
+#pragma once
+
+#include "node/base/timers.h"
+#include "node/clients/clients.h"
+#include "node/peers/peers.h"
+
+struct waiting {
+    struct env *env;
+    struct peers *peers;
+    struct clients *clients;
+
+    struct map by_client;   /* struct waiting_client */
+    struct map by_position; /* struct watched_key */
+    struct timers waiter_timers, watch_timers;
+    TAILQ_HEAD(, watch) due; /* they read as soon as there is room */
+    unsigned count;          /* of requests */
+    uint64_t bytes;
+    unsigned reads;          /* under way */
+    uint64_t expected_bytes; /* of the answer to the next read */
+    uint64_t poll_ms;        /* the longest time between two reads of a watch */
+    uint64_t renew_ms;       /* when to make all watches subscribe again; 0: they need not */
+    uint64_t wake_ms;        /* waiting_wake has work from this time on */
+};
+
+void waiting_init(struct waiting *waiting, struct peers *peers, struct clients *clients);
+void waiting_fini(struct waiting *waiting);
+
+/* A client's `get` or `register_get` with `wait_ms`. */
+void waiting_begin(struct waiting *waiting, struct client *client,
+                   const struct rpc_request *request);
+/* The client has half-closed its connection, which looks the same as a close: its waits end now. */
+void waiting_hurry(struct waiting *waiting, uint64_t client);
+void waiting_forget(struct waiting *waiting, uint64_t client); /* its connection is closed */
+void waiting_stop(struct waiting *waiting);                    /* the node stops: refuses all */
+
+void waiting_notice(struct waiting *waiting, uint64_t position); /* an owner has written there */
+void waiting_renew(struct waiting *waiting); /* subscriptions may be lost, or at former owners */
+/* The end of a CALL_WAIT. `reply` NULL: none will come. */
+void waiting_reply(struct waiting *waiting, const struct call_for *call,
+                   const struct message *reply);
+void waiting_run_timers(struct waiting *waiting);
+
+static inline void waiting_wake(struct waiting *waiting)
+{
+    if (waiting->env->now_ms >= waiting->wake_ms)
+        waiting_run_timers(waiting);
+}
