@@ -3,6 +3,9 @@
 
 #include "proto/base/memory.h"
 
+/* In the byte of the kind: a region follows the zone. Versions without regions refuse it. */
+enum { HAS_REGION = 0x80 };
+
 static int compare(const struct change *a, const struct change *b)
 {
     const uint64_t left[] = {a->rev, a->kind, a->id, a->value, a->weight, a->forced};
@@ -13,7 +16,9 @@ static int compare(const struct change *a, const struct change *b)
         if (left[i] != right[i])
             return left[i] < right[i] ? -1 : 1;
     names = strcmp(a->name, b->name);
-    return names != 0 ? names : strcmp(a->zone, b->zone);
+    if (names == 0)
+        names = strcmp(a->zone, b->zone);
+    return names != 0 ? names : strcmp(a->region, b->region);
 }
 
 /* `ret_index`: where the change is, or belongs. */
@@ -28,13 +33,15 @@ static bool find(const struct changes *changes, const struct change *change, uns
 static void append_change(struct buffer *buffer, const struct change *change)
 {
     buffer_append_u64(buffer, change->rev);
-    buffer_append_u8(buffer, (uint8_t)change->kind);
+    buffer_append_u8(buffer, (uint8_t)(change->kind | (change->region[0] ? HAS_REGION : 0)));
     buffer_append_u64(buffer, change->id);
     buffer_append_u64(buffer, change->value);
     buffer_append_u32(buffer, change->weight);
     buffer_append_u8(buffer, change->forced);
     buffer_append_text(buffer, change->name);
     buffer_append_text(buffer, change->zone);
+    if (change->region[0])
+        buffer_append_text(buffer, change->region);
 }
 
 /* The digest of a set is the sum of these. */
@@ -51,6 +58,8 @@ static bool is_valid(const struct change *change)
     if (change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE)
         return change->id != 0 && (change->kind == CHANGE_ADD || change->value != 0) &&
                change->name[0] != '\0';
+    if (change->kind == CHANGE_REGION)
+        return change->value <= LAYOUT_OWNERS_MAX;
     return change->kind >= CHANGE_ADD && change->kind <= CHANGE_FULL;
 }
 
@@ -127,14 +136,17 @@ void changes_read(struct reader *reader, struct changes *changes)
     assert(changes->count == 0);
     while (changes->count < count && !reader->failed) {
         struct change change = {.rev = reader_u64(reader)};
+        const unsigned kind = reader_u8(reader);
 
-        change.kind = (enum change_kind)reader_u8(reader);
+        change.kind = (enum change_kind)(kind & ~(unsigned)HAS_REGION);
         change.id = reader_u64(reader);
         change.value = reader_u64(reader);
         change.weight = reader_u32(reader);
         change.forced = reader_u8(reader);
         reader_text(reader, change.name, NODE_NAME_SIZE_MAX);
         reader_text(reader, change.zone, ZONE_SIZE_MAX);
+        if (kind & HAS_REGION)
+            reader_text(reader, change.region, REGION_NAME_SIZE_MAX);
         reader->failed |= !is_valid(&change);
         reader->failed |=
             changes->count > 0 && compare(&changes->at[changes->count - 1], &change) >= 0;

@@ -7,7 +7,7 @@
 #include "ring/layout.h"
 
 enum change_kind {
-    CHANGE_ADD = 1, /* id, name, zone, weight */
+    CHANGE_ADD = 1, /* id, name, zone, weight, region */
     CHANGE_REPLACE, /* as REMOVE, and the node `value`, called `name`, takes the place */
     CHANGE_WEIGHT,  /* id, weight; a member that was leaving stays */
     CHANGE_ZONE,    /* id, zone */
@@ -16,6 +16,7 @@ enum change_kind {
     CHANGE_REMOVE,  /* id: it is given up at once, and need not agree */
     CHANGE_HOLD,    /* value = Unix time in ms until which the epoch must not end */
     CHANGE_FULL,    /* id; value 1: it gets no new partitions in this change. 0: it does again */
+    CHANGE_REGION,  /* region, which may be new; value = its copies. 0: all its members DRAIN */
 };
 
 struct change {
@@ -26,6 +27,7 @@ struct change {
     bool forced;
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
+    char region[REGION_NAME_SIZE_MAX + 1]; /* "": the default one */
 };
 
 /* All zeroes is the empty set. */

@@ -12,6 +12,7 @@ enum {
     EPOCH_FORMAT = 1,
     /* The same with GOAL_FULL. A version that ignored this flag would choose other owners. */
     EPOCH_FORMAT_FULL = 2,
+    EPOCH_FORMAT_REGIONS = 3, /* the goals are followed by the copies of each region */
 };
 
 const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switching"};
@@ -61,8 +62,32 @@ bool epoch_has_member(const struct epoch *epoch, uint64_t id)
     return index >= 0 && !epoch->from->members[index].removed;
 }
 
+bool epoch_changes_regions(const struct epoch *epoch)
+{
+    for (unsigned i = 0; i < epoch->to->region_count; i++)
+        if ((epoch->from->regions[i].owner_count == 0) != (epoch->to->regions[i].owner_count == 0))
+            return true;
+    return false;
+}
+
+bool epoch_region_serves(const struct epoch *epoch, unsigned region)
+{
+    assert(region < epoch->to->region_count);
+    return epoch_read_layout(epoch)->regions[region].owner_count > 0 &&
+           epoch->to->regions[region].owner_count > 0;
+}
+
+bool epoch_uses_regions(const struct epoch *epoch)
+{
+    return layout_uses_regions(epoch->from) || layout_uses_regions(epoch->to) ||
+           epoch->goal_copies[0] != epoch->to->regions[0].copies;
+}
+
 bool epoch_has_queued(const struct epoch *epoch)
 {
+    for (unsigned i = 0; i < epoch->to->region_count; i++)
+        if (epoch->goal_copies[i] != epoch->to->regions[i].copies)
+            return true;
     for (unsigned i = 0; i < epoch->to->member_count; i++) {
         const struct layout_member *member = &epoch->to->members[i];
 
@@ -83,6 +108,12 @@ bool epoch_has_full(const struct epoch *epoch)
 
 /* --- from one epoch to the next -------------------------------------------------------------- */
 
+static void want_present_copies(struct epoch *epoch)
+{
+    for (unsigned i = 0; i < epoch->to->region_count; i++)
+        epoch->goal_copies[i] = (uint8_t)epoch->to->regions[i].copies;
+}
+
 struct epoch *epoch_first(struct layout *first)
 {
     struct epoch *epoch = epoch_alloc();
@@ -91,6 +122,7 @@ struct epoch *epoch_first(struct layout *first)
     epoch->cluster = epoch->digest = first->digest;
     epoch->from = layout_ref(first);
     epoch->to = layout_ref(first);
+    want_present_copies(epoch);
     epoch->goals = mem_alloc(first->member_count * sizeof(*epoch->goals));
     for (unsigned i = 0; i < first->member_count; i++) {
         epoch->goals[i].weight = first->members[i].weight;
@@ -180,6 +212,8 @@ static void change_table(struct epoch *next, const struct epoch *epoch)
     next->goals = mem_alloc(table->count * sizeof(*next->goals));
     for (unsigned i = 0; i < table->count; i++)
         next->goals[layout_find(next->from, table->rows[i].member.id)] = table->rows[i].goal;
+    for (unsigned i = 0; i < table->region_count; i++)
+        next->goal_copies[i] = (uint8_t)table->regions[i].copies[TABLE_GOAL];
     if (next->stage != EPOCH_STABLE || epoch_has_queued(next))
         return;
     for (unsigned i = 0; i < table->count; i++)
@@ -205,6 +239,7 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
     next->from = layout_ref(epoch->from);
     next->to = layout_ref(epoch->to);
     next->goals = mem_copy(epoch->goals, epoch->to->member_count * sizeof(*epoch->goals));
+    memcpy(next->goal_copies, epoch->goal_copies, sizeof(next->goal_copies));
     return next;
 }
 
@@ -219,10 +254,17 @@ static void append_layout(struct buffer *buffer, const struct layout *layout)
     buffer_append(buffer, encoded.data, encoded.size);
 }
 
+static uint8_t format_of(const struct epoch *epoch)
+{
+    if (epoch_uses_regions(epoch))
+        return EPOCH_FORMAT_REGIONS;
+    return epoch_has_full(epoch) ? EPOCH_FORMAT_FULL : EPOCH_FORMAT;
+}
+
 void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
 {
     assert((epoch->stage == EPOCH_STABLE) == (epoch->from == epoch->to));
-    buffer_append_u8(buffer, epoch_has_full(epoch) ? EPOCH_FORMAT_FULL : EPOCH_FORMAT);
+    buffer_append_u8(buffer, format_of(epoch));
     buffer_append_u64(buffer, epoch->number);
     buffer_append_u64(buffer, epoch->cluster);
     buffer_append_u64(buffer, epoch->digest);
@@ -241,6 +283,8 @@ void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
                                            (goal->full ? GOAL_FULL : 0)));
         buffer_append_text(buffer, goal->zone);
     }
+    if (epoch_uses_regions(epoch))
+        buffer_append(buffer, epoch->goal_copies, epoch->to->region_count);
     changes_encode(&epoch->changes, buffer);
 }
 
@@ -248,7 +292,7 @@ static uint64_t read_number(struct reader *reader)
 {
     const unsigned format = reader_u8(reader);
 
-    return format == EPOCH_FORMAT || format == EPOCH_FORMAT_FULL ? reader_u64(reader) : 0;
+    return format >= EPOCH_FORMAT && format <= EPOCH_FORMAT_REGIONS ? reader_u64(reader) : 0;
 }
 
 uint64_t epoch_encoded_number(struct bytes bytes)
@@ -258,11 +302,15 @@ uint64_t epoch_encoded_number(struct bytes bytes)
 
 static bool same_members(const struct layout *a, const struct layout *b)
 {
-    if (a->member_count != b->member_count ||
+    if (a->member_count != b->member_count || a->region_count != b->region_count ||
         memcmp(&a->parameters, &b->parameters, sizeof(a->parameters)) != 0)
         return false;
     for (unsigned i = 0; i < a->member_count; i++)
-        if (a->members[i].id != b->members[i].id || a->members[i].place != b->members[i].place)
+        if (a->members[i].id != b->members[i].id || a->members[i].place != b->members[i].place ||
+            a->members[i].region != b->members[i].region)
+            return false;
+    for (unsigned i = 0; i < a->region_count; i++)
+        if (strcmp(a->regions[i].name, b->regions[i].name) != 0)
             return false;
     return true;
 }
@@ -305,6 +353,12 @@ int epoch_decode(struct bytes bytes, const struct epoch *known, struct epoch **r
         goal->full = flags & GOAL_FULL;
         reader_text(&reader, goal->zone, ZONE_SIZE_MAX);
         reader.failed |= goal->weight > 0 && (goal->leaving || epoch->from->members[i].removed);
+    }
+    want_present_copies(epoch);
+    for (unsigned i = 0; bytes.data[0] == EPOCH_FORMAT_REGIONS && i < epoch->to->region_count;
+         i++) {
+        epoch->goal_copies[i] = reader_u8(&reader);
+        reader.failed |= epoch->goal_copies[i] < 1 || epoch->goal_copies[i] > LAYOUT_OWNERS_MAX;
     }
     changes_read(&reader, &epoch->changes);
     if (reader.failed || reader.rest.size > 0)

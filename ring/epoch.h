@@ -36,12 +36,15 @@ struct epoch {
     uint64_t changed;       /* the number of the epoch in which stage or table last changed */
     uint64_t held_until_ms; /* Unix time; 0: no operator holds it */
     enum epoch_stage stage;
-    /* The old and the new owners; one pointer when stable. Both have the same members at the same
-     * indexes, and differ in weights, zones and perhaps `owner_count`. Indexes may differ from
-     * those of the epoch before if `changed` equals `number`; places do not. */
+    /* The old and the new owners; one pointer when stable. Both have the same members and regions
+     * at the same indexes, and differ in weights, zones, copies and perhaps `owner_count`. A region
+     * that is being added has no owners in `from`, and one that is being removed none in `to`.
+     * Indexes may differ from those of the epoch before if `changed` equals `number`; places do
+     * not. */
     struct layout *from, *to;
-    struct epoch_goal *goals; /* by the same indexes */
-    struct changes changes;   /* that led here from the epoch before */
+    struct epoch_goal *goals;         /* by the same indexes */
+    uint8_t goal_copies[REGIONS_MAX]; /* what operators asked for each region */
+    struct changes changes;           /* that led here from the epoch before */
 };
 
 /* Each result is one reference, for one thread. epoch_free gives it up. */
@@ -70,6 +73,13 @@ static inline bool epoch_owns(const struct epoch *epoch, unsigned partition, uns
 {
     return layout_owns(epoch->from, partition, member) || layout_owns(epoch->to, partition, member);
 }
+
+/* Some region has owners in only one layout: it is being added or removed. */
+bool epoch_changes_regions(const struct epoch *epoch);
+/* The region takes requests of clients: it has owners in the layout that reads ask, and in `to`. */
+bool epoch_region_serves(const struct epoch *epoch, unsigned region);
+/* Versions without regions cannot read this epoch. */
+bool epoch_uses_regions(const struct epoch *epoch);
 
 /* False for a node that was removed or never added. A removed node stays in the layouts only while
  * it has partitions there; after that it is refused like any other stranger. */

@@ -276,6 +276,73 @@ static void wait_for_records(struct formation *f, const struct formation_input *
                    others.count ? "; known, but not expected: " : "", others.text);
 }
 
+static const char *region_of(const struct formation_input *input,
+                             const struct layout_member *member)
+{
+    return region_name(find_id(input, member->id)->region);
+}
+
+/* Sorts the regions by name, gives each n_max copies, and each member its index. */
+static bool gather_regions(struct formation *f, const struct formation_input *input,
+                           struct layout_member *members, unsigned count,
+                           struct region_list *ret_regions)
+{
+    const char *names[LAYOUT_MEMBERS_MAX];
+    CLEANUP(buffer_fini) struct buffer sorted = {0};
+
+    for (unsigned i = 0; i < count; i++)
+        names[i] = region_of(input, &members[i]);
+    formation_expect(names, count, &sorted);
+    *ret_regions = (struct region_list){0};
+    for (struct bytes rest = buffer_bytes(&sorted); rest.size > 0; ret_regions->count++) {
+        const struct bytes name = text_file_next_line(&rest);
+        struct layout_region *region = &ret_regions->at[ret_regions->count];
+
+        if (ret_regions->count == REGIONS_MAX) {
+            return conflict(
+                f,
+                "the expected nodes are in more than %d regions: check `region` in their settings",
+                REGIONS_MAX);
+        }
+        (void)snprintf(region->name, sizeof(region->name), "%.*s", (int)name.size,
+                       (const char *)name.data);
+        region->copies = input->parameters->n_max;
+        for (unsigned i = 0; i < count; i++)
+            if (strcmp(names[i], region->name) == 0)
+                members[i].region = (uint8_t)ret_regions->count;
+    }
+    return true;
+}
+
+/* A mistyped `region` shows as a region with too few nodes. The smallest one is named. */
+static bool check_regions(struct formation *f, const struct formation_input *input,
+                          const struct layout *layout)
+{
+    const struct layout_region *regions = layout->regions;
+    struct names nodes = {0}, others = {0};
+    unsigned least = 0;
+
+    for (unsigned i = 0; layout_uses_regions(layout) && i < layout->member_count; i++) {
+        if (find_id(input, layout->members[i].id)->lacks_regions)
+            return conflict(f, "%s runs a version without regions: upgrade it",
+                            layout->members[i].name);
+    }
+    for (unsigned i = 0; i < layout->region_count; i++)
+        least = regions[i].owner_count < regions[least].owner_count ? i : least;
+    if (layout->region_count == 1 || regions[least].owner_count == regions[least].copies)
+        return true;
+    for (unsigned i = 0; i < layout->member_count; i++)
+        if (layout->members[i].region == least)
+            names_add(&nodes, bytes_of_string(layout->members[i].name));
+    for (unsigned i = 0; i < layout->region_count; i++)
+        if (i != least)
+            names_add(&others, bytes_of_string(regions[i].name));
+    return conflict(f,
+                    "the region %s has too few nodes for %u copies (%.60s): check their `region` "
+                    "and `weight`, or expect more; the other regions are %.70s",
+                    regions[least].name, regions[least].copies, nodes.text, others.text);
+}
+
 static void compute(struct formation *f, const struct formation_input *input,
                     const struct formation_member *self)
 {
@@ -283,6 +350,7 @@ static void compute(struct formation *f, const struct formation_input *input,
     struct layout_member *members = mem_alloc(LAYOUT_MEMBERS_MAX * sizeof(*members));
     CLEANUP(layout_freep) struct layout *layout = NULL;
     struct names missing = {0};
+    struct region_list regions;
     unsigned count = gather(input, self, members, &missing);
 
     if (count == 0) {
@@ -297,11 +365,13 @@ static void compute(struct formation *f, const struct formation_input *input,
         (void)snprintf(f->why, sizeof(f->why), "%s", input->doubt);
         return;
     }
-    if (layout_new(input->parameters, 1, members, count, &layout) != 0) {
+    if (!gather_regions(f, input, members, count, &regions))
+        return;
+    if (layout_new_in(&regions, input->parameters, 1, members, count, &layout) != 0) {
         (void)conflict(f, "no layout can be made: every expected node has weight 0");
         return;
     }
-    if (!check_rivals(f, input, layout->digest))
+    if (!check_regions(f, input, layout) || !check_rivals(f, input, layout->digest))
         return;
     f->state = FORMATION_ACK;
     f->layout = TAKE(layout);

@@ -21,6 +21,7 @@ struct formation_member {
     uint64_t id;
     const char *name;
     const char *zone;
+    const char *region; /* NULL or "": the default one */
     uint32_t weight;
     uint64_t store_id;
     uint64_t expect_digest;     /* formation_expect_digest of its list; 0: none */
@@ -28,6 +29,7 @@ struct formation_member {
     uint32_t partitions, n_max; /* its settings; 0: it does not say */
     uint32_t primary_key;       /* id of the key that seeds the ring; 0: it does not say */
     bool serving;               /* it knows that all acked that layout */
+    bool lacks_regions;         /* its version is older than regions */
     bool gone;                  /* dead or left: its ack counts, nothing else of it does */
 };
 

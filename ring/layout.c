@@ -2,11 +2,15 @@
 #include "ring/layout.h"
 
 #include "proto/base/memory.h"
-#include "ring/placement/placement.h"
+#include "ring/placement/tables.h"
+
+#include <stdio.h>
 
 enum {
     FORMAT_FIRST = 1,
     FORMAT_LATER = 2, /* each member is followed by its place, and the last by the owners */
+    /* Either of these, with the regions before the members, and a region behind each zone. */
+    FORMAT_REGIONS = 3,
     MEMBER_SIZE_MIN = 8 + 8 + 8 + 4 + 1 + 1 + 1 + 1, /* encoded, with a name of one byte */
 };
 
@@ -33,9 +37,26 @@ static bool text_valid(const char *text, size_t size_max)
     return strnlen(text, size_max + 1) <= size_max;
 }
 
-/* Sorted by id already. */
-static bool members_valid(const struct layout_member *members, unsigned count)
+static bool regions_valid(const struct layout *head, const struct layout_member *members)
 {
+    unsigned used = 0;
+
+    for (unsigned i = 0; i < head->region_count; i++) {
+        const struct layout_region *region = &head->regions[i];
+
+        if (region->name[0] == '\0' || layout_find_region(head, region->name) != (int)i ||
+            region->copies < 1 || region->copies > LAYOUT_OWNERS_MAX)
+            return false;
+    }
+    for (unsigned i = 0; i < head->member_count; i++)
+        used |= 1U << MIN((unsigned)members[i].region, (unsigned)REGIONS_MAX);
+    return used == (1U << head->region_count) - 1;
+}
+
+/* Sorted by id already. */
+static bool members_valid(const struct layout *head, const struct layout_member *members)
+{
+    const unsigned count = head->member_count;
     bool any = false;
 
     for (unsigned i = 0; i < count; i++) {
@@ -50,7 +71,7 @@ static bool members_valid(const struct layout_member *members, unsigned count)
                 return false;
         any = any || may_own(&members[i]);
     }
-    return any;
+    return any && regions_valid(head, members);
 }
 
 static void sort_members(struct layout_member *members, unsigned count)
@@ -65,171 +86,6 @@ static void sort_members(struct layout_member *members, unsigned count)
     }
 }
 
-/* The number of the node's zone: zones count in the order in which the nodes first name them. */
-static unsigned zone_of(const struct layout *layout, const uint16_t *indexes,
-                        struct placement_node *nodes, unsigned node, unsigned *zone_count)
-{
-    const char *zone = layout->members[indexes[node]].zone;
-
-    for (unsigned i = 0; i < node; i++) {
-        if (strcmp(layout->members[indexes[i]].zone, zone) == 0)
-            return nodes[i].zone;
-    }
-    return (*zone_count)++;
-}
-
-static void fill_tables(struct layout *layout, const struct placement *placement,
-                        const struct placement_node *nodes, const uint16_t *indexes)
-{
-    layout->owner_count = placement->owner_count;
-    layout->order_count = placement->order_count;
-    layout->owners = mem_alloc((size_t)layout->parameters.partitions * layout->owner_count *
-                               sizeof(*layout->owners));
-    layout->order = mem_alloc((size_t)layout->parameters.partitions * layout->order_count *
-                              sizeof(*layout->order));
-    for (unsigned p = 0; p < layout->parameters.partitions; p++) {
-        const uint16_t *from = placement->order + (size_t)p * layout->order_count;
-        uint16_t *order = layout->order + (size_t)p * layout->order_count;
-        uint16_t *owners = layout->owners + (size_t)p * layout->owner_count;
-
-        for (unsigned k = 0; k < layout->order_count; k++)
-            order[k] = indexes[from[k]];
-        for (unsigned k = 0; k < layout->owner_count; k++) {
-            owners[k] = order[k];
-            for (unsigned j = 0; j < k; j++)
-                layout->zones_shared |= nodes[from[j]].zone == nodes[from[k]].zone;
-        }
-    }
-}
-
-/* Lists the members that may own in the order of their places. Returns how many there are. */
-static unsigned list_by_place(const struct layout *layout, uint16_t *ret_indexes)
-{
-    const struct layout_member *members = layout->members;
-    unsigned count = 0;
-
-    for (unsigned i = 0; i < layout->member_count; i++) {
-        unsigned k = count;
-
-        if (!may_own(&members[i]))
-            continue;
-        for (; k > 0 && members[ret_indexes[k - 1]].place > members[i].place; k--)
-            ret_indexes[k] = ret_indexes[k - 1];
-        ret_indexes[k] = (uint16_t)i;
-        count++;
-    }
-    return count;
-}
-
-static uint16_t *renumber(const uint16_t *table, size_t size, const uint16_t *numbers)
-{
-    uint16_t *copy = mem_alloc(size * sizeof(*copy));
-
-    for (size_t i = 0; i < size; i++)
-        copy[i] = numbers[table[i]];
-    return copy;
-}
-
-/* Takes the tables from `known` if placement has the same input there, and any `owners` agree. */
-static bool place_like(struct layout *layout, const struct layout *known, struct bytes owners)
-{
-    uint16_t ours[LAYOUT_MEMBERS_MAX], theirs[LAYOUT_MEMBERS_MAX],
-        numbers[LAYOUT_MEMBERS_MAX] = {0};
-    size_t partitions = layout->parameters.partitions;
-    unsigned count = list_by_place(layout, ours);
-
-    if (!known || list_by_place(known, theirs) != count ||
-        memcmp(&known->parameters, &layout->parameters, sizeof(known->parameters)) != 0)
-        return false;
-    for (unsigned i = 0; i < count; i++) {
-        const struct layout_member *a = &layout->members[ours[i]], *b = &known->members[theirs[i]];
-
-        if (a->place != b->place || a->weight != b->weight || strcmp(a->zone, b->zone) != 0)
-            return false;
-        numbers[theirs[i]] = ours[i];
-    }
-    for (size_t i = 0; i < owners.size; i++)
-        if (numbers[known->owners[i]] != owners.data[i])
-            return false;
-    layout->owner_count = known->owner_count;
-    layout->order_count = known->order_count;
-    layout->zones_shared = known->zones_shared;
-    layout->owners = renumber(known->owners, partitions * known->owner_count, numbers);
-    layout->order = renumber(known->order, partitions * known->order_count, numbers);
-    return true;
-}
-
-/* The owners of `before` as indexes into `nodes`. Notes which nodes have changed since. */
-static uint16_t *owners_before(const struct layout *layout, const struct layout *before,
-                               const uint16_t *indexes, struct placement_node *nodes,
-                               unsigned count)
-{
-    uint16_t numbers[LAYOUT_MEMBERS_MAX];
-
-    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
-        numbers[i] = PLACEMENT_NOBODY;
-    for (unsigned node = 0; node < count; node++) {
-        const struct layout_member *now = &layout->members[indexes[node]];
-
-        nodes[node].changed = true;
-        for (unsigned i = 0; i < before->member_count; i++) {
-            const struct layout_member *then = &before->members[i];
-
-            if (then->place != now->place)
-                continue;
-            numbers[i] = (uint16_t)node;
-            nodes[node].changed = then->weight != now->weight || strcmp(then->zone, now->zone) != 0;
-        }
-    }
-    return renumber(before->owners, (size_t)before->parameters.partitions * before->owner_count,
-                    numbers);
-}
-
-static uint16_t *owners_given(struct bytes owners, const uint16_t *indexes, unsigned count)
-{
-    uint16_t numbers[LAYOUT_MEMBERS_MAX] = {0}, *table = mem_alloc(owners.size * sizeof(*table));
-
-    for (unsigned node = 0; node < count; node++)
-        numbers[indexes[node]] = (uint16_t)node;
-    for (size_t i = 0; i < owners.size; i++)
-        table[i] = numbers[owners.data[i]];
-    return table;
-}
-
-/* With the encoded `owners`, if there are any; else close to those of `before`, if there is one. */
-static void place(struct layout *layout, const struct layout *before, struct bytes owners)
-{
-    CLEANUP(mem_freep) uint16_t *table = NULL;
-    CLEANUP(mem_freep)
-    struct placement_node *nodes = mem_alloc(layout->member_count * sizeof(*nodes));
-    CLEANUP(mem_freep) uint16_t *indexes = mem_alloc(layout->member_count * sizeof(*indexes));
-    struct placement_input input = {.seed = layout->parameters.ring_seed,
-                                    .partitions = layout->parameters.partitions,
-                                    .n_max = layout->parameters.n_max,
-                                    .nodes = nodes};
-    struct placement placement;
-
-    input.node_count = list_by_place(layout, indexes);
-    for (unsigned node = 0; node < input.node_count; node++) {
-        const struct layout_member *member = &layout->members[indexes[node]];
-
-        nodes[node].id = member->place;
-        nodes[node].weight = member->weight;
-        nodes[node].zone = zone_of(layout, indexes, nodes, node, &input.zone_count);
-    }
-    if (owners.size > 0) {
-        table = owners_given(owners, indexes, input.node_count);
-        input.owners = table;
-    } else if (before) {
-        table = owners_before(layout, before, indexes, nodes, input.node_count);
-        input.before = table;
-        input.before_count = before->owner_count;
-    }
-    placement_init(&placement, &input);
-    fill_tables(layout, &placement, nodes, indexes);
-    placement_fini(&placement);
-}
-
 static void append_member(struct buffer *buffer, const struct layout_member *member)
 {
     buffer_append_u64(buffer, member->id);
@@ -241,9 +97,25 @@ static void append_member(struct buffer *buffer, const struct layout_member *mem
     buffer_append_text(buffer, member->zone);
 }
 
+static bool is_later(const struct layout *layout)
+{
+    return layout->version > 1;
+}
+
 static uint8_t format_of(const struct layout *layout)
 {
-    return layout->version == 1 ? FORMAT_FIRST : FORMAT_LATER;
+    if (layout_uses_regions(layout))
+        return FORMAT_REGIONS;
+    return is_later(layout) ? FORMAT_LATER : FORMAT_FIRST;
+}
+
+static void append_regions(struct buffer *buffer, const struct layout *layout)
+{
+    buffer_append_u8(buffer, (uint8_t)layout->region_count);
+    for (unsigned i = 0; i < layout->region_count; i++) {
+        buffer_append_text(buffer, layout->regions[i].name);
+        buffer_append_u8(buffer, (uint8_t)layout->regions[i].copies);
+    }
 }
 
 /* Everything but the tables and the digest. */
@@ -259,10 +131,14 @@ static void append_body(struct buffer *buffer, const struct layout *layout)
     buffer_append_u8(buffer, (uint8_t)layout->parent_count);
     for (unsigned i = 0; i < layout->parent_count; i++)
         buffer_append_u64(buffer, layout->parents[i]);
+    if (layout_uses_regions(layout))
+        append_regions(buffer, layout);
     buffer_append_u16(buffer, (uint16_t)layout->member_count);
     for (unsigned i = 0; i < layout->member_count; i++) {
         append_member(buffer, &layout->members[i]);
-        if (format_of(layout) == FORMAT_LATER)
+        if (layout_uses_regions(layout))
+            buffer_append_u8(buffer, layout->members[i].region);
+        if (is_later(layout))
             buffer_append_u64(buffer, layout->members[i].place);
     }
 }
@@ -292,22 +168,42 @@ static struct layout *build(const struct layout *head, const struct layout_membe
     layout->references = 1;
     layout->members = mem_copy(members, head->member_count * sizeof(*members));
     for (unsigned i = 0; i < head->member_count; i++)
-        if (members[i].place == 0 || format_of(head) == FORMAT_FIRST)
+        if (members[i].place == 0 || !is_later(head))
             layout->members[i].place = members[i].id;
     sort_members(layout->members, head->member_count);
-    if (!members_valid(layout->members, head->member_count))
+    if (!members_valid(head, layout->members))
         return NULL;
-    if (!place_like(layout, known.at[0], owners) && !place_like(layout, known.at[1], owners))
-        place(layout, known.at[0], owners);
+    tables_fill(layout, known, owners);
     layout->digest = digest_of(layout);
     return TAKE(layout);
+}
+
+static struct region_list default_region(const struct layout_parameters *parameters)
+{
+    return (struct region_list){1, {{.name = REGION_DEFAULT, .copies = parameters->n_max}}};
+}
+
+static void set_regions(struct layout *head, const struct region_list *regions)
+{
+    assert(regions->count <= REGIONS_MAX);
+    head->region_count = regions->count;
+    memcpy(head->regions, regions->at, sizeof(head->regions));
 }
 
 int layout_new(const struct layout_parameters *parameters, uint64_t version,
                const struct layout_member *members, unsigned member_count,
                struct layout **ret_layout)
 {
-    const struct layout head = {
+    const struct region_list regions = default_region(parameters);
+
+    return layout_new_in(&regions, parameters, version, members, member_count, ret_layout);
+}
+
+int layout_new_in(const struct region_list *regions, const struct layout_parameters *parameters,
+                  uint64_t version, const struct layout_member *members, unsigned member_count,
+                  struct layout **ret_layout)
+{
+    struct layout head = {
         .version = version, .parameters = *parameters, .member_count = member_count};
     struct layout *layout;
 
@@ -315,6 +211,7 @@ int layout_new(const struct layout_parameters *parameters, uint64_t version,
     assert(version > 0);
     if (member_count == 0 || member_count > LAYOUT_MEMBERS_MAX)
         return LAYOUT_E_MEMBERS;
+    set_regions(&head, regions);
     layout = build(&head, members, (struct layouts_known){0}, bytes_of(NULL, 0));
     if (!layout)
         return LAYOUT_E_MEMBERS;
@@ -323,13 +220,15 @@ int layout_new(const struct layout_parameters *parameters, uint64_t version,
 }
 
 struct layout *layout_derive(struct layouts_known known, uint64_t version,
-                             const struct layout_member *members, unsigned member_count)
+                             const struct region_list *regions, const struct layout_member *members,
+                             unsigned member_count)
 {
-    const struct layout head = {
+    struct layout head = {
         .version = version, .parameters = known.at[0]->parameters, .member_count = member_count};
     struct layout *layout;
 
     assert(version > 1 && member_count <= LAYOUT_MEMBERS_MAX);
+    set_regions(&head, regions);
     layout = build(&head, members, known, bytes_of(NULL, 0));
     assert(layout);
     return layout;
@@ -337,11 +236,13 @@ struct layout *layout_derive(struct layouts_known known, uint64_t version,
 
 struct layout *layout_with_owners(const struct layout *layout, struct bytes owners)
 {
-    const struct layout head = {.version = layout->version,
-                                .parameters = layout->parameters,
-                                .member_count = layout->member_count};
+    struct layout head = {.version = layout->version,
+                          .parameters = layout->parameters,
+                          .region_count = layout->region_count,
+                          .member_count = layout->member_count};
 
     assert(owners.size == (size_t)layout->parameters.partitions * layout->owner_count);
+    memcpy(head.regions, layout->regions, sizeof(head.regions));
     return build(&head, layout->members, (struct layouts_known){0}, owners);
 }
 
@@ -372,7 +273,7 @@ void layout_encode(const struct layout *layout, struct buffer *buffer)
     size_t size = (size_t)layout->parameters.partitions * layout->owner_count;
 
     append_body(buffer, layout);
-    if (format_of(layout) == FORMAT_LATER) {
+    if (is_later(layout)) {
         buffer_reserve(buffer, size);
         for (size_t i = 0; i < size; i++)
             buffer->data[buffer->size++] = (uint8_t)layout->owners[i];
@@ -403,6 +304,23 @@ static void read_key(struct reader *reader, uint8_t ret_key[static HASH_KEY_SIZE
         memcpy(ret_key, key.data, HASH_KEY_SIZE);
 }
 
+static void read_regions(struct reader *reader, unsigned format, struct layout *head)
+{
+    struct region_list regions = default_region(&head->parameters);
+
+    if (format == FORMAT_REGIONS) {
+        const unsigned count = reader_u8(reader);
+
+        reader->failed |= count > REGIONS_MAX;
+        for (regions.count = 0; regions.count < count && !reader->failed; regions.count++) {
+            reader_text(reader, regions.at[regions.count].name, REGION_NAME_SIZE_MAX);
+            regions.at[regions.count].copies = reader_u8(reader);
+        }
+    }
+    set_regions(head, &regions);
+    reader->failed |= format != format_of(head);
+}
+
 /* All before the members, whose number it leaves in `ret_head->member_count`. */
 static void read_head(struct reader *reader, struct layout *ret_head)
 {
@@ -415,9 +333,8 @@ static void read_head(struct reader *reader, struct layout *ret_head)
     read_key(reader, ret_head->parameters.ring_seed);
     read_key(reader, ret_head->parameters.tree_key);
     ret_head->parent_count = reader_u8(reader);
-    if (format != format_of(ret_head) || placement != LAYOUT_PLACEMENT_VERSION ||
-        ret_head->version == 0 || !parameters_valid(&ret_head->parameters) ||
-        ret_head->parent_count > LAYOUT_PARENTS_MAX) {
+    if (placement != LAYOUT_PLACEMENT_VERSION || ret_head->version == 0 ||
+        !parameters_valid(&ret_head->parameters) || ret_head->parent_count > LAYOUT_PARENTS_MAX) {
         reader->failed = true;
         return;
     }
@@ -425,6 +342,7 @@ static void read_head(struct reader *reader, struct layout *ret_head)
         ret_head->parents[i] = reader_u64(reader);
         reader->failed |= ret_head->parents[i] <= (i ? ret_head->parents[i - 1] : 0);
     }
+    read_regions(reader, format, ret_head);
     ret_head->member_count = reader_u16(reader);
     reader->failed |= ret_head->member_count == 0;
     reader->failed |= ret_head->member_count > LAYOUT_MEMBERS_MAX;
@@ -438,9 +356,13 @@ static bool owners_valid(struct bytes owners, const struct layout *head,
 
     for (size_t i = 0; i < owners.size; i++) {
         size_t column = i % row_size;
+        const struct layout_region *region;
 
         if (owners.data[i] >= head->member_count || !may_own(&members[owners.data[i]]) ||
             memchr(owners.data + i - column, owners.data[i], column))
+            return false;
+        region = &head->regions[members[owners.data[i]].region];
+        if (column < region->owner_first || column >= region->owner_first + region->owner_count)
             return false;
     }
     return true;
@@ -458,7 +380,6 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
     struct reader reader = {.rest = bytes};
     struct layout head = {0};
     struct bytes owners = {0};
-    unsigned owning = 0;
 
     read_head(&reader, &head);
     if (reader.failed)
@@ -466,13 +387,13 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
     members = mem_alloc(head.member_count * sizeof(*members));
     for (unsigned i = 0; i < head.member_count; i++) {
         read_member(&reader, &members[i]);
-        members[i].place = format_of(&head) == FORMAT_LATER ? reader_u64(&reader) : members[i].id;
+        members[i].region = layout_uses_regions(&head) ? reader_u8(&reader) : 0;
+        members[i].place = is_later(&head) ? reader_u64(&reader) : members[i].id;
         reader.failed |= members[i].place == 0;
-        owning += may_own(&members[i]);
     }
-    if (format_of(&head) == FORMAT_LATER)
-        owners = reader_bytes(&reader, (size_t)head.parameters.partitions *
-                                           MIN(owning, head.parameters.n_max));
+    tables_measure(&head, members);
+    if (is_later(&head))
+        owners = reader_bytes(&reader, (size_t)head.parameters.partitions * head.owner_count);
     head.digest = reader_u64(&reader);
     for (unsigned i = 0; i < ARRAY_SIZE(known.at) && !reader.failed; i++) {
         if (known.at[i] && known.at[i]->digest == head.digest) {
@@ -481,7 +402,7 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
         }
     }
     /* The order of members is checked here: only one encoding of a layout is accepted. */
-    if (reader.failed || reader.rest.size > 0 || !members_valid(members, head.member_count) ||
+    if (reader.failed || reader.rest.size > 0 || !members_valid(&head, members) ||
         !owners_valid(owners, &head, members))
         return LAYOUT_E_MALFORMED;
     layout = build(&head, members, owners.size > 0 ? known : (struct layouts_known){0}, owners);
@@ -510,13 +431,56 @@ unsigned layout_partition(const struct layout *layout, uint64_t position)
     return (unsigned)(position >> (64 - bits));
 }
 
-void layout_preflist(const struct layout *layout, unsigned partition, struct preflist *ret_list)
+void layout_preflist(const struct layout *layout, unsigned region, unsigned partition,
+                     struct preflist *ret_list)
 {
+    const struct layout_region *part = &layout->regions[region];
+
     assert(partition < layout->parameters.partitions);
-    assert(layout->order_count <= PREFLIST_MAX);
-    *ret_list = (struct preflist){.owner_count = layout->owner_count, .count = layout->order_count};
-    memcpy(ret_list->member, layout->order + (size_t)partition * layout->order_count,
-           layout->order_count * sizeof(*ret_list->member));
+    assert(part->order_count <= PREFLIST_MAX);
+    *ret_list = (struct preflist){.owner_count = part->owner_count, .count = part->order_count};
+    memcpy(ret_list->member,
+           layout->order + (size_t)partition * layout->order_count + part->order_first,
+           part->order_count * sizeof(*ret_list->member));
+}
+
+bool layout_uses_regions(const struct layout *layout)
+{
+    return layout->region_count != 1 || layout->regions[0].copies != layout->parameters.n_max ||
+           strcmp(layout->regions[0].name, REGION_DEFAULT) != 0;
+}
+
+int layout_find_region(const struct layout *layout, const char *name)
+{
+    for (unsigned i = 0; i < layout->region_count; i++)
+        if (strcmp(layout->regions[i].name, region_name(name)) == 0)
+            return (int)i;
+    return -1;
+}
+
+void layout_list_regions(const struct layout *layout, char ret_text[static REGION_LIST_SIZE])
+{
+    size_t size = 0;
+
+    ret_text[0] = '\0';
+    for (unsigned i = 0; i < layout->region_count; i++) {
+        size += (size_t)snprintf(ret_text + size, REGION_LIST_SIZE - size, "%s%s", i ? ", " : "",
+                                 layout->regions[i].name);
+    }
+}
+
+void layout_number_zones(const struct layout *layout, unsigned ret_zones[static LAYOUT_MEMBERS_MAX])
+{
+    const struct layout_member *members = layout->members;
+
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        unsigned first = 0;
+
+        while (members[first].region != members[i].region ||
+               strcmp(members[first].zone, members[i].zone) != 0)
+            first++;
+        ret_zones[i] = first;
+    }
 }
 
 int layout_find(const struct layout *layout, uint64_t id)

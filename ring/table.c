@@ -3,6 +3,8 @@
 
 #include "proto/base/memory.h"
 
+#include <stdio.h>
+
 int table_find(const struct table *table, uint64_t id)
 {
     for (unsigned i = 0; i < table->count; i++)
@@ -26,6 +28,31 @@ unsigned table_owner_count(const struct table *table)
     for (unsigned i = 0; i < table->count; i++)
         count += table->rows[i].goal.weight > 0;
     return count;
+}
+
+unsigned table_region_owners(const struct table *table, unsigned region)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < table->count; i++)
+        count += table->rows[i].goal.weight > 0 && table->rows[i].member.region == region;
+    return count;
+}
+
+int table_find_region(const struct table *table, const char *name)
+{
+    for (unsigned i = 0; i < table->region_count; i++)
+        if (strcmp(table->regions[i].name, region_name(name)) == 0)
+            return (int)i;
+    return -1;
+}
+
+bool table_can_spare(const struct table *table, unsigned region)
+{
+    for (unsigned i = 0; i < table->region_count; i++)
+        if (i != region && table->regions[i].present > 0 && table_region_owners(table, i) > 0)
+            return true;
+    return false;
 }
 
 static struct table_row *member_row(struct table *table, uint64_t id)
@@ -52,9 +79,13 @@ static void add(struct table *table, const struct change *change)
 {
     struct table_row row = {.member = {.id = change->id, .place = change->id, .rev = table->number},
                             .goal = {.weight = change->weight, .joining = true}};
+    const int region = table_find_region(table, change->region);
 
     if (table->count == LAYOUT_MEMBERS_MAX || !is_new(table, change->id, change->name))
         return;
+    if (region < 0 || !table->regions[region].open)
+        return;
+    row.member.region = (uint8_t)region;
     while (!place_is_free(table, row.member.place))
         row.member.place++;
     memcpy(row.member.name, change->name, sizeof(change->name));
@@ -90,19 +121,56 @@ static void replace(struct table *table, struct table_row *row, const struct cha
 static void set_weight(struct table *table, struct table_row *row, const struct change *change)
 {
     uint32_t weight = change->kind == CHANGE_DRAIN ? 0 : change->weight;
+    const struct table_region *region = &table->regions[row->member.region];
+    const unsigned copies = MIN(region->present, region->copies[TABLE_GOAL]);
 
     if (weight == 0 && row->goal.weight > 0 && !change->forced &&
-        table_owner_count(table) <= table->copies)
+        table_region_owners(table, row->member.region) <= copies)
         return;
     row->goal.weight = weight;
     row->goal.leaving = change->kind == CHANGE_DRAIN;
+}
+
+/* Two removals that are each safe may together leave no region. */
+static void drain_region(struct table *table, unsigned region)
+{
+    if (!table_can_spare(table, region))
+        return;
+    table->regions[region].open = false;
+    for (unsigned i = 0; i < table->count; i++) {
+        struct table_row *row = &table->rows[i];
+
+        if (row->member.region == region && !row->member.removed) {
+            row->goal.weight = 0;
+            row->goal.leaving = true;
+        }
+    }
+}
+
+static void set_region(struct table *table, const struct change *change)
+{
+    const unsigned copies = (unsigned)change->value;
+    const int index = table_find_region(table, change->region);
+
+    if (index >= 0 && copies == 0) {
+        drain_region(table, (unsigned)index);
+    } else if (index >= 0) {
+        table->regions[index].copies[TABLE_GOAL] = copies;
+        table->regions[index].open = true;
+    } else if (copies > 0 && table->region_count < REGIONS_MAX) {
+        struct table_region *region = &table->regions[table->region_count++];
+
+        *region = (struct table_region){.copies = {copies, copies, copies}, .open = true};
+        (void)snprintf(region->name, sizeof(region->name), "%s", region_name(change->region));
+    }
 }
 
 static void apply(struct table *table, const struct change *change)
 {
     struct table_row *row = member_row(table, change->id);
 
-    if (!row && change->kind != CHANGE_ADD && change->kind != CHANGE_HOLD)
+    if (!row && change->kind != CHANGE_ADD && change->kind != CHANGE_HOLD &&
+        change->kind != CHANGE_REGION)
         return;
     switch (change->kind) {
     case CHANGE_ADD:
@@ -127,22 +195,34 @@ static void apply(struct table *table, const struct change *change)
     case CHANGE_FULL:
         row->goal.full = change->value != 0;
         break;
+    case CHANGE_REGION:
+        set_region(table, change);
+        break;
     case CHANGE_LEAVE:
         break; /* comes last: another change may keep the member */
     }
 }
 
-/* If the changes leave no owner, all remaining members own. */
-static void keep_an_owner(struct table *table)
+static void let_all_own(struct table *table, bool new_regions)
 {
-    if (table_owner_count(table) > 0)
-        return;
     for (unsigned i = 0; i < table->count; i++) {
         struct table_row *row = &table->rows[i];
 
+        if (table->regions[row->member.region].present == 0 && !new_regions)
+            continue;
         row->goal.weight = row->member.removed ? 0 : MAX(row->member.weight, 1U);
         row->goal.leaving = false;
     }
+}
+
+/* If the changes leave no owner in the regions that have the data, all their remaining members own.
+ * If none remains, those of the new regions do. */
+static void keep_an_owner(struct table *table)
+{
+    if (!table_can_spare(table, REGIONS_MAX))
+        let_all_own(table, false);
+    if (table_owner_count(table) == 0)
+        let_all_own(table, true);
 }
 
 /* New members learn the epoch from the older ones, so the last of these leaves an epoch later. */
@@ -155,6 +235,21 @@ static unsigned count_established(const struct table *table)
     return count;
 }
 
+static void copy_regions(struct table *table, const struct epoch *epoch)
+{
+    table->region_count = epoch->from->region_count;
+    for (unsigned i = 0; i < table->region_count; i++) {
+        struct table_region *region = &table->regions[i];
+
+        memcpy(region->name, epoch->from->regions[i].name, sizeof(region->name));
+        region->copies[TABLE_FROM] = epoch->from->regions[i].copies;
+        region->copies[TABLE_TO] = epoch->to->regions[i].copies;
+        region->copies[TABLE_GOAL] = epoch->goal_copies[i];
+        region->present = epoch_read_layout(epoch)->regions[i].owner_count;
+        region->open = table_region_owners(table, i) > 0;
+    }
+}
+
 struct table *table_new(const struct epoch *epoch, const struct changes *changes)
 {
     struct table *table = mem_alloc(sizeof(*table));
@@ -162,7 +257,6 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
     assert(epoch->from->member_count == epoch->to->member_count);
     table->number = epoch->number + 1;
     table->held_until_ms = epoch->held_until_ms;
-    table->copies = epoch_read_layout(epoch)->owner_count;
     table->count = epoch->from->member_count;
     for (unsigned i = 0; i < table->count; i++) {
         struct table_row *row = &table->rows[i];
@@ -172,6 +266,7 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
         memcpy(row->to_zone, epoch->to->members[i].zone, sizeof(row->to_zone));
         row->goal = epoch->goals[i];
     }
+    copy_regions(table, epoch);
     for (unsigned i = 0; i < changes->count; i++)
         apply(table, &changes->at[i]);
     keep_an_owner(table);
@@ -201,10 +296,27 @@ struct layout *table_layout(const struct table *table, enum table_column column,
                             struct layouts_known known, uint64_t version)
 {
     CLEANUP(mem_freep) struct layout_member *members = mem_alloc(table->count * sizeof(*members));
+    struct region_list regions = {.count = table->region_count};
 
+    for (unsigned i = 0; i < regions.count; i++) {
+        memcpy(regions.at[i].name, table->regions[i].name, sizeof(regions.at[i].name));
+        regions.at[i].copies = table->regions[i].copies[column];
+    }
     for (unsigned i = 0; i < table->count; i++)
         members[i] = member_in(&table->rows[i], column);
-    return layout_derive(known, version, members, table->count);
+    return layout_derive(known, version, &regions, members, table->count);
+}
+
+static void drop_if_empty(struct table *table, unsigned region)
+{
+    for (unsigned i = 0; i < table->count; i++)
+        if (table->rows[i].member.region == region)
+            return;
+    table->region_count--;
+    memmove(&table->regions[region], &table->regions[region + 1],
+            (table->region_count - region) * sizeof(*table->regions));
+    for (unsigned i = 0; i < table->count; i++)
+        table->rows[i].member.region -= table->rows[i].member.region > region;
 }
 
 void table_drop_removed(struct table *table, enum table_column column)
@@ -212,5 +324,7 @@ void table_drop_removed(struct table *table, enum table_column column)
     for (unsigned i = table->count; i-- > 0;)
         if (table->rows[i].member.removed && member_in(&table->rows[i], column).weight == 0)
             table->rows[i] = table->rows[--table->count];
+    for (unsigned i = table->region_count; i-- > 0;)
+        drop_if_empty(table, i);
     assert(table->count > 0);
 }

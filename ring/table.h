@@ -14,10 +14,20 @@ struct table_row {
     struct epoch_goal goal;
 };
 
+enum table_column { TABLE_FROM, TABLE_TO, TABLE_GOAL, TABLE_COLUMNS };
+
+struct table_region {
+    char name[REGION_NAME_SIZE_MAX + 1];
+    unsigned copies[TABLE_COLUMNS]; /* wanted */
+    unsigned present;               /* copies of each key among the owners that reads ask */
+    bool open;                      /* it takes new members: it is not being removed */
+};
+
 struct table {
     uint64_t number; /* of the next epoch */
     uint64_t held_until_ms;
-    unsigned copies; /* of each key, among the owners that reads ask */
+    unsigned region_count;
+    struct table_region regions[REGIONS_MAX];
     unsigned count;
     struct table_row rows[LAYOUT_MEMBERS_MAX]; /* in no order */
 };
@@ -28,10 +38,15 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
 int table_find(const struct table *table, uint64_t id);           /* the row, or -1 */
 int table_find_name(const struct table *table, const char *name); /* never a removed member */
 unsigned table_owner_count(const struct table *table);            /* goals with a weight */
+unsigned table_region_owners(const struct table *table,
+                             unsigned region);                      /* the same in one region */
+int table_find_region(const struct table *table, const char *name); /* the index, or -1 */
 
-enum table_column { TABLE_FROM, TABLE_TO, TABLE_GOAL };
+/* Whether another region has the data, and is to keep it. */
+bool table_can_spare(const struct table *table, unsigned region);
+
 struct layout *table_layout(const struct table *table, enum table_column column,
                             struct layouts_known known, uint64_t version);
 
-/* Drops the removed members that have no weight in this column. */
+/* Drops the removed members that have no weight in this column, and regions without members. */
 void table_drop_removed(struct table *table, enum table_column column);

@@ -129,6 +129,9 @@ void cluster_enter(struct cluster *cluster, struct epoch *epoch)
     cluster->self_member = layout_find(cluster->layout, cluster->env->config.node_id);
     cluster->all_announced = false;
     assert(cluster->self_member >= 0);
+    cluster->region = cluster->layout->members[cluster->self_member].region;
+    cluster->home_region = cluster_home_region(cluster, epoch);
+    cluster->region_serves = epoch_region_serves(epoch, cluster->region);
     check_features(cluster);
 }
 

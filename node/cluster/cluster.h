@@ -31,6 +31,9 @@ struct cluster {
     bool all_announced;             /* every member has announced `epoch` */
     struct buffer ignored;          /* ids of the members that this node wants removed */
     int self_member;                /* index in the layout, or -1 */
+    unsigned region;                /* this node's in `epoch`; 0 while it is no member */
+    unsigned home_region;           /* cluster_home_region of `epoch` */
+    bool region_serves;             /* see cluster_region_serves */
     struct buffer expect;           /* sorted names of `expect`, each ended by a newline */
     char forming[256];              /* what formation waits for or objects to */
     bool is_out;   /* it has a twin, was removed, or its data is outdated: it sends nothing */
@@ -43,19 +46,32 @@ struct cluster {
     const char *lacking[FEATURE_COUNT]; /* see cluster_lacks_feature */
 };
 
-/* Where a key belongs in one epoch. The list has the owners that reads ask, then those that only
- * the epoch's other layout has, then the fallbacks. */
+/* Where a key belongs in one epoch and region. The list has the owners that reads ask, then those
+ * that only the epoch's other layout has, then the fallbacks. If the region has owners in only one
+ * layout, the list is that layout's. So a list always has owners. */
 struct place {
     struct epoch *epoch; /* borrowed */
     uint64_t position;
     unsigned partition;
+    unsigned region;
     int self;              /* this node's index in the list, or -1 */
     unsigned writers;      /* the owners of both layouts */
     uint32_t other_owners; /* those of the other layout, by bit; 0: the partition does not move */
     struct preflist list;
 };
 
-/* The only way to find the owners of a key. */
+/* This node's region. If that has no owners in either layout, the first region that has owners in
+ * both, so that the hints and records of a leaving node go there. */
+unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *epoch);
+
+/* False while this node's region is being added, until reads ask it, and once its removal has
+ * begun. */
+static inline bool cluster_region_serves(const struct cluster *cluster)
+{
+    return cluster->region_serves;
+}
+
+/* The only way to find the owners of a key. They are those of the home region. */
 void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                    struct bytes key, struct place *ret_place);
 
@@ -63,7 +79,11 @@ void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct by
 void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                             struct bytes key, struct place *ret_place);
 
-/* Appends the members that own nothing, as far as there is room. They may still have records. */
+/* Turns a filled place into that of another region, which must have owners in some layout. */
+void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region);
+
+/* Appends the region's members that own nothing, as far as there is room. They may still have
+ * records. */
 void place_add_former_owners(const struct cluster *cluster, struct place *place);
 
 static inline bool place_is_own(const struct place *place)

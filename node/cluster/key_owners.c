@@ -24,7 +24,12 @@ static void add_other_layout(struct place *place, const struct layout *other)
 
     assert(place->epoch->stage != EPOCH_STABLE);
     static_assert(2 * LAYOUT_OWNERS_MAX <= PREFLIST_MAX, "the owners of both layouts fit");
-    layout_preflist(other, place->partition, &more);
+    layout_preflist(other, place->region, place->partition, &more);
+    if (read.owner_count == 0) {
+        place->list = more;
+        place->writers = more.owner_count;
+        return;
+    }
     place->list.count = read.owner_count;
     for (unsigned i = 0; i < more.owner_count; i++)
         place->other_owners |= UINT32_C(1) << list_add(&place->list, more.member[i]);
@@ -36,6 +41,39 @@ static void add_other_layout(struct place *place, const struct layout *other)
     for (unsigned i = more.owner_count; i < more.count; i++)
         (void)list_add(&place->list, more.member[i]);
     assert(place->writers <= place->list.count);
+}
+
+unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *epoch)
+{
+    const struct layout_region *from = epoch->from->regions, *to = epoch->to->regions;
+    const int self = layout_find(epoch->to, cluster->env->config.node_id);
+    const unsigned own = self < 0 ? 0 : epoch->to->members[self].region;
+    unsigned staying = 0;
+
+    if (from[own].owner_count > 0 || to[own].owner_count > 0)
+        return own;
+    for (unsigned i = 0; i < epoch->to->region_count; i++)
+        if (from[i].owner_count > 0 && to[i].owner_count > 0)
+            return i;
+    while (to[staying].owner_count == 0) /* all regions that had the data were given up */
+        staying++;
+    return staying;
+}
+
+/* `layout` is the one that reads ask, and `self` this node's index in it. */
+static inline void fill_list(struct place *place, const struct layout *layout, int self)
+{
+    const struct epoch *epoch = place->epoch;
+
+    layout_preflist(layout, place->region, place->partition, &place->list);
+    place->writers = place->list.owner_count;
+    place->other_owners = 0;
+    if (epoch->stage != EPOCH_STABLE)
+        add_other_layout(place, layout == epoch->from ? epoch->to : epoch->from);
+    place->self = -1;
+    for (unsigned i = 0; i < place->list.count && place->self < 0; i++)
+        if (place->list.member[i] == self)
+            place->self = (int)i;
 }
 
 void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
@@ -50,15 +88,18 @@ void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct by
     ret_place->epoch = epoch;
     ret_place->position = ring_position(layout->parameters.ring_seed, bucket, key);
     ret_place->partition = layout_partition(layout, ret_place->position);
-    layout_preflist(layout, ret_place->partition, &ret_place->list);
-    ret_place->writers = ret_place->list.owner_count;
-    ret_place->other_owners = 0;
-    if (epoch->stage != EPOCH_STABLE)
-        add_other_layout(ret_place, layout == epoch->from ? epoch->to : epoch->from);
-    ret_place->self = -1;
-    for (unsigned i = 0; i < ret_place->list.count && ret_place->self < 0; i++)
-        if (ret_place->list.member[i] == self)
-            ret_place->self = (int)i;
+    ret_place->region = present ? cluster->home_region : cluster_home_region(cluster, epoch);
+    fill_list(ret_place, layout, self);
+}
+
+void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region)
+{
+    const struct layout *layout = epoch_read_layout(place->epoch);
+
+    assert(region < layout->region_count);
+    place->region = region;
+    fill_list(place, layout, layout_find(layout, cluster->env->config.node_id));
+    assert(place->list.owner_count > 0);
 }
 
 void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
@@ -84,9 +125,10 @@ void place_add_former_owners(const struct cluster *cluster, struct place *place)
     assert(place->list.count >= place->writers);
     for (unsigned i = 0; place->epoch->changed > 1 && i < layout->member_count; i++) {
         const struct layout_member *member = &layout->members[i];
-        const unsigned at = member->weight == 0 && !member->removed
-                                ? list_add(&place->list, (uint16_t)i)
-                                : PREFLIST_MAX;
+        const unsigned at =
+            member->weight == 0 && !member->removed && member->region == place->region
+                ? list_add(&place->list, (uint16_t)i)
+                : PREFLIST_MAX;
 
         if (at < PREFLIST_MAX && member->id == cluster->env->config.node_id)
             place->self = (int)at;

@@ -11,7 +11,8 @@
  *     version
  *     tokens_digest u64
  *     room_bytes u64, only with MEMBER_ROOM
- *     the pace's serial u64, pace u8 (enum budget_pace) */
+ *     the pace's serial u64, pace u8 (enum budget_pace)
+ *     region */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -52,6 +53,7 @@ struct member_pace {
 struct member_meta {
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
+    char region[REGION_NAME_SIZE_MAX + 1];   /* "": the default one */
     char client[MEMBER_CLIENT_SIZE_MAX + 1]; /* where clients reach it */
     uint32_t weight;
     uint32_t flags; /* enum member_flag */

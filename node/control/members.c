@@ -30,6 +30,7 @@ static void describe_self(const struct control *control, struct member_meta *met
 
     (void)snprintf(meta->name, sizeof(meta->name), "%s", config->name);
     (void)snprintf(meta->zone, sizeof(meta->zone), "%s", config->zone);
+    (void)snprintf(meta->region, sizeof(meta->region), "%s", config->region);
     (void)snprintf(meta->client, sizeof(meta->client), "%s", config->client_host_port);
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
@@ -127,6 +128,8 @@ static unsigned list_members(const struct control *control, struct formation_mem
             .id = member.id,
             .name = meta->name,
             .zone = meta->zone,
+            .region = meta->region,
+            .lacks_regions = !(member_features(meta) & feature_bit(FEATURE_REGIONS)),
             .weight = meta->weight,
             .store_id = meta->store_id,
             .expect_digest = meta->expect_digest,

@@ -44,6 +44,7 @@ struct node_config {
     /* The settings. settings.c gives the meaning, the range and the default of each. Only the
      * daemon reads the paths, the addresses, `seeds` and `admin_host`; "" means none. */
     char name[NODE_NAME_SIZE_MAX + 1], zone[ZONE_SIZE_MAX + 1];
+    char region[REGION_NAME_SIZE_MAX + 1]; /* "": the default one */
     uint32_t weight;
     char *data_dir;
 
@@ -66,6 +67,7 @@ struct node_config {
     uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
     uint64_t memory_max; /* the daemon replaces 0 by its own limit; to the core, 0 is no limit */
     uint64_t repair_bytes_per_second;
+    uint64_t wan_rate;          /* the daemon divides it among the loops; 0: no limit */
     struct store_options store; /* the node fills in the fields that are not settings */
 
     uint32_t log_level, slow_request_ms, stop_timeout_ms;

@@ -52,11 +52,11 @@ static uint64_t cost_of(const struct listing *listing, const struct peer *peer)
 static void rank_owners(const struct listing *listing, struct gather *gather,
                         const struct layout *layout)
 {
-    const uint16_t *row = &layout->owners[(size_t)gather->partition * layout->owner_count];
+    const uint16_t *row = layout_region_owners(layout, listing->cluster->region, gather->partition);
     uint64_t costs[LAYOUT_OWNERS_MAX];
 
-    assert(layout->owner_count <= ARRAY_SIZE(gather->owners));
-    for (unsigned i = 0; i < layout->owner_count; i++) {
+    assert(gather->merge.owner_count <= ARRAY_SIZE(gather->owners));
+    for (unsigned i = 0; i < gather->merge.owner_count; i++) {
         const struct layout_member *member = &layout->members[row[i]];
         const uint64_t cost = cost_of(listing, peer_of_owner(listing, gather, member));
         unsigned at = i;
@@ -210,7 +210,7 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     assert(decoded); /* page.c has made it */
     gather->link = link;
     gather->call = message->id;
-    if (listing->env->phase != NODE_SERVING) {
+    if (listing->env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
         fail_gather(listing, gather,
                     &(struct rpc_refusal){RPC_NOT_READY, "this node is not serving; use another"});
         return;
@@ -221,9 +221,9 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     gather->one_bucket = query.bucket.size > 0;
     gather->merge.first = query.first;
     gather->merge.registers = query.registers;
-    gather->merge.owner_count = layout->owner_count;
+    gather->merge.owner_count = layout->regions[listing->cluster->region].owner_count;
     gather->merge.needed =
-        MIN((unsigned)rpc_quorum_of(query.r, layout->owner_count), layout->owner_count);
+        MIN((unsigned)rpc_quorum_of(query.r, gather->merge.owner_count), gather->merge.owner_count);
     buffer_append(&gather->question, message->payload.data, message->payload.size);
     rank_owners(listing, gather, layout);
     advance_gather(listing, gather);

@@ -378,9 +378,10 @@ static int admit(const struct listing *listing, struct page *page,
                           "`cursor` is not one that this cluster gave out for this bucket and "
                           "prefix, and for this kind of key");
     }
-    if (options->r > (int32_t)listing->cluster->layout->owner_count) {
+    if (options->r >
+        (int32_t)listing->cluster->layout->regions[listing->cluster->region].owner_count) {
         return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
-                          listing->cluster->layout->owner_count);
+                          listing->cluster->layout->regions[listing->cluster->region].owner_count);
     }
     if (listing->pages.count >= pages_max(env, page) ||
         env->request_bytes > env->config.inflight_bytes_max / 2) {

@@ -41,6 +41,7 @@ struct loop_status {
     uint64_t space_limit;                            /* enum store_space_limit */
     uint64_t doubt;                                  /* enum doubt */
     uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
+    uint64_t region_lag_ms[REGIONS_MAX];             /* by the index of the region */
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     struct loop_report reporting;
@@ -48,6 +49,12 @@ struct loop_status {
 };
 
 void loop_status_add(struct loop_status *sum, const struct loop_status *part);
+
+struct metrics_region {
+    char name[REGION_NAME_SIZE_MAX + 1];
+    bool own, serves;
+    uint64_t copies, members, members_up;
+};
 
 struct metrics_peer {
     char name[NODE_NAME_SIZE_MAX + 1];
@@ -81,6 +88,8 @@ struct metrics {
         uint64_t sent, received, malformed, wrong_version, wrong_cluster;
         uint64_t probes, probes_failed, refutations, twins, health;
     } gossip;
+    unsigned region_count;
+    struct metrics_region regions[REGIONS_MAX];
     unsigned peer_count;
     struct metrics_peer peers[LAYOUT_MEMBERS_MAX]; /* the layout's other members */
 };

@@ -183,7 +183,8 @@ enum shoal_method {
     SHOAL_REGISTER_DELETE, /* bucket, key */
     SHOAL_REGISTER_TOUCH,  /* bucket, key: sets the expiry of a register that exists */
     SHOAL_REGISTER_ADD,    /* bucket, key, amount: adds to decimal digits, or to 0 if absent */
-    SHOAL_CHANGE           /* for struct shoal_change_request only (shoal_types.h) */
+    SHOAL_CHANGE,          /* for struct shoal_change_request only (shoal_types.h) */
+    SHOAL_REGION /* adds, changes or removes a region; `value` is packed, as for SHOAL_ADD */
 };
 
 /* A view of bytes that belong to somebody else. */

@@ -66,7 +66,8 @@ enum rpc_trait {
     X(REGISTER_DELETE, "register_delete", WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_TOUCH,  "register_touch",  WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_ADD,    "register_add",    WRITE, AMOUNT, RPC_WRITES_REGISTER,   coordinate)        \
-    X(CHANGE,  "change",  WRITE, CHANGE,        RPC_WRITES_KEY,                  coordinate)
+    X(CHANGE,  "change",  WRITE, CHANGE,        RPC_WRITES_KEY,                  coordinate)       \
+    X(REGION,  "region",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)
 /* clang-format on */
 
 enum rpc_method {

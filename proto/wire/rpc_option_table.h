@@ -83,7 +83,8 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(PLAN, plan, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED)                                     \
     X(FORCE, force, BOOL, false, 0, 1, PER_REQUEST,                                                \
       RPC_PLANNED | RPC_FOR(PUT) | RPC_FOR(CHANGE) | RPC_FOR(REGISTER_PUT))                        \
-    X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REMOVE) | RPC_FOR(REPAIR))               \
+    X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST,                                                  \
+      RPC_FOR(REMOVE) | RPC_FOR(REPAIR) | RPC_FOR(REGION))                                         \
     X(PREFIX, prefix, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
     X(CURSOR, cursor, BYTES, {0}, 0, RPC_CURSOR_SIZE_MAX, PER_REQUEST, RPC_PAGED)                  \
     X(LIMIT, limit, COUNT, RPC_PAGE_KEYS_MAX, 1, RPC_PAGE_KEYS_MAX, PER_REQUEST, RPC_PAGED)        \
@@ -101,7 +102,8 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(EXPIRES_MS, expires_ms, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR(CHANGE))              \
     /* See proto/WAITING.md. Version 0 stands for a key or register without a value. */            \
     X(WAIT_MS, wait_ms, COUNT, 0, 0, TIMEOUT_MS_MAX, PER_REQUEST, RPC_FOR_WAITING)                 \
-    X(VERSION, version, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WAITING)
+    X(VERSION, version, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WAITING)                    \
+    X(REGIONS, regions, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LAYOUT))
 /* clang-format on */
 
 enum {

@@ -9,7 +9,7 @@ struct diversion {
     uint8_t *owners; /* as in `to`, with the copies that were diverted so far */
     unsigned loads[LAYOUT_MEMBERS_MAX];
     unsigned zones[LAYOUT_MEMBERS_MAX]; /* the index of the first member in the same zone */
-    unsigned zone_limit;                /* the most owners that a partition has in one zone */
+    unsigned zone_limits[REGIONS_MAX];  /* the most owners that a partition has in one zone */
 };
 
 static uint8_t *owners_of(const struct diversion *diversion, unsigned partition)
@@ -32,9 +32,7 @@ static void survey_owners(struct diversion *diversion)
 {
     const struct layout *to = diversion->to;
 
-    for (unsigned i = 0; i < to->member_count; i++)
-        while (strcmp(to->members[diversion->zones[i]].zone, to->members[i].zone) != 0)
-            diversion->zones[i]++;
+    layout_number_zones(to, diversion->zones);
     for (size_t i = 0; i < (size_t)to->parameters.partitions * to->owner_count; i++) {
         diversion->owners[i] = (uint8_t)to->owners[i];
         diversion->loads[to->owners[i]]++;
@@ -43,8 +41,9 @@ static void survey_owners(struct diversion *diversion)
         const uint8_t *owners = owners_of(diversion, p);
 
         for (unsigned k = 0; k < to->owner_count; k++) {
-            diversion->zone_limit =
-                MAX(diversion->zone_limit, count_in_zone(diversion, owners, k, owners[k]));
+            unsigned *limit = &diversion->zone_limits[to->members[owners[k]].region];
+
+            *limit = MAX(*limit, count_in_zone(diversion, owners, k, owners[k]));
         }
     }
 }
@@ -71,12 +70,13 @@ static bool divert(struct diversion *diversion, unsigned partition, unsigned slo
     const struct layout *to = diversion->to;
     uint8_t *owners = owners_of(diversion, partition);
     const unsigned refused = owners[slot];
+    const unsigned region = to->members[refused].region;
     unsigned best = refused;
 
     for (unsigned i = 0; i < to->member_count; i++) {
-        if (to->members[i].weight == 0 || is_refused(diversion, partition, i) ||
-            memchr(owners, (int)i, to->owner_count) ||
-            count_in_zone(diversion, owners, slot, i) > diversion->zone_limit)
+        if (to->members[i].weight == 0 || to->members[i].region != region ||
+            is_refused(diversion, partition, i) || memchr(owners, (int)i, to->owner_count) ||
+            count_in_zone(diversion, owners, slot, i) > diversion->zone_limits[region])
             continue;
         if (best == refused || is_better(diversion, partition, i, best))
             best = i;

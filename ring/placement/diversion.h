@@ -2,7 +2,7 @@
  *
  * Keeps new partitions away from members whose disks are full. Placement counts weights and zones
  * only. Afterwards, each copy that a full member would have to fetch stays with its old owner, or
- * goes to the member that has the fewest partitions for its weight. */
+ * goes to the member of its region that has the fewest partitions for its weight. */
 #pragma once
 
 #include "ring/layout.h"

@@ -7,7 +7,7 @@
  * are accepted from the cheapest up while the partition still wants an owner, the node is below
  * its cap (its fair share and a little more) and the zone is not full for this partition. Both
  * sides see the same cost, so this is the one stable matching: it depends on no history. Later
- * layouts keep its caps, but begin with the owners before them (rebalance.h). Called by layout.c; a
+ * layouts keep its caps, but begin with the owners before them (rebalance.h). Called by tables.c; a
  * change of anything here is a new LAYOUT_PLACEMENT_VERSION. */
 #pragma once
 

@@ -18,14 +18,19 @@ enum plan_verb {
     PLAN_ZONE,
     PLAN_CANCEL,
     PLAN_FINISH_CANCEL, /* gives up cancelled new nodes that are away, and nothing else */
-    PLAN_HOLD
+    PLAN_HOLD,
+    PLAN_REGION_ADD,
+    PLAN_REGION_COPIES,
+    PLAN_REGION_REMOVE,
 };
 
 struct plan_command {
     enum plan_verb verb;
     bool force, lost;
-    uint64_t hold_ms; /* HOLD: for how long; 0 ends a hold */
-    unsigned count;   /* REPLACE: 2, the old and the new node */
+    uint64_t hold_ms;                      /* HOLD: for how long; 0 ends a hold */
+    char region[REGION_NAME_SIZE_MAX + 1]; /* REGION_* */
+    unsigned copies;                       /* REGION_ADD, where 0 means n_max, and REGION_COPIES */
+    unsigned count;                        /* REPLACE: 2, the old and the new node */
     struct plan_target {
         char name[NODE_NAME_SIZE_MAX + 1];
         char zone[ZONE_SIZE_MAX + 1]; /* ZONE */
@@ -37,6 +42,7 @@ struct plan_command {
 struct plan_node {
     uint64_t id;
     const char *name, *zone;
+    const char *region; /* NULL or "": the default one */
     uint32_t weight;
     bool old_version; /* it knows no epochs */
     bool too_old;     /* to be added: its contexts have no date, or it lacks a feature */
@@ -54,6 +60,7 @@ struct plan_input {
     unsigned node_count;
     /* By index in the epoch: the member's version reported its room when it last ran. */
     bool reports_room[LAYOUT_MEMBERS_MAX];
+    const char *lacks_regions; /* a member that is not known to have regions; NULL: all have them */
 };
 
 struct plan {

@@ -120,6 +120,7 @@ static void share_limits(struct node_config *node)
     node->inflight_bytes_max /= node->loops;
     node->memory_max /= node->loops;
     node->repair_bytes_per_second = (node->repair_bytes_per_second + node->loops - 1) / node->loops;
+    node->wan_rate = (node->wan_rate + node->loops - 1) / node->loops;
     node->store.unsynced_bytes_max /= node->loops;
     node->chosen.inflight /= node->loops;
     node->chosen.unsynced /= node->loops;

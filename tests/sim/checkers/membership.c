@@ -26,7 +26,7 @@ unsigned membership_owner(const struct sim_cluster *cluster, const struct layout
 {
     struct preflist list;
 
-    layout_preflist(layout, layout_partition(layout, position), &list);
+    layout_preflist(layout, 0, layout_partition(layout, position), &list);
     return machine_of(cluster, layout->members[list.member[nth]].id);
 }
 

@@ -150,7 +150,7 @@ static void test_members_without_weight_own_nothing(void **state)
     for (unsigned p = 0; p < PARTITIONS; p++) {
         struct preflist list;
 
-        layout_preflist(layout, p, &list);
+        layout_preflist(layout, 0, p, &list);
         assert_int_equal(list.owner_count, 3);
         assert_int_equal(list.count, MEMBERS - 2);
         for (unsigned k = 0; k < list.count; k++) {
@@ -168,7 +168,7 @@ static void test_a_preflist_begins_with_the_owners_and_names_each_member_once(vo
         struct preflist list;
         unsigned seen = 0;
 
-        layout_preflist(f->layout, p, &list);
+        layout_preflist(f->layout, 0, p, &list);
         assert_int_equal(list.owner_count, 3);
         assert_int_equal(list.count, MEMBERS);
         for (unsigned k = 0; k < list.count; k++)

@@ -19,7 +19,7 @@ void node_rig_key(const struct node_rig *rig, const unsigned *machines, unsigned
         (void)snprintf(ret_key, NODE_RIG_KEY_SIZE, "k%u-%u", salt, i);
         position = ring_position(layout->parameters.ring_seed, bytes_of_string("b"),
                                  bytes_of_string(ret_key));
-        layout_preflist(layout, layout_partition(layout, position), &list);
+        layout_preflist(layout, 0, layout_partition(layout, position), &list);
         for (unsigned m = 0; m < count; m++)
             fits &= layout->members[list.member[m]].id == node_rig_id(machines[m]);
         if (fits)
