@@ -178,6 +178,34 @@ static bool check_lists(struct formation *f, const struct formation_input *input
     return true;
 }
 
+/* For a new node. False: no serving node is in its region. */
+static bool check_region_known(struct formation *f, const struct formation_input *input,
+                               const struct formation_member *self)
+{
+    const char *own = region_name(self->region), *seen[REGIONS_MAX];
+    struct names known = {0};
+
+    for (unsigned i = 0; i < input->member_count; i++) {
+        const char *name = region_name(input->members[i].region);
+        unsigned k = 0;
+
+        if (!input->members[i].serving)
+            continue;
+        if (strcmp(name, own) == 0)
+            return true;
+        while (k < known.count && strcmp(seen[k], name) != 0)
+            k++;
+        if (k == known.count && k < REGIONS_MAX) {
+            seen[k] = name;
+            names_add(&known, bytes_of_string(name));
+        }
+    }
+    return conflict(f,
+                    "this node is in the region %s, but the cluster has only %.90s: correct "
+                    "`region`, or run `shoal region add` at a member",
+                    own, known.text);
+}
+
 /* Someone serves under another layout. Under one that leaves this node out it serves nobody: what
  * it took might have fewer copies than its clients were promised. */
 static bool check_served(struct formation *f, const struct formation_input *input, uint64_t digest)
@@ -190,11 +218,14 @@ static bool check_served(struct formation *f, const struct formation_input *inpu
 
         if (m->gone || m->id == input->self_id || !m->serving || m->layout_digest == digest)
             continue;
-        (void)conflict(f,
-                       "this node is not a member yet: run `shoal add %s` or `shoal replace` at a "
-                       "member, or set `join = true`; if %.40s formed a cluster alone, see "
-                       "INSTALL.md",
-                       self->name, m->name);
+        if (check_region_known(f, input, self)) {
+            (void)conflict(
+                f,
+                "this node is not a member yet: run `shoal add %s` or `shoal replace` at a "
+                "member, or set `join = true`; if %.40s formed a cluster alone, see "
+                "INSTALL.md",
+                self->name, m->name);
+        }
         if (digest == 0) /* that is how every new node begins */
             f->state = FORMATION_WAITING;
         return false;

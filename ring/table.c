@@ -235,6 +235,25 @@ static unsigned count_established(const struct table *table)
     return count;
 }
 
+static void drop_if_empty(struct table *table, unsigned region)
+{
+    for (unsigned i = 0; i < table->count; i++)
+        if (table->rows[i].member.region == region)
+            return;
+    table->region_count--;
+    memmove(&table->regions[region], &table->regions[region + 1],
+            (table->region_count - region) * sizeof(*table->regions));
+    for (unsigned i = 0; i < table->count; i++)
+        if (table->rows[i].member.region > region)
+            table->rows[i].member.region--;
+}
+
+static void drop_empty_regions(struct table *table)
+{
+    for (unsigned i = table->region_count; i-- > 0;)
+        drop_if_empty(table, i);
+}
+
 static void copy_regions(struct table *table, const struct epoch *epoch)
 {
     table->region_count = epoch->from->region_count;
@@ -277,6 +296,7 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
             row->member.weight == 0 && row->to_weight == 0 && count_established(table) > 1)
             give_up(row);
     }
+    drop_empty_regions(table);
     return table;
 }
 
@@ -307,24 +327,11 @@ struct layout *table_layout(const struct table *table, enum table_column column,
     return layout_derive(known, version, &regions, members, table->count);
 }
 
-static void drop_if_empty(struct table *table, unsigned region)
-{
-    for (unsigned i = 0; i < table->count; i++)
-        if (table->rows[i].member.region == region)
-            return;
-    table->region_count--;
-    memmove(&table->regions[region], &table->regions[region + 1],
-            (table->region_count - region) * sizeof(*table->regions));
-    for (unsigned i = 0; i < table->count; i++)
-        table->rows[i].member.region -= table->rows[i].member.region > region;
-}
-
 void table_drop_removed(struct table *table, enum table_column column)
 {
     for (unsigned i = table->count; i-- > 0;)
         if (table->rows[i].member.removed && member_in(&table->rows[i], column).weight == 0)
             table->rows[i] = table->rows[--table->count];
-    for (unsigned i = table->region_count; i-- > 0;)
-        drop_if_empty(table, i);
+    drop_empty_regions(table);
     assert(table->count > 0);
 }

@@ -180,6 +180,21 @@ static struct epoch *read_epoch(struct bytes epoch, struct bytes layout, const s
     return layout_decode(layout, &first) == 0 ? epoch_first(first) : NULL;
 }
 
+static int check_region(const struct control *control, char *ret_error)
+{
+    const struct layout *layout = control->epoch->from;
+    const unsigned region = layout->members[layout_find(layout, control->config.node_id)].region;
+    char known[REGION_LIST_SIZE];
+
+    if (layout_find_region(layout, control->config.region) == (int)region)
+        return 0;
+    layout_list_regions(layout, known);
+    return node_refuse(ret_error,
+                       "this node is a member of the region %s, but the configuration says "
+                       "region=%s: a member cannot change its region (the cluster has %s)",
+                       layout->regions[region].name, region_name(control->config.region), known);
+}
+
 static int check_layout(const struct control *control, char *ret_error)
 {
     const struct layout_parameters *formed = &control->epoch->from->parameters;
@@ -190,7 +205,7 @@ static int check_layout(const struct control *control, char *ret_error)
                        "out: it is of another cluster; move it away");
     }
     if (formed->partitions == control->config.partitions && formed->n_max == control->config.n_max)
-        return 0;
+        return check_region(control, ret_error);
     return node_refuse(ret_error,
                        "the cluster was formed with partitions=%u and n_max=%u; the configuration "
                        "says partitions=%u and n_max=%u: these cannot be changed",

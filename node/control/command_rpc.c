@@ -66,25 +66,108 @@ static bool read_targets(struct reader *reader, enum packed_type type, struct pl
     return true;
 }
 
-/* As for the setting `zone`. A stray character would make a new zone, and so let two copies share
- * a rack. */
-static int check_zones(const struct plan_command *command, struct rpc_refusal *ret_refusal)
+/* As for the settings. A stray character would make a new zone, and so let two copies share a rack.
+ */
+static int check_name(const char *kind, const char *name, struct rpc_refusal *ret_refusal)
 {
-    for (unsigned i = 0; command->verb == PLAN_ZONE && i < command->count; i++) {
-        const char *zone = command->targets[i].zone;
-        const struct lookalike odd = lookalike_find(zone);
+    const struct lookalike odd = lookalike_find(name);
 
-        if (odd.at) {
-            return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the zone '%s' contains %s (U+%04X)",
-                              zone, odd.name, odd.code);
-        }
-        if (strpbrk(zone, NAME_SEPARATORS)) {
-            return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
-                              "the zone '%s' must not contain spaces, commas or any of \" = ; #",
-                              zone);
-        }
+    if (odd.at) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the %s '%s' contains %s (U+%04X)", kind,
+                          name, odd.name, odd.code);
+    }
+    if (strpbrk(name, NAME_SEPARATORS)) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "the %s '%s' must not contain spaces, commas or any of \" = ; #", kind,
+                          name);
     }
     return 0;
+}
+
+static int check_zones(const struct plan_command *command, struct rpc_refusal *ret_refusal)
+{
+    for (unsigned i = 0; command->verb == PLAN_ZONE && i < command->count; i++)
+        if (check_name("zone", command->targets[i].zone, ret_refusal) != 0)
+            return RPC_E_REFUSED;
+    return 0;
+}
+
+static bool read_action(struct reader *reader, struct plan_command *command)
+{
+    static const char *const actions[] = {"add", "copies", "remove"};
+    struct bytes word;
+
+    if (!packed_bytes(reader, &word))
+        return false;
+    for (unsigned i = 0; i < ARRAY_SIZE(actions); i++)
+        if (bytes_equal(word, bytes_of_string(actions[i])))
+            command->verb = PLAN_REGION_ADD + i;
+    return command->verb >= PLAN_REGION_ADD;
+}
+
+/* Returns what is wrong with the entry, or NULL. */
+static const char *read_region_entry(struct reader *reader, struct plan_command *command)
+{
+    struct bytes key;
+    uint64_t copies;
+
+    if (!packed_bytes(reader, &key))
+        key = bytes_of(NULL, 0);
+    if (bytes_equal(key, bytes_of_string("action")))
+        return read_action(reader, command) ? NULL : "`action` is add, copies or remove";
+    if (bytes_equal(key, bytes_of_string("name"))) {
+        return read_name(reader, REGION_NAME_SIZE_MAX, command->region)
+                   ? NULL
+                   : "the name of a region is plain text of up to 31 bytes";
+    }
+    if (bytes_equal(key, bytes_of_string("nodes")) && command->count == 0) {
+        return read_targets(reader, PACKED_ARRAY, command)
+                   ? NULL
+                   : "`nodes` is an array of names, each plain text of up to 63 bytes";
+    }
+    if (!bytes_equal(key, bytes_of_string("copies")))
+        return "region takes a map with `action`, `name`, `copies` and `nodes`";
+    if (!read_number(reader, LAYOUT_OWNERS_MAX, &copies) || copies == 0)
+        return "a region has 1 to 7 copies";
+    command->copies = (unsigned)copies;
+    return NULL;
+}
+
+static const char *read_region(struct reader *reader, struct plan_command *command)
+{
+    struct packed head;
+
+    command->verb = PLAN_ADD; /* until an action is read */
+    command->region[0] = '\0';
+    command->copies = 0;
+    if (!packed_next(reader, &head) || head.type != PACKED_MAP)
+        head.number = 0;
+    for (uint64_t i = 0; i < head.number; i++) {
+        const char *wrong = read_region_entry(reader, command);
+
+        if (wrong)
+            return wrong;
+    }
+    if (command->verb == PLAN_ADD || command->region[0] == '\0')
+        return "region takes a map with an `action` and the region's `name`";
+    if ((command->verb == PLAN_REGION_ADD) != (command->count > 0))
+        return "the action add needs `nodes`, and the others take none";
+    if (command->verb != PLAN_REGION_ADD &&
+        (command->verb == PLAN_REGION_COPIES) != (command->copies > 0))
+        return "the action copies needs `copies`, and remove takes none";
+    if (command->lost && command->verb != PLAN_REGION_REMOVE)
+        return "`lost` has a meaning only for the action remove";
+    return NULL;
+}
+
+static int decode_region(struct reader *reader, struct plan_command *command,
+                         struct rpc_refusal *ret_refusal)
+{
+    const char *wrong = read_region(reader, command);
+
+    if (wrong)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "%s", wrong);
+    return check_name("region", command->region, ret_refusal);
 }
 
 int command_decode(const struct rpc_request *request, struct plan_command *ret_command,
@@ -93,12 +176,14 @@ int command_decode(const struct rpc_request *request, struct plan_command *ret_c
     struct reader reader = {.rest = request->value};
     enum packed_type type;
 
-    assert(request->method >= RPC_ADD && request->method <= RPC_HOLD);
-    type = methods[request->method].type;
-    ret_command->verb = methods[request->method].verb;
     ret_command->force = request->options.force;
     ret_command->lost = request->options.lost;
     ret_command->count = 0;
+    if (request->method == RPC_REGION)
+        return decode_region(&reader, ret_command, ret_refusal);
+    assert(request->method >= RPC_ADD && request->method <= RPC_HOLD);
+    type = methods[request->method].type;
+    ret_command->verb = methods[request->method].verb;
     if (type == PACKED_NIL ||
         (type == PACKED_UINT ? read_number(&reader, HOLD_MS_MAX, &ret_command->hold_ms)
                              : read_targets(&reader, type, ret_command)))
@@ -127,6 +212,7 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
     assert(index < plan->to->member_count);
     map = pack_map_begin(buffer);
     pack_entry_str(buffer, "name", member->name);
+    pack_entry_str(buffer, "region", plan->to->regions[member->region].name);
     pack_entry_str(buffer, "zone", member->zone);
     pack_entry_uint(buffer, "weight", member->weight);
     pack_entry_uint(buffer, "before", plan->loads[index].before);

@@ -9,6 +9,10 @@
  *     zone     [{name: zone}]
  *     cancel   []                       asks for the owners that reads ask now
  *     hold     [milliseconds]           keeps the next epoch from ending, and refuses changes
+ *     region   [{action, name, copies, nodes}]
+ *
+ * The actions of `region` are "add" (with the array `nodes`, and `copies` unless it is n_max),
+ * "copies" (with `copies`) and "remove". With the option `lost`, "remove" gives the region up.
  *
  * Both names of `replace` may be equal. After `cancel`, nodes that were being added leave, and are
  * given up if they are away within 30 s; a member that was given up stays so. A hold lasts at most
@@ -32,10 +36,10 @@
  * - `balance_percent`: the partitions of the fullest member; 100 is its share by weight.
  * - `zones_shared`: some partition will have two owners in one zone.
  * - `risk`: what force accepts; empty if the plan is safe.
- * - `members`: each has `name`, `zone`, `weight`, its partitions `before` and `after`, how many it
- *   `fetches`, `awaited` (it is away, and the change waits for it), `replaces` (a name, or empty),
- *   `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away or reports no
- *   room), and `full` (others take its new partitions). */
+ * - `members`: each has `name`, `region`, `zone`, `weight`, its partitions `before` and `after`,
+ * how many it `fetches`, `awaited` (it is away, and the change waits for it), `replaces` (a name,
+ * or empty), `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away or
+ * reports no room), and `full` (others take its new partitions). */
 #pragma once
 
 #include "proto/wire/rpc.h"

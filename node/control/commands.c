@@ -33,6 +33,7 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
             (struct plan_node){.id = member.id,
                                .name = meta->name,
                                .zone = meta->zone,
+                               .region = meta->region,
                                .weight = meta->weight,
                                .old_version = !(meta->flags & MEMBER_EPOCHS),
                                .too_old = !control_may_join(control, meta),
@@ -45,13 +46,29 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
     return nodes;
 }
 
+/* A member may have gone back to an older version since the cluster got the feature. */
+static const char *find_without_regions(const struct control *control)
+{
+    const uint32_t bit = feature_bit(FEATURE_REGIONS);
+
+    for (unsigned i = 0; i < control->layout->member_count; i++) {
+        const struct layout_member *member = &control->layout->members[i];
+        const struct member_meta *meta = map_get(&control->metas, member->id);
+
+        if (!member->removed && !(bit & (meta ? member_features(meta) : control->features)))
+            return member->name;
+    }
+    return NULL;
+}
+
 static void make_plan(const struct control *control, const struct plan_command *command,
                       struct plan *ret_plan)
 {
     struct plan_input input = {.epoch = control->epoch,
                                .wanted = &control->agreement.wanted,
                                .self = control->config.node_id,
-                               .wall_ms = control->wall_ms};
+                               .wall_ms = control->wall_ms,
+                               .lacks_regions = find_without_regions(control)};
     CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &input.node_count);
 
     assert(control->phase == SERVING && control->epoch == control->agreement.epoch);
@@ -69,10 +86,11 @@ static void want_plan(struct control *control, const char *method,
     assert(!plan->refusal[0]);
     if (plan->changes.count == 0)
         return;
+    (void)snprintf(names, sizeof(names), "%s", command->region);
     for (unsigned i = 0; i < command->count; i++) {
         size_t size = strlen(names);
 
-        (void)snprintf(names + size, sizeof(names) - size, "%s%s", i ? " " : "",
+        (void)snprintf(names + size, sizeof(names) - size, "%s%s", size ? " " : "",
                        command->targets[i].name);
     }
     effects_log(control->effects, LOG_INFO, "change-wanted method=%s names=\"%s\" partitions=%u",
@@ -121,6 +139,11 @@ static int run_command(struct control *control, const struct note *note,
     if (!request->options.plan)
         want_plan(control, rpc_method_text(request->method), command, &plan);
     sample.partitions = count_owned(control);
+    if (command->verb == PLAN_REGION_ADD && control->config.wan_rate > 0) {
+        sample.copy_ms =
+            MAX(sample.copy_ms,
+                sample.bytes * 1000 / (control->config.wan_rate * control->config.loops));
+    }
     rpc_answer_begin(answer, request->id);
     command_pack_plan(&plan, &sample, control->epoch->number, answer);
     return 0;
@@ -178,8 +201,35 @@ static bool asks_to_join(const struct control *control, uint64_t id)
            control_running(control, id)->flags & MEMBER_JOIN;
 }
 
+static void log_join_refused(struct control *control, const char *name, const char *why)
+{
+    if (control->now_ms < control->join_log_ms)
+        return;
+    control->join_log_ms = control->now_ms + JOIN_LOG_MS;
+    effects_log(control->effects, LOG_WARNING, "join-refused name=%s reason=\"%s\"", name,
+                effects_quote(why).text);
+}
+
+/* Only an operator adds a region. A node of an unknown one must not keep the others out. */
+static bool has_region(struct control *control, const struct plan_node *node)
+{
+    const struct layout *layout = control->epoch->to;
+    const int region = layout_find_region(layout, node->region);
+    char known[REGION_LIST_SIZE], why[PLAN_TEXT_SIZE + REGION_LIST_SIZE];
+
+    if (region >= 0 && layout->regions[region].owner_count > 0)
+        return true;
+    layout_list_regions(layout, known);
+    (void)snprintf(why, sizeof(why),
+                   "its region %s has no owners; the cluster has %s: correct `region`, or use "
+                   "`shoal region add`",
+                   region_name(node->region), known);
+    log_join_refused(control, node->name, why);
+    return false;
+}
+
 /* A node whose name is taken is left to the operator: it is probably a replacement. */
-static void list_joiners(const struct control *control, struct plan_command *command)
+static void list_joiners(struct control *control, struct plan_command *command)
 {
     unsigned count, room = LAYOUT_MEMBERS_MAX - control->layout->member_count;
     CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &count);
@@ -192,7 +242,7 @@ static void list_joiners(const struct control *control, struct plan_command *com
 
         for (unsigned k = 0; k < count && fits; k++)
             fits = k == i || nodes[k].used || strcmp(nodes[k].name, nodes[i].name) != 0;
-        if (fits) {
+        if (fits && has_region(control, &nodes[i])) {
             (void)snprintf(command->targets[command->count++].name, NODE_NAME_SIZE_MAX + 1, "%s",
                            nodes[i].name);
         }
@@ -236,13 +286,10 @@ static void add_joiners(struct control *control)
     if (command->count == 0)
         return;
     make_plan(control, command, &plan);
-    if (!plan.refusal[0]) {
+    if (plan.refusal[0])
+        log_join_refused(control, command->targets[0].name, plan.refusal);
+    else
         want_plan(control, "join", command, &plan);
-    } else if (control->now_ms >= control->join_log_ms) {
-        control->join_log_ms = control->now_ms + JOIN_LOG_MS;
-        effects_log(control->effects, LOG_WARNING, "join-refused name=%s reason=\"%s\"",
-                    command->targets[0].name, effects_quote(plan.refusal).text);
-    }
 }
 
 void control_add_joiners(struct control *control)

@@ -1,19 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/plan/loss.h"
 
-static void count_partitions(const struct layout *layout, const bool *given_up, struct loss *loss)
+/* `judged`: by bit, the regions that must keep a majority. */
+static void count_partition(const struct layout *layout, unsigned partition, const bool *given_up,
+                            unsigned judged, struct loss *loss)
 {
-    for (unsigned p = 0; p < layout->parameters.partitions; p++) {
-        const uint16_t *owners = layout->owners + (size_t)p * layout->owner_count;
+    unsigned all_lost = 0, all_kept = 0;
+    bool weakened = false, emptied;
+
+    for (unsigned region = 0; region < layout->region_count; region++) {
+        const uint16_t *owners = layout_region_owners(layout, region, partition);
+        const unsigned count = layout->regions[region].owner_count;
         unsigned lost = 0, kept = 0;
 
-        for (unsigned k = 0; k < layout->owner_count; k++) {
+        for (unsigned k = 0; k < count; k++) {
             lost += given_up[owners[k]];
             kept += !given_up[owners[k]] && !layout->members[owners[k]].removed;
         }
-        loss->weakened += lost > 0 && 2 * kept <= layout->owner_count;
-        loss->emptied += lost > 0 && kept == 0;
+        weakened |= (judged >> region & 1) && lost > 0 && 2 * kept <= count;
+        all_lost += lost;
+        all_kept += kept;
     }
+    emptied = all_lost > 0 && all_kept == 0;
+    loss->weakened += weakened || emptied;
+    loss->emptied += emptied;
 }
 
 struct loss loss_of(const struct epoch *epoch, const struct changes *changes)
@@ -21,21 +31,29 @@ struct loss loss_of(const struct epoch *epoch, const struct changes *changes)
     const struct layout *layout = epoch_read_layout(epoch);
     bool given_up[LAYOUT_MEMBERS_MAX] = {0};
     struct loss loss = {0};
+    unsigned staying_regions = 0;
 
     for (unsigned i = 0; i < changes->count; i++) {
         const struct change *change = &changes->at[i];
 
         if (change_removes(change) && epoch_has_member(epoch, change->id)) {
-            given_up[layout_find(layout, change->id)] = true;
+            const int member = layout_find(layout, change->id);
+
+            given_up[member] = true;
+            if (change->kind == CHANGE_REPLACE)
+                staying_regions |= 1U << layout->members[member].region;
             loss.forced |= change->forced;
         }
     }
     for (unsigned i = 0; i < layout->member_count; i++) {
+        const bool stays = !layout->members[i].removed && !given_up[i];
+
         loss.members += !layout->members[i].removed;
-        loss.staying += !layout->members[i].removed && !given_up[i];
+        loss.staying += stays;
+        staying_regions |= (unsigned)stays << layout->members[i].region;
     }
-    if (loss.staying < loss.members)
-        count_partitions(layout, given_up, &loss);
+    for (unsigned p = 0; loss.staying < loss.members && p < layout->parameters.partitions; p++)
+        count_partition(layout, p, given_up, staying_regions, &loss);
     assert(loss.emptied <= loss.weakened);
     return loss;
 }

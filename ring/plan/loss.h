@@ -7,9 +7,11 @@
 
 struct loss {
     unsigned members, staying;
-    unsigned weakened; /* partitions that lose an owner and keep no majority of their owners */
-    unsigned emptied;  /* of these: they keep none */
-    bool forced;       /* an operator has accepted that */
+    /* Partitions that lose an owner and keep no majority of their owners in some region. A region
+     * that is given up as a whole does not count, if another one has the data. */
+    unsigned weakened;
+    unsigned emptied; /* of these: they keep none in any region */
+    bool forced;      /* an operator has accepted that */
 };
 
 struct loss loss_of(const struct epoch *epoch, const struct changes *changes);

@@ -3,24 +3,14 @@
 
 #include "proto/base/memory.h"
 #include "ring/plan/plan_room.h"
-#include "ring/table.h"
+#include "ring/plan/planner.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 enum { WANTED_MAX = 4 * LAYOUT_MEMBERS_MAX };
 
-struct planner {
-    struct plan *plan;
-    const struct plan_input *input;
-    const struct plan_command *command;
-    const struct table *table; /* with the changes that are wanted already */
-    enum table_column now;     /* the owners that reads ask */
-};
-
-/* The first reason stays. */
-__attribute__((format(printf, 2, 3))) static void refuse(struct planner *planner,
-                                                         const char *format, ...)
+void planner_refuse(struct planner *planner, const char *format, ...)
 {
     va_list arguments;
 
@@ -33,10 +23,10 @@ __attribute__((format(printf, 2, 3))) static void refuse(struct planner *planner
 
 /* --- from names to changes ------------------------------------------------------------------- */
 
-static void want(struct planner *planner, struct change change)
+void planner_want(struct planner *planner, struct change change)
 {
     /* Weights rise before others fall, so the table never lacks owners in between. */
-    change.rev = changes_next_rev(planner->input->wanted) + (change.weight == 0);
+    change.rev = planner->rev + (change.weight == 0);
     change.forced |= planner->command->force;
     changes_add(&planner->plan->changes, &change);
 }
@@ -58,7 +48,7 @@ static const struct table_row *member_named(struct planner *planner, const char 
     const struct table_row *row = row_named(planner, name);
 
     if (!row)
-        refuse(planner, "no member is called '%s': `shoal status` lists the members", name);
+        planner_refuse(planner, "no member is called '%s': `shoal status` lists the members", name);
     return row;
 }
 
@@ -86,56 +76,62 @@ static const struct plan_node *newcomer_named(struct planner *planner, const cha
     unsigned count = count_strangers(planner, name, false, &node);
 
     if (count == 0 && count_strangers(planner, name, true, &node) > 0) {
-        refuse(planner,
-               "%s was removed, or belongs to another cluster: start it with an empty data_dir and "
-               "a `seed`",
-               name);
+        planner_refuse(
+            planner,
+            "%s was removed, or belongs to another cluster: start it with an empty data_dir and "
+            "a `seed`",
+            name);
     } else if (count == 0) {
-        refuse(planner,
-               "no new node called '%s' is running: start it with the cluster's key and a `seed`",
-               name);
+        planner_refuse(
+            planner,
+            "no new node called '%s' is running: start it with the cluster's key and a `seed`",
+            name);
     } else if (count > 1) {
-        refuse(planner, "%u new nodes are called '%s': give each its own name", count, name);
+        planner_refuse(planner, "%u new nodes are called '%s': give each its own name", count,
+                       name);
     } else if (node->old_version || node->too_old) {
-        refuse(planner, "%s runs a version that is too old to join this cluster: upgrade it", name);
+        planner_refuse(planner,
+                       "%s runs a version that is too old to join this cluster: upgrade it", name);
     } else if (node->differs) {
-        refuse(planner, "%s has other `partitions` or `n_max` than the cluster: correct them",
-               name);
+        planner_refuse(planner,
+                       "%s has other `partitions` or `n_max` than the cluster: correct them", name);
     } else {
         return node;
     }
     return NULL;
 }
 
-static void plan_add(struct planner *planner, const char *name)
+void planner_add(struct planner *planner, const char *name)
 {
     const struct table_row *row = row_named(planner, name);
     struct change change = {.kind = CHANGE_ADD};
     const struct plan_node *node;
 
     if (row && count_strangers(planner, name, false, &node) > 0) {
-        refuse(planner,
-               "a member is called '%s' already: rename the new node, or use `shoal replace`",
-               name);
+        planner_refuse(
+            planner, "a member is called '%s' already: rename the new node, or use `shoal replace`",
+            name);
     }
     if (row && row->goal.leaving)
-        refuse(planner, "%s is leaving: give it a weight to keep it", name);
+        planner_refuse(planner, "%s is leaving: give it a weight to keep it", name);
     node = row ? NULL : newcomer_named(planner, name);
     if (!node)
         return;
     if (planner->table->count + planner->plan->changes.count >= LAYOUT_MEMBERS_MAX)
-        refuse(planner, "a cluster has at most %d members", LAYOUT_MEMBERS_MAX);
+        planner_refuse(planner, "a cluster has at most %d members", LAYOUT_MEMBERS_MAX);
     change.id = node->id;
     change.weight = node->weight;
     (void)snprintf(change.name, sizeof(change.name), "%s", name);
     (void)snprintf(change.zone, sizeof(change.zone), "%s", node->zone);
-    want(planner, change);
+    planner_choose_region(planner, node, &change);
+    planner_want(planner, change);
 }
 
 static void check_switched_off(struct planner *planner, const struct layout_member *member)
 {
     if (member->id == planner->input->self) {
-        refuse(planner, "%s cannot give itself up: stop it, and ask another member", member->name);
+        planner_refuse(planner, "%s cannot give itself up: stop it, and ask another member",
+                       member->name);
     } else if (running(planner, member->id)) {
         (void)snprintf(planner->plan->risk, PLAN_TEXT_SIZE,
                        "%s is running, and writes that only it has would be lost; a plain remove "
@@ -171,10 +167,10 @@ static const struct layout_member *given_up(const struct planner *planner, const
 static void repeat_removal(struct planner *planner, const struct layout_member *member)
 {
     if (planner->command->force && !member->removed)
-        want(planner, (struct change){.kind = CHANGE_REMOVE, .id = member->id});
+        planner_want(planner, (struct change){.kind = CHANGE_REMOVE, .id = member->id});
 }
 
-static void plan_remove(struct planner *planner, const char *name)
+void planner_remove(struct planner *planner, const char *name)
 {
     const struct layout_member *gone = given_up(planner, name);
     const struct table_row *row = gone ? NULL : member_named(planner, name);
@@ -185,18 +181,19 @@ static void plan_remove(struct planner *planner, const char *name)
         return;
     if (!planner->command->lost && running(planner, row->member.id)) {
         if (!row->goal.leaving) {
-            want(planner, (struct change){.kind = CHANGE_DRAIN, .id = row->member.id});
+            planner_want(planner, (struct change){.kind = CHANGE_DRAIN, .id = row->member.id});
         }
         return;
     }
     if (!planner->command->lost && !is_joining(planner, row)) {
-        refuse(planner,
-               "%s is away, so it cannot hand over its data: start it, or use --lost if it will "
-               "not return",
-               name);
+        planner_refuse(
+            planner,
+            "%s is away, so it cannot hand over its data: start it, or use --lost if it will "
+            "not return",
+            name);
     }
     check_switched_off(planner, &row->member);
-    want(planner, (struct change){.kind = CHANGE_REMOVE, .id = row->member.id});
+    planner_want(planner, (struct change){.kind = CHANGE_REMOVE, .id = row->member.id});
 }
 
 static void plan_replace(struct planner *planner, const char *old_name, const char *new_name)
@@ -212,27 +209,29 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
     }
     if (namesake && !row_named(planner, old_name) &&
         count_strangers(planner, old_name, false, &node) > 0)
-        refuse(planner, "%s is a new node and %s is a member: name the member first", old_name,
-               new_name);
+        planner_refuse(planner, "%s is a new node and %s is a member: name the member first",
+                       old_name, new_name);
     row = member_named(planner, old_name);
     if (namesake && namesake != row)
-        refuse(planner, "%s is a member already: start a new node, or use `shoal remove %s%s`",
-               new_name, row && !running(planner, row->member.id) ? "--lost " : "", old_name);
+        planner_refuse(
+            planner, "%s is a member already: start a new node, or use `shoal remove %s%s`",
+            new_name, row && !running(planner, row->member.id) ? "--lost " : "", old_name);
     node = newcomer_named(planner, new_name);
     if (!row || !node)
         return;
     check_switched_off(planner, &row->member);
+    planner_check_replacement(planner, node, &row->member);
     change.id = row->member.id;
     change.value = node->id;
     (void)snprintf(change.name, sizeof(change.name), "%s", new_name);
-    want(planner, change);
+    planner_want(planner, change);
 }
 
 static void want_weight(struct planner *planner, const struct table_row *row, uint32_t weight)
 {
     if (row && (row->goal.weight != weight || row->goal.leaving)) {
-        want(planner,
-             (struct change){.kind = CHANGE_WEIGHT, .id = row->member.id, .weight = weight});
+        planner_want(planner, (struct change){
+                                  .kind = CHANGE_WEIGHT, .id = row->member.id, .weight = weight});
     }
 }
 
@@ -244,7 +243,7 @@ static void want_zone(struct planner *planner, const struct table_row *row, cons
         return;
     change.id = row->member.id;
     (void)snprintf(change.zone, sizeof(change.zone), "%s", zone);
-    want(planner, change);
+    planner_want(planner, change);
 }
 
 /* Asks for the owners that reads ask now. If the change completes meanwhile, the data moves back.
@@ -254,13 +253,14 @@ static void plan_cancel(struct planner *planner)
     const struct loss loss = loss_of(planner->input->epoch, planner->input->wanted);
     bool lost = loss.staying < loss.members;
 
+    planner_restore_copies(planner);
     for (unsigned i = 0; i < planner->table->count; i++) {
         const struct table_row *row = &planner->table->rows[i];
         uint32_t weight = weight_now(planner, row);
 
         lost |= row->member.removed;
         if (is_joining(planner, row)) {
-            plan_remove(planner, row->member.name);
+            planner_remove(planner, row->member.name);
             continue;
         }
         if (row->member.removed || (row->goal.leaving && weight == 0))
@@ -271,12 +271,14 @@ static void plan_cancel(struct planner *planner)
     if (planner->plan->changes.count > 0)
         return;
     if (lost)
-        refuse(planner,
-               "a member that was given up cannot return: add it again with an empty data_dir");
+        planner_refuse(
+            planner,
+            "a member that was given up cannot return: add it again with an empty data_dir");
     if (planner->now == TABLE_TO)
-        refuse(planner,
-               "it is too late: reads ask the new owners already; ask for the opposite change");
-    refuse(planner, "no change can be cancelled: none is queued or copying");
+        planner_refuse(
+            planner,
+            "it is too late: reads ask the new owners already; ask for the opposite change");
+    planner_refuse(planner, "no change can be cancelled: none is queued or copying");
 }
 
 static void plan_finish_cancel(struct planner *planner)
@@ -286,27 +288,35 @@ static void plan_finish_cancel(struct planner *planner)
         const struct table_row *row = &planner->table->rows[i];
 
         if (is_joining(planner, row) && row->goal.leaving)
-            plan_remove(planner, row->member.name);
+            planner_remove(planner, row->member.name);
     }
     if (planner->plan->changes.count == 0)
-        refuse(planner, "no cancelled node is away");
+        planner_refuse(planner, "no cancelled node is away");
 }
 
 static void plan_target(struct planner *planner, const struct plan_target *target)
 {
     enum plan_verb verb = planner->command->verb;
 
-    for (const struct plan_target *other = planner->command->targets; other < target; other++)
-        if (strcmp(other->name, target->name) == 0)
-            refuse(planner, "%s is named twice", target->name);
     if (verb == PLAN_ADD)
-        plan_add(planner, target->name);
+        planner_add(planner, target->name);
     else if (verb == PLAN_REMOVE)
-        plan_remove(planner, target->name);
+        planner_remove(planner, target->name);
     else if (verb == PLAN_WEIGHT)
         want_weight(planner, member_named(planner, target->name), target->weight);
     else
         want_zone(planner, member_named(planner, target->name), target->zone);
+}
+
+static void check_names(struct planner *planner)
+{
+    const struct plan_command *command = planner->command;
+
+    for (unsigned i = 0; command->verb != PLAN_REPLACE && i < command->count; i++) {
+        for (unsigned k = 0; k < i; k++)
+            if (strcmp(command->targets[k].name, command->targets[i].name) == 0)
+                planner_refuse(planner, "%s is named twice", command->targets[i].name);
+    }
 }
 
 static void translate(struct planner *planner)
@@ -315,18 +325,21 @@ static void translate(struct planner *planner)
     uint64_t wall_ms = planner->input->wall_ms;
     bool held = planner->table->held_until_ms > wall_ms;
 
+    check_names(planner);
     if (command->verb == PLAN_HOLD) {
         if (held || command->hold_ms) {
-            want(planner,
-                 (struct change){.kind = CHANGE_HOLD,
-                                 .value = command->hold_ms ? wall_ms + command->hold_ms : 0});
+            planner_want(planner, (struct change){
+                                      .kind = CHANGE_HOLD,
+                                      .value = command->hold_ms ? wall_ms + command->hold_ms : 0});
         }
     } else if (held && command->verb != PLAN_REPLACE && !command->lost) {
-        refuse(planner, "the epoch is held for a backup: end the hold with `shoal hold 0`");
+        planner_refuse(planner, "the epoch is held for a backup: end the hold with `shoal hold 0`");
     } else if (command->verb == PLAN_CANCEL) {
         plan_cancel(planner);
     } else if (command->verb == PLAN_FINISH_CANCEL) {
         plan_finish_cancel(planner);
+    } else if (command->verb >= PLAN_REGION_ADD) {
+        planner_change_region(planner);
     } else if (command->verb == PLAN_REPLACE) {
         assert(command->count == 2);
         plan_replace(planner, command->targets[0].name, command->targets[1].name);
@@ -336,7 +349,7 @@ static void translate(struct planner *planner)
     }
     /* `shoal hold 0` would wait for the lost member. */
     if (held && command->verb != PLAN_HOLD) {
-        want(planner, (struct change){.kind = CHANGE_HOLD});
+        planner_want(planner, (struct change){.kind = CHANGE_HOLD});
         if (!planner->plan->risk[0]) {
             (void)snprintf(planner->plan->risk, PLAN_TEXT_SIZE,
                            "this ends the hold, so a backup that is under way must be repeated");
@@ -353,47 +366,25 @@ static void check_versions(struct planner *planner, const struct changes *all)
 
         if (node->old_version && epoch_has_member(planner->input->epoch, node->id) &&
             !changes_remove(all, node->id))
-            refuse(planner, "%s runs a version that cannot %s: upgrade it first", node->name,
-                   planner->command->verb == PLAN_HOLD ? "take part in a hold" : "change members");
+            planner_refuse(
+                planner, "%s runs a version that cannot %s: upgrade it first", node->name,
+                planner->command->verb == PLAN_HOLD ? "take part in a hold" : "change members");
     }
-}
-
-/* As asked: table_new would skip the changes that leave too few. */
-static unsigned owners_after(const struct planner *planner)
-{
-    const struct changes *changes = &planner->plan->changes;
-    unsigned count = table_owner_count(planner->table);
-
-    for (unsigned i = 0; i < changes->count; i++) {
-        const struct change *change = &changes->at[i];
-        int row = table_find(planner->table, change->id);
-
-        if (change->kind == CHANGE_ZONE || change->kind == CHANGE_REPLACE)
-            continue;
-        count += change->weight > 0;
-        count -= row >= 0 && planner->table->rows[row].goal.weight > 0;
-    }
-    return count;
 }
 
 static void check_safety(struct planner *planner, const struct changes *all)
 {
     const struct plan_input *input = planner->input;
     const struct loss loss = loss_of(input->epoch, all);
-    unsigned owners = owners_after(planner), copies = epoch_read_layout(input->epoch)->owner_count;
     bool removes = loss.staying < loss_of(input->epoch, input->wanted).staying;
     char *risk = planner->plan->risk;
 
-    if (owners == 0 || loss.staying == 0)
-        refuse(planner, "no member would be left to own data");
+    planner_check_copies(planner);
+    if (loss.staying == 0)
+        planner_refuse(planner, "no member would be left to own data");
     if (all->count > WANTED_MAX && !removes)
-        refuse(planner, "%u changes wait already: `shoal status` shows for whom",
-               input->wanted->count);
-    if (owners < copies && owners < table_owner_count(planner->table)) {
-        (void)snprintf(risk, PLAN_TEXT_SIZE,
-                       "each key would have only %u of its %u copies; add a node first", owners,
-                       copies);
-    }
+        planner_refuse(planner, "%u changes wait already: `shoal status` shows for whom",
+                       input->wanted->count);
     if (loss_is_unsafe(&loss) &&
         (removes || loss.forced > loss_of(input->epoch, input->wanted).forced)) {
         (void)snprintf(risk, PLAN_TEXT_SIZE,
@@ -417,7 +408,7 @@ static void check_risks(struct planner *planner, const char *lack)
         (void)snprintf(risk + size, PLAN_TEXT_SIZE - size, "%s%s", size > 0 ? ". Also, " : "",
                        lack);
     if (risk[0] && !planner->command->force)
-        refuse(planner, "%.220s (--force accepts this)", risk);
+        planner_refuse(planner, "%.220s (--force accepts this)", risk);
 }
 
 /* --- what moves ------------------------------------------------------------------------------ */
@@ -453,14 +444,16 @@ static void count_moves(struct plan *plan, const struct epoch *epoch)
 static void sum_loads(struct plan *plan)
 {
     const struct layout *to = plan->to;
-    uint64_t weights = 0, copies = (uint64_t)to->parameters.partitions * to->owner_count;
+    uint64_t weights[REGIONS_MAX] = {0};
 
     for (unsigned i = 0; i < to->member_count; i++)
-        weights += to->members[i].weight;
+        weights[to->members[i].region] += to->members[i].weight;
     for (unsigned i = 0; i < to->member_count; i++) {
         const struct plan_load *load = &plan->loads[i];
+        const unsigned region = to->members[i].region;
+        uint64_t copies = (uint64_t)to->parameters.partitions * to->regions[region].owner_count;
         uint64_t percent =
-            100 * weights * load->after / MAX(copies * to->members[i].weight, UINT64_C(1));
+            100 * weights[region] * load->after / MAX(copies * to->members[i].weight, UINT64_C(1));
 
         plan->copies_min += load->after - MIN(load->after, load->before);
         plan->balance_percent =
@@ -523,8 +516,12 @@ void plan_init(struct plan *plan, const struct plan_input *input,
                const struct plan_command *command)
 {
     CLEANUP(mem_freep) struct table *table = table_before_leaving(input);
-    struct planner planner = {plan, input, command, table,
-                              input->epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM};
+    struct planner planner = {plan,
+                              input,
+                              command,
+                              table,
+                              input->epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM,
+                              changes_next_rev(input->wanted)};
 
     assert(command->count <= LAYOUT_MEMBERS_MAX);
     make(&planner);

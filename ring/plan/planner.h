@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the parts of the planner share. */
+#pragma once
+
+#include "ring/plan/plan.h"
+#include "ring/table.h"
+
+struct planner {
+    struct plan *plan;
+    const struct plan_input *input;
+    const struct plan_command *command;
+    const struct table *table; /* with the changes that are wanted already */
+    enum table_column now;     /* the owners that reads ask */
+    uint64_t rev;              /* of the next changes */
+};
+
+/* plan.c */
+
+/* The first reason stays. */
+__attribute__((format(printf, 2, 3))) void planner_refuse(struct planner *planner,
+                                                          const char *format, ...);
+void planner_want(struct planner *planner, struct change change);
+void planner_add(struct planner *planner, const char *name);
+void planner_remove(struct planner *planner, const char *name);
+
+/* plan_regions.c */
+
+void planner_change_region(struct planner *planner);  /* for the verbs PLAN_REGION_* */
+void planner_restore_copies(struct planner *planner); /* asks for the copies that reads ask now */
+/* Refuses a new node that does not fit, and else names its region in the change that adds it. */
+void planner_choose_region(struct planner *planner, const struct plan_node *node,
+                           struct change *change);
+void planner_check_replacement(struct planner *planner, const struct plan_node *node,
+                               const struct layout_member *member);
+/* Refuses a plan that leaves the data no owner. Fewer owners than copies are a risk. */
+void planner_check_copies(struct planner *planner);
