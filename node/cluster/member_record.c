@@ -68,7 +68,8 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
         buffer_append_u64(buffer, meta->room_bytes);
     buffer_append_u64(buffer, meta->pace.serial);
     buffer_append_u8(buffer, (uint8_t)meta->pace.pace);
-    buffer_append_text(buffer, meta->region);
+    if (meta->flags & MEMBER_REGION)
+        buffer_append_text(buffer, meta->region);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -127,7 +128,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         ret_meta->room_bytes = reader_u64(&reader);
     if (reader.rest.size > 0)
         decode_pace(&reader, ret_meta);
-    if (reader.rest.size > 0)
+    if (ret_meta->flags & MEMBER_REGION)
         reader_text(&reader, ret_meta->region, REGION_NAME_SIZE_MAX);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

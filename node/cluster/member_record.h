@@ -2,7 +2,7 @@
  *
  * What a node tells all others about itself: the payload that gossip spreads for it. Numbers are
  * little-endian, and a string is a length u8 and bytes. Older versions may end before any of the
- * last six lines; the bytes of later versions are skipped.
+ * lines from the second on; the bytes of later versions are skipped.
  *
  *     format u8 (1), name, zone, client ("host:port"), weight u32, flags u32, store_id u64,
  *         expect_digest u64, layout_digest u64, bucket_digest u64, purge_round u64 (reserved)
@@ -12,7 +12,7 @@
  *     tokens_digest u64
  *     room_bytes u64, only with MEMBER_ROOM
  *     the pace's serial u64, pace u8 (enum budget_pace)
- *     region */
+ *     region, only with MEMBER_REGION */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -39,6 +39,7 @@ enum member_flag {
     MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
     MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch; otherwise it cannot be added */
     MEMBER_ROOM = 1 << 7,    /* it reports its room, and knows the marks for full members */
+    MEMBER_REGION = 1 << 8,  /* its settings name a region */
 };
 
 /* The upper bits of the flags hold two sets of features: the node's, and its cluster's. */

@@ -37,6 +37,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM |
                   FEATURES_KNOWN << MEMBER_FEATURES_SHIFT |
                   control->features << MEMBER_CLUSTER_FEATURES_SHIFT |
+                  (config->region[0] ? MEMBER_REGION : 0) |
                   (config->join && !control->epoch ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |

@@ -77,13 +77,14 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
     assert_memory_equal(&decoded, &known, sizeof(known));
 }
 
-static void test_the_room_comes_with_its_flag(void **state)
+static void test_room_and_region_come_with_their_flags(void **state)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct member_meta decoded, meta = known;
 
     (void)state;
-    meta.flags |= MEMBER_ROOM;
+    meta.flags |= MEMBER_ROOM | MEMBER_REGION;
+    memcpy(meta.region, "us", 2);
     meta.room_bytes = 12345;
     member_meta_encode(&meta, &buffer);
     assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
@@ -116,7 +117,8 @@ static void test_the_longest_fits_a_gossip_record(void **state)
     memset(longest.zone, 'z', ZONE_SIZE_MAX);
     memset(longest.client, 'c', MEMBER_CLIENT_SIZE_MAX);
     memset(longest.version, 'v', MEMBER_VERSION_SIZE_MAX);
-    longest.flags |= MEMBER_ROOM;
+    memset(longest.region, 'r', REGION_NAME_SIZE_MAX);
+    longest.flags |= MEMBER_ROOM | MEMBER_REGION;
     longest.key_count = CLUSTER_KEYS_MAX;
     member_meta_encode(&longest, &buffer);
     assert_true(buffer.size <= GOSSIP_PAYLOAD_SIZE_MAX);
@@ -127,7 +129,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_vector_comes_back_byte_by_byte),
         cmocka_unit_test(test_what_is_cut_is_refused_and_what_is_added_is_skipped),
-        cmocka_unit_test(test_the_room_comes_with_its_flag),
+        cmocka_unit_test(test_room_and_region_come_with_their_flags),
         cmocka_unit_test(test_more_keys_than_there_can_be_are_refused),
         cmocka_unit_test(test_the_longest_fits_a_gossip_record),
     };
