@@ -98,6 +98,16 @@ static void draw_id(struct requests *requests, struct request *request, uint64_t
     request->options.request_id = request->proposing.drawn;
 }
 
+/* A loser's `if_match` is outdated. It can never succeed, and leaves no receipt. */
+static bool is_loser(const struct request *request)
+{
+    const struct register_outcome *outcome = &request->proposing.outcome;
+
+    return outcome->verdict == REGISTER_CONFLICT && !request->options.retry &&
+           request->options.if_match != 0 && request->options.if_match < outcome->version;
+}
+
+/* Losers are applied again with the gets, so that they are told the batch's last version. */
 static void apply_each(struct requests *requests, struct proposer *proposer,
                        const struct register_rules *rules, bool writes)
 {
@@ -108,11 +118,11 @@ static void apply_each(struct requests *requests, struct proposer *proposer,
     {
         struct register_request asked;
 
-        if (request_writes(request) != writes)
+        if (request_writes(request) != writes && (writes || !is_loser(request)))
             continue;
         if (writes && !(request->options.set & RPC_OPTION_REQUEST_ID))
             draw_id(requests, request, state->forgotten_ms);
-        if (!writes && proposer->shown.size == 0)
+        if (!request_writes(request) && proposer->shown.size == 0)
             register_describe(state, &proposer->shown);
         register_request_of(request, &asked);
         request->proposing.outcome = register_state_apply(state, &asked, rules);
@@ -153,6 +163,31 @@ void batch_mark_proposed(struct proposer *proposer)
     }
 }
 
+/* --- losers --- */
+
+/* If all losers were answered at once, they would all return for each version. Their conflicts
+ * would then cost more than the one write that wins. */
+static bool may_hold(const struct requests *requests, const struct proposer *proposer,
+                     const struct request *request)
+{
+    const uint64_t now_ms = requests->env->now_ms;
+
+    return now_ms < proposer->busy_until_ms && is_loser(request) &&
+           now_ms + CONFLICT_HOLD_MS < request->half_ms;
+}
+
+bool batch_has_only_losers(const struct requests *requests, const struct proposer *proposer)
+{
+    const struct request *request;
+
+    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    {
+        if (!may_hold(requests, proposer, request))
+            return false;
+    }
+    return true;
+}
+
 /* --- ending --- */
 
 void batch_note_wait(const struct requests *requests, const struct proposer *proposer,
@@ -167,16 +202,21 @@ void batch_note_wait(const struct requests *requests, const struct proposer *pro
     }
 }
 
-/* Each answer to a get is a copy of the value. Past the limit, gets stay for the next batch. */
+/* Each answer to a get is a copy of the value. Past the limit, gets stay for the next batch. So do
+ * recent losers, except the oldest: it competes for the next version, so that all get a turn. */
 void batch_answer(struct requests *requests, struct proposer *proposer)
 {
     const struct bytes shown = buffer_bytes(&proposer->shown);
     struct request *next = TAILQ_FIRST(&proposer->batch), *request;
     uint64_t copied = 0;
+    unsigned losers = 0;
 
     while ((request = next)) {
         next = TAILQ_NEXT(request, proposing.in_queue);
         if (!request_writes(request) && copied >= BATCH_SHOWN_MAX)
+            continue;
+        if (may_hold(requests, proposer, request) && losers++ > 0 &&
+            requests->env->now_ms < request->begun_us / 1000 + CONFLICT_HOLD_MS)
             continue;
         copied += request_writes(request) ? 0 : shown.size;
         batch_remove(proposer, request);

@@ -6,10 +6,13 @@
 #include "node/requests/registers/round.h"
 #include "node/requests/request.h"
 
+enum { CONFLICT_HOLD_MS = 20 }; /* how long a busy register holds back the losers of a race */
+
 enum proposer_phase {
-    PROPOSER_LOCKS,  /* waits for its own record */
-    PROPOSER_ASKS,   /* a round is under way */
-    PROPOSER_PAUSES, /* after a round has failed */
+    PROPOSER_LOCKS,   /* waits for its own record */
+    PROPOSER_ASKS,    /* a round is under way */
+    PROPOSER_PAUSES,  /* after a round has failed */
+    PROPOSER_LINGERS, /* has only losers, and waits for the next request */
 };
 
 /* A proposer exists only while it has requests. Its lasting state is this node's own record. */
@@ -19,11 +22,12 @@ struct proposer {
     enum proposer_phase phase;
     struct replica_op op; /* its key has the register's stored name */
     struct timer timer;
-    unsigned failures;     /* of turns in a row */
-    uint64_t turn_ms;      /* how long the last turn took */
-    uint64_t no_quorum_ms; /* when turns began to lack a quorum; 0: the last one had one */
-    bool has_led;          /* the last turn ended with an accepted proposal */
-    bool outbid;           /* an owner has promised a higher ballot than the own record shows */
+    unsigned failures;      /* of turns in a row */
+    uint64_t turn_ms;       /* how long the last turn took */
+    uint64_t no_quorum_ms;  /* when turns began to lack a quorum; 0: the last one had one */
+    uint64_t busy_until_ms; /* the writer of the last accepted state may be back by then */
+    bool has_led;           /* the last turn ended with an accepted proposal */
+    bool outbid;            /* an owner has promised a higher ballot than the own record shows */
 
     /* A turn is one attempt to carry out a batch. */
     struct place place; /* its epoch is referenced during a turn, and NULL otherwise */
@@ -57,6 +61,8 @@ void batch_fail_late(struct requests *requests, struct proposer *proposer);
 /* Sets the outcomes. True: the batch changes the state, which is then in `proposers.state`. */
 bool batch_apply(struct requests *requests, struct proposer *proposer,
                  const struct register_record *record);
+/* After batch_apply: the register is busy, and all requests of the batch have lost a race. */
+bool batch_has_only_losers(const struct requests *requests, const struct proposer *proposer);
 /* Appends that state. */
 void batch_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
 void batch_mark_proposed(struct proposer *proposer);

@@ -15,6 +15,7 @@ enum {
     OBJECTION_MS = 20,  /* after one objection, the other replies may take this long */
     NO_QUORUM_MS = 200, /* an owner that has just started or entered an epoch is ready by then */
     PAUSE_MS_MAX = 250,
+    RETURN_MS = 3, /* a nearby client sends its next request by then */
     PROPOSAL_KEPT_MAX = 64 << 10,
     MODEST_BYTES = 64 << 10, /* a smaller record is never refused for lack of memory */
 };
@@ -142,6 +143,13 @@ static void decline_turn(struct requests *requests, struct proposer *proposer,
 {
     batch_decline(requests, proposer, why);
     end_turn(requests, proposer, 0);
+}
+
+/* A round for losers alone would delay the next write, whose round can answer them too. */
+static void linger(struct requests *requests, struct proposer *proposer)
+{
+    end_turn(requests, proposer, proposer->busy_until_ms - requests->env->now_ms);
+    proposer->phase = PROPOSER_LINGERS;
 }
 
 /* --- rounds --- */
@@ -299,7 +307,10 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         return;
     }
     changes = batch_apply(requests, proposer, &own);
-    if (begins && !changes && may_read(proposer, &own, found != NULL))
+    if (begins && !changes && TAILQ_EMPTY(&proposer->waiting) &&
+        batch_has_only_losers(requests, proposer))
+        linger(requests, proposer);
+    else if (begins && !changes && may_read(proposer, &own, found != NULL))
         begin_round(requests, proposer, ROUND_READ, bytes_of(NULL, 0));
     else if (holds_ballot(requests, proposer, &own))
         propose(requests, proposer, &own);
@@ -313,6 +324,10 @@ static void succeed(struct requests *requests, struct proposer *proposer)
 {
     proposer->failures = 0;
     proposer->has_led = proposer->round.kind == ROUND_ACCEPT;
+    if (proposer->has_led) {
+        proposer->busy_until_ms =
+            requests->env->now_ms + MIN(proposer->turn_ms + RETURN_MS, (uint64_t)CONFLICT_HOLD_MS);
+    }
     batch_answer(requests, proposer);
     end_turn(requests, proposer, 0);
 }
@@ -378,7 +393,7 @@ void proposers_wake(struct requests *requests)
     while ((timer = timers_pop(&requests->proposers.timers, requests->env->now_ms))) {
         struct proposer *proposer = CONTAINER_OF(timer, struct proposer, timer);
 
-        if (proposer->phase == PROPOSER_PAUSES) {
+        if (proposer->phase == PROPOSER_PAUSES || proposer->phase == PROPOSER_LINGERS) {
             lock_record(requests, proposer);
         } else if (proposer->unasked) {
             asking_widen(requests, proposer);
@@ -419,6 +434,10 @@ enum request_next proposing_start(struct requests *requests, struct request *req
     request->proposing.in_batch = false;
     request->proposing.awaited_us = 0;
     TAILQ_INSERT_TAIL(&proposer->waiting, request, proposing.in_queue);
+    if (proposer->phase == PROPOSER_LINGERS) {
+        timers_cancel(&requests->proposers.timers, &proposer->timer);
+        lock_record(requests, proposer);
+    }
     return REQUEST_WAITS;
 }
 

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-enum { LARGE = 256 << 10, INFLIGHT_MAX = 2 << 20 };
+enum { LARGE = 256 << 10, INFLIGHT_MAX = 2 << 20, LOSERS = 30 };
 
 static const uint8_t large[LARGE];
 static unsigned first, second, third; /* the owners of the register "k" */
@@ -113,6 +113,88 @@ static void test_a_batch_answers_only_some_gets_of_a_large_value(void **state)
     assert_int_equal(*reads - before, 1 + 3); /* the first get, and then 16 in each batch */
 }
 
+static uint32_t put_if(struct fixture *f, int64_t version)
+{
+    f->options.set |= RPC_OPTION_IF_MATCH;
+    f->options.if_match = (uint64_t)version;
+    return node_rig_ask(&f->rig, first, RPC_REGISTER_PUT, &f->options);
+}
+
+static int64_t version_of(struct fixture *f, uint32_t request)
+{
+    return node_rig_number(&f->rig, request, "version", NULL);
+}
+
+/* All writers send the same version. Returns the one that the winner is told. */
+static int64_t race(struct fixture *f, uint32_t losers[LOSERS])
+{
+    const int64_t version = version_of(f, node_rig_put_register(&f->rig, first, "k", text("v")));
+    uint32_t winner;
+
+    freeze_others(f, true);
+    winner = put_if(f, version);
+    for (unsigned i = 0; i < LOSERS; i++)
+        losers[i] = put_if(f, version);
+    freeze_others(f, false);
+    assert_string_equal(code(f, winner), "");
+    return version_of(f, winner);
+}
+
+static void test_each_write_answers_the_oldest_loser_of_a_race(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    const uint64_t *reads = &node_of(f, first)->env.counters.register_rounds[0];
+    uint32_t losers[LOSERS];
+    int64_t version = race(f, losers);
+
+    for (unsigned i = 0; i < LOSERS; i++) {
+        assert_null(node_rig_code(&f->rig, losers[i]));
+        version = version_of(f, put_if(f, version));
+        assert_string_equal(code(f, losers[i]), "conflict");
+        assert_int_equal(version_of(f, losers[i]), version);
+    }
+    assert_int_equal(*reads, 0);
+}
+
+static void test_losers_are_answered_when_the_writes_end(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint32_t losers[LOSERS];
+    const int64_t version = race(f, losers);
+
+    node_rig_run(&f->rig, 10);
+    for (unsigned i = 0; i < LOSERS; i++) {
+        assert_string_equal(code(f, losers[i]), "conflict");
+        assert_int_equal(version_of(f, losers[i]), version);
+    }
+}
+
+static void test_losers_are_answered_in_time_while_the_writes_go_on(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    const uint64_t end_ms = node_rig_wall_ms(&f->rig) + 20;
+    uint32_t losers[LOSERS];
+    int64_t version = race(f, losers);
+
+    while (node_rig_wall_ms(&f->rig) < end_ms) {
+        node_rig_run(&f->rig, 2);
+        version = version_of(f, put_if(f, version));
+    }
+    assert_string_equal(code(f, losers[LOSERS - 1]), "conflict");
+}
+
+static void test_a_claim_and_a_hurried_loser_are_answered_at_once(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint32_t losers[LOSERS];
+    const int64_t version = race(f, losers);
+
+    assert_string_equal(code(f, put_if(f, 0)), "conflict");
+    f->options.set |= RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 30;
+    assert_string_equal(code(f, put_if(f, version - 1)), "conflict");
+}
+
 static void test_a_large_answer_waits_while_answers_pile_up(void **state)
 {
     struct fixture *f = formed(state, NULL);
@@ -166,6 +248,10 @@ int main(void)
         TEST(test_a_forwarded_request_leaves_a_frozen_proposer),
         TEST(test_the_slow_log_names_the_owner_that_a_round_waited_for),
         TEST(test_a_batch_answers_only_some_gets_of_a_large_value),
+        TEST(test_each_write_answers_the_oldest_loser_of_a_race),
+        TEST(test_losers_are_answered_when_the_writes_end),
+        TEST(test_losers_are_answered_in_time_while_the_writes_go_on),
+        TEST(test_a_claim_and_a_hurried_loser_are_answered_at_once),
         TEST(test_a_large_answer_waits_while_answers_pile_up),
         TEST(test_the_records_of_proposers_are_counted_and_limited),
     };
