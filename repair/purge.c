@@ -534,6 +534,11 @@ void purge_check_hints(struct purge *purge)
     begin_step(purge, PURGE_HINTS);
 }
 
+void purge_hurry_hints(struct purge *purge)
+{
+    purge->hints_next_ms = 0;
+}
+
 uint64_t purge_wake_ms(const struct purge *purge)
 {
     const bool running = purge->rounds[PURGE_ERASE].running || purge->rounds[PURGE_STRIP].running;

@@ -76,6 +76,7 @@ void purge_free(struct purge *purge);
 void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool announced);
 /* Asks about hints if the horizon lags, at most once a period. */
 void purge_check_hints(struct purge *purge);
+void purge_hurry_hints(struct purge *purge); /* the next check need not wait for that period */
 uint64_t purge_wake_ms(const struct purge *purge); /* for the next batch; UINT64_MAX: none */
 
 /* The next question to send; its bytes live until the next call. Each needs one purge_take. */

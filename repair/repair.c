@@ -376,6 +376,9 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         repair->audit_ms = repair->now_ms;
         repair->audited = 0;
         break;
+    case REPAIR_HURRY:
+        hurry_all(repair);
+        break;
     case REPAIR_DEMAND:
         repair->demanded_ms = repair->now_ms;
         for (unsigned i = 0; i < repair->partner_count; i++)

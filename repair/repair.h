@@ -44,6 +44,7 @@ enum repair_event_kind {
     REPAIR_DEMAND,  /* an operator wants everything compared now */
     REPAIR_SETTLED, /* every member has announced the epoch */
     REPAIR_AUDIT,   /* begins an audit */
+    REPAIR_HURRY,   /* the next comparisons should begin now */
     REPAIR_ROOM,    /* the disk has room again */
 };
 

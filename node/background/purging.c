@@ -259,6 +259,8 @@ void purging_tick(struct background *background)
     if (!background->purge)
         start_purging(background);
     store_expire(background->replica->store, background->env->wall_ms);
+    if (horizon_is_urgent(background->replica))
+        purge_hurry_hints(background->purge);
     if (is_working(background))
         purging_wake(background);
 }

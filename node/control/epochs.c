@@ -45,6 +45,7 @@ static void tell_epoch(struct control *control)
 
 void control_tell_first_epoch(struct control *control)
 {
+    control->first_epoch = control->epoch->number;
     tell_ignored(control);
     tell_epoch(control);
 }
@@ -181,7 +182,8 @@ static bool epoch_may_end(struct control *control)
     if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch))
         return true;
     if (count_loops(control, NOTE_PURGE_MANY) > 0 || agreement_some_ready(&control->agreement))
-        return has_lasted(control, MIN(length_ms, (uint32_t)EPOCH_MS_MIN));
+        return epoch->number == control->first_epoch ||
+               has_lasted(control, MIN(length_ms, (uint32_t)EPOCH_MS_MIN));
     return !all_loops(control, NOTE_PURGE_NONE) && has_lasted(control, length_ms);
 }
 

@@ -88,6 +88,7 @@ struct control {
     uint64_t epochs_ms; /* when control_run_epochs is due */
     uint64_t entered_ms, ignore_serial;
     uint64_t linking_until_ms; /* it waits for links to new nodes until then; 0: it does not */
+    uint64_t first_epoch;      /* of this run; its age is not known */
     bool told_all_announced;
     bool is_out, restarts;               /* outdated.c */
     struct epoch_progress progress;      /* as last told */

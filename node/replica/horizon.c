@@ -8,6 +8,9 @@
 /* A node that starts on a restored directory can be so many epochs behind, and keep its writes. */
 enum { RESTORED_LAG_MAX = 2 };
 
+/* A node that runs longer has time for an audit at the usual pace. */
+enum { URGENT_MS = 15000 };
+
 static_assert(1 + RESTORED_LAG_MAX == CONTEXT_EPOCH_MIN, "versions without epochs get no date");
 
 void horizon_enter_epoch(struct replica *replica)
@@ -42,6 +45,13 @@ void horizon_advance(struct replica *replica, uint64_t epoch)
     replica->horizon.next = epoch;
     replica->horizon.syncs = false;
     votes_note(replica, (struct repair_event){.kind = REPAIR_AUDIT});
+    if (horizon_is_urgent(replica))
+        votes_note(replica, (struct repair_event){.kind = REPAIR_HURRY});
+}
+
+bool horizon_is_urgent(const struct replica *replica)
+{
+    return replica->unfolded_in != 0 && replica->env->now_ms < replica->env->started_ms + URGENT_MS;
 }
 
 /* The fetched records must survive a power loss before the horizon moves. */

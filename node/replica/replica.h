@@ -350,6 +350,8 @@ void replica_note_purge(struct replica *replica, uint64_t position);
 uint64_t replica_date(const struct replica *replica, const struct store_record *record);
 /* No member has a hint from before this epoch: begins the audit that makes it the horizon. */
 void horizon_advance(struct replica *replica, uint64_t epoch);
+/* A counter waits to be folded, and the horizon should move before this node restarts again. */
+bool horizon_is_urgent(const struct replica *replica);
 
 /* --- votes --- */
 

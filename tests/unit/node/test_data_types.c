@@ -205,6 +205,31 @@ static void test_a_counter_stays_small_through_restarts_and_is_erased(void **sta
     assert_int_equal(stored_size(f, 0) + stored_size(f, 1) + stored_size(f, 2), 0);
 }
 
+static void configure_long_epochs(struct node_config *config)
+{
+    configure(config);
+    config->epoch_ms = config->purge_delay_ms = 60 * EPOCH_MS;
+}
+
+static void test_a_counter_stays_small_through_restarts_within_an_epoch(void **state)
+{
+    struct fixture *f = *state;
+    enum { RESTARTS = 60 };
+
+    node_rig_init(&f->rig, 3, 3);
+    f->rig.configure = configure_long_epochs;
+    node_rig_form(&f->rig);
+    for (unsigned i = 0; i < RESTARTS; i++) {
+        node_rig_kill(&f->rig, i % 3);
+        node_rig_start(&f->rig, i % 3);
+        node_rig_run(&f->rig, 500);
+        for (unsigned machine = 0; machine < 3; machine++)
+            assert_string_equal(code(f, add(f, machine, 1)), "");
+        assert_in_range(stored_size(f, 0), 1, 600);
+    }
+    assert_int_equal(number(f, get(f, 0), "value"), 3 * RESTARTS);
+}
+
 /* Nothing waits for a purge: beside the large value, the old clock entries are not worth one. */
 static void test_shares_ask_for_epochs_and_are_folded_behind_the_horizon(void **state)
 {
@@ -370,6 +395,7 @@ int main(void)
         TEST(test_colliding_types_all_stay_until_a_delete),
         TEST(test_an_owner_that_missed_a_delete_counts_on),
         TEST(test_a_counter_stays_small_through_restarts_and_is_erased),
+        TEST(test_a_counter_stays_small_through_restarts_within_an_epoch),
         TEST(test_shares_ask_for_epochs_and_are_folded_behind_the_horizon),
         TEST(test_an_owner_does_not_fold_what_it_may_lack),
         TEST(test_an_owner_whose_twin_left_the_clock_takes_another),
