@@ -355,7 +355,7 @@ static int check_feature(const struct listing *listing, struct rpc_refusal *why)
         return 0;
     return rpc_refuse(why,
                       strcmp(old, listing->env->config.name) == 0 ? RPC_NOT_READY : RPC_REFUSED,
-                      REGISTERS_LACKING_TEXT, old);
+                      FEATURE_LACKING_TEXT, "registers", old);
 }
 
 /* Not 0: page->failure says why it cannot begin. */

@@ -203,6 +203,9 @@ request_fail(struct requests *requests, struct request *request, enum rpc_error 
 /* Tells the peer that forwarded it that nothing was done here, so that it may ask another node. */
 enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome);
+/* The member `old` lacks the feature that offers `what`. `may_refuse`: as by request_refuse. */
+enum request_next request_lack_feature(struct requests *requests, struct request *request,
+                                       const char *what, const char *old, bool may_refuse);
 
 /* explain.c: name:role:verdict:us of each node that was asked, for the log */
 void explain_text(const struct requests *requests, const struct request *request,

@@ -10,13 +10,9 @@ static enum request_next change_start(struct requests *requests, struct request 
     const char *old = cluster_lacks_feature(requests->cluster, FEATURE_TYPES);
     enum request_next next;
 
-    if (old && request->forwarded_here) /* this node may learn of the upgrade a moment later */
-        return request_refuse(requests, request, MESSAGE_NOT_READY);
     if (old) {
-        return request_fail(requests, request, RPC_REFUSED, &RPC_NOT_APPLIED,
-                            "counters, sets and maps work once all members have them; upgrade the "
-                            "member %s, or start it if it is down",
-                            old);
+        return request_lack_feature(requests, request, "counters, sets and maps", old,
+                                    request->forwarded_here);
     }
     request->options.lww = false; /* a bucket's default */
     if (request->change.counts)

@@ -13,12 +13,8 @@ static enum request_next register_start(struct requests *requests, struct reques
     /* A refusal means that nothing was done, so a write that was proposed here is forwarded. */
     const bool is_handed_over = request->forwarded_here && !request->forwarding.lost;
 
-    if (old && is_handed_over) /* this node may learn of the upgrade a moment later */
-        return request_refuse(requests, request, MESSAGE_NOT_READY);
-    if (old) {
-        return request_fail(requests, request, RPC_REFUSED, &RPC_NOT_APPLIED,
-                            REGISTERS_LACKING_TEXT, old);
-    }
+    if (old)
+        return request_lack_feature(requests, request, "registers", old, is_handed_over);
     request->options.sloppy = false;
     memset(request->proposing.refusals, MESSAGE_DONE, sizeof(request->proposing.refusals));
     request_arm(requests, request);
