@@ -7,9 +7,9 @@ enum { SCAN_DEPTH_MAX = 16 };
  * configured (8 MiB), its key and its context. */
 const struct scan_limits scan_request = {.depth_max = 8, .objects_max = 256, .size_max = 9 << 20};
 
-/* `status` of 1,024 members, `layout` of 256, all siblings of an object. */
+/* `status` of 1,024 members, `layout` of 256, a listed key with 65,535 items of 7 values. */
 const struct scan_limits scan_answer = {
-    .depth_max = 16, .objects_max = 1 << 17, .size_max = 64 << 20};
+    .depth_max = 16, .objects_max = 1 << 19, .size_max = 64 << 20};
 
 /* Messages between nodes are flat; the rest is for fields of later versions. The size is
  * FRAME_SIZE_MAX (message.h). */

@@ -180,5 +180,12 @@ def test_only_an_admin_imports_a_set_past_its_limit(cluster):
     assert imported(node, tool(node, 'export', *chief).stdout, '--overwrite', *chief) == {'stored': 1}
 
 
+def test_a_map_far_past_its_limit_is_exported(cluster):
+    node, = with_types(cluster.start('a'))
+    fields = [{'field': f'{i:05}', 'value': 'v', 'expires_ms': LATER} for i in range(19000)]
+    assert imported(node, file_of(m=['map', *fields]), '--force') == {'stored': 1}
+    assert json.loads(tool(node, 'export').stdout.splitlines()[1])['items'] == fields
+
+
 if __name__ == '__main__':
     run(globals())

@@ -2,7 +2,7 @@
 // Cuts a stream into MessagePack messages, in linear time, and refuses those that are too large.
 
 const BYTES_MAX = 64 << 20;
-const VALUES_MAX = 1 << 17;
+const VALUES_MAX = 1 << 19;
 
 // By first byte, from 0xc0 to 0xdf: the size of a value's header. 0: Shoal sends no such value.
 const HEADER_SIZES = [
