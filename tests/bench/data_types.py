@@ -6,7 +6,6 @@ import argparse
 import os
 import pathlib
 import signal
-import statistics
 import sys
 import tempfile
 import time
@@ -18,13 +17,12 @@ import msgpack
 from harness import cluster as harness
 from harness.cluster import Cluster, Node, free_port, patiently, wait_whole
 from redis_peer import Redis
-from rounds import undisturbed
+from rounds import Figures, print_medians
 from speed import cpu_s
 
 CONNECTIONS = 17  # to each of three nodes
 SET_KEYS = {10: 2000, 1000: 100}  # by the number of elements
 SETTLE_S = 30
-Figures = dict[str, float]
 
 
 def stored_bytes(node: Node, write: Callable[[], object]) -> int:
@@ -93,17 +91,6 @@ class Bench:
                 'redis': self.redis.increment(51, 16, 1, self.seconds)['per_second']}
 
 
-def print_medians(title: str, measure: Callable[[], Figures], rounds: int,
-                  ratios: list[tuple[str, str]]) -> None:
-    results, note = undisturbed(measure, rounds, 2 * rounds)
-    print(f'{title}{note}')
-    for name in results[0]:
-        print(f'  {name:<60}{statistics.median(result[name] for result in results):10.1f}')
-    for name, base in ratios:
-        ratio = statistics.median(result[name] / result[base] for result in results)
-        print(f'  {f"{name} over {base}":<60}{ratio:10.2f}', flush=True)
-
-
 def start(cluster: Cluster, **settings: object) -> list[Node]:
     nodes = cluster.add_group('abc', **settings)
     for node in nodes:
@@ -113,8 +100,8 @@ def start(cluster: Cluster, **settings: object) -> list[Node]:
     return nodes
 
 
-def print_size(nodes: list[Node], restarts: int) -> None:
-    """The owners restart in turn, and all count meanwhile. Folding needs a few seconds without a restart."""
+def print_size(nodes: list[Node], restarts: int, pause_ms: int) -> None:
+    """The owners restart in turn, and all count meanwhile. Folding needs moments when all are up."""
     def add(node: Node) -> object:
         return patiently(node.call, 'change', 'b', 'hits', 'counter', {'add': 1})
 
@@ -129,10 +116,11 @@ def print_size(nodes: list[Node], restarts: int) -> None:
         wait_whole(nodes)
         for node in nodes:
             add(node)
+        time.sleep(pause_ms / 1000)
     first, end = size(), time.monotonic() + SETTLE_S
     while time.monotonic() < end:
         size()
-    print(f'bytes of a counter after {restarts} restarts without a pause')
+    print(f'bytes of a counter after {restarts} restarts with pauses of {pause_ms} ms')
     print(f'  {"at once":<60}{first:10}\n  {f"after {SETTLE_S} s of further counting":<60}{size():10}')
 
 
@@ -142,6 +130,7 @@ def main() -> None:
     parser.add_argument('--rounds', type=int, default=5, help='0 leaves out the speed')
     parser.add_argument('--seconds', type=int, default=2)
     parser.add_argument('--restarts', type=int, default=1000, help='0 leaves out the size')
+    parser.add_argument('--pause-ms', type=int, default=0, help='between restarts, with all nodes up')
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
     with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
@@ -161,7 +150,7 @@ def main() -> None:
                 for node in bench.nodes:
                     node.stop()
             if arguments.restarts:
-                print_size(start(cluster, epoch_ms=3000), arguments.restarts)
+                print_size(start(cluster, epoch_ms=3000), arguments.restarts, arguments.pause_ms)
         finally:
             redis.end()
             cluster.end()

@@ -5,7 +5,6 @@ and how long it pauses when its proposer fails. `tests/bench/run registers` buil
 import argparse
 import pathlib
 import signal
-import statistics
 import sys
 import tempfile
 import threading
@@ -14,12 +13,11 @@ from collections.abc import Callable
 from steady_load import Load, Result  # first, because it adds the folder of the harness to the path
 from etcd_peer import Etcd
 from harness.cluster import Cluster, Node, wait_until, wait_whole
-from rounds import undisturbed
+from rounds import Figures, print_medians
 from speed import cpu_s
 
 VALUE_SIZE = 100
 CONNECTIONS = 21  # to each of three nodes
-Figures = dict[str, float]
 
 
 class Bench:
@@ -78,17 +76,6 @@ class Bench:
         wait_whole(self.nodes)
         wait_until('it votes', lambda: not proposer.status()['register_partitions_waiting'])
         return result['max_us'] / 1e6
-
-
-def print_medians(title: str, measure: Callable[[], Figures], rounds: int,
-                  ratios: list[tuple[str, str]]) -> None:
-    results, note = undisturbed(measure, rounds, 2 * rounds)
-    print(f'{title}{note}')
-    for name in results[0]:
-        print(f'  {name:<48}{statistics.median(result[name] for result in results):10.1f}')
-    for name, base in ratios:
-        ratio = statistics.median(result[name] / result[base] for result in results)
-        print(f'  {f"{name} over {base}":<48}{ratio:10.2f}', flush=True)
 
 
 def report(bench: Bench, rounds: int) -> None:
