@@ -7,7 +7,6 @@ import datetime
 import logging
 import os
 import threading
-import time
 import warnings
 from unittest import mock
 
@@ -178,6 +177,7 @@ def test_sessions_expire_and_never_come_back(cluster):
 def test_logouts_are_final_and_counts_exact_while_a_node_is_killed(cluster):
     nodes = cluster.start('abc')
     cookies, ended, visits, winners = [''], [], [], []
+    visited, stop = set(), threading.Event()
 
     def ask(action, cookie):
         browser = Browser()
@@ -186,7 +186,7 @@ def test_logouts_are_final_and_counts_exact_while_a_node_is_killed(cluster):
 
     def log_in_and_out(_):
         cookies.append(cookie := ask('login', '').cookies[settings.SESSION_COOKIE_NAME].value)
-        time.sleep(0.02)  # for the others to load it
+        wait_until('others use the session', lambda: cookie in visited or stop.is_set())
         assert ask('logout', cookie).content == b'ann'
         ended.append(cookie)
 
@@ -194,13 +194,14 @@ def test_logouts_are_final_and_counts_exact_while_a_node_is_killed(cluster):
         cookie, was_over = cookies[-1], set(ended)
         response = ask('visit', cookie)
         visits.append(response.status_code)
+        visited.add(cookie)
         assert cookie not in was_over or response.content == b''
         if cache.add(f'name{number}', threading.get_ident()):
             winners.append(number)
 
     with site(nodes):
         cache.set('visits', 0)
-        with working([log_in_and_out, *[visit] * 8]) as go_on:
+        with working([log_in_and_out, *[visit] * 8], stop) as go_on:
             kill_and_restart(first_owner(nodes, 'django-cache', ':1:visits'), nodes, lambda: go_on(4))
         assert set(visits) <= {200, 400}  # Django refuses a request whose session has ended meanwhile
         assert cache.get('visits') == len(visits) and sorted(winners) == list(range(len(winners)))

@@ -150,10 +150,10 @@ def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(clus
 
 
 @contextlib.contextmanager
-def working(jobs):
+def working(jobs, stop=None):
     """Calls each job with 0, 1, 2 ... in a thread of its own; a job may be named several times.
-    Yields a function that waits until each job has had so many more rounds."""
-    stop, rounds = threading.Event(), [0] * len(jobs)
+    Yields a function that waits until each job has had so many more rounds. Sets `stop` at the end."""
+    stop, rounds = stop or threading.Event(), [0] * len(jobs)
 
     def work(index):
         while not stop.is_set():
@@ -199,6 +199,7 @@ class Jobs:
         self.db, self.registers = db, db.registers
         self.winners, self.holders, self.tokens = collections.defaultdict(list), [], []
         self.sums, self.logged_out, self.session = [], [], 0
+        self.stop = threading.Event()
 
     def claim(self, number):
         me, winners = str(threading.get_ident()), self.winners[f'name{number}']
@@ -212,14 +213,13 @@ class Jobs:
             self.tokens.append(lock.token)
             self.registers.get('jobs', 'work')
             assert self.holders.pop() is lock and not self.holders
-        time.sleep(0.05)  # locks are not fair
+        wait_until('another gets the lock', lambda: self.tokens[-1] != lock.token or self.stop.is_set())
 
     def count(self, number):
         if number % 2:
             self.sums.append(int(self.registers.modify('b', 'sum', lambda old: str(int(old) + 1)).value))
         else:
             self.sums.append(self.registers.add('b', 'sum').value)
-        time.sleep(0.02)
 
     def log_out(self, number):
         self.registers.put('sessions', str(number), 'ann', if_absent=True)
@@ -247,7 +247,8 @@ def test_names_locks_counts_and_logouts_are_exact_while_a_node_is_killed(cluster
     nodes = cluster.start('abc')
     with shoal.Client(nodes[0].address, **PATIENT) as db:
         jobs = Jobs(db)
-        with working([jobs.claim, jobs.lock, jobs.count, jobs.renew] * 8 + [jobs.log_out]) as go_on:
+        writers = [jobs.claim, jobs.lock, jobs.count, jobs.renew] * 8 + [jobs.log_out]
+        with working(writers, jobs.stop) as go_on:
             kill_and_restart(first_owner(nodes, 'jobs', 'lock'), nodes, go_on)
         jobs.check()
 
