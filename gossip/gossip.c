@@ -68,18 +68,25 @@ void gossip_send_with_rumours(struct gossip *gossip, struct datagram *datagram,
     gossip_send(gossip, to);
 }
 
-/* Rumours go out at once if there were none for a while, else in batches. */
+/* Rumours go out at once if there were none for a while, else in batches. Most go to near members,
+ * so that news gets around this site while the others are cut off. */
 static void spread_run(struct gossip *gossip)
 {
     struct members_choice choice = {.states = 1U << GOSSIP_ALIVE | 1U << GOSSIP_SUSPECT,
-                                    .except = {gossip->self}};
+                                    .except = {gossip->self},
+                                    .where = CHOOSE_NEAR};
+    const bool has_far = gossip->members.far_count > 0;
     struct member *targets[GOSSIP_FANOUT];
     struct datagram datagram = {.kind = DATAGRAM_GOSSIP};
     unsigned count;
 
     if (gossip->broadcast.count == 0 || gossip->now_ms < gossip->gossip_ms)
         return;
-    count = members_choose(&gossip->members, &choice, &gossip->prng, targets, GOSSIP_FANOUT);
+    count =
+        members_choose(&gossip->members, &choice, &gossip->prng, targets, GOSSIP_FANOUT - has_far);
+    choice.where = CHOOSE_FAR;
+    count += members_choose(&gossip->members, &choice, &gossip->prng, targets + count,
+                            has_far ? GOSSIP_FANOUT - count : 0);
     for (unsigned i = 0; i < count && gossip->broadcast.count > 0; i++) {
         gossip_send_with_rumours(gossip, &datagram,
                                  targets[i]->is.state == GOSSIP_SUSPECT ? targets[i] : NULL,
@@ -117,7 +124,11 @@ static void adopt(struct gossip *gossip, struct member *member, const struct rec
     }
     members_set_state(&gossip->members, member, state, gossip->now_ms);
     if (state == GOSSIP_SUSPECT) {
-        suspicion_start(&member->suspicion, gossip->members.count, gossip->config.probe_timeout_ms,
+        /* A near suspect's own site must be enough to confirm its death. */
+        const unsigned judges =
+            gossip->members.count - (member_is_far(member) ? 0 : gossip->members.far_count);
+
+        suspicion_start(&member->suspicion, judges, probe_window_ms(gossip, member),
                         gossip->now_ms);
         for (unsigned i = 0; i < record->accusers_count; i++)
             (void)suspicion_accuse(&member->suspicion, record->accusers[i]);
@@ -439,7 +450,8 @@ static void start_timers(struct gossip *gossip, uint64_t now_ms)
     gossip->wake_ms = now_ms;
     gossip->expected_ms = UINT64_MAX;
     gossip->seed_ms = now_ms;
-    gossip->probe_ms = now_ms + prng_below(&gossip->prng, gossip->config.probe_interval_ms);
+    gossip->probes[PROBE_NEAR].next_ms =
+        now_ms + prng_below(&gossip->prng, gossip->config.probe_interval_ms);
     gossip->push_pull_ms = now_ms + prng_below(&gossip->prng, PUSH_PULL_INTERVAL_MS);
     gossip->reconnect_ms = now_ms + prng_below(&gossip->prng, RECONNECT_INTERVAL_MS);
 }
@@ -561,6 +573,13 @@ bool gossip_find(const struct gossip *gossip, uint64_t id, struct gossip_member 
         return false;
     *ret_member = member->is;
     return true;
+}
+
+uint32_t gossip_far_ms(const struct gossip *gossip, uint64_t id)
+{
+    const struct member *member = members_find(&gossip->members, id);
+
+    return member != NULL ? round_trip_far_ms(&member->round_trip) : 0;
 }
 
 struct gossip_counters gossip_counters(const struct gossip *gossip)

@@ -114,4 +114,6 @@ void gossip_leave(struct gossip *gossip, const struct gossip_effects *effects);
 unsigned gossip_count(const struct gossip *gossip);
 void gossip_at(const struct gossip *gossip, unsigned index, struct gossip_member *ret_member);
 bool gossip_find(const struct gossip *gossip, uint64_t id, struct gossip_member *ret_member);
+/* The round trip to a member at another site. 0: it is near, or has not answered a ping yet. */
+uint32_t gossip_far_ms(const struct gossip *gossip, uint64_t id);
 struct gossip_counters gossip_counters(const struct gossip *gossip);

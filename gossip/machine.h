@@ -16,7 +16,8 @@ enum {
     GOSSIP_FANOUT = 3,
     LEAVE_TOLD_MAX = 32,
     PROBE_HELPERS = 3,
-    PROBE_STAGES = 5, /* of a window: ping, ping, ping and helpers, both again, verdict */
+    PROBE_STAGES = 5,      /* of a window: ping, ping, ping and helpers, both again, verdict */
+    PROBE_ROUND_TRIPS = 5, /* a window for a far member: helpers need two after the third stage */
     RELAYS_MAX = 64,
     HEALTH_MAX = 8,
     PUSH_PULL_INTERVAL_MS = 10000,
@@ -34,9 +35,14 @@ enum {
     LATE_MS = 200,          /* a tick later than that: this node stood still */
 };
 
+/* Near and far members are probed side by side, so a silent site delays no probe at this one. */
+enum { PROBE_NEAR, PROBE_FAR, PROBES };
+
 struct probe {
     struct member *target; /* NULL: none under way */
-    uint32_t sequence;
+    uint64_t next_ms;      /* the next one starts no sooner */
+    uint32_t sequence;     /* of the first ping and of requests to helpers; later pings count up */
+    uint64_t pinged_ms[PROBE_STAGES - 1];
     uint32_t window_ms;
     unsigned stage; /* the next one */
     uint64_t started_ms;
@@ -70,14 +76,13 @@ struct gossip {
     uint64_t now_ms;
     uint64_t wake_ms;
     uint64_t expected_ms; /* wake_ms as of the last step: a later one means standing still */
-    uint64_t probe_ms;    /* next stage, or next probe */
     uint64_t gossip_ms;   /* no rumours are sent on their own before */
     uint64_t push_pull_ms, reconnect_ms, seed_ms, ask_ms;
     uint64_t compare_ms; /* no push-pull is started by an ack before */
-    struct probe probe;
+    struct probe probes[PROBES];
     struct relay relays[RELAYS_MAX];
     unsigned relays_count;
-    uint32_t round_trip_ms; /* smoothed, of pings answered at once */
+    uint32_t round_trip_ms; /* smoothed, of pings that near members answered at once */
     unsigned wanted_count;  /* members with a wanted_version */
     uint32_t sequence;
 
@@ -122,6 +127,7 @@ void gate_request_seed_table(struct gate *gate, const struct address *seed);
 
 /* probe.c */
 void probe_run(struct gossip *gossip);
+uint32_t probe_window_ms(const struct gossip *gossip, const struct member *member);
 uint64_t probe_wake_ms(const struct gossip *gossip);
 /* Whether a probe or relay under way points to the member. */
 bool probe_involves(const struct gossip *gossip, const struct member *member);

@@ -83,6 +83,7 @@ void members_drop(struct members *members, unsigned index)
             (members->count - place) * sizeof(struct member *));
     members->probe_next -= place < members->probe_next;
     members->in_state[member->is.state]--;
+    members->far_count -= member_is_far(member);
     members->digested = false;
     mem_free(member->payload);
     mem_free(member);
@@ -181,12 +182,34 @@ struct member *members_next_probe(struct members *members, const struct member *
             members->probe_next = 0;
         }
         member = members->probe_order[members->probe_next++];
-        if (member == self)
+        if (member == self || member_is_far(member))
             continue;
         if (member->is.state == GOSSIP_ALIVE || member->is.state == GOSSIP_SUSPECT)
             return member;
     }
     return NULL;
+}
+
+struct member *members_next_far_probe(struct members *members, const struct member *self)
+{
+    const unsigned own = members_lower_bound(members, self->is.id);
+
+    for (unsigned tries = 0; tries < members->count; tries++) {
+        struct member *member;
+
+        members->far_next = (members->far_next + 1) % members->count;
+        member = members->by_id[(own + members->far_next) % members->count];
+        if (member_is_far(member) && member->is.state <= GOSSIP_SUSPECT)
+            return member;
+    }
+    return NULL;
+}
+
+void members_add_round_trip(struct members *members, struct member *member, uint64_t took_ms)
+{
+    members->far_count -= member_is_far(member);
+    round_trip_add(&member->round_trip, took_ms);
+    members->far_count += member_is_far(member);
 }
 
 static bool may_choose(const struct members_choice *choice, const struct member *member,
@@ -195,6 +218,8 @@ static bool may_choose(const struct members_choice *choice, const struct member 
     if ((choice->states & 1U << member->is.state) == 0)
         return false;
     if (member == choice->except[0] || member == choice->except[1])
+        return false;
+    if (choice->where == (member_is_far(member) ? CHOOSE_NEAR : CHOOSE_FAR))
         return false;
     for (unsigned i = 0; i < chosen_count; i++) {
         if (chosen[i] == member)

@@ -2,7 +2,8 @@
  *
  * Failure detection: SWIM's probe with several pings in one window, since each lost packet would
  * otherwise start a rumour, and Lifeguard's local health, which slows down a node that cannot
- * trust its own ears. */
+ * trust its own ears. Only near members judge that health: when the line to another site fails,
+ * nothing is wrong with this node. */
 #include "gossip/machine.h"
 
 static void send_ping(struct gossip *gossip, const struct member *target, uint32_t sequence)
@@ -15,27 +16,43 @@ static void send_ping(struct gossip *gossip, const struct member *target, uint32
                              &target->is.address);
 }
 
-static void probe_start(struct gossip *gossip)
+uint32_t probe_window_ms(const struct gossip *gossip, const struct member *member)
 {
-    struct probe *probe = &gossip->probe;
+    return MAX(gossip->config.probe_timeout_ms,
+               PROBE_ROUND_TRIPS * round_trip_far_ms(&member->round_trip));
+}
+
+static bool is_near(const struct gossip *gossip, const struct probe *probe)
+{
+    return probe == &gossip->probes[PROBE_NEAR];
+}
+
+static void probe_start(struct gossip *gossip, struct probe *probe)
+{
     uint32_t slowness = 1 + gossip->counters.health;
 
     *probe = (struct probe){
-        .target = members_next_probe(&gossip->members, gossip->self, &gossip->prng),
-        .sequence = ++gossip->sequence,
-        .window_ms = gossip->config.probe_timeout_ms * slowness,
+        .target = is_near(gossip, probe)
+                      ? members_next_probe(&gossip->members, gossip->self, &gossip->prng)
+                      : members_next_far_probe(&gossip->members, gossip->self),
+        .next_ms = gossip->now_ms + gossip->config.probe_interval_ms * (uint64_t)slowness,
         .started_ms = gossip->now_ms,
     };
-    gossip->probe_ms = gossip->now_ms + gossip->config.probe_interval_ms * (uint64_t)slowness;
-    if (probe->target != NULL)
-        gossip->counters.probes++;
+    if (probe->target == NULL)
+        return;
+    probe->sequence = gossip->sequence + 1;
+    gossip->sequence += ARRAY_SIZE(probe->pinged_ms);
+    probe->window_ms = probe_window_ms(gossip, probe->target) * slowness;
+    gossip->counters.probes++;
 }
 
-static void ask_helpers(struct gossip *gossip)
+/* Any member helps with a far target, because a third site may still reach it. */
+static void ask_helpers(struct gossip *gossip, struct probe *probe)
 {
-    struct probe *probe = &gossip->probe;
     struct members_choice choice = {.states = 1U << GOSSIP_ALIVE,
-                                    .except = {gossip->self, probe->target}};
+                                    .except = {gossip->self, probe->target},
+                                    .where =
+                                        is_near(gossip, probe) ? CHOOSE_NEAR : CHOOSE_ANYWHERE};
     struct datagram datagram = {.kind = DATAGRAM_PING_REQ,
                                 .sequence = probe->sequence,
                                 .target = probe->target->is.id,
@@ -48,15 +65,14 @@ static void ask_helpers(struct gossip *gossip)
         gossip_send_with_rumours(gossip, &datagram, NULL, &probe->helpers[i]->is.address);
 }
 
-static void probe_fail(struct gossip *gossip)
+static void probe_fail(struct gossip *gossip, struct probe *probe)
 {
-    struct probe *probe = &gossip->probe;
     struct member *target = probe->target;
 
     probe->target = NULL;
     gossip->counters.probes_failed++;
     /* Helpers that say "nothing from here either" clear this node's own connection. */
-    if (2 * probe->nacks <= probe->helpers_count)
+    if (is_near(gossip, probe) && 2 * probe->nacks <= probe->helpers_count)
         gossip_health(gossip, 1);
     gossip_suspect(gossip, target, suspicion_accuser(gossip->config.self_id));
 }
@@ -71,21 +87,20 @@ static uint64_t stage_ms(const struct probe *probe)
     return probe->started_ms + (uint64_t)probe->window_ms * fifths[probe->stage] / 5;
 }
 
-static void probe_advance(struct gossip *gossip)
+static void probe_advance(struct gossip *gossip, struct probe *probe)
 {
-    struct probe *probe = &gossip->probe;
-
     while (probe->target != NULL && stage_ms(probe) <= gossip->now_ms) {
         unsigned stage = probe->stage++;
 
         if (probe->target->is.state > GOSSIP_SUSPECT) {
             probe->target = NULL; /* dead or gone in the meantime */
         } else if (stage == PROBE_STAGES - 1) {
-            probe_fail(gossip);
+            probe_fail(gossip, probe);
         } else {
-            send_ping(gossip, probe->target, probe->sequence);
+            probe->pinged_ms[stage] = gossip->now_ms;
+            send_ping(gossip, probe->target, probe->sequence + stage);
             if (stage >= 2)
-                ask_helpers(gossip);
+                ask_helpers(gossip, probe);
         }
     }
 }
@@ -121,20 +136,26 @@ static void relays_run(struct gossip *gossip)
 
 void probe_run(struct gossip *gossip)
 {
-    probe_advance(gossip);
-    if (gossip->probe.target == NULL && gossip->probe_ms <= gossip->now_ms) {
-        probe_start(gossip);
-        probe_advance(gossip);
+    for (struct probe *probe = gossip->probes; probe < gossip->probes + PROBES; probe++) {
+        probe_advance(gossip, probe);
+        if (probe->target == NULL && probe->next_ms <= gossip->now_ms) {
+            probe_start(gossip, probe);
+            probe_advance(gossip, probe);
+        }
     }
     relays_run(gossip);
 }
 
 uint64_t probe_wake_ms(const struct gossip *gossip)
 {
-    uint64_t wake_ms = gossip->probe_ms;
+    uint64_t wake_ms = UINT64_MAX;
 
-    if (gossip->probe.target != NULL)
-        wake_ms = stage_ms(&gossip->probe);
+    for (const struct probe *probe = gossip->probes; probe < gossip->probes + PROBES; probe++) {
+        if (probe->target != NULL)
+            wake_ms = MIN(wake_ms, stage_ms(probe));
+        else if (is_near(gossip, probe) || gossip->members.far_count > 0)
+            wake_ms = MIN(wake_ms, probe->next_ms);
+    }
     for (unsigned i = 0; gossip->relays_count > 0 && i < RELAYS_MAX; i++) {
         const struct relay *relay = &gossip->relays[i];
 
@@ -144,22 +165,27 @@ uint64_t probe_wake_ms(const struct gossip *gossip)
     return wake_ms;
 }
 
-bool probe_involves(const struct gossip *gossip, const struct member *member)
+static bool points_to(const struct probe *probe, const struct member *member)
 {
-    const struct probe *probe = &gossip->probe;
-
     for (unsigned i = 0; probe->target != NULL && i < probe->helpers_count; i++)
         if (probe->helpers[i] == member)
-            return true;
-    for (unsigned i = 0; i < RELAYS_MAX; i++)
-        if (gossip->relays[i].nack_ms != 0 && gossip->relays[i].target == member)
             return true;
     return probe->target == member;
 }
 
+bool probe_involves(const struct gossip *gossip, const struct member *member)
+{
+    for (unsigned i = 0; i < RELAYS_MAX; i++)
+        if (gossip->relays[i].nack_ms != 0 && gossip->relays[i].target == member)
+            return true;
+    return points_to(&gossip->probes[PROBE_NEAR], member) ||
+           points_to(&gossip->probes[PROBE_FAR], member);
+}
+
 void probe_shift(struct gossip *gossip, uint64_t late_ms)
 {
-    gossip->probe.started_ms += late_ms;
+    for (unsigned i = 0; i < PROBES; i++)
+        gossip->probes[i].started_ms += late_ms;
     for (unsigned i = 0; i < RELAYS_MAX; i++) {
         if (gossip->relays[i].nack_ms == 0)
             continue;
@@ -192,21 +218,34 @@ static void relay_ack(struct gossip *gossip, struct relay *relay)
     gossip_send_with_rumours(gossip, &ack, NULL, &relay->requester);
 }
 
-/* Only of probes that needed one ping: which one was answered is not told. */
-static void note_round_trip(struct gossip *gossip, uint32_t took_ms)
+/* The probe under way that an ack or nack answers; NULL: none. */
+static struct probe *probe_answered(struct gossip *gossip, const struct datagram *datagram)
 {
-    gossip->round_trip_ms = (7 * gossip->round_trip_ms + took_ms + 7) / 8;
+    for (struct probe *probe = gossip->probes; probe < gossip->probes + PROBES; probe++) {
+        if (probe->target != NULL && probe->target->is.id == datagram->target &&
+            datagram->sequence - probe->sequence < probe->stage)
+            return probe;
+    }
+    return NULL;
+}
+
+static void note_round_trip(struct gossip *gossip, const struct probe *probe, uint32_t sequence)
+{
+    const uint64_t took_ms = gossip->now_ms - probe->pinged_ms[sequence - probe->sequence];
+
+    members_add_round_trip(&gossip->members, probe->target, took_ms);
+    if (is_near(gossip, probe) && probe->stage == 1)
+        gossip->round_trip_ms = (7 * gossip->round_trip_ms + (uint32_t)took_ms + 7) / 8;
 }
 
 void probe_on_ack(struct gossip *gossip, const struct datagram *datagram,
                   const struct address *from)
 {
-    struct probe *probe = &gossip->probe;
+    struct probe *probe = probe_answered(gossip, datagram);
 
-    if (probe->target != NULL && probe->sequence == datagram->sequence &&
-        probe->target->is.id == datagram->target) {
-        if (probe->stage == 1)
-            note_round_trip(gossip, (uint32_t)(gossip->now_ms - probe->started_ms));
+    if (probe != NULL) {
+        if (datagram->from == datagram->target)
+            note_round_trip(gossip, probe, datagram->sequence);
         probe->target = NULL;
         gossip_health(gossip, -1);
         push_pull_compare(gossip, datagram->digest, from);
@@ -271,10 +310,9 @@ void probe_on_request(struct gossip *gossip, const struct datagram *datagram,
 
 void probe_on_nack(struct gossip *gossip, const struct datagram *datagram)
 {
-    struct probe *probe = &gossip->probe;
+    struct probe *probe = probe_answered(gossip, datagram);
 
-    if (probe->target == NULL || probe->sequence != datagram->sequence ||
-        probe->target->is.id != datagram->target)
+    if (probe == NULL)
         return;
     for (unsigned i = 0; i < probe->helpers_count; i++) {
         if (probe->helpers[i]->is.id != datagram->from || probe->nacked[i])

@@ -265,6 +265,17 @@ void push_pull_on_ask(struct gossip *gossip, const struct datagram *datagram,
     reply_end(&reply);
 }
 
+static uint32_t far_ms_at(const struct gossip *gossip, const struct address *address)
+{
+    for (unsigned i = 0; i < gossip->members.count; i++) {
+        const struct member *member = gossip->members.by_id[i];
+
+        if (member_is_far(member) && address_equal(&member->is.address, address))
+            return member->round_trip.ms;
+    }
+    return 0;
+}
+
 void push_pull_want(struct gossip *gossip, struct member *member, uint64_t version,
                     const struct address *from)
 {
@@ -279,6 +290,7 @@ void push_pull_want(struct gossip *gossip, struct member *member, uint64_t versi
     if (version >= member->wanted_version) {
         member->wanted_version = version;
         member->wanted_from = *from;
+        member->wanted_far_ms = far_ms_at(gossip, from);
     }
 }
 
@@ -302,7 +314,7 @@ static uint64_t ask_patience_ms(const struct gossip *gossip)
 /* A question is under way, and its answer may still come. */
 static bool is_asked(const struct gossip *gossip, const struct member *member)
 {
-    uint64_t patience_ms = ask_patience_ms(gossip);
+    uint64_t patience_ms = ask_patience_ms(gossip) + member->wanted_far_ms;
 
     if (member->asked_count > ASK_RETRIES_FAST)
         patience_ms <<= member->asked_count - ASK_RETRIES_FAST;

@@ -23,7 +23,8 @@ struct suspicion {
 /* 1000 * log10(n), rounded down; `n` >= 1. */
 uint32_t log10_milli(unsigned n);
 
-/* `members`: of the cluster, dead ones included; `window_ms`: of one probe. */
+/* `members`: those that may accuse, and the suspect, dead ones included; `window_ms`: of one probe.
+ */
 void suspicion_start(struct suspicion *suspicion, unsigned members, uint32_t window_ms,
                      uint64_t now_ms);
 

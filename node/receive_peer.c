@@ -163,6 +163,14 @@ static bool is_about_to_serve(struct node *node)
     return node->env.now_ms < node->epochs.join_until_ms;
 }
 
+/* An epoch takes a few round trips to come from another site. */
+static uint64_t hold_ms(const struct node *node, uint64_t link)
+{
+    const struct peer *sender = peer_of(&node->peers, peers_link_node(&node->peers, link));
+
+    return HOLD_MS + (sender ? 4 * round_trip_far_ms(&sender->round_trip) : 0);
+}
+
 /* The sender may have entered an epoch with other owners before this loop has. True: the request
  * waits for that epoch. */
 static bool hold_for_epoch(struct node *node, uint64_t link, const struct message *request,
@@ -185,7 +193,8 @@ static bool hold_for_epoch(struct node *node, uint64_t link, const struct messag
         node->epochs.later_told_ms = env->now_ms;
         note_tell(env->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
     }
-    if (!joins && (cluster_epoch_for(&node->cluster, request) || env->now_ms >= since_ms + HOLD_MS))
+    if (!joins && (cluster_epoch_for(&node->cluster, request) ||
+                   env->now_ms >= since_ms + hold_ms(node, link)))
         return false;
     if (held->size > MIN((uint64_t)HELD_BYTES_MAX, env->limits.peer))
         return false;

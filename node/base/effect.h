@@ -86,6 +86,7 @@ struct effect {
     uint64_t size;   /* DISK_READ, bytes; LINK_SEND */
     unsigned lane;   /* LINK_OPEN: handed back; odd: a link for bulk */
     struct address address;
+    uint16_t slack_ms; /* LINK_OPEN: a far peer gets so much more time to connect and shake hands */
     size_t bytes_at, bytes_size; /* in struct effects.bytes */
 };
 

@@ -27,9 +27,11 @@ struct contact {
     uint64_t retry_ms, asked_ms;
 };
 
-static uint64_t patience_ms(unsigned tries)
+static uint64_t patience_ms(const struct announcements *announcements, uint64_t peer,
+                            unsigned tries)
 {
-    return (uint64_t)RETRY_MS << MIN(tries, (unsigned)DOUBLINGS_MAX);
+    return ((uint64_t)RETRY_MS << MIN(tries, (unsigned)DOUBLINGS_MAX)) +
+           announcements->far_ms(announcements->context, peer);
 }
 
 static void send_soon(struct contact *contact)
@@ -63,7 +65,7 @@ void announcements_ask(struct announcements *announcements, uint64_t peer, uint6
 {
     struct contact *contact = map_get(&announcements->contacts, peer);
 
-    if (!contact || now_ms < contact->asked_ms + RETRY_MS)
+    if (!contact || now_ms < contact->asked_ms + patience_ms(announcements, peer, 0))
         return;
     contact->asked_ms = now_ms;
     contact->acknowledged = 0;
@@ -169,7 +171,7 @@ static uint64_t flush_contact(const struct announcements *announcements, struct 
     if (due || contact->owed)
         announce(announcements, contact);
     if (due)
-        contact->retry_ms = now_ms + patience_ms(contact->tries++);
+        contact->retry_ms = now_ms + patience_ms(announcements, contact->id, contact->tries++);
     contact->owed = false;
     return behind ? contact->retry_ms : UINT64_MAX;
 }
@@ -186,7 +188,7 @@ static void ask_for_part(struct announcements *announcements, uint64_t now_ms)
     buffer_append_u64(&message, fetch->need.digest);
     buffer_append_u32(&message, (uint32_t)fetch->bytes.size);
     announcements->send(announcements->context, fetch->need.peer, buffer_bytes(&message));
-    fetch->retry_ms = now_ms + patience_ms(fetch->tries++);
+    fetch->retry_ms = now_ms + patience_ms(announcements, fetch->need.peer, fetch->tries++);
 }
 
 static void on_fetch(const struct announcements *announcements, uint64_t peer,
@@ -258,6 +260,21 @@ static void on_part(struct announcements *announcements, struct reader *reader, 
         *fetch = (struct fetch){0};
 }
 
+/* Each part takes a round trip, so a near peer that has the same is asked instead of a far one. */
+static void prefer_near(const struct announcements *announcements, struct agreement_need *need)
+{
+    const struct agreement *agreement = announcements->agreement;
+    struct agreement_need other;
+
+    for (unsigned turn = 0;
+         turn < agreement->heard_count && announcements->far_ms(announcements->context, need->peer);
+         turn++) {
+        if (agreement_need(agreement, turn, &other) && other.digest == need->digest &&
+            !announcements->far_ms(announcements->context, other.peer))
+            *need = other;
+    }
+}
+
 static uint64_t flush_fetch(struct announcements *announcements, uint64_t now_ms)
 {
     struct fetch *fetch = &announcements->fetch;
@@ -273,6 +290,8 @@ static uint64_t flush_fetch(struct announcements *announcements, uint64_t now_ms
         *fetch = (struct fetch){0};
         return UINT64_MAX;
     }
+    if (fetch->tries == 0) /* later tries ask anybody: the near peer may be down */
+        prefer_near(announcements, &need);
     if (need.digest != fetch->need.digest)
         buffer_clear(&fetch->bytes);
     fetch->need = need;

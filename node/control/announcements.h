@@ -2,8 +2,9 @@
  *
  * Carries the announcements of ring/agreement.h between controls, and fetches the epochs and
  * changes that they name. Every member needs the announcement of every other, so each goes straight
- * to all, and is repeated (after 50 to 800 ms) until it is acknowledged. Only nodes with
- * MEMBER_EPOCHS get them, in gossip messages. Numbers are little-endian, and u64 unless noted:
+ * to all, and is repeated (after 50 to 800 ms, plus the round trip to another site) until it is
+ * acknowledged. Only nodes with MEMBER_EPOCHS get them, in gossip messages. Numbers are
+ * little-endian, and u64 unless noted:
  *
  *     1 announce   the sender's run, challenge and sequence; the same of the receiver, as known;
  *                  cluster, epoch number, epoch digest, digest of the wanted changes;
@@ -29,6 +30,7 @@ struct announcements {
     void *context;
     void (*send)(void *context, uint64_t peer, struct bytes message);
     const char *(*name_of)(void *context, uint64_t peer); /* NULL: unknown */
+    uint32_t (*far_ms)(void *context, uint64_t peer);     /* as gossip_far_ms */
 
     struct announcement own;
     struct epoch *epoch; /* the one in `own` */

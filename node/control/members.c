@@ -397,6 +397,13 @@ static const char *name_of(void *context, uint64_t peer)
     return control_name_of(context, peer);
 }
 
+static uint32_t far_ms(void *context, uint64_t peer)
+{
+    const struct control *control = context;
+
+    return gossip_far_ms(control->gossip, peer);
+}
+
 static void send_message(void *context, uint64_t peer, struct bytes message)
 {
     struct control *control = context;
@@ -514,7 +521,8 @@ void control_start_gossip(struct control *control)
                                                     .prng = {prng_next(&control->prng)},
                                                     .context = control,
                                                     .send = send_message,
-                                                    .name_of = name_of};
+                                                    .name_of = name_of,
+                                                    .far_ms = far_ms};
     control->announcements.run = prng_next(&control->prng) | 1;
     control->gossip_started_ms = control->now_ms;
     gossip_set_seeds(control->gossip, control->seeds, control->seed_count);

@@ -16,3 +16,4 @@ control_lib = static_library('control',
   'pace.c', 'progress.c',
   dependencies: [cluster_dep])
 control_dep = declare_dependency(link_with: control_lib, dependencies: [cluster_dep])
+unit_tests += {'node/control/announcements': control_dep}

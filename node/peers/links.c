@@ -92,7 +92,8 @@ void lane_dial(struct peers *peers, struct lane *lane)
                 &(struct effect){.kind = EFFECT_LINK_OPEN,
                                  .to = lane->peer->id,
                                  .lane = lane_number(lane),
-                                 .address = lane->peer->address},
+                                 .address = lane->peer->address,
+                                 .slack_ms = (uint16_t)peer_slack_ms(lane->peer)},
                 bytes_of(NULL, 0));
 }
 
@@ -326,12 +327,19 @@ void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame)
     }
 }
 
+static uint64_t hello_due_ms(const struct peers *peers, const struct link *link)
+{
+    const struct peer *peer = link->lane ? link->lane->peer : peer_of(peers, link->proven);
+
+    return link->opened_ms + HELLO_MS + peer_slack_ms(peer);
+}
+
 /* Closes the links whose hello has timed out. */
 void links_check_hellos(struct peers *peers)
 {
     /* A removal may make this walk skip a link. The next tick finds it. */
     MAP_FOR_EACH (struct link, link, &peers->links) {
-        if (link->greeted || peers->env->now_ms < link->opened_ms + HELLO_MS)
+        if (link->greeted || peers->env->now_ms < hello_due_ms(peers, link))
             continue;
         if (link->lane) {
             link->lane->dial_failures++;

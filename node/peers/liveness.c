@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declares a peer down when it owes an answer and is silent for a second, and keeps the
- * links to all peers dialled. Each node decides this alone and only for its own requests. Gossip
- * declares a node dead for the whole cluster (gossip/suspicion.h). */
+ * Declares a peer down when it owes an answer and is silent for a second, or longer if it is far.
+ * Keeps the links to all peers dialled. Each node decides this alone and only for its own requests.
+ * Gossip declares a node dead for the whole cluster (gossip/suspicion.h). */
 #include "node/peers/private.h"
 
 #include <inttypes.h>
@@ -22,10 +22,15 @@ uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer
     return oldest ? MAX(oldest->sent_awake_ms, peer->interactive.heard_awake_ms) : peers->awake_ms;
 }
 
+static uint32_t silence_ms(const struct peer *peer)
+{
+    return SILENCE_MS + peer_slack_ms(peer);
+}
+
 static void check_silence(struct peers *peers, struct peer *peer)
 {
     uint64_t since_ms = peer_silent_since_ms(peers, peer);
-    bool silent = since_ms + SILENCE_MS <= peers->awake_ms;
+    bool silent = since_ms + silence_ms(peer) <= peers->awake_ms;
     /* The peer may itself be waiting for a silent node. Then it still answers a ping. */
     bool quiet = since_ms + SILENCE_MS / 2 <= peers->awake_ms;
 
@@ -35,8 +40,8 @@ static void check_silence(struct peers *peers, struct peer *peer)
         peer->interactive.down = true;
         effects_log(peers->env->effects, LOG_WARNING,
                     "peer-silent peer=%016" PRIx64
-                    " name=%s hint=\"no byte for 1 s: routed around\"",
-                    peer->id, peer_name(peers, peer));
+                    " name=%s hint=\"no byte for %.2g s: routed around\"",
+                    peer->id, peer_name(peers, peer), silence_ms(peer) / 1000.);
         calls_report(peers, &peer->interactive, ARRIVAL_DOWN);
     }
     if (quiet || peer->interactive.down || remote_clock_due(&peer->clock, peers->env->now_ms) ||
@@ -79,7 +84,7 @@ static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
 
     assert(bulk->greeted);
     if (TAILQ_EMPTY(&bulk->calls) || peers->awake_ms < MAX(TAILQ_FIRST(&bulk->calls)->late_awake_ms,
-                                                           bulk->heard_awake_ms + SILENCE_MS))
+                                                           bulk->heard_awake_ms + silence_ms(peer)))
         return false;
     (void)lane_ping(peers, bulk, 0);
     (void)lane_ping(peers, &peer->interactive, 0);
@@ -111,7 +116,7 @@ static bool bulk_may_stay(struct peers *peers, struct peer *peer)
         return false;
     if (bulk->down)
         (void)lane_ping(peers, bulk, 0);
-    return !bulk->down || peers->awake_ms < peer->orphaned_awake_ms + SILENCE_MS;
+    return !bulk->down || peers->awake_ms < peer->orphaned_awake_ms + silence_ms(peer);
 }
 
 static void check_bulk(struct peers *peers, struct peer *peer)

@@ -21,6 +21,13 @@ struct link {
 
 enum { TICK_LATE_MS = 100 }; /* a tick that comes later was held up */
 
+/* What the timeouts of a link add for a peer at another site: the time to repeat a few lost
+ * packets. 0 for a near peer, and for NULL. */
+static inline uint32_t peer_slack_ms(const struct peer *peer)
+{
+    return peer ? 8 * round_trip_far_ms(&peer->round_trip) : 0;
+}
+
 /* peers.c, local_loops.c */
 void peers_queue(struct peers *peers, struct arrival arrival);
 void local_loops_init(struct peers *peers);

@@ -28,8 +28,14 @@ static inline void round_trip_add(struct round_trip *trip, uint64_t took_ms)
         trip->samples++;
 }
 
+/* What timeouts add for distance: the estimate for a node at another site, or else 0. */
+static inline uint32_t round_trip_far_ms(const struct round_trip *trip)
+{
+    return trip->ms >= ROUND_TRIP_NEAR_MS ? trip->ms : 0;
+}
+
 /* The first answers were slow. More samples will show whether the node is far or was only busy. */
 static inline bool round_trip_unconfirmed(const struct round_trip *trip)
 {
-    return trip->ms >= ROUND_TRIP_NEAR_MS && trip->samples < ROUND_TRIP_SAMPLES_MIN;
+    return round_trip_far_ms(trip) > 0 && trip->samples < ROUND_TRIP_SAMPLES_MIN;
 }

@@ -83,7 +83,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
         client_port_resume(&loop->clients, effect->to);
         return;
     case EFFECT_LINK_OPEN:
-        links_open(&loop->links, effect->to, effect->lane, &effect->address);
+        links_open(&loop->links, effect->to, effect->lane, &effect->address, effect->slack_ms);
         return;
     case EFFECT_LINK_SEND:
         links_send(&loop->links, effect->to, bytes);

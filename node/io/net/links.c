@@ -47,6 +47,7 @@ struct link {
     enum link_phase phase;
     uint64_t peer;        /* when dialled */
     unsigned lane;        /* the same: the core's */
+    double slack_s;       /* the same: added to the timeouts */
     struct key_ring keys; /* those that the handshake began with; wiped at its end */
     struct channel channel;
     bool begun;             /* the handshake has begun; if accepted, at the first byte */
@@ -145,7 +146,7 @@ static void shake(struct link *link)
 {
     link->phase = LINK_SHAKING;
     link->shaking_since = ++links_of(&link->connection)->shakes;
-    set_timer(link, shake_s);
+    set_timer(link, shake_s + link->slack_s);
 }
 
 static void on_dialled(struct connection *connection)
@@ -342,7 +343,8 @@ int links_init(struct links *links, const struct address *address, struct batch 
     int r;
 
     assert(sealing->ring.count > 0);
-    *links = (struct links){.feed = feed, .sealing = sealing, .strangers_max = STRANGERS_MAX};
+    *links = (struct links){
+        .address = *address, .feed = feed, .sealing = sealing, .strangers_max = STRANGERS_MAX};
     r = listener_init(&links->listener, "node", address, batch->loop);
     if (r < 0)
         return r;
@@ -356,8 +358,27 @@ void links_start(struct links *links)
     listener_start(&links->listener);
 }
 
+/* The kernel would give every connection on loopback the source 127.0.0.1. With the listener's
+ * address, a relay or a packet filter can tell the nodes of one machine apart. Between machines the
+ * routing table chooses. */
+static void choose_source(const struct links *links, int fd, const struct address *to)
+{
+    const int on = 1;
+    struct address from = links->address;
+    struct sockaddr_storage source;
+    socklen_t size;
+
+    from.port = 0;
+    size = net_to_socket(&from, AF_INET, &source);
+    if (size == 0 || !address_is_loopback(&from) || !address_is_loopback(to) ||
+        !address_is_ipv4(to))
+        return;
+    (void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
+    (void)bind(fd, (const struct sockaddr *)&source, size);
+}
+
 /* The descriptor of a socket that is being connected, or -errno. */
-static int dial(const struct address *address)
+static int dial(const struct links *links, const struct address *address)
 {
     int family = address_is_ipv4(address) ? AF_INET : AF_INET6;
     struct sockaddr_storage to;
@@ -367,6 +388,7 @@ static int dial(const struct address *address)
 
     if (fd < 0)
         return -errno;
+    choose_source(links, fd, address);
     if (connect(fd, (const struct sockaddr *)&to, size) == 0 || errno == EINPROGRESS)
         return fd;
     r = -errno;
@@ -374,9 +396,10 @@ static int dial(const struct address *address)
     return r;
 }
 
-void links_open(struct links *links, uint64_t peer, unsigned lane, const struct address *address)
+void links_open(struct links *links, uint64_t peer, unsigned lane, const struct address *address,
+                unsigned slack_ms)
 {
-    int fd = dial(address);
+    int fd = dial(links, address);
     struct link *link;
 
     assert(peer != 0);
@@ -393,7 +416,8 @@ void links_open(struct links *links, uint64_t peer, unsigned lane, const struct 
     link->peer = peer;
     link->lane = lane;
     link->connection.reads_on = true; /* else two nodes could wait for each other */
-    set_timer(link, dial_s);
+    link->slack_s = slack_ms / 1000.;
+    set_timer(link, dial_s + link->slack_s);
 }
 
 void links_send(struct links *links, uint64_t id, struct bytes content)

@@ -16,6 +16,7 @@ struct links {
     unsigned strangers;     /* of these: accepted, and not yet authenticated */
     unsigned strangers_max; /* the caller may lower it before links_start, not to 0 */
     struct listener listener;
+    struct address address; /* of the listener */
     struct feed *feed;
     const struct sealing *sealing; /* the caller's */
     struct buffer content;         /* what has just arrived, opened */
@@ -28,8 +29,9 @@ MUST_CHECK int links_init(struct links *links, const struct address *address, st
                           struct feed *feed, const struct sealing *sealing);
 void links_start(struct links *links);
 
-/* Feeds EVENT_LINK_UP or EVENT_LINK_DOWN, later or at once. */
-void links_open(struct links *links, uint64_t peer, unsigned lane, const struct address *address);
+/* Feeds EVENT_LINK_UP or EVENT_LINK_DOWN, later or at once. `slack_ms` is added to the timeouts. */
+void links_open(struct links *links, uint64_t peer, unsigned lane, const struct address *address,
+                unsigned slack_ms);
 void links_send(struct links *links, uint64_t id, struct bytes content);
 /* Asks for an EVENT_LINK_SENT when nearly all of the link's output has left. */
 void links_tell(struct links *links, uint64_t id, uint64_t size);

@@ -336,6 +336,18 @@ static void test_a_request_waits_for_its_epoch_only_if_owners_change(void **stat
     RUN_UNTIL(f, root_of(f, NEW).count == 1)
 }
 
+static void test_a_request_of_a_far_peer_waits_longer_for_its_epoch(void **state)
+{
+    struct fixture *f = formed(state);
+    const uint64_t sent_ms = f->rig.now_ms;
+
+    peer_of(&node_of(f, NEW)->peers, node_rig_id(A))->round_trip =
+        (struct round_trip){.ms = 150, .samples = ROUND_TRIP_SAMPLES_MIN};
+    assert_int_equal(apply(f, A, NEW, 2 << 1 | 1, 0), -1);
+    RUN_UNTIL(f, f->rig.last[MESSAGE_APPLIED].id == 7)
+    assert_in_range(f->rig.now_ms - sent_ms, 500 + 4 * 150, 1300);
+}
+
 static void test_a_node_that_is_being_removed_counts_for_nothing(void **state)
 {
     struct fixture *f = formed(state);
@@ -471,6 +483,7 @@ int main(void)
         TEST(test_a_hint_without_room_for_its_owner_is_refused),
         TEST(test_a_request_of_an_old_epoch_is_refused),
         TEST(test_a_request_waits_for_its_epoch_only_if_owners_change),
+        TEST(test_a_request_of_a_far_peer_waits_longer_for_its_epoch),
         TEST(test_a_node_that_is_being_removed_counts_for_nothing),
         TEST(test_a_leaving_node_completes_its_requests_and_refuses_new_ones),
         TEST(test_a_removed_node_says_so_and_is_not_dialled),

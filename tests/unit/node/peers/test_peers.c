@@ -11,6 +11,7 @@ static struct env env;
 static struct cluster cluster;
 static struct peers peers;
 static struct peer *peer;
+static unsigned hello_takes_ms;
 
 static void meet_peer(void)
 {
@@ -25,6 +26,7 @@ static void meet_peer(void)
 static int setup(void **state)
 {
     (void)state;
+    hello_takes_ms = 0;
     env_fixture_init(&env, &effects);
     cluster_init(&cluster, &env);
     peers_init(&peers, &env, &cluster);
@@ -57,6 +59,7 @@ static unsigned run_for(unsigned ms)
 
     for (unsigned i = 0; i < ms / TICK_MS; i++) {
         env.now_ms += TICK_MS;
+        env.now_us = env.now_ms * 1000;
         peers_tick(&peers);
         kinds |= take_arrivals();
     }
@@ -77,6 +80,7 @@ static unsigned greet(const char *expect)
     run_for(5000); /* longer than any pause between two dials */
     assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 1);
     peers_link_up(&peers, &(struct event){.kind = EVENT_LINK_UP, .from = LINK, .peer = PEER});
+    run_for(hello_takes_ms);
     return receive((struct message){.kind = MESSAGE_HELLO,
                                     .version_min = LINK_VERSION,
                                     .version_max = LINK_VERSION,
@@ -110,6 +114,49 @@ static void test_a_silent_peer_is_down_until_its_next_byte(void **state)
     assert_int_equal(receive(reply), 1U << ARRIVAL_REPLY);
     assert_true(peer_usable(peer));
     assert_int_equal(receive(reply), 0);
+}
+
+static void test_a_far_peer_has_eight_round_trips_more_to_answer(void **state)
+{
+    (void)state;
+    hello_takes_ms = 150;
+    assert_non_null(greet_and_call());
+    assert_int_equal(peer_round_trip_ms(peer), 150);
+    assert_int_equal(run_for(1000 + 8 * 150 - TICK_MS), 0);
+    assert_int_equal(run_for(TICK_MS), 1U << ARRIVAL_DOWN);
+}
+
+static void test_a_far_peer_has_eight_round_trips_more_for_a_new_link(void **state)
+{
+    (void)state;
+    peer->round_trip = (struct round_trip){.ms = 150, .samples = 1};
+    run_for(TICK_MS);
+    assert_int_equal(effects.at[0].kind, EFFECT_LINK_OPEN);
+    assert_int_equal(effects.at[0].slack_ms, 8 * 150);
+    hello_takes_ms = 1000 + 8 * 150 - TICK_MS;
+    assert_non_null(greet_and_call());
+}
+
+static void answer_ping_after(unsigned ms)
+{
+    while (!peer->interactive.pinging)
+        assert_int_equal(run_for(TICK_MS), 0);
+    run_for(ms);
+    receive((struct message){.kind = MESSAGE_PONG,
+                             .id = TAILQ_LAST(&peer->interactive.calls, call_queue)->id});
+}
+
+static void test_a_busy_peer_does_not_count_as_far(void **state)
+{
+    (void)state;
+    hello_takes_ms = 400;
+    assert_non_null(greet_and_call());
+    run_for(TICK_MS);
+    assert_true(peer->interactive.pinging);
+    answer_ping_after(0);
+    assert_int_equal(peer_round_trip_ms(peer), 0);
+    answer_ping_after(400);
+    assert_int_equal(peer_round_trip_ms(peer), 1);
 }
 
 static void test_a_stall_of_this_loop_is_no_silence_of_the_peer(void **state)
@@ -190,6 +237,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         MODULE_TEST(test_a_silent_peer_is_down_until_its_next_byte),
+        MODULE_TEST(test_a_far_peer_has_eight_round_trips_more_to_answer),
+        MODULE_TEST(test_a_far_peer_has_eight_round_trips_more_for_a_new_link),
+        MODULE_TEST(test_a_busy_peer_does_not_count_as_far),
         MODULE_TEST(test_a_stall_of_this_loop_is_no_silence_of_the_peer),
         MODULE_TEST(test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls),
         MODULE_TEST(test_an_abandoned_call_ends_unreported),

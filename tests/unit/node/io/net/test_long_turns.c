@@ -70,7 +70,7 @@ static void test_dial_and_handshake_outlast_long_turns(void **state)
     }
     assert_int_equal(getsockname(links[1].listener.fd, (struct sockaddr *)&socket, &size), 0);
     address = net_from_socket(&socket);
-    links_open(&links[0], identities[1].node_id, 0, &address);
+    links_open(&links[0], identities[1].node_id, 0, &address, 0);
     for (unsigned turn = 0; counts.up < 2; turn++) {
         if (turn < ARRAY_SIZE(turn_ms))
             stand_still(turn_ms[turn]);
