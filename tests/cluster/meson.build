@@ -2,6 +2,9 @@
 # Preloaded, so it has no sanitizer of its own. Benchmarks use it too.
 faults = shared_library('faults', 'harness/faults.c', name_prefix: '', override_options: ['b_sanitize=none'],
   build_by_default: dep_cmocka.found())
+# The delaying relay. deploy/cluster and benchmarks use it too.
+wan = executable('shoal-wan', 'wan/main.c', 'wan/traffic.c', dependencies: [proto_dep, dep_ev],
+  build_by_default: dep_cmocka.found())
 if not dep_cmocka.found()
   subdir_done()
 endif
@@ -73,6 +76,7 @@ cluster_tests = {
   'top': 'hot keys are shown to those who may see them',
   'verdict': 'the dashboard is healthy only when nothing is stuck',
   'waiting': 'a wait ends with the change',
+  'wan': 'the relay between regions delays, limits and cuts',
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.
@@ -90,7 +94,7 @@ soak_tests = {
 foreach file, claim : cluster_tests
   test(claim, find_program('run'), args: file,
     suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
-    depends: [shoald, shoal, faults, libshoal, libshoal_a], timeout: 120,
+    depends: [shoald, shoal, faults, wan, libshoal, libshoal_a], timeout: 120,
     workdir: meson.current_source_dir(),
     env: {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS': faults.full_path(),
       'CC': ' '.join(cc.cmd_array()), 'SANITIZE': get_option('b_sanitize'),
