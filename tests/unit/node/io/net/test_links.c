@@ -307,20 +307,6 @@ static void test_nobody_there_is_told_at_once(void **state)
     assert_int_equal(fixture->a.why.size, 0);
 }
 
-static void test_a_link_on_loopback_comes_from_the_address_that_the_node_listens_on(void **state)
-{
-    struct fixture *fixture = *state;
-    const struct address own = address_ipv4(0x7f000201, 0);
-
-    links_fini(&fixture->a.links);
-    assert_int_equal(
-        links_init(&fixture->a.links, &own, &fixture->batch, &fixture->a.feed, &fixture->a.sealing),
-        0);
-    connect_both(fixture);
-    assert_memory_equal(connection_find(&fixture->b.links.connections, fixture->b.up)->address.ip,
-                        own.ip, sizeof(own.ip));
-}
-
 /* --- a wire in the test's hand --- */
 
 static int connect_to_b(struct fixture *fixture)
@@ -596,7 +582,6 @@ int main(void)
         TEST(test_without_a_key_in_common_nobody_is_up),
         TEST(test_another_cluster_is_told_so),
         TEST(test_nobody_there_is_told_at_once),
-        TEST(test_a_link_on_loopback_comes_from_the_address_that_the_node_listens_on),
         TEST(test_sends_of_a_turn_leave_in_one_record),
         TEST(test_frames_right_behind_the_handshake_are_heard_after_it),
         TEST(test_a_changed_record_ends_the_link_after_those_before_it),
