@@ -214,6 +214,9 @@ static inline void settle(struct node *node, bool turn_ends)
     if (node->peers.arrival_count > 0)
         receive_peer(node);
     replica_start(&node->replica, turn_ends);
+    while (!TAILQ_EMPTY(&node->requests.batches.beginning) &&
+           requests_continue_batches(&node->requests))
+        replica_start(&node->replica, false);
     if (node->replica.damaged.bucket_size > 0)
         requests_heal(&node->requests, replica_take_damaged(&node->replica));
     if (node->requests.queued_count > 0)

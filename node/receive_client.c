@@ -136,6 +136,11 @@ static void coordinate(struct node *node, struct client_call *call)
         requests_begin(&node->requests, call->client, call->request, call->event);
 }
 
+static void begin_batch(struct node *node, struct client_call *call)
+{
+    requests_begin_batch(&node->requests, call->client, call->request, call->event);
+}
+
 static void begin_page(struct node *node, struct client_call *call)
 {
     listing_begin(&node->listing, call->client, call->request, call->event->waited_ms);

@@ -125,7 +125,8 @@ static void audit(struct clients *clients, const struct client *client,
 static void deny(struct clients *clients, const struct client *client,
                  const struct rpc_request *request, const char *needs, const char *message)
 {
-    bool writes = rpc_method_is(request->method, RPC_WRITES_KEY);
+    bool writes = rpc_method_is(request->method, RPC_WRITES_KEY) ||
+                  request->method == RPC_PUT_MANY || request->method == RPC_DELETE_MANY;
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     assert(clients->auth.count > 0);

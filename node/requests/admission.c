@@ -174,7 +174,7 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
     if (!client || rpc_request_decode(message, &decoded, &refusal) != 0)
         return false;
     request = request_new(requests, &decoded, message, first->admission.charged);
-    request->answer.client = first->answer.client;
+    request->answer = first->answer;
     request->forwarding.hop = first->forwarding.hop;
     request->begun_us = first->begun_us;
     request->sent_ms = first->sent_ms;
@@ -199,8 +199,9 @@ static void refuse_late(struct requests *requests, struct request *request)
     } else {
         request_fail(requests, request, request->options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
                      &RPC_NOT_APPLIED,
-                     "the timeout of this write had passed when the node read it; send it again if "
-                     "it is still wanted");
+                     "the timeout of this %s had passed when the node read it; send it again if "
+                     "it is still wanted",
+                     request_writes(request) ? "write" : "read");
     }
     request_release(requests, request);
 }
@@ -239,44 +240,67 @@ static bool is_blind(const struct request *request, const struct rpc_options *op
            !request->operation->needs_read(options);
 }
 
-void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
-                     enum rpc_error error, const char *why)
+void request_refuse_client(struct requests *requests, struct request_answer to,
+                           const struct rpc_request *request, enum rpc_error error, const char *why)
 {
     struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), request->options.retry);
     struct buffer *answer = answer_buffer(requests);
 
     rpc_error_encode(answer, request->id, error, why, &details);
-    client_note_error(requests->clients, error, why, client);
+    client_note_error(requests->clients, error, why, to.client);
     requests->env->counters.requests[request->method][error]++;
-    clients_send(requests->clients, client, answer, (struct after){0});
+    if (to.batch)
+        key_batch_answer(requests, to.batch, request->id, buffer_bytes(answer), (struct after){0});
+    else
+        clients_send(requests->clients, to.client, answer, (struct after){0});
 }
 
-void requests_begin(struct requests *requests, struct client *client,
-                    const struct rpc_request *decoded, const struct event *event)
+void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
+                     enum rpc_error error, const char *why)
+{
+    request_refuse_client(requests, (struct request_answer){.client = client}, request, error, why);
+}
+
+void request_admit(struct requests *requests, struct client *client,
+                   const struct rpc_request *decoded, const struct event *event,
+                   struct key_batch *batch)
 {
     uint64_t charge = event->bytes.size + REQUEST_OVERHEAD_BYTES;
     struct peer *hop = requests->leaving ? NULL : hop_target(requests, decoded);
     struct why why;
     enum rpc_error error = RPC_OK;
     struct request *request;
+    uint32_t timeout_ms;
 
     if (!hop)
         error = admission(requests, decoded, charge, client_times(client), &why);
     else if (is_full(requests, charge)) /* the loop that has the key checks the rest */
         error = refuse_full(requests, &why);
     if (error != RPC_OK) {
-        requests_refuse(requests, event->from, decoded, error, why.text);
+        request_refuse_client(requests,
+                              (struct request_answer){.client = client->id, .batch = batch},
+                              decoded, error, why.text);
         return;
     }
     request = request_new(requests, decoded, event->bytes, charge);
     request->answer.client = client->id;
+    request->answer.batch = batch;
     request->forwarding.hop = hop;
     request->admission.first = !client->measured && client->requests == 0;
     request->admission.blind = is_blind(request, &decoded->options);
     request->admission.expected =
         MAX(client->expected[request->admission.blind], event->bytes.size);
     client_charge(requests->clients, client, charge + request->admission.expected);
-    start_request(requests, request, request->options.timeout_ms, event->waited_ms);
+    timeout_ms = request->options.timeout_ms;
+    if (batch) /* the time of all its keys began when it arrived */
+        timeout_ms -= (uint32_t)MIN(key_batch_age_ms(requests, batch), (uint64_t)timeout_ms);
+    start_request(requests, request, timeout_ms, event->waited_ms);
+}
+
+void requests_begin(struct requests *requests, struct client *client,
+                    const struct rpc_request *decoded, const struct event *event)
+{
+    request_admit(requests, client, decoded, event, NULL);
 }
 
 /* A get without a client, for the read repair that follows it. */

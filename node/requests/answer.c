@@ -68,9 +68,12 @@ static void send_answer(struct requests *requests, struct request *request,
     request->answered = true;
     if (request->answer.link)
         peers_send(requests->peers, request->answer.link, &reply, after);
+    else if (request->answer.batch)
+        key_batch_answer(requests, TAKE(request->answer.batch), request->answer.id, reply.payload,
+                         after);
     else
         clients_send(requests->clients, request->answer.client, buffer, after);
-    discharge(requests, request, buffer->size, done);
+    discharge(requests, request, reply.payload.size, done);
 }
 
 /* The answer is too large. If the request is a write, it was applied. */

@@ -2,6 +2,7 @@
 requests_lib = static_library('requests',
   'admission.c',
   'answer.c',
+  'batches/key_batch.c',
   'change.c',
   'explain.c',
   'forwarding.c',

@@ -3,6 +3,7 @@
  * One request, from its arrival until nothing is outstanding for it. Only this folder sees it. */
 #pragma once
 
+#include "node/requests/batches/key_batch.h"
 #include "node/requests/reading.h"
 #include "node/requests/registers/proposer.h"
 #include "node/requests/types/types.h"
@@ -41,6 +42,7 @@ struct request_forwarding {
 /* Where the answer goes: to a client of this loop, or over the link that forwarded the request. */
 struct request_answer {
     uint64_t client;
+    struct key_batch *batch; /* the client's batch that collects the answer; NULL: none */
     uint64_t link, link_call;
     uint32_t id;
 };
@@ -92,7 +94,14 @@ struct request {
 void request_begin(struct requests *requests, struct request *request);
 void request_advance(struct requests *requests, struct request *request, enum request_next next);
 
-/* admission.c, for a get that has turned out to have `size` bytes. Whether that is more than was
+/* admission.c: requests_begin and requests_refuse, also for a key of a batch. */
+void request_admit(struct requests *requests, struct client *client,
+                   const struct rpc_request *decoded, const struct event *event,
+                   struct key_batch *batch);
+void request_refuse_client(struct requests *requests, struct request_answer to,
+                           const struct rpc_request *request, enum rpc_error error,
+                           const char *why);
+/* For a get that has turned out to have `size` bytes. Whether that is more than was
  * expected, and its answer would have to wait behind too many others. */
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
                               uint64_t size);

@@ -356,6 +356,8 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
     TAILQ_INIT(&requests->unwritten);
     TAILQ_INIT(&requests->unsynced);
     TAILQ_INIT(&requests->proposers.unsynced);
+    TAILQ_INIT(&requests->batches.beginning);
+    TAILQ_INIT(&requests->batches.begun);
     /* Room for all requests of one client, and for some of others. */
     requests->overload.least = replica->env->config.client_requests_max * 5 / 4;
 }
@@ -365,6 +367,7 @@ void requests_fini(struct requests *requests)
     struct request *request;
 
     proposers_fini(requests);
+    key_batches_fini(requests);
     TAILQ_FOREACH(request, &requests->all, in_all)
     {
         if (request->stage == REQUEST_FOLLOWING)

@@ -18,6 +18,7 @@
 #include <sys/queue.h>
 
 TAILQ_HEAD(request_queue, request);
+TAILQ_HEAD(key_batch_list, key_batch);
 
 /* What the proposers of this loop's registers share (registers/proposer.h). */
 struct proposers {
@@ -51,6 +52,9 @@ struct requests {
     struct timers timers;
     struct overload overload;
     struct proposers proposers;
+    struct {
+        struct key_batch_list beginning, begun; /* some keys have not begun; all have */
+    } batches;
     bool leaving;              /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
     uint64_t hedge_credit;     /* in thousandths of a request */
@@ -74,6 +78,11 @@ void requests_fini(struct requests *requests);
 /* A client's request for one key, decoded from the event. */
 void requests_begin(struct requests *requests, struct client *client,
                     const struct rpc_request *decoded, const struct event *event);
+/* A client's batch. Its keys begin in requests_continue_batches, one with each call. False: none
+ * can begin now. */
+void requests_begin_batch(struct requests *requests, struct client *client,
+                          const struct rpc_request *decoded, const struct event *event);
+bool requests_continue_batches(struct requests *requests);
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message);
 void requests_begin_queued(struct requests *requests); /* as far as there is room */

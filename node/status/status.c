@@ -5,6 +5,7 @@
 
 #include "gossip/datagram.h"
 #include "proto/model/context_token.h"
+#include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
@@ -39,7 +40,7 @@ static void pack_differs(unsigned differs, struct buffer *buffer)
 
 static void pack_limits(const struct node *node, struct buffer *buffer)
 {
-    pack_entry_map(buffer, "limits", 12);
+    pack_entry_map(buffer, "limits", 14);
     pack_entry_uint(buffer, "bucket_bytes", BUCKET_SIZE_MAX);
     pack_entry_uint(buffer, "key_bytes", KEY_SIZE_MAX);
     pack_entry_uint(buffer, "value_bytes", node->env.config.value_bytes_max);
@@ -52,6 +53,8 @@ static void pack_limits(const struct node *node, struct buffer *buffer)
     pack_entry_uint(buffer, "ttl_ms", TTL_MS_MAX);
     pack_entry_uint(buffer, "connection_requests", node->env.config.client_requests_max);
     pack_entry_uint(buffer, "connection_bytes", node->env.config.client_bytes_max);
+    pack_entry_uint(buffer, "batch_keys", RPC_BATCH_KEYS_MAX);
+    pack_entry_uint(buffer, RPC_BATCH_FULL_DETAIL, RPC_BATCH_ANSWER_SIZE_MAX);
 }
 
 /* The options whose bit is in `which`, beginning with the quorums. */

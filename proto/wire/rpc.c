@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/wire/rpc.h"
 
+#include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_change.h"
 
 #include <stdarg.h>
@@ -27,6 +28,7 @@ static const struct {
     [RPC_TAKES_VALUE] = {3, "bucket, key, value"},
     [RPC_TAKES_AMOUNT] = {3, "bucket, key, amount"},
     [RPC_TAKES_CHANGE] = {4, "bucket, key, type, change"},
+    [RPC_TAKES_KEYS] = {2, "bucket, keys"},
 };
 
 /* Names of future methods and options. Clients could not tell if they meant something else. */
@@ -166,6 +168,8 @@ static int decode_parameters(struct reader *reader, enum rpc_parameters paramete
         return 0;
     if (count > 0)
         r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
+    if (r == 0 && parameters == RPC_TAKES_KEYS)
+        return rpc_batch_decode(reader, ret_request, ret_refusal);
     if (r == 0 && count > 1)
         r = decode_name(reader, "key", KEY_SIZE_MAX, &ret_request->key, ret_refusal);
     if (r == 0 && parameters == RPC_TAKES_AMOUNT)
@@ -233,6 +237,7 @@ int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
                        struct rpc_refusal *ret_refusal)
 {
     struct reader reader = {.rest = bytes};
+    const struct scan_limits *limits;
     struct packed root;
     uint64_t type, id = 0;
     int r;
@@ -252,7 +257,8 @@ int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
     r = decode_call(&reader, ret_request, ret_refusal);
     if (r == 0) /* it was read to the end: or something follows */
         return reader.rest.size == 0 ? 0 : RPC_E_GARBAGE;
-    return packed_whole(bytes, &scan_request) ? r : RPC_E_GARBAGE;
+    limits = rpc_method_is(ret_request->method, RPC_BATCH) ? &scan_batch : &scan_request;
+    return packed_whole(bytes, limits) ? r : RPC_E_GARBAGE;
 }
 
 void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer)
@@ -274,7 +280,9 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
         pack_nil(buffer);
     else if (count > 0)
         pack_bin(buffer, request->bucket);
-    if (count > 1)
+    if (method->parameters == RPC_TAKES_KEYS)
+        pack_raw(buffer, request->value);
+    else if (count > 1)
         pack_bin(buffer, request->key);
     if (method->parameters == RPC_TAKES_CHANGE)
         pack_str(buffer, data_type_name(request->change.type));

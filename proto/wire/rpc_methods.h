@@ -17,6 +17,7 @@ enum rpc_parameters {
     RPC_TAKES_VALUE,         /* bucket, key, value */
     RPC_TAKES_AMOUNT,        /* bucket, key, integer */
     RPC_TAKES_CHANGE,        /* bucket, key, type, change */
+    RPC_TAKES_KEYS,          /* bucket, array; that stays packed, in the request's `value` */
 };
 
 /* A method's traits also decide which options it accepts: see rpc_option_table.h. */
@@ -28,7 +29,8 @@ enum rpc_trait {
     RPC_PLANNED = 1 << 4,    /* changes the members, by a plan that the operator can see first */
     RPC_NEEDS_LAYOUT = 1 << 5, /* is refused before its handler runs if the node has no layout */
     RPC_ON_REGISTER = 1 << 6,  /* its key names a register */
-    RPC_TRAITS_END = 1 << 7,
+    RPC_BATCH = 1 << 7,        /* has many keys, and the options of its single method */
+    RPC_TRAITS_END = 1 << 8,
 
     RPC_ON_KEY = RPC_READS_KEY | RPC_WRITES_KEY, /* has a coordinator and a latency histogram */
     RPC_REPEATABLE = RPC_ON_KEY | RPC_PAGED,     /* after one node's error, another may succeed */
@@ -67,7 +69,10 @@ enum rpc_trait {
     X(REGISTER_TOUCH,  "register_touch",  WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_ADD,    "register_add",    WRITE, AMOUNT, RPC_WRITES_REGISTER,   coordinate)        \
     X(CHANGE,  "change",  WRITE, CHANGE,        RPC_WRITES_KEY,                  coordinate)       \
-    X(REGION,  "region",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)
+    X(REGION,  "region",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(GET_MANY,        "get_many",        READ,  KEYS,   RPC_BATCH,             begin_batch)       \
+    X(PUT_MANY,        "put_many",        WRITE, KEYS,   RPC_BATCH,             begin_batch)       \
+    X(DELETE_MANY,     "delete_many",     WRITE, KEYS,   RPC_BATCH,             begin_batch)
 /* clang-format on */
 
 enum rpc_method {

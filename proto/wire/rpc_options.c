@@ -2,6 +2,7 @@
 #include "proto/wire/rpc_options.h"
 
 #include "proto/model/context_token.h"
+#include "proto/wire/rpc_batch.h"
 
 #define CONDITIONS (RPC_OPTION_IF_ABSENT | RPC_OPTION_IF_EXISTS | RPC_OPTION_IF_MATCH)
 
@@ -251,11 +252,26 @@ static int refuse_option(const struct rpc_option_row *option, enum rpc_method me
     const bool needs_register =
         (option->bit & CONDITIONS) && !rpc_method_is(method, RPC_ON_REGISTER);
 
+    if (rpc_method_is(method, RPC_BATCH) && (option->bit & RPC_BATCH_KEY_OPTIONS))
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "option '%s' is for one key, not for the whole batch", option->name);
     return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' has no meaning for %s%s",
                       option->name, rpc_method_text(method),
                       needs_register ? "; only registers have conditions: use register_put or "
                                        "register_delete"
                                      : "");
+}
+
+static bool accepts(enum rpc_method method, const struct rpc_option_row *option)
+{
+    return option->methods & (rpc_methods[method].traits | RPC_FOR(NO_METHOD) << method);
+}
+
+static bool batch_accepts(enum rpc_method method, const struct rpc_option_row *option)
+{
+    return rpc_method_is(method, RPC_BATCH) &&
+           !(option->bit & (RPC_BATCH_KEY_OPTIONS | RPC_BATCH_BARRED_OPTIONS)) &&
+           accepts(rpc_single_method(method), option);
 }
 
 static int decode_option(struct reader *reader, enum rpc_method method, struct rpc_options *options,
@@ -279,7 +295,7 @@ static int decode_option(struct reader *reader, enum rpc_method method, struct r
     }
     if (options->set & option->bit)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' is given twice", option->name);
-    if (!(option->methods & (rpc_methods[method].traits | RPC_FOR(NO_METHOD) << method)))
+    if (!accepts(method, option) && !batch_accepts(method, option))
         return refuse_option(option, method, ret_refusal);
     if (!packed_next(reader, &value))
         return RPC_E_GARBAGE;
@@ -353,7 +369,8 @@ static int check_combination(const struct rpc_options *options, enum rpc_method 
                           "options 'overwrite' and 'context' exclude each other: a context "
                           "replaces what was read, overwrite reads by itself");
     }
-    if (options->retry && !(options->set & RPC_OPTION_REQUEST_ID))
+    if (options->retry && !(options->set & RPC_OPTION_REQUEST_ID) &&
+        !rpc_method_is(method, RPC_BATCH))
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "option 'retry' needs 'request_id', that of the first attempt");
     if ((options->set & (RPC_OPTION_R | RPC_OPTION_PR)) && skips_read(options, method)) {

@@ -2,7 +2,7 @@
  *
  * What clients send, and what nodes answer. What was accepted must come back the same after it was
  * encoded again: nothing is lost or made up when a request is handed on. */
-#include "proto/wire/rpc.h"
+#include "proto/wire/rpc_batch.h"
 
 #include <stdlib.h>
 
@@ -32,7 +32,8 @@ static void check_request(const struct rpc_request *request, struct bytes bytes)
     must(options->timeout_ms >= 1 && options->timeout_ms <= TIMEOUT_MS_MAX);
     must(options->ttl_ms <= TTL_MS_MAX);
     must(options->n >= 0 && options->n <= RPC_COPIES_MAX);
-    must(!options->retry || options->set & RPC_OPTION_REQUEST_ID);
+    must(!options->retry || options->set & RPC_OPTION_REQUEST_ID ||
+         rpc_method_is(request->method, RPC_BATCH));
     must(!options->overwrite || !options->context.data);
 
     rpc_request_encode(request, &once);
@@ -50,10 +51,46 @@ static void check_refusal(const struct rpc_refusal *refusal)
 {
     size_t size = strnlen(refusal->message, sizeof(refusal->message));
 
-    must(refusal->error == RPC_BAD_REQUEST || refusal->error == RPC_UNKNOWN_METHOD);
+    must(refusal->error == RPC_BAD_REQUEST || refusal->error == RPC_UNKNOWN_METHOD ||
+         refusal->error == RPC_TOO_LARGE);
     must(size > 0 && size < sizeof(refusal->message));
     for (size_t i = 0; i < size; i++) /* it goes into logs */
         must(refusal->message[i] >= 0x20 && refusal->message[i] < 0x7f);
+}
+
+/* Each key is a request of the batch's bucket and rights, or is refused. */
+static void check_batch(const struct rpc_request *whole)
+{
+    CLEANUP(rpc_batch_fini) struct rpc_batch batch;
+    CLEANUP(buffer_fini) struct buffer message = {0};
+    struct rpc_request request;
+    struct rpc_refusal refusal;
+
+    rpc_batch_init(&batch, whole);
+    for (unsigned i = 0; i < batch.count; i++) {
+        if (rpc_batch_next(&batch, &message, &request, &refusal) != 0) {
+            check_refusal(&refusal);
+        } else {
+            check_request(&request, buffer_bytes(&message));
+            must(bytes_equal(request.bucket, whole->bucket));
+            must(request.options.force == whole->options.force);
+        }
+        must(request.id == i && request.method == rpc_single_method(whole->method));
+    }
+    must(batch.rest.rest.size == 0);
+}
+
+static void check_results(struct bytes result, struct bytes bytes)
+{
+    struct rpc_response response;
+    struct reader results;
+
+    if (!rpc_batch_open_results(result, 2, &results))
+        return;
+    for (unsigned i = 0; i < 2 && rpc_batch_next_result(&results, &response); i++) {
+        check_view(response.message, bytes);
+        check_view(response.result, bytes);
+    }
 }
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
@@ -70,6 +107,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     must(r == 0 || r == RPC_E_REFUSED || r == RPC_E_GARBAGE);
     if (r == 0 && !request.notification)
         check_request(&request, bytes);
+    if (r == 0 && rpc_method_is(request.method, RPC_BATCH))
+        check_batch(&request);
     if (r == RPC_E_REFUSED)
         check_refusal(&refusal);
 
@@ -83,6 +122,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_view(response.message, bytes);
         check_view(response.result, bytes);
         must(response.result.size > 0);
+        check_results(response.result, bytes);
     }
     return 0;
 }

@@ -103,6 +103,7 @@ static void send_to(struct io_uring *ring, struct connection *const *writers, un
 
         output_sent(&to[i]->output, sent);
         to[i]->set->traffic.sent_bytes += sent;
+        to[i]->set->traffic.sends++;
         to[i]->send_result = transfers[i].result;
         connection_count_unsent(to[i]);
     }

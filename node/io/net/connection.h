@@ -87,7 +87,7 @@ struct id_list {
 
 /* Since the start. */
 struct traffic {
-    uint64_t opened, received_bytes, sent_bytes;
+    uint64_t opened, received_bytes, sent_bytes, sends;
 };
 
 /* Fields are private, but for `count`, `traffic` and `slots`. */

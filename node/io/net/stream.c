@@ -2,17 +2,17 @@
 #include "node/io/net/stream.h"
 
 #include "proto/io/tls.h"
-#include "proto/msgpack/write.h"
 #include "proto/wire/message.h"
+#include "proto/wire/rpc_batch.h"
 
 const char measure_found_tls[] = "this is a TLS handshake, but TLS is off on this node";
 
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
 {
     static const char *const limits[] = {"too large: a request may have 9 MiB",
-                                         "too many values: a request may have 256",
+                                         "too many values: a request may have 256, a batch 131072",
                                          "nested too deeply: a request may have 8 levels"};
-    const int r = message_size(bytes, &scan_request, ret_size, ret_why);
+    const int r = rpc_request_size(bytes, ret_size, ret_why);
 
     if (tls_begins(bytes) && ret_why) {
         *ret_why = measure_found_tls;

@@ -4,6 +4,7 @@
  * the network is also the node's number of the link or client. */
 #include "proto/base/memory.h"
 #include "proto/wire/message.h"
+#include "proto/wire/rpc_batch.h"
 #include "tests/sim/driver/parts.h"
 
 enum { TAG_LINK = 1, TAG_CLIENT, DIAL_US_MAX = 1000000, FRAME_HEAD_SIZE = 4 };
@@ -309,7 +310,7 @@ static bool hand_on_message(struct driver *driver, struct driver_part *part, net
 
     if (end->over || end->paused || end->input.size == 0)
         return false;
-    if (message_size(buffer_bytes(&end->input), &scan_request, &size, NULL) != 0)
+    if (rpc_request_size(buffer_bytes(&end->input), &size, NULL) != 0)
         return false;
     copy = mem_copy(end->input.data, size);
     buffer_consume(&end->input, size);

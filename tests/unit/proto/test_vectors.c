@@ -11,7 +11,7 @@
 
 struct seen {
     unsigned files;
-    uint32_t methods, messages; /* bits of enum rpc_method, enum message_kind */
+    uint64_t methods, messages; /* bits of enum rpc_method, enum message_kind */
     unsigned errors, answers, notifications, objects, contexts;
 };
 
@@ -26,7 +26,7 @@ static void check_request(struct bytes bytes, struct seen *seen, struct buffer *
     assert_int_equal(rpc_request_decode(bytes, &request, &refusal), 0);
     assert_false(request.notification);
     rpc_request_encode(&request, again);
-    seen->methods |= 1U << request.method;
+    seen->methods |= UINT64_C(1) << request.method;
 }
 
 static void check_notification(struct bytes bytes, struct seen *seen, struct buffer *again)
@@ -152,7 +152,7 @@ static void test_vectors_come_back_byte_by_byte(void **state)
     }
     assert_int_equal(closedir(directory), 0);
     /* None of a kind may be missing. */
-    assert_int_equal(seen.methods, (1U << (RPC_METHOD_LAST + 1)) - 2);
+    assert_int_equal(seen.methods, (UINT64_C(1) << (RPC_METHOD_LAST + 1)) - 2);
     assert_int_equal(seen.messages, (1U << MESSAGE_KIND_END) - 2);
     assert_true(seen.answers && seen.errors && seen.notifications && seen.objects);
     assert_true(seen.contexts && seen.files >= 45);

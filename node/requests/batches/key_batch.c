@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/requests/request.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_batch.h"
+
+#include <stdio.h>
+
+struct key_batch {
+    TAILQ_ENTRY(key_batch) in_list; /* `beginning` or `begun` */
+    struct key_batch_list *list;
+    struct rpc_batch keys;
+    uint64_t client;
+    uint32_t id;
+    uint64_t arrived_ms, waited_ms;
+    unsigned under_way;
+    uint64_t held;         /* bytes counted in env->request_bytes */
+    uint64_t shown_write;  /* the results may show what the own store has appended up to this */
+    struct buffer message; /* of the key that began last */
+
+    struct buffer results; /* packed, in the order of their arrival */
+    size_t counted_size;   /* so many bytes of `results`... */
+    size_t counted_values; /* ... have so many MessagePack values */
+    bool full;             /* a result had no room */
+    struct {
+        uint32_t at, size;
+    } places[]; /* in `results`, by key */
+};
+
+static void hold(struct requests *requests, struct key_batch *batch, uint64_t bytes)
+{
+    requests->env->request_bytes += bytes;
+    batch->held += bytes;
+}
+
+static void move_to(struct key_batch *batch, struct key_batch_list *list)
+{
+    if (batch->list)
+        TAILQ_REMOVE(batch->list, batch, in_list);
+    if (list)
+        TAILQ_INSERT_TAIL(list, batch, in_list);
+    batch->list = list;
+}
+
+static void batch_free(struct requests *requests, struct key_batch *batch)
+{
+    assert(requests->env->request_bytes >= batch->held);
+    requests->env->request_bytes -= batch->held;
+    move_to(batch, NULL);
+    rpc_batch_fini(&batch->keys);
+    buffer_fini(&batch->message);
+    buffer_fini(&batch->results);
+    mem_free(batch);
+}
+
+static void send_results(struct requests *requests, const struct key_batch *batch)
+{
+    const bool unwritten = batch->shown_write > requests->replica->written;
+    struct buffer *answer = answer_buffer(requests);
+
+    if (unwritten && requests->replica->disk_failed)
+        return; /* the connection was closed, as for every answer that waited for the disk */
+    rpc_answer_begin(answer, batch->id);
+    pack_map(answer, 1);
+    pack_entry_array(answer, "results", batch->keys.count);
+    buffer_reserve(answer, batch->results.size);
+    for (unsigned i = 0; i < batch->keys.count; i++)
+        pack_raw(answer,
+                 bytes_of(batch->results.data + batch->places[i].at, batch->places[i].size));
+    requests->env->counters.requests[rpc_batch_method(batch->keys.method)][RPC_OK]++;
+    clients_send(requests->clients, batch->client, answer,
+                 (struct after){.write = unwritten ? batch->shown_write : 0});
+}
+
+/* Ends a batch that has nothing left to begin or to wait for. */
+static void end_if_done(struct requests *requests, struct key_batch *batch)
+{
+    struct client *client;
+
+    if (batch->under_way > 0 || batch->list != &requests->batches.begun)
+        return;
+    client = map_get(&requests->clients->connections, batch->client);
+    if (client)
+        send_results(requests, batch);
+    batch_free(requests, batch);
+    if (client)
+        client_answered(requests->clients, client);
+}
+
+/* A value has a byte at least, so most answers need no counting. */
+static bool has_too_many_values(struct key_batch *batch)
+{
+    struct reader reader = {.rest = bytes_of(batch->results.data + batch->counted_size,
+                                             batch->results.size - batch->counted_size)};
+    struct packed value;
+
+    if (batch->counted_values + reader.rest.size <= RPC_BATCH_ANSWER_VALUES_MAX)
+        return false;
+    while (packed_next(&reader, &value))
+        batch->counted_values++;
+    batch->counted_size = batch->results.size;
+    return batch->counted_values > RPC_BATCH_ANSWER_VALUES_MAX;
+}
+
+static void pack_no_room(struct key_batch *batch)
+{
+    const bool writes = rpc_method_is(batch->keys.method, RPC_WRITES_KEY);
+    struct rpc_details details = RPC_MAY_APPLY(writes ? 1 : RPC_UNSAID);
+    CLEANUP(buffer_fini) struct buffer error = {0};
+    char why[RPC_MESSAGE_SIZE_MAX];
+
+    details.name = RPC_BATCH_FULL_DETAIL;
+    details.number = RPC_BATCH_ANSWER_SIZE_MAX;
+    (void)snprintf(
+        why, sizeof(why), "the results of a batch may have %d MiB and %d MessagePack values; %s",
+        RPC_BATCH_ANSWER_SIZE_MAX >> 20, RPC_BATCH_ANSWER_VALUES_MAX,
+        writes ? "this write was done, but its result had no room" : "ask for this key again");
+    rpc_error_encode(&error, 0, RPC_TOO_LARGE, why, &details);
+    (void)rpc_batch_pack_result(buffer_bytes(&error), &batch->results);
+}
+
+/* An empty `answer` stands for one that is known to have no room. */
+static void keep_result(struct requests *requests, struct key_batch *batch, unsigned index,
+                        struct bytes answer)
+{
+    const size_t at = batch->results.size;
+    const bool skipped = answer.size == 0;
+
+    assert(index < batch->keys.taken && batch->places[index].size == 0);
+    if (skipped || (rpc_batch_pack_result(answer, &batch->results) &&
+                    (batch->full || batch->results.size > RPC_BATCH_ANSWER_SIZE_MAX ||
+                     has_too_many_values(batch)))) {
+        batch->full = true;
+        batch->results.size = at;
+        pack_no_room(batch);
+    }
+    batch->places[index].at = (uint32_t)at;
+    batch->places[index].size = (uint32_t)(batch->results.size - at);
+    hold(requests, batch, batch->results.size - at);
+}
+
+void key_batch_answer(struct requests *requests, struct key_batch *batch, unsigned index,
+                      struct bytes answer, struct after after)
+{
+    assert(batch->under_way > 0 && !after.synced);
+    keep_result(requests, batch, index, answer);
+    batch->shown_write = MAX(batch->shown_write, after.write);
+    batch->under_way--;
+    end_if_done(requests, batch);
+}
+
+uint64_t key_batch_age_ms(const struct requests *requests, const struct key_batch *batch)
+{
+    return requests->env->now_ms - batch->arrived_ms;
+}
+
+void requests_begin_batch(struct requests *requests, struct client *client,
+                          const struct rpc_request *decoded, const struct event *event)
+{
+    struct key_batch *batch;
+    struct rpc_batch keys;
+    size_t size;
+
+    rpc_batch_init(&keys, decoded);
+    size = sizeof(*batch) + keys.count * sizeof(batch->places[0]);
+    batch = mem_alloc(size);
+    batch->keys = keys;
+    batch->client = client->id;
+    batch->id = decoded->id;
+    batch->arrived_ms = requests->env->now_ms;
+    batch->waited_ms = event->waited_ms;
+    hold(requests, batch, size + event->bytes.size);
+    client_owe_answer(client);
+    move_to(batch, keys.count > 0 ? &requests->batches.beginning : &requests->batches.begun);
+    end_if_done(requests, batch);
+}
+
+static void begin_key(struct requests *requests, struct key_batch *batch, struct client *client)
+{
+    const uint64_t held = batch->held;
+    struct rpc_request decoded;
+    struct rpc_refusal refusal;
+
+    if (rpc_batch_next(&batch->keys, &batch->message, &decoded, &refusal) != 0) {
+        batch->under_way++;
+        request_refuse_client(requests,
+                              (struct request_answer){.client = client->id, .batch = batch},
+                              &decoded, refusal.error, refusal.message);
+    } else if (batch->full && rpc_method_is(decoded.method, RPC_READS_KEY)) {
+        keep_result(requests, batch, decoded.id, bytes_of(NULL, 0));
+    } else {
+        batch->under_way++;
+        requests->env->request_bytes -= held; /* the batch must not crowd out its own keys */
+        request_admit(
+            requests, client, &decoded,
+            &(struct event){.bytes = buffer_bytes(&batch->message), .waited_ms = batch->waited_ms},
+            batch);
+        requests->env->request_bytes += held;
+    }
+}
+
+/* A key waits where a single request would be left unread or refused, but only for keys of its own
+ * batch, which end within the same timeout. */
+static bool must_wait(const struct requests *requests, const struct key_batch *batch,
+                      const struct client *client)
+{
+    const struct env *env = requests->env;
+
+    return batch->under_way > 0 &&
+           (client->paused || overload_refuses(&requests->overload, env->busy_us, 1) ||
+            env->request_bytes - batch->held > env->config.inflight_bytes_max / 2);
+}
+
+bool requests_continue_batches(struct requests *requests)
+{
+    struct key_batch *batch;
+
+    TAILQ_FOREACH(batch, &requests->batches.beginning, in_list)
+    {
+        struct client *client = map_get(&requests->clients->connections, batch->client);
+
+        if (client && must_wait(requests, batch, client))
+            continue;
+        if (client)
+            begin_key(requests, batch, client);
+        if (!client || batch->keys.taken == batch->keys.count) {
+            move_to(batch, &requests->batches.begun);
+            end_if_done(requests, batch);
+        }
+        return true;
+    }
+    return false;
+}
+
+void key_batches_fini(struct requests *requests)
+{
+    struct key_batch *batch;
+
+    while ((batch = TAILQ_FIRST(&requests->batches.beginning)))
+        move_to(batch, &requests->batches.begun);
+    while ((batch = TAILQ_FIRST(&requests->batches.begun)))
+        batch_free(requests, batch);
+}

@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/wire/rpc_batch.h"
+
+#include "proto/wire/rpc_options.h"
+
+/* Far more values than RPC_BATCH_KEYS_MAX keys need, so that too many keys get an answer. */
+const struct scan_limits scan_batch = {.depth_max = 8, .objects_max = 1 << 17, .size_max = 9 << 20};
+
+static bool names_batch(struct bytes bytes)
+{
+    struct reader reader = {.rest = bytes};
+    struct packed root, type, id;
+    struct bytes name;
+
+    if (!packed_next(&reader, &root) || root.type != PACKED_ARRAY || !packed_next(&reader, &type) ||
+        !packed_next(&reader, &id) || !packed_bytes(&reader, &name))
+        return false;
+    for (enum rpc_method method = RPC_GET_MANY; method <= RPC_DELETE_MANY; method++) {
+        if (bytes_equal(name, bytes_of_string(rpc_method_text(method))))
+            return true;
+    }
+    return false;
+}
+
+int rpc_request_size(struct bytes bytes, size_t *ret_size, const char **ret_why)
+{
+    const int r = message_size(bytes, &scan_request, ret_size, ret_why);
+
+    if (r != SCAN_E_REFUSED || !names_batch(bytes))
+        return r;
+    return message_size(bytes, &scan_batch, ret_size, ret_why);
+}
+
+int rpc_batch_decode(struct reader *reader, struct rpc_request *request,
+                     struct rpc_refusal *ret_refusal)
+{
+    struct reader ahead = *reader;
+    struct packed keys;
+
+    if (!packed_next(&ahead, &keys))
+        return RPC_E_GARBAGE;
+    if (keys.type != PACKED_ARRAY)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the keys must be an array; got %s",
+                          packed_type_text(keys.type));
+    if (keys.number > RPC_BATCH_KEYS_MAX)
+        return rpc_refuse(ret_refusal, RPC_TOO_LARGE,
+                          "a batch may have %d keys; got %llu: send several batches",
+                          RPC_BATCH_KEYS_MAX, (unsigned long long)keys.number);
+    return packed_take(reader, &scan_batch, &request->value) ? 0 : RPC_E_GARBAGE;
+}
+
+/* How many parameters of a single request stand for one key. */
+static unsigned parameters_of(const struct rpc_batch *batch)
+{
+    return batch->method == RPC_PUT ? 2 : 1;
+}
+
+/* The keys were measured when they were decoded. */
+static struct packed take_head(struct reader *reader)
+{
+    struct packed value = {0};
+    const bool whole = packed_next(reader, &value);
+
+    assert(whole);
+    return value;
+}
+
+static uint64_t children_of(const struct packed *value)
+{
+    if (value->type == PACKED_MAP)
+        return 2 * value->number;
+    return value->type == PACKED_ARRAY ? value->number : 0;
+}
+
+/* Takes so many values with all that is in them. */
+static struct bytes take_values(struct reader *reader, uint64_t count)
+{
+    const struct bytes before = reader->rest;
+
+    for (; count > 0; count--) {
+        const struct packed value = take_head(reader);
+
+        count += children_of(&value);
+    }
+    return bytes_of(before.data, before.size - reader->rest.size);
+}
+
+void rpc_batch_init(struct rpc_batch *batch, const struct rpc_request *request)
+{
+    *batch =
+        (struct rpc_batch){.method = rpc_single_method(request->method),
+                           .force = request->options.force,
+                           .option_count = (unsigned)__builtin_popcountll(request->options.set)};
+    pack_str(&batch->head, rpc_method_text(batch->method));
+    pack_array(&batch->head, 2 + parameters_of(batch));
+    pack_bin(&batch->head, request->bucket);
+    rpc_options_encode(&request->options, request->options.set, &batch->options);
+    buffer_append(&batch->keys, request->value.data, request->value.size);
+    batch->rest.rest = buffer_bytes(&batch->keys);
+    batch->count = (unsigned)take_head(&batch->rest).number;
+}
+
+void rpc_batch_fini(struct rpc_batch *batch)
+{
+    buffer_fini(&batch->head);
+    buffer_fini(&batch->options);
+    buffer_fini(&batch->keys);
+}
+
+/* What the array of keys has for one of them, still packed. */
+struct element {
+    struct bytes parameters, options;
+    uint32_t option_count;
+};
+
+/* Takes one element, whatever it is. False: it has the wrong form. */
+static bool take_element(struct rpc_batch *batch, struct element *ret_element)
+{
+    const unsigned needed = parameters_of(batch);
+    struct reader inside = batch->rest;
+    const struct packed head = take_head(&inside);
+    struct packed options = {.type = PACKED_NIL};
+
+    if (head.type != PACKED_ARRAY || head.number < needed || head.number > needed + 1) {
+        *ret_element = (struct element){.parameters = take_values(&batch->rest, 1)};
+        return head.type != PACKED_ARRAY && needed == 1;
+    }
+    ret_element->parameters = take_values(&inside, needed);
+    if (head.number > needed)
+        options = take_head(&inside);
+    ret_element->options = take_values(&inside, children_of(&options));
+    ret_element->option_count = (uint32_t)(children_of(&options) / 2);
+    batch->rest = inside;
+    return options.type == PACKED_MAP || options.type == PACKED_NIL ||
+           (options.type == PACKED_ARRAY && options.number == 0);
+}
+
+int rpc_batch_next(struct rpc_batch *batch, struct buffer *message, struct rpc_request *ret_request,
+                   struct rpc_refusal *ret_refusal)
+{
+    static const uint8_t begin[] = {0x94, 0}; /* an array of four; a request */
+    const unsigned index = batch->taken++;
+    struct element element;
+    int r = RPC_E_GARBAGE;
+
+    assert(index < batch->count);
+    if (take_element(batch, &element)) {
+        buffer_clear(message);
+        buffer_append(message, begin, sizeof(begin));
+        pack_uint(message, index);
+        pack_raw(message, buffer_bytes(&batch->head));
+        pack_raw(message, element.parameters);
+        pack_map(message, batch->option_count + element.option_count);
+        pack_raw(message, buffer_bytes(&batch->options));
+        pack_raw(message, element.options);
+        r = rpc_request_decode(buffer_bytes(message), ret_request, ret_refusal);
+    }
+    if (r == RPC_E_GARBAGE) {
+        *ret_request = (struct rpc_request){.id = index, .method = batch->method};
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "an element of %s must be %s",
+                          rpc_method_text(rpc_batch_method(batch->method)),
+                          batch->method == RPC_PUT ? "[key, value] or [key, value, options]"
+                                                   : "a key or [key, options]");
+    }
+    if (r == 0 && ret_request->options.force != batch->force) /* the batch was authorised without */
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "option 'force' is for the whole batch, not for one key");
+    if (r == 0 && (ret_request->options.set & RPC_BATCH_BARRED_OPTIONS))
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "a key of a batch cannot wait for a change: use get");
+    return r;
+}
+
+bool rpc_batch_pack_result(struct bytes answer, struct buffer *results)
+{
+    struct reader reader = {.rest = answer};
+    uint64_t id;
+    bool whole;
+
+    (void)reader_u16(&reader); /* the head of an array of four, and the type */
+    whole = packed_uint(&reader, UINT32_MAX, &id) && reader.rest.size >= 2;
+    assert(whole);
+    if (reader.rest.data[0] == 0xc0) {
+        pack_raw(results, bytes_of(reader.rest.data + 1, reader.rest.size - 1));
+        return true;
+    }
+    pack_map(results, 1);
+    pack_str(results, "error");
+    pack_raw(results, bytes_of(reader.rest.data, reader.rest.size - 1));
+    return false;
+}
+
+bool rpc_batch_open_results(struct bytes result, unsigned count, struct reader *ret_results)
+{
+    struct reader reader = {.rest = result};
+    struct packed map, array;
+    struct bytes name, skipped;
+
+    if (!packed_next(&reader, &map) || map.type != PACKED_MAP)
+        return false;
+    for (uint64_t i = 0; i < map.number && packed_bytes(&reader, &name); i++) {
+        if (bytes_equal(name, bytes_of_string("results"))) {
+            *ret_results = reader;
+            return packed_next(ret_results, &array) && array.type == PACKED_ARRAY &&
+                   array.number == count;
+        }
+        if (!packed_take(&reader, &scan_answer, &skipped))
+            break;
+    }
+    return false;
+}
+
+bool rpc_batch_next_result(struct reader *results, struct rpc_response *ret_response)
+{
+    struct reader reader;
+    struct packed map, error;
+    struct bytes name;
+
+    *ret_response = (struct rpc_response){0};
+    if (!packed_take(results, &scan_answer, &ret_response->result))
+        return false;
+    reader = (struct reader){.rest = ret_response->result};
+    ret_response->failed = packed_next(&reader, &map) && map.type == PACKED_MAP &&
+                           packed_bytes(&reader, &name) &&
+                           bytes_equal(name, bytes_of_string("error"));
+    return !ret_response->failed ||
+           (packed_next(&reader, &error) && error.type == PACKED_ARRAY && error.number >= 3 &&
+            packed_bytes(&reader, &ret_response->code) &&
+            packed_bytes(&reader, &ret_response->message) &&
+            packed_take(&reader, &scan_answer, &ret_response->result));
+}
