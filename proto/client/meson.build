@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 client_lib = static_library('shoal_client',
+  'lib/batches/gather.c',
   'lib/callers.c', 'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c',
   'lib/lock/lease.c', 'lib/lock/locks.c', 'lib/outcome.c',
   'lib/answers/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c',
@@ -9,7 +10,7 @@ client_lib = static_library('shoal_client',
 client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
 client_io_lib = static_library('shoal_client_io',
-  'io/call.c', 'io/lock.c', 'io/secure.c', 'io/shoal.c', 'io/socket.c',
+  'io/call.c', 'io/call_many.c', 'io/lock.c', 'io/secure.c', 'io/shoal.c', 'io/socket.c',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
 client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: [client_dep, tls_dep])
 
@@ -18,7 +19,7 @@ libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib],
   link_with: [tls_lib, proto_lib],
   dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
   install: true)
-install_headers('shoal.h', 'shoal_register.h', 'shoal_types.h')
+install_headers('shoal.h', 'shoal_batch.h', 'shoal_register.h', 'shoal_types.h')
 meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
@@ -48,6 +49,7 @@ tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep,
 
 shoal = executable('shoal', commit_c,
   'io/guard.c', 'io/signals.c', 'tool/cli/main.c', 'tool/cli/retry.c',
+  'tool/reads/get_many.c',
   'tool/commands/lock.c', 'tool/commands/register.c',
   'tool/commands/bench.c', 'tool/commands/change.c', 'tool/commands/change_view.c',
   'tool/commands/change_wait.c', 'tool/commands/cluster_key.c', 'tool/commands/get_put.c',

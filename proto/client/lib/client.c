@@ -2,6 +2,7 @@
 #include "proto/client/lib/client.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/lib/batches/gather.h"
 #include "proto/client/lib/dispatch.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/pick.h"
@@ -129,6 +130,10 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
 {
     struct pending *pending;
 
+    if ((response->id & GATHER_MSGID) == GATHER_MSGID) {
+        gather_answer(turn, index, link, response);
+        return;
+    }
     if (response->id & DISPATCH_OWN_MSGID) {
         if (link->state == LINK_GREETING && greeting_answer(turn, link, response))
             greeted(turn, index, link);
@@ -138,13 +143,9 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
             timing_answer(turn, link, response);
         return;
     }
-    pending = pending_find(&turn->client->pending, response->id);
-    if (!pending || pending->link != link->id)
-        return; /* it expired */
-    assert(link->under_way > 0);
-    link->under_way--;
-    link->under_way_bytes -= pending->size;
-    dispatch_answer(turn, pending, index, link, response);
+    pending = dispatch_answered(turn, link, response->id);
+    if (pending)
+        dispatch_answer(turn, pending, index, link, response);
 }
 
 /* Takes the messages that are complete. False: what came is not an answer. */
@@ -341,23 +342,37 @@ static void begin(struct client_turn *turn, const struct pending *pending)
     dispatch_waiting(turn);
 }
 
-int client_submit(struct client *client, const struct shoal_request *request, uint64_t now_us,
-                  struct client_effects *effects, uint64_t *ret_id)
+static int submit(struct client_turn turn, const struct shoal_request *request, bool batched,
+                  uint64_t *ret_id)
 {
+    struct client *client = turn.client;
     struct pending *pending;
     int r;
 
-    r = pending_check(request);
+    r = batched ? pending_check_batched(request) : pending_check(request);
     if (r)
         return r;
-    r = pending_add(&client->pending, request, now_us, &pending);
+    r = pending_add(&client->pending, request, turn.now_us, &pending);
     if (r)
         return r;
+    pending->batched = batched;
     *ret_id = pending->id;
     /* Fixed now: a repeated attempt must not overtake writes that were submitted later. */
     pending->request.options.after_us = client->timestamp_us;
-    begin(&(struct client_turn){client, effects, now_us}, pending);
+    begin(&turn, pending);
     return 0;
+}
+
+int client_submit(struct client *client, const struct shoal_request *request, uint64_t now_us,
+                  struct client_effects *effects, uint64_t *ret_id)
+{
+    return submit((struct client_turn){client, effects, now_us}, request, false, ret_id);
+}
+
+int client_submit_batched(struct client *client, const struct shoal_request *request,
+                          uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
+{
+    return submit((struct client_turn){client, effects, now_us}, request, true, ret_id);
 }
 
 static uint16_t gate_of(const struct rpc_request *request)
@@ -508,23 +523,35 @@ void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now
     if (!found)
         return;
     buffer_consume(&found->out, size);
+    found->batch.end = 0;
     found->announced = found->out.size > 0;
     /* A large request on a slow way is no silence. */
     if (size > 0 && !found->probe_us)
         found->heard_us = now_us;
 }
 
-bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply)
+static bool take_between(struct client *client, uint64_t first_id, uint64_t last_id,
+                         struct shoal_reply *ret_reply)
 {
     struct pending_table *table = &client->pending;
     struct pending *pending = pending_at(table, table->done.first);
 
-    while (pending && id && pending->id != id)
+    while (pending && (pending->id < first_id || pending->id > last_id))
         pending = pending_at(table, pending->next);
     if (!pending)
         return false;
     pending_take(table, pending, ret_reply);
     return true;
+}
+
+bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply)
+{
+    return take_between(client, id, id ? id : UINT64_MAX, ret_reply);
+}
+
+bool client_take_since(struct client *client, uint64_t id, struct shoal_reply *ret_reply)
+{
+    return take_between(client, id, UINT64_MAX, ret_reply);
 }
 
 unsigned client_under_way(const struct client *client)

@@ -115,6 +115,9 @@ MUST_CHECK int client_expect_cluster(struct client *client, const char *cluster_
 /* Takes a request. An outcome of enum shoal_outcome, -ENOMEM, or 0. */
 MUST_CHECK int client_submit(struct client *client, const struct shoal_request *request,
                              uint64_t now_us, struct client_effects *effects, uint64_t *ret_id);
+MUST_CHECK int client_submit_batched(struct client *client, const struct shoal_request *request,
+                                     uint64_t now_us, struct client_effects *effects,
+                                     uint64_t *ret_id);
 MUST_CHECK int client_submit_register(struct client *client,
                                       const struct shoal_register_request *request, uint64_t now_us,
                                       struct client_effects *effects, uint64_t *ret_id);
@@ -144,6 +147,8 @@ void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now
 
 /* Takes the reply to one request (`id` 0: to any); false: there is none yet. */
 bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply);
+/* Takes the reply to any request from `id` on. */
+bool client_take_since(struct client *client, uint64_t id, struct shoal_reply *ret_reply);
 unsigned client_under_way(const struct client *client); /* without those that are done */
 
 void client_effects_fini(struct client_effects *effects);

@@ -2,6 +2,7 @@
 #include "proto/client/lib/dispatch.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/lib/batches/gather.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/read_first.h"
@@ -82,6 +83,15 @@ static bool has_deadline(const struct pending *pending)
     return pending_sends_write(pending) || pending->request.method == RPC_DROP;
 }
 
+static void write_attempt(struct client_turn *turn, const struct pending *pending,
+                          struct link *link, const struct rpc_request *request)
+{
+    if (pending->batched)
+        gather_write(turn, link, request);
+    else
+        dispatch_write(turn, link, request);
+}
+
 static void send_on(struct client_turn *turn, struct pending *pending, struct link *link)
 {
     struct rpc_options *options = &pending->request.options;
@@ -114,9 +124,9 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     if (pending_reads_first(pending)) {
         const struct rpc_request get = read_first_request(pending);
 
-        dispatch_write(turn, link, &get);
+        write_attempt(turn, pending, link, &get);
     } else {
-        dispatch_write(turn, link, &pending->request);
+        write_attempt(turn, pending, link, &pending->request);
     }
     if (link->under_way == 0) {
         link->heard_us = turn->now_us;
@@ -430,6 +440,18 @@ static bool room_for(const struct pending_table *table, size_t size)
 {
     return (table->reply_bytes == 0 || table->reply_bytes + size <= SHOAL_REPLY_BYTES_MAX) &&
            (size <= REPLY_SIZE_LARGE || mem_available(2 * size));
+}
+
+struct pending *dispatch_answered(struct client_turn *turn, struct link *link, uint32_t msgid)
+{
+    struct pending *pending = pending_find(&turn->client->pending, msgid);
+
+    if (!pending || pending->link != link->id)
+        return NULL;
+    assert(link->under_way > 0);
+    link->under_way--;
+    link->under_way_bytes -= pending->size;
+    return pending;
 }
 
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,

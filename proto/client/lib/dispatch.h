@@ -28,6 +28,9 @@ void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t 
 /* Sends what waits to links that have room; dials where there are none; fails what is hopeless. */
 void dispatch_waiting(struct client_turn *turn);
 
+/* The request that awaits the answer with this msgid, which no longer counts as under way on the
+ * link. NULL: it has expired. */
+struct pending *dispatch_answered(struct client_turn *turn, struct link *link, uint32_t msgid);
 /* Ends a request with what the node answered, or has it repeated. */
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
                      struct link *link, const struct rpc_response *response);

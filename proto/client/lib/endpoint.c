@@ -116,6 +116,13 @@ struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsi
     return link;
 }
 
+/* A link that owes an answer to a probe is not given more to lose. */
+bool link_is_ready(const struct link *link)
+{
+    return link->state == LINK_UP && !link->probe_us && link->under_way < ENDPOINT_PIPELINE_MAX &&
+           link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
+}
+
 struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
@@ -124,9 +131,7 @@ struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
     for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
         struct link *link = &endpoint->links[lane];
 
-        /* A link that owes an answer to a probe is not given more to lose. */
-        if (link->state != LINK_UP || link->probe_us || link->under_way >= ENDPOINT_PIPELINE_MAX ||
-            link->under_way_bytes >= ENDPOINT_PIPELINE_BYTES_MAX)
+        if (!link_is_ready(link))
             continue;
         if (!best || link->under_way < best->under_way)
             best = link;
@@ -200,6 +205,7 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
 void link_reset(struct link *link)
 {
     buffer_fini(&link->lww_buckets);
+    buffer_fini(&link->batched);
     buffer_fini(&link->in);
     buffer_fini(&link->out);
     *link = (struct link){0};

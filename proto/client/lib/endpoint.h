@@ -8,6 +8,7 @@
 #include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
 #include "proto/wire/remote_clock.h"
+#include "proto/wire/rpc_methods.h"
 
 enum {
     ENDPOINTS_MAX = 1024 + SHOAL_NODES_MAX,
@@ -31,6 +32,18 @@ enum link_state {
 /* The answer that a link in LINK_GREETING waits for (greeting.h). */
 enum greeting_step { GREETING_CLUSTER, GREETING_TOKEN, GREETING_LAYOUT };
 
+/* The batch that was begun last in a link's output (batches/gather.h). */
+struct link_batch {
+    uint32_t msgid;
+    enum rpc_method method; /* of its keys */
+    bool force;
+    uint32_t timeout_ms; /* of its first key */
+    unsigned count;
+    size_t bucket_at, bucket_size; /* in `out`; the head of the array of keys follows */
+    size_t tail_size;              /* of the options behind that array */
+    size_t end;                    /* in `out`; 0: the driver has begun to send it */
+};
+
 struct link {
     uint64_t id; /* 0: none; never used twice */
     enum link_state state;
@@ -50,6 +63,10 @@ struct link {
     struct buffer lww_buckets;          /* packed names */
     char refusal[ENDPOINT_REASON_SIZE]; /* why the greeting failed; "": it did not */
     bool unauthorized;                  /* because of the token */
+
+    bool takes_batches; /* its `hello` names the methods */
+    struct link_batch batch;
+    struct buffer batched; /* the msgids in the batches that have no answer yet */
 
     bool announced; /* the driver knows that `out` has bytes */
     size_t need;    /* bytes `in` must have before it is worth looking again */
@@ -96,6 +113,7 @@ struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsi
 
 /* The least busy link that is up and has room; NULL: none. */
 struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index);
+bool link_is_ready(const struct link *link);
 /* A link that should be dialled now, because the node has none that is idle, no dial to it is
  * under way and it is not being left alone; NULL: none. */
 struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us);

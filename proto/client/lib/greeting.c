@@ -152,6 +152,20 @@ bool greeting_bucket_is_lww(const struct link *link, struct bytes bucket)
     return false;
 }
 
+static bool lists_method(const msgpack_object *methods, enum rpc_method method)
+{
+    struct bytes name;
+
+    if (!methods || methods->type != MSGPACK_OBJECT_ARRAY)
+        return false;
+    for (unsigned i = 0; i < methods->via.array.size; i++) {
+        if (unpack_bytes(&methods->via.array.ptr[i], &name) &&
+            bytes_equal(name, bytes_of_string(rpc_method_text(method))))
+            return true;
+    }
+    return false;
+}
+
 static void note_hello(const struct client_turn *turn, struct link *link,
                        const msgpack_object *hello)
 {
@@ -160,6 +174,7 @@ static void note_hello(const struct client_turn *turn, struct link *link,
     uint64_t clock_ms;
 
     note_lww_buckets(link, unpack_find(unpack_find(hello, "defaults"), "buckets"));
+    link->takes_batches = lists_method(unpack_find(hello, "methods"), RPC_GET_MANY);
     link->read_only = unpack_bytes(allow, &role) && bytes_equal(role, bytes_of_string("read"));
     if (unpack_uint(unpack_find(hello, "clock_ms"), RPC_TIME_MAX, &clock_ms))
         remote_clock_sample(&link->clock, clock_ms, link->since_us / 1000, turn->now_us / 1000);

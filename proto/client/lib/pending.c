@@ -193,6 +193,13 @@ int pending_check(const struct shoal_request *request)
     return 0;
 }
 
+int pending_check_batched(const struct shoal_request *request)
+{
+    if ((unsigned)request->method < SHOAL_GET || (unsigned)request->method > SHOAL_DELETE)
+        return SHOAL_E_ARGUMENT;
+    return pending_check(request);
+}
+
 int pending_check_register(const struct shoal_register_request *request,
                            struct shoal_request *ret_plain)
 {

@@ -50,6 +50,7 @@ struct pending {
     bool maybe_applied; /* a write that was sent and got no answer, or `unknown` */
     bool once;          /* never to be repeated */
     bool hidden;        /* a lock's: its reply goes to the list `hidden` instead of `done` */
+    bool batched;       /* its attempts may share a batch with others */
     unsigned attempts;
     unsigned clock_waits; /* for the clock of `link`, since the last attempt (timing.h) */
 
@@ -89,6 +90,7 @@ void pending_fini(struct pending_table *table);
 
 /* Whether a request can be sent at all: 0, or an outcome of enum shoal_outcome. */
 MUST_CHECK int pending_check(const struct shoal_request *request);
+MUST_CHECK int pending_check_batched(const struct shoal_request *request);
 
 /* The same for a register. `ret_plain` is the part of it that pending_add takes. */
 MUST_CHECK int pending_check_register(const struct shoal_register_request *request,

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/pick.h"
 
+#include "proto/client/lib/batches/gather.h"
+
 /* Which nodes a request may go to; each level includes those before it. */
 enum choice { CHOOSE_UNSHUNNED, CHOOSE_UNTRIED, CHOOSE_ANY };
 
@@ -42,6 +44,26 @@ static bool eligible(const struct client_turn *turn, const struct pending *pendi
            turn->now_us >= turn->client->endpoints.at[index].shunned_us[pending_writes(pending)];
 }
 
+/* A write joins a batch that its first owner is about to be sent. A read joins that of any owner.
+ */
+static struct link *pick_open_batch(const struct client_turn *turn, const struct pending *pending,
+                                    const uint16_t *owners, enum choice choice)
+{
+    const struct client *client = turn->client;
+    const unsigned count = pending_writes(pending) ? 1 : client->route.owner_count;
+
+    for (unsigned i = 0; i < count; i++) {
+        const int index = client->route.nodes[owners[i]].endpoint;
+        struct link *link = eligible(turn, pending, index, choice)
+                                ? gather_open_link(&client->endpoints, (unsigned)index)
+                                : NULL;
+
+        if (link)
+            return link;
+    }
+    return NULL;
+}
+
 static struct link *pick_owner(struct client_turn *turn, const struct pending *pending,
                                enum choice choice)
 {
@@ -55,6 +77,12 @@ static struct link *pick_owner(struct client_turn *turn, const struct pending *p
     owners = pending_on_register(pending)
                  ? route_register_owners(&client->route, request->bucket, request->key)
                  : route_owners(&client->route, request->bucket, request->key);
+    if (pending->batched) {
+        struct link *link = pick_open_batch(turn, pending, owners, choice);
+
+        if (link)
+            return link;
+    }
     first = pending_writes(pending) || pending_on_register(pending) ? 0 : client->turn++;
     for (unsigned i = 0; i < client->route.owner_count; i++) {
         const uint16_t owner = owners[(first + i) % client->route.owner_count];

@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <shoal.h>
+#include <shoal_batch.h>
 #include <shoal_register.h>
 #include <shoal_types.h>
 #include <signal.h>
@@ -470,6 +471,61 @@ static void part_types(const char *node)
     shoal_close(shoal);
 }
 
+enum { MANY = 2500 };
+
+/* How many replies have this code and number of values. Ends them all. */
+static unsigned count_replies(struct shoal_reply *replies, const char *code, unsigned value_count)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < MANY; i++) {
+        count += strcmp(replies[i].code, code) == 0 && replies[i].value_count == value_count;
+        shoal_reply_fini(&replies[i]);
+    }
+    return count;
+}
+
+static void part_batches(const char *node)
+{
+    static unsigned numbers[MANY];
+    static struct shoal_bytes names[MANY];
+    static struct shoal_pair pairs[MANY];
+    static struct shoal_reply replies[MANY];
+    const struct shoal_bytes bucket = shoal_text("many");
+    const struct shoal_keys keys = {names, MANY};
+    const struct shoal_options too_many = {.set = SHOAL_OPTION_R, .r = 9};
+    const struct shoal_request ping = {.method = SHOAL_PING, .tag = 77};
+    struct shoal *shoal = open_handle(node);
+    unsigned in_order = 0;
+
+    for (unsigned i = 0; i < MANY; i++) {
+        numbers[i] = i;
+        names[i] = pairs[i].key = pairs[i].value = shoal_view(&numbers[i], sizeof(numbers[i]));
+    }
+    CHECK(shoal_submit(shoal, &ping, NULL) == 0);
+    CHECK(shoal_put_many(shoal, bucket, (struct shoal_pairs){pairs, MANY}, NULL, replies) == 0);
+    CHECK(count_replies(replies, "", 0) == MANY);
+    CHECK(shoal_next(shoal, &replies[0]) && replies[0].tag == 77);
+    shoal_reply_fini(&replies[0]);
+    CHECK(shoal_get_many(shoal, bucket, keys, NULL, replies) == 0);
+    for (unsigned i = 0; i < MANY; i++)
+        in_order +=
+            replies[i].value_count == 1 && memcmp(replies[i].values[0].data, &i, sizeof(i)) == 0;
+    CHECK(count_replies(replies, "", 1) == MANY && in_order == MANY);
+    CHECK(shoal_get_many(shoal, bucket, keys, &too_many, replies) == 0);
+    CHECK(strcmp(replies[0].code, "bad_request") == 0);
+    CHECK(count_replies(replies, "not_sent", 0) >= MANY - 2000);
+    CHECK(shoal_call_many(shoal, &ping, 1, replies) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_delete_many(shoal, bucket, keys, NULL, replies) == 0);
+    CHECK(count_replies(replies, "", 0) == MANY);
+    pairs[MANY - 1].key.size = 0;
+    CHECK(shoal_put_many(shoal, bucket, (struct shoal_pairs){pairs, MANY}, NULL, replies) ==
+          SHOAL_E_SIZE);
+    CHECK(shoal_get_many(shoal, bucket, keys, NULL, replies) == 0);
+    CHECK(count_replies(replies, "", 0) == MANY);
+    shoal_close(shoal);
+}
+
 int main(int argc, char **argv)
 {
     static const struct {
@@ -478,7 +534,7 @@ int main(int argc, char **argv)
     } parts[] = {
         {"arguments", part_arguments},   {"options", part_options}, {"fork", part_fork},
         {"neighbours", part_neighbours}, {"memory", part_memory},   {"modify", part_modify},
-        {"locks", part_locks},           {"types", part_types},
+        {"locks", part_locks},           {"types", part_types},     {"batches", part_batches},
     };
 
     for (unsigned i = 0; argc == 3 && i < sizeof(parts) / sizeof(parts[0]); i++) {

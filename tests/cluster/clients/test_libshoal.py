@@ -115,6 +115,7 @@ def test_what_is_installed_is_complete(_):
 def test_the_header_is_c99_and_cxx(_):
     source = installed().directory / 'header.c'
     source.write_text('#include <shoal.h>\n#include <shoal_register.h>\n#include <shoal_types.h>\n'
+                      '#include <shoal_batch.h>\n'
                       'int main(void) { return shoal_version()[0] == 0 || shoal_text(0).size; }\n')
     installed().run(installed().compile(source, '-std=c99', *STRICT, '-Wstrict-prototypes'))
     cxx = shutil.which('clang++') or shutil.which('g++')
@@ -152,6 +153,7 @@ def test_counters_sets_and_maps_are_changed_and_read(cluster):
     node = cluster.start('a')[0]
     wait_until('types work', lambda: 'types' in node.call('hello')['features'])
     user('types', node.address)
+    user('batches', node.address)
 
 
 def test_the_library_is_a_good_neighbour(cluster):

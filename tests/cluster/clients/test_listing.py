@@ -199,7 +199,7 @@ def test_an_import_hides_nothing_unless_it_overwrites(cluster):
 
 def test_an_import_repeats_a_put_under_its_request_id(cluster):
     node, = cluster.start('a', partitions=16)
-    proxy, path = Proxy(node), cluster.directory / 'export'
+    proxy, path = Proxy(node, splits=True), cluster.directory / 'export'
     proxy.faults = {'put': ['timeout', 'late', {'may_apply': True}]}
     path.write_text(export_of(('k', {'value': 'v'})))
     with subprocess.Popen([SHOAL, '--node', proxy.address, '--no-route', 'import', path],

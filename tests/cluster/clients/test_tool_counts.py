@@ -52,7 +52,7 @@ def test_load_counts_each_key_once(cluster):
 
 def test_load_repeats_what_may_pass_and_counts_what_does_not(cluster):
     node, = cluster.start('a', partitions=16)
-    proxy = Proxy(node)
+    proxy = Proxy(node, splits=True)
 
     def answer_is_lost(bucket, key, value, options):
         if not options.get('retry'):
@@ -66,7 +66,7 @@ def test_load_repeats_what_may_pass_and_counts_what_does_not(cluster):
                   code=2) == {'stored': 1, 'failed': 3, 'uncertain': 1}
     assert count(node) == 3
     proxy.faults, proxy.requests = {'put': LATE}, []
-    done = tool(proxy, 'load', 'b', '-', '--no-route', '--retry-seconds', 0, code=2,
+    done = tool(proxy, 'load', 'b', '-', '--no-route', '--retry-seconds', 0, '--depth', 16, code=2,
                 stdin=''.join(f'k{i};v\n' for i in range(500)))
     assert done.stdout.startswith('0 stored') and 'stopped early' in done.stdout, done
     assert len(proxy.heard('put')) < 100
@@ -74,7 +74,7 @@ def test_load_repeats_what_may_pass_and_counts_what_does_not(cluster):
 
 def test_an_interrupted_command_says_what_it_did(cluster):
     node, = cluster.start('a', partitions=16)
-    proxy, path, running = Proxy(node), cluster.directory / 'file', queue.Queue()
+    proxy, path, running = Proxy(node, splits=True), cluster.directory / 'file', queue.Queue()
     rows = ''.join(f'k{i};v\n' for i in range(1500))
     export = export_of(*((f'k{i}', {'value': 'x'}, {'value': 'y'}) for i in range(1500)))
     for command, text, number in ('load b', rows, signal.SIGINT), ('import', export, signal.SIGTERM):
@@ -173,7 +173,7 @@ def test_only_an_admin_may_pass_the_limits(cluster):
 
 def test_an_import_leaves_no_refused_key_in_part(cluster):
     node, = cluster.start('a', partitions=16, siblings_max=3)
-    proxy = Proxy(node)
+    proxy = Proxy(node, splits=True)
     values = [{'value': value} for value in 'xyz']
     node.call('put', 'b', 'old', 'other')
     assert imported(node, export_of(('old', *values)), code=2) == {'refused': 1}

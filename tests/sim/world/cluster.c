@@ -193,6 +193,7 @@ static void draw_style(struct sim_cluster *cluster, struct workload_style *style
         .ttl_per_million = prng_chance(&cluster->prng, 300000) ? 300000 : 0,
         .mixed_per_million = prng_chance(&cluster->prng, 200000) ? 200000 : 0,
     };
+    style->batches = prng_mix(cluster->options.seed) % 5 == 0;
 }
 
 /* In half of the runs keys rest long enough to be purged between the faults. The delay always

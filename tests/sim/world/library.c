@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-enum { LINKS_MAX = 256 };
+enum { LINKS_MAX = 256, GATHER_US = 1000 };
 #define EPOCH_US UINT64_C(1000000) /* its clock is never 0 */
 
 static const char seed_name[] = "seed:7000"; /* follows its machine when that moves */
@@ -155,7 +155,8 @@ static struct shoal_bytes lent(struct bytes bytes)
     return shoal_view(bytes.data, bytes.size);
 }
 
-void library_submit(struct library *library, const struct rpc_request *from, uint64_t tag)
+void library_submit(struct library *library, const struct rpc_request *from, uint64_t tag,
+                    bool batched)
 {
     const struct rpc_options *o = &from->options;
     struct shoal_request request = {.method = (enum shoal_method)from->method,
@@ -185,10 +186,15 @@ void library_submit(struct library *library, const struct rpc_request *from, uin
                                              .ttl_ms = o->ttl_ms,
                                              .context = lent(o->context)};
     memcpy(request.options.request_id, o->request_id.bytes, REQUEST_ID_SIZE);
-    r = client_submit(&library->client, &request, now_us(library), &library->effects, &id);
+    r = (batched ? client_submit_batched : client_submit)(&library->client, &request,
+                                                          now_us(library), &library->effects, &id);
     assert(r == 0);
     (void)r;
-    carry_out(library);
+    if (batched)
+        heap_push_at(library->driver->heap, library->driver->heap->now_us + GATHER_US,
+                     library->wake_kind, library->endpoint, 0);
+    else
+        carry_out(library);
     arm(library);
 }
 
@@ -218,6 +224,7 @@ void library_network(struct library *library, const struct network_event *event)
 
 void library_wake(struct library *library)
 {
+    carry_out(library);
     if (client_wake_us(&library->client) <= now_us(library))
         step(library, (struct client_event){.kind = CLIENT_TICK});
     else

@@ -16,7 +16,9 @@ struct library;
 struct library *library_new(struct driver *driver, unsigned endpoint, unsigned seed_node,
                             uint32_t wake_kind, uint64_t seed);
 void library_free(struct library *library);
-void library_submit(struct library *library, const struct rpc_request *from, uint64_t tag);
+/* A batched request is sent a moment later, so that others may join it. */
+void library_submit(struct library *library, const struct rpc_request *from, uint64_t tag,
+                    bool batched);
 void library_network(struct library *library, const struct network_event *event);
 void library_wake(struct library *library);
 MUST_CHECK bool library_next(struct library *library, struct shoal_reply *ret_reply);

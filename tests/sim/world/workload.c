@@ -119,6 +119,11 @@ static unsigned loop_at(struct workload *workload, const struct workload_client 
     return loops == 1 ? 0 : (unsigned)prng_below(&workload->prng, loops);
 }
 
+static bool draws_batch(struct workload *workload)
+{
+    return workload->style.batches && workload->drawing && prng_chance(&workload->prng, 800000);
+}
+
 static void send_request(struct workload *workload, struct workload_client *client, unsigned node,
                          struct rpc_request *request)
 {
@@ -132,7 +137,11 @@ static void send_request(struct workload *workload, struct workload_client *clie
     }
     request->id = ++client->attempt;
     client->sent_us = workload->heap->now_us;
-    rpc_request_encode(request, &message);
+    client->batch_keys = 0;
+    if (request == &client->request && draws_batch(workload))
+        workload_encode_batch(workload, client, &message);
+    else
+        rpc_request_encode(request, &message);
     network_write(workload->network, client->stream, client->endpoint, buffer_bytes(&message));
 }
 
@@ -172,7 +181,7 @@ static void submit(struct workload *workload, struct workload_client *client)
     client->sent_us = workload->heap->now_us;
     push(workload, client, WORKLOAD_LATE, op_of(workload, client)->timeout_us + LIBRARY_GRACE_US);
     library_submit(workload->library, &client->request,
-                   (uint64_t)client->index << 32 | client->attempt);
+                   (uint64_t)client->index << 32 | client->attempt, draws_batch(workload));
 }
 
 /* Sends the request that is under way, for the first time or again. */
@@ -413,6 +422,11 @@ static void on_answer(struct workload *workload, struct workload_client *client,
     }
     if (!client->busy || response.id != client->attempt)
         return; /* an attempt that was given up */
+    if (client->batch_keys > 0 && !workload_open_batch(client, &response)) {
+        checker_broken(workload->checker, 14, -1, "node %u mixes up the results of a batch",
+                       client->node);
+        return;
+    }
     reply_init(&reply, (enum shoal_method)client->request.method);
     (void)reply_fill(&reply, &response, op_of(workload, client)->head, "");
     take_reply(workload, client, &reply);

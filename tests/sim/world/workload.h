@@ -36,6 +36,7 @@ struct workload_style {
     unsigned library_clients;   /* the last ones share one handle of libshoal */
     uint32_t ttl_per_million;   /* of puts to loose keys */
     uint32_t mixed_per_million; /* requests with last-write-wins to loose keys */
+    bool batches;               /* most requests are keys of get_many, put_many and delete_many */
 };
 
 struct workload_client {
@@ -52,8 +53,9 @@ struct workload_client {
     uint64_t sent_us;
     struct rpc_request request; /* the one under way; views into the buffers below */
     struct buffer value, context;
-    bool asks;            /* for a status */
-    struct buffer status; /* packed: the latest answer */
+    unsigned batch_keys, batch_index; /* the request is this key of so many; 0: it is no batch */
+    bool asks;                        /* for a status */
+    struct buffer status;             /* packed: the latest answer */
 };
 
 struct workload {
@@ -100,6 +102,12 @@ struct workload_order {
 unsigned workload_issue(struct workload *workload, const struct workload_order *order);
 /* Sends `status`, or `repair` with `lost`. The client is not busy; the answer is its `status`. */
 void workload_ask(struct workload *workload, unsigned index, unsigned node, enum rpc_method method);
+/* workload_batch.c: a plain client's request as one key of a batch, and that key's result. False:
+ * the answer is malformed, or has the results in another order. */
+void workload_encode_batch(struct workload *workload, struct workload_client *client,
+                           struct buffer *message);
+MUST_CHECK bool workload_open_batch(const struct workload_client *client,
+                                    struct rpc_response *response);
 /* What a client does next, at random (workload_draw.c). */
 void workload_draw(struct workload *workload, struct workload_client *client,
                    struct workload_order *ret_order);

@@ -312,7 +312,6 @@ static void choose_tls(struct arguments *arguments, const char *nodes)
 static void set_defaults(struct arguments *arguments)
 {
     *arguments = (struct arguments){.connections = 1,
-                                    .depth = 16,
                                     .retry_seconds = 30,
                                     .keys = 100000,
                                     .value_size = 100,

@@ -6,6 +6,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_batch.h"
 #include "proto/client/shoal_register.h"
 #include "proto/client/shoal_types.h"
 
@@ -14,6 +15,7 @@ enum command {
     COMMAND_GET,
     COMMAND_PUT,
     COMMAND_DEL,
+    COMMAND_GET_MANY,
     COMMAND_COUNTER,
     COMMAND_SET,
     COMMAND_MAP,
@@ -95,7 +97,9 @@ struct arguments {
     uint64_t retry_seconds;
 
     uint64_t seconds, requests; /* bench: bounds; others: how long to wait */
-    uint64_t connections, depth, rate, keys, value_size, get_percent;
+    uint64_t depth;             /* 0: not given */
+    uint64_t connections, rate, keys, value_size, get_percent;
+    uint64_t batch; /* bench: requests that are submitted together; 0: no batches */
     const char *bucket, *mode, *pace;
     bool runs, wait, watch, plan, force, lost;
 };

@@ -7,6 +7,7 @@ enum {
     C_GET = 1 << COMMAND_GET,
     C_PUT = 1 << COMMAND_PUT,
     C_DEL = 1 << COMMAND_DEL,
+    C_GET_MANY = 1 << COMMAND_GET_MANY,
     C_MAP = 1 << COMMAND_MAP,
     C_TYPES = 1 << COMMAND_COUNTER | 1 << COMMAND_SET | C_MAP,
     C_REGISTER = 1 << COMMAND_REGISTER,
@@ -27,7 +28,7 @@ enum {
     C_WAITS = C_REPAIR | C_STATUS | C_CHANGE | C_HOLD,
     C_ALL = ~0,
     C_WRITE = C_PUT | C_DEL | C_LOAD | C_BENCH,
-    C_KEY = C_GET | C_WRITE,
+    C_KEY = C_GET | C_GET_MANY | C_WRITE,
     C_ONE = C_GET | C_PUT | C_DEL,
     COPIES_MAX = 64,
 };
@@ -60,6 +61,14 @@ const struct command_text help_commands[] = {
     [COMMAND_DEL] =
         {"del", "BUCKET KEY", 2, 2, "deletes a key (also: delete)",
          "With --context it deletes only the values that were read with that context.\n"},
+    [COMMAND_GET_MANY] =
+        {"get-many", "BUCKET [KEY...]", 1, ARGUMENTS_POSITIONAL_MAX,
+         "prints the values of many keys",
+         "The keys are arguments, or the lines of --file; '-' there is standard input.\n"
+         "Prints a line for each value, in the order of the keys: key, tab, value. Control\n"
+         "characters, backslashes and invalid UTF-8 are printed as \\xNN. With --json each\n"
+         "key has one line, also if it failed or was not found.\n"
+         "Exit code 2: a key failed; else 3: one has siblings; else 1: one was not found.\n"},
     [COMMAND_COUNTER] =
         {"counter", "get|add BUCKET KEY [AMOUNT]", 3, 4, "reads a counter, or adds to it",
          "  get BUCKET KEY            prints the value\n"
@@ -279,8 +288,8 @@ const struct flag help_flags[] = {
      "last write wins; loses one of two concurrent writes"},
     {"context", FLAG_CONTEXT, C_ONE | C_TYPES, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
      "replace or remove what was read with it; get: nothing older"},
-    {"notfound-ok", FLAG_ON, C_GET | C_BENCH, OPTION(notfound_ok), SHOAL_OPTION_NOTFOUND_OK, 0, 0,
-     NULL, "take 'not found' from nodes that are not owners"},
+    {"notfound-ok", FLAG_ON, C_GET | C_GET_MANY | C_BENCH, OPTION(notfound_ok),
+     SHOAL_OPTION_NOTFOUND_OK, 0, 0, NULL, "take 'not found' from nodes that are not owners"},
     {"head", FLAG_ON, C_GET, OPTION(head), SHOAL_OPTION_HEAD, 0, 0, NULL,
      "sizes instead of values"},
     {"explain", FLAG_ON, C_ONE | C_TYPES, OPTION(explain), SHOAL_OPTION_EXPLAIN, 0, 0, NULL,
@@ -320,8 +329,8 @@ const struct flag help_flags[] = {
     {"holder", FLAG_TEXT, C_LOCK, ARGUMENT(holder), 0, 0, 0, "NAME",
      "names this holder in the register (host and process id)"},
 
-    {"file", FLAG_TEXT, C_PUT | C_REGISTER, ARGUMENT(file), 0, 0, 0, "FILE",
-     "take the value from a file"},
+    {"file", FLAG_TEXT, C_PUT | C_REGISTER | C_GET_MANY, ARGUMENT(file), 0, 0, 0, "FILE",
+     "take the value from a file; get-many: the keys"},
     {"delimiter", FLAG_TEXT, C_LOAD, ARGUMENT(delimiter), 0, 0, 0, "C",
      "the character between fields; '\\t' is a tab"},
     {"format", FLAG_TEXT, C_LOAD, ARGUMENT(format), 0, 0, 0, "FORMAT",
@@ -340,7 +349,9 @@ const struct flag help_flags[] = {
     {"connections", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(connections), 0, 1,
      SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
     {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",
-     "requests under way on each connection (16)"},
+     "requests under way on each connection (bench: 16; load: 256)"},
+    {"batch", FLAG_NUMBER, C_BENCH, ARGUMENT(batch), 0, 1, 1000, "NUMBER",
+     "send so many gets or puts together, in batches"},
     {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH | C_WAITS, ARGUMENT(seconds), 0, 1, 86400, "NUMBER",
      "bench: how long (10); others: wait or watch at most so long"},
     {"wait", FLAG_ON, C_WAITS, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress until it is done"},

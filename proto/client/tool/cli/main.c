@@ -184,7 +184,7 @@ static const struct {
     [COMMAND_CANCEL] = {tool_change, false},    [COMMAND_HOLD] = {tool_change, false},
     [COMMAND_REGISTER] = {tool_register, true}, [COMMAND_LOCK] = {tool_lock, true},
     [COMMAND_COUNTER] = {tool_data_type, true}, [COMMAND_SET] = {tool_data_type, true},
-    [COMMAND_MAP] = {tool_data_type, true},
+    [COMMAND_MAP] = {tool_data_type, true},     [COMMAND_GET_MANY] = {tool_get_many, true},
 };
 
 /* Replaces the text by its first line that is neither blank nor a comment. */

@@ -17,6 +17,7 @@ struct tool {
 };
 
 enum exit_code tool_get(struct tool *tool);
+enum exit_code tool_get_many(struct tool *tool);
 enum exit_code tool_put(struct tool *tool);
 enum exit_code tool_del(struct tool *tool);
 enum exit_code tool_data_type(struct tool *tool); /* counter, set, map */

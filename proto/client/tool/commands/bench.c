@@ -14,6 +14,7 @@
 
 enum {
     SECONDS_DEFAULT = 10,
+    DEPTH_DEFAULT = 16,
     KEY_TEXT_SIZE = 24,
     ERRORS_TEXT_SIZE = 512,
     LINE_SIZE = 512,
@@ -221,7 +222,7 @@ static int submit(struct bench *bench)
     else
         make_put(bench, &request);
     request.tag = tag_of(bench, request.tag);
-    r = shoal_submit(bench->tool->shoal, &request, NULL);
+    r = (arguments->batch ? shoal_batch_submit : shoal_submit)(bench->tool->shoal, &request, NULL);
     if (r == 0) {
         bench->sent++;
         bench->inserted += bench->mode == MODE_INSERT;
@@ -249,9 +250,13 @@ static void take_replies(struct bench *bench)
     }
 }
 
+/* A batch begins only if all of it has places. */
 static bool has_place(const struct bench *bench)
 {
-    return !over(bench) && shoal_under_way(bench->tool->shoal) < bench->places;
+    const uint64_t batch = MAX(bench->arguments->batch, UINT64_C(1));
+
+    return !over(bench) &&
+           shoal_under_way(bench->tool->shoal) + batch - bench->sent % batch <= bench->places;
 }
 
 static void wait_until_due(const struct bench *bench)
@@ -273,8 +278,11 @@ static int run(struct bench *bench)
     while (r == 0) {
         bool early;
 
-        while (r == 0 && has_place(bench) && (!paced || due_us(bench) <= shoal_now_us()))
+        while (r == 0 && has_place(bench) && (!paced || due_us(bench) <= shoal_now_us())) {
             r = submit(bench);
+            if (bench->arguments->batch && bench->sent % bench->arguments->batch == 0)
+                break; /* the step sends it */
+        }
         early = r == 0 && has_place(bench);
         if (r == SHOAL_E_FULL && shoal_under_way(shoal) > 0)
             r = 0; /* of large values: the next reply makes room */
@@ -411,8 +419,10 @@ static enum exit_code run_once(struct bench *bench, const struct arguments *argu
     bench->arguments = arguments;
     if (!make_room(bench, arguments->keys) || !make_room_for_versions(bench, arguments->keys))
         return tool_complain("there is no memory for the contexts of so many --keys");
-    bench->places = (unsigned)(bench->tool->arguments.connections *
-                               bench->tool->arguments.node_count * arguments->depth);
+    bench->places =
+        (unsigned)(bench->tool->arguments.connections * bench->tool->arguments.node_count *
+                   (arguments->depth ? arguments->depth : DEPTH_DEFAULT));
+    bench->places = MAX(bench->places, (unsigned)arguments->batch);
     bench->sent = bench->not_found = bench->siblings = bench->conflicts = 0;
     bench->gets = bench->puts = (struct tally){0};
     bench->value = mem_resize(bench->value, MAX(arguments->value_size, UINT64_C(1)), 1);

@@ -134,7 +134,7 @@ static void submit(struct import *import, struct job *job)
     else if (job->request.method == SHOAL_CHANGE)
         r = import_submit_change(import, job, &sent);
     else
-        r = shoal_submit(import->tool->shoal, &job->request, NULL);
+        r = shoal_batch_submit(import->tool->shoal, &job->request, NULL);
     check_outcome(import, r);
     if (r) {
         job->fate = job->written > 0 || job->request.options.retry || job->in_doubt ? FATE_UNCERTAIN

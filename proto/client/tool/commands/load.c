@@ -19,6 +19,7 @@
 #include <stdlib.h>
 
 enum {
+    DEPTH_DEFAULT = 256,
     ERRORS_SHOWN = 3,
     ERRORS_TEXT_SIZE = 512,
     BATCH_ROWS_MAX = 1 << 17,
@@ -270,6 +271,7 @@ static int await_replies(struct load *load)
 static int submit(struct load *load, size_t index)
 {
     const struct arguments *arguments = &load->tool->arguments;
+    const uint64_t depth = arguments->depth ? arguments->depth : DEPTH_DEFAULT;
     const struct entry *entry = load->batch[index];
     struct shoal_request request = {.method = SHOAL_PUT,
                                     .bucket = shoal_text(arguments->positional[0]),
@@ -285,10 +287,9 @@ static int submit(struct load *load, size_t index)
         memcpy(request.options.request_id, entry->request_id, sizeof(entry->request_id));
     }
     do {
-        const bool room =
-            shoal_under_way(load->tool->shoal) < arguments->depth * arguments->connections;
+        const bool room = shoal_under_way(load->tool->shoal) < depth * arguments->connections;
 
-        r = room ? shoal_submit(load->tool->shoal, &request, NULL) : SHOAL_E_FULL;
+        r = room ? shoal_batch_submit(load->tool->shoal, &request, NULL) : SHOAL_E_FULL;
     } while (r == SHOAL_E_FULL && (r = await_replies(load)) == 0);
     return r;
 }

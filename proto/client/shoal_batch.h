@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * libshoal's calls for many keys. shoal.h explains handles, replies and options.
+ *
+ *     #include <shoal.h>
+ *     #include <shoal_batch.h>
+ *
+ *     const struct shoal_bytes keys[] = {shoal_text("ann"), shoal_text("bob")};
+ *     struct shoal_reply replies[2];
+ *     if (shoal_get_many(shoal, bucket, (struct shoal_keys){keys, 2}, NULL, replies))
+ *         ...
+ *     for (size_t i = 0; i < 2; i++) {
+ *         use(&replies[i]);                // each may have failed
+ *         shoal_reply_fini(&replies[i]);
+ *     }
+ *
+ * Each key is a request of its own, with its own quorum, timeout and reply, and is repeated by the
+ * rules in shoal.h. Nothing is atomic. The handle only sends the requests together: as one batch
+ * for each node. A node that is too old for batches gets single requests. */
+#pragma once
+
+#ifndef SHOAL_MUST_CHECK
+#error "include <shoal.h> before <shoal_batch.h>"
+#endif
+
+#if defined(__GNUC__)
+#pragma GCC visibility push(default)
+#endif
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* As shoal_submit, for a get, put or delete. Those that are submitted before the next shoal_step
+ * share batches, if they follow each other with the same method and bucket and about the same
+ * timeout. Their replies then come when the slowest key of the batch is done. */
+SHOAL_MUST_CHECK int shoal_batch_submit(struct shoal *shoal, const struct shoal_request *request,
+                                        uint64_t *ret_id);
+
+/* Submits any number of gets, puts and deletes, a thousand at a time, and waits for all of them.
+ * `ret_replies` has room for `count`. 0: it has the replies, in the order of the requests.
+ * Positive: one request is wrong, and none was sent. Negative: the system refused to wait, as in
+ * shoal_call.
+ *
+ * If a thousand fail in a row, or the handle has no room, the rest fails with the code `not_sent`.
+ */
+SHOAL_MUST_CHECK int shoal_call_many(struct shoal *shoal, const struct shoal_request *requests,
+                                     size_t count, struct shoal_reply *ret_replies);
+
+struct shoal_keys {
+    const struct shoal_bytes *at;
+    size_t count;
+};
+
+struct shoal_pair {
+    struct shoal_bytes key, value;
+};
+
+struct shoal_pairs {
+    const struct shoal_pair *at;
+    size_t count;
+};
+
+/* shoal_call_many in short. `options` are for all keys, and may be NULL. SHOAL_E_OPTIONS also: they
+ * have a context or a request id, which belong to one key. */
+SHOAL_MUST_CHECK int shoal_get_many(struct shoal *shoal, struct shoal_bytes bucket,
+                                    struct shoal_keys keys, const struct shoal_options *options,
+                                    struct shoal_reply *ret_replies);
+SHOAL_MUST_CHECK int shoal_put_many(struct shoal *shoal, struct shoal_bytes bucket,
+                                    struct shoal_pairs pairs, const struct shoal_options *options,
+                                    struct shoal_reply *ret_replies);
+SHOAL_MUST_CHECK int shoal_delete_many(struct shoal *shoal, struct shoal_bytes bucket,
+                                       struct shoal_keys keys, const struct shoal_options *options,
+                                       struct shoal_reply *ret_replies);
+
+#ifdef __cplusplus
+}
+#endif
+#if defined(__GNUC__)
+#pragma GCC visibility pop
+#endif
