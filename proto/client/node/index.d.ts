@@ -89,6 +89,13 @@ export interface DeleteOptions extends WriteOptions, RepeatOptions {
   context?: Uint8Array;
 }
 
+export type GetManyOptions = Omit<GetOptions, 'context'>;
+export type PutManyOptions = Omit<PutOptions, 'context' | keyof RepeatOptions>;
+/** Key, value, and perhaps a context. A Map is such entries. */
+export type Puts<Input = Data> = Iterable<readonly [Data, Input, (Uint8Array | undefined)?]>;
+/** Keys, perhaps with a context. */
+export type Deletes = Iterable<Data | readonly [Data, Uint8Array]>;
+
 export interface BucketOptions extends UpdateOptions {
   notfoundOk?: boolean;
   overwrite?: boolean;
@@ -368,6 +375,9 @@ export interface Bucket<Value = Buffer, Input = Value> {
   get(key: Data, options?: GetOptions): Promise<Read<Value>>;
   put(key: Data, value: Input, options?: PutOptions): Promise<Written<Value>>;
   delete(key: Data, options?: DeleteOptions): Promise<Written<Value>>;
+  getMany(keys: Iterable<Data>, options?: GetManyOptions): Promise<Read<Value>[]>;
+  putMany(entries: Puts<Input>, options?: PutManyOptions): Promise<Written<Value>[]>;
+  deleteMany(keys: Deletes, options?: WriteOptions): Promise<Written<Value>[]>;
   update(key: Data, merge: (values: Value[]) => Input | Promise<Input>,
     options?: UpdateOptions): Promise<Written<Value>>;
   read(key: Data, options?: TypedReadOptions): Promise<Typed<Value>>;
@@ -393,6 +403,15 @@ export class Client {
   put(bucket: Data, key: Data, value: Data, options?: PutOptions): Promise<Written>;
   /** Removes what `context` covers, or without one what is there now. */
   delete(bucket: Data, key: Data, options?: DeleteOptions): Promise<Written>;
+  /**
+   * Reads any number of keys, each with its own quorum. If some fail, it throws the error of the first,
+   * whose `results` has the result or the error of each key.
+   */
+  getMany(bucket: Data, keys: Iterable<Data>, options?: GetManyOptions): Promise<Read[]>;
+  /** It is not atomic, and fails like `getMany`. */
+  putMany(bucket: Data, entries: Puts, options?: PutManyOptions): Promise<Written[]>;
+  /** It is not atomic, and fails like `getMany`. */
+  deleteMany(bucket: Data, keys: Deletes, options?: WriteOptions): Promise<Written[]>;
   /**
    * Replaces the key's values with merge(values). If another client wrote meanwhile, `merge` is
    * called again and sees its own earlier result among the values.
@@ -429,6 +448,8 @@ export class ShoalError extends Error {
   readonly code: string;
   /** If false, the request has changed nothing and never will. */
   readonly mayApply: boolean;
+  /** Of a call for many keys: the result or the error of each. */
+  readonly results?: (Read<unknown> | Written<unknown> | ShoalError)[];
   readonly details: Record<string, unknown>;
 }
 

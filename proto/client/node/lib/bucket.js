@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A handle for one bucket, with default options and decoded values; index.d.ts describes it.
 import { toFields } from './data_types.js';
+import { ShoalError } from './errors.js';
+import { entryOf, several } from './many.js';
 import { KNOWN, exact, given, protocolOptions, toBytes } from './options.js';
 
 /** @import { Bucket as Api, BucketOptions, BucketRegisters as RegistersApi, Client, Codec, Data } from '../index.js' */
@@ -141,6 +143,23 @@ export class Bucket {
     return this.#decoded(await this.#client.delete(this.#name, key, this.#options('delete', options)));
   }
 
+  /** @type {Api<any>['getMany']} */
+  async getMany(keys, options) {
+    return this.#decodedAll(this.#client.getMany(this.#name, keys, this.#options('getMany', options)));
+  }
+
+  /** @type {Api<any>['putMany']} */
+  async putMany(entries, options) {
+    /** @type {[Data, Data, Uint8Array | undefined][]} */
+    const encoded = several(entries).map(entryOf).map(([key, value, context]) => [key, this.#codec.encode(value), context]);
+    return this.#decodedAll(this.#client.putMany(this.#name, encoded, this.#options('putMany', options)));
+  }
+
+  /** @type {Api<any>['deleteMany']} */
+  async deleteMany(keys, options) {
+    return this.#decodedAll(this.#client.deleteMany(this.#name, keys, this.#options('deleteMany', options)));
+  }
+
   /** @type {Api<any>['update']} */
   async update(key, merge, options) {
     const encoded = async (/** @type {Buffer[]} */ values) =>
@@ -184,7 +203,7 @@ export class Bucket {
     if (expiresMs !== undefined) delete defaults.ttlMs;
     if (context) delete defaults.overwrite;
     if (method === 'list') delete defaults.returnBody;
-    if ((method === 'put' && !overwrite) || (method === 'delete' && context)) {
+    if (((method === 'put' || method === 'putMany') && !overwrite) || (method === 'delete' && context)) {
       delete defaults.r; // a node refuses them where nothing is read
       delete defaults.pr;
     }
@@ -195,6 +214,18 @@ export class Bucket {
   #decoded(result) {
     result.values &&= result.values.map((bytes) => this.#codec.decode(bytes));
     return result;
+  }
+
+  /** Also decodes the results of a call that has failed in part. @template {{values?: Buffer[]}} T @param {Promise<T[]>} call */
+  async #decodedAll(call) {
+    try {
+      return (await call).map((result) => this.#decoded(result));
+    } catch (error) {
+      for (const result of /** @type {any} */ (error).results ?? []) {
+        if (!(result instanceof ShoalError)) this.#decoded(result);
+      }
+      throw error;
+    }
   }
 
   /** The codec is for values, not for names or counters. @template {{type?: string?, value?: any}} T @param {T} result */

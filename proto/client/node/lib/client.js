@@ -6,6 +6,7 @@ import { Cluster } from './cluster.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
 import { ShoalError } from './errors.js';
 import { Lock } from './lock.js';
+import { many } from './many.js';
 import { exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request } from './request.js';
@@ -88,6 +89,21 @@ export class Client {
   /** @type {Api['delete']} */
   async delete(bucket, key, options) {
     return this.#request([bucket, key], protocolOptions('delete', options)).delete();
+  }
+
+  /** @type {Api['getMany']} */
+  getMany(bucket, keys, options) {
+    return many((names, sent) => this.#request(names, sent), 'get', bucket, keys, options);
+  }
+
+  /** @type {Api['putMany']} */
+  putMany(bucket, entries, options) {
+    return many((names, sent) => this.#request(names, sent), 'put', bucket, entries, options);
+  }
+
+  /** @type {Api['deleteMany']} */
+  deleteMany(bucket, keys, options) {
+    return many((names, sent) => this.#request(names, sent), 'delete', bucket, keys, options);
   }
 
   /** @type {Api['update']} */

@@ -5,6 +5,7 @@ import { setImmediate } from 'node:timers';
 import { now } from './clock.js';
 import { errorOf } from './errors.js';
 import { Framer } from './framer.js';
+import { Gatherer } from './gatherer.js';
 import { splitAddress } from './layout.js';
 import { Output, decode } from './msgpack.js';
 import { Slots } from './slots.js';
@@ -42,6 +43,8 @@ export class Connection {
   #calls = new Slots();
   #output = new Output();
   #flushing = false;
+  /** Set if the node takes batches. @type {Gatherer | undefined} */
+  #gatherer;
   #cluster;
   #socket;
   #timer;
@@ -81,14 +84,15 @@ export class Connection {
   }
 
   /** @param {string} method @param {unknown[]} params @returns {Promise<Answer>} */
-  call(method, params) {
-    return new Promise((resolve, reject) => this.send(method, params, { resolve, reject }));
+  call(method, params, batched = false) {
+    return new Promise((resolve, reject) => this.send(method, params, { resolve, reject }, batched));
   }
 
-  /** @param {string} method @param {unknown[]} params @param {Caller} caller */
-  send(method, params, caller) {
+  /** A `batched` request may share a batch. @param {string} method @param {unknown[]} params @param {Caller} caller */
+  send(method, params, caller, batched = false) {
     if (this.#lost) return caller.reject(errorOf('unreachable', this.#lost));
-    this.#output.write([0, this.#calls.add(caller), method, params]);
+    if (batched && this.#gatherer) this.#gatherer.add(method, params, caller);
+    else this.#output.write([0, this.#calls.add(caller), method, params]);
     if (!this.#flushing) setImmediate(() => this.#flush());
     this.#flushing = true;
   }
@@ -98,6 +102,7 @@ export class Connection {
     const hello = await this.#sampleClock('hello', options);
     const { buckets } = hello.defaults;
     this.lwwBuckets = new Set(Object.keys(buckets).filter((name) => buckets[name].lww));
+    if (hello.methods?.includes('get_many')) this.#gatherer ??= new Gatherer((...call) => this.send(...call));
     return hello;
   }
 
@@ -135,6 +140,7 @@ export class Connection {
     clearInterval(this.#timer);
     for (const call of this.#calls.all()) call.reject(errorOf('unreachable', this.#lost));
     this.#calls = new Slots();
+    this.#gatherer?.flush(); // fails its requests
     this.onLost?.(errorOf('unreachable', this.#lost));
   }
 
@@ -150,7 +156,7 @@ export class Connection {
 
   /** Writes small requests together, and large ones in pieces: their progress is no silence. */
   async #flush() {
-    while (this.#output.size > 0 && !this.#lost) {
+    for (this.#gatherer?.flush(); this.#output.size > 0 && !this.#lost; this.#gatherer?.flush()) {
       const bytes = this.#output.take();
       for (let at = 0; at < bytes.length && !this.#lost; at += WRITE_BYTES) {
         await new Promise((done) => this.#socket.write(bytes.subarray(at, at + WRITE_BYTES), done));

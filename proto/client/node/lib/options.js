@@ -11,7 +11,7 @@ const INCREMENT = ['n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expiresMs', 'timeou
 const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId', 'retry'];
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
-const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap'];
+const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap', 'putMany', 'deleteMany'];
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger', 'tls', 'caFile', 'certificateFile',
     'keyFile', 'serverName'],
@@ -20,6 +20,9 @@ export const KNOWN = {
   delete: [...WRITE, 'context', 'requestId', 'retry'],
   list: ['prefix', 'values', 'returnBody', 'r', 'limit', 'timeoutMs'],
   update: [...WRITE, 'ttlMs'],
+  getMany: [...READ, 'notfoundOk', 'head'],
+  putMany: [...WRITE, 'overwrite', 'ttlMs'],
+  deleteMany: WRITE,
   ping: ['timeoutMs'],
   bucket: [...WRITE, 'notfoundOk', 'overwrite', 'ttlMs'],
   read: ['n', 'r', 'pr', 'sloppy', 'explain', 'timeoutMs', 'context', 'notfoundOk'],

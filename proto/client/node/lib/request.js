@@ -56,6 +56,7 @@ function writtenOf(answer) {
 export class Request {
   submitted = now();
   done = false;
+  batched = false; // its attempts may share a batch with others
   slot = -1; // in the schedule, once it is under way
   #cluster;
   /** @type {Key} */
@@ -184,7 +185,7 @@ export class Request {
     }
     this.#node = this.#connection.node;
     this.#options.timeout_ms = Math.ceil(this.deadline - time);
-    this.#connection.send('get', [this.#key[0], this.#key[1], this.#options], this);
+    this.#connection.send('get', [this.#key[0], this.#key[1], this.#options], this, this.batched);
   }
 
   /** Takes the answer to the first attempt of a get. @param {Answer} answer */
@@ -331,7 +332,7 @@ export class Request {
         this.#mayApply ||= writes;
         this.#node = connection.node;
         const answer = await connection.call(method,
-          this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent]);
+          this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this.batched);
         this.#cluster.sawLayout(answer.layout);
         return answer;
       } catch (cause) {

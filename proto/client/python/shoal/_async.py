@@ -2,7 +2,7 @@
 """The client for asyncio."""
 import asyncio
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from typing import Any, Self, Unpack, cast
 
 from ._base import BaseClient
@@ -11,12 +11,15 @@ from ._cluster import Cluster
 from ._engine import closed_error
 from ._lock import AsyncLock
 from ._loop import Driver
+from ._reads import many
 from ._registers import AsyncRegisters
 from ._request import Request
+from ._steps import follow_async
 from ._system import new_request_id
-from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Entry,
-                     Fields, GetOptions, ListOptions, LockOptions, Names, PutOptions, Read, Typed,
-                     TypedReadOptions, UpdateOptions, Written)
+from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
+                     Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
+                     PutManyOptions, PutOptions, Puts, Read, Typed, TypedReadOptions, UpdateOptions,
+                     WriteOptions, Written)
 from ._update import Update
 
 
@@ -67,6 +70,23 @@ class AsyncClient(BaseClient):
         """Removes what `context` covers, or without one what is there now."""
         request = self._request('delete', options).delete(bucket, key, new_request_id())
         return cast(Written, await self._run(request))
+
+    async def get_many(self, bucket: Data, keys: Iterable[Data],
+                       **options: Unpack[GetManyOptions]) -> list[Read]:
+        """Reads any number of keys, each with its own quorum. If some fail, it raises the error of the
+        first, whose `results` has the result or the error of each key."""
+        return await follow_async(many.get_many(self, bucket, keys, options), self._run)
+
+    async def put_many(self, bucket: Data, items: Puts[Data],
+                       **options: Unpack[PutManyOptions]) -> list[Written]:
+        """Stores a mapping, or (key, value) and (key, value, context) tuples. It is not atomic, and
+        fails like `get_many`."""
+        return await follow_async(many.put_many(self, bucket, items, options), self._run)
+
+    async def delete_many(self, bucket: Data, keys: Deletes,
+                          **options: Unpack[WriteOptions]) -> list[Written]:
+        """Deletes keys, or (key, context) tuples. It is not atomic, and fails like `get_many`."""
+        return await follow_async(many.delete_many(self, bucket, keys, options), self._run)
 
     async def update(self, bucket: Data, key: Data,
                      merge: Callable[[list[bytes]], Data | Awaitable[Data]],

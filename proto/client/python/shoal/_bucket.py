@@ -1,14 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """Handles for one bucket, with default options and decoded values."""
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from ._data_types import convert_fields
+from ._errors import ShoalError
 from ._options import KNOWN, Options, check_options, to_bytes
+from ._reads.many import triples
 from ._register_bucket import AsyncBucketRegisters, BucketRegisters
-from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Entry, Fields, GetOptions,
-                     ListOptions, Names, PutOptions, Read, Typed, TypedReadOptions, UpdateOptions, Written)
+from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes, Entry, Fields,
+                     GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
+                     Typed, TypedReadOptions, UpdateOptions, WriteOptions, Written)
 
 if TYPE_CHECKING:
     from ._async import AsyncClient
@@ -53,7 +57,8 @@ class _Handle:
         if method == 'list':
             defaults.pop('return_body', None)
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
-        if (method == 'put' and not overwrites) or (method == 'delete' and 'context' in checked):
+        puts = method in ('put', 'put_many')
+        if (puts and not overwrites) or (method == 'delete' and 'context' in checked):
             defaults.pop('r', None)  # a node refuses them where nothing is read
             defaults.pop('pr', None)
         return defaults | checked
@@ -70,6 +75,20 @@ class _Handle:
     def _written(self, done: Written) -> DecodedWritten:
         return DecodedWritten(done.siblings, done.context, explain=done.explain,
                               values=done.values and self._decode(done.values))
+
+    def _encode_items(self, items: Puts[Any]) -> list[tuple[Data, Data, bytes | None]]:
+        return [(key, self._encode(value), context) for key, value, context in triples(items)]
+
+    @staticmethod
+    @contextmanager
+    def _decoding(decode: Callable[[Any], object]) -> Iterator[None]:
+        """Also decodes the results of a call for many keys that has failed in part."""
+        try:
+            yield
+        except ShoalError as error:
+            if error.results:
+                error.results = [it if isinstance(it, ShoalError) else decode(it) for it in error.results]
+            raise
 
     def _entry(self, entry: Entry) -> DecodedEntry:
         return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values), entry.type,
@@ -107,6 +126,22 @@ class Bucket(_Handle):
 
     def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
         return self._written(self._client.delete(self.name, key, **self._options('delete', options)))
+
+    def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
+        with self._decoding(self._read):
+            reads = self._client.get_many(self.name, keys, **self._options('get_many', options))
+        return [self._read(read) for read in reads]
+
+    def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
+        with self._decoding(self._written):
+            done = self._client.put_many(
+                self.name, self._encode_items(items), **self._options('put_many', options))
+        return [self._written(each) for each in done]
+
+    def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
+        with self._decoding(self._written):
+            done = self._client.delete_many(self.name, keys, **self._options('delete_many', options))
+        return [self._written(each) for each in done]
 
     def update(self, key: Data, merge: Callable[[list[Any]], Any],
                **options: Unpack[UpdateOptions]) -> DecodedWritten:
@@ -158,6 +193,22 @@ class AsyncBucket(_Handle):
 
     async def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
         return self._written(await self._client.delete(self.name, key, **self._options('delete', options)))
+
+    async def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
+        with self._decoding(self._read):
+            reads = await self._client.get_many(self.name, keys, **self._options('get_many', options))
+        return [self._read(read) for read in reads]
+
+    async def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
+        with self._decoding(self._written):
+            done = await self._client.put_many(
+                self.name, self._encode_items(items), **self._options('put_many', options))
+        return [self._written(each) for each in done]
+
+    async def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
+        with self._decoding(self._written):
+            done = await self._client.delete_many(self.name, keys, **self._options('delete_many', options))
+        return [self._written(each) for each in done]
 
     async def update(self, key: Data, merge: Callable[[list[Any]], Any],
                      **options: Unpack[UpdateOptions]) -> DecodedWritten:

@@ -141,7 +141,8 @@ class Engine:
         """Fails all requests, and closes all links. The engine may be used again."""
         held = [request for turns in self._turns.values() for request in turns.held]
         for request in *self._active, *self._queue, *held:
-            self._finish(request, closed_error())
+            if not request.whole:  # the whole ends its parts
+                self._finish(request, closed_error())
         self._queue, self._expiries, self._waiting = deque(), [], []
         self.router.close()
 
@@ -204,9 +205,28 @@ class Engine:
         if not request.done:
             request.finish(outcome)
             self._active.discard(request)
+            if request.whole:
+                self._end_part(request, request.whole)
+                return
             self.finished.append(request)
             if request.changes:
                 self._pass_turn(request, request.changes)
+            for part in request.parts or ():
+                self._finish(part, None)
+
+    def _begin_parts(self, whole: Request, parts: list[Request]) -> None:
+        """They do not queue, because the whole has its place already. They end by its deadline."""
+        whole.parts_left, whole.ends_at = len(parts), math.inf
+        for part in parts:
+            part.whole = whole
+            self._activate(part)
+
+    def _end_part(self, part: Request, whole: Request) -> None:
+        part.whole, whole.node = None, part.node or whole.node
+        whole.parts_left -= 1
+        if not whole.parts_left and not whole.done:
+            whole.parts = None
+            self._advance(whole, {})
 
     def _advance(self, request: Request, answer: Answer | ShoalError | None) -> None:
         """Gives the outcome of a call to the request's plan, and begins its next call."""
@@ -225,7 +245,10 @@ class Engine:
             malformed.__cause__ = cause
             self._finish(request, malformed)
         else:
-            self._dispatch(request)
+            if request.parts:
+                self._begin_parts(request, request.parts)
+            else:
+                self._dispatch(request)
 
     def _dispatch(self, request: Request) -> None:
         if not self._try_link(request):
@@ -262,6 +285,8 @@ class Engine:
             router.refresh(link)
         if not request.call:
             self._advance(request, {})
+        elif request.needs and request.needs not in link.methods:
+            self._advance(request, error_of('unknown_method', f'{link.node.label} lacks {request.needs}'))
         elif request.writes and link.needs_clock(request.deadline, now):
             router.ask_clock(link, partial(self._clock_told, request, link))
         else:

@@ -5,6 +5,7 @@ from typing import Any
 
 class ShoalError(Exception):
     """A request failed. If `may_apply` is False, it has changed nothing and never will."""
+    results: list[Any] | None = None  # of a call for many keys: the result or the error of each
 
     def __init__(self, code: str, message: str, details: dict[str, Any] | None = None) -> None:
         super().__init__(code, message, details)

@@ -39,6 +39,7 @@ class Link:
         self.opened_at = self.heard_at = now
         self.verified = False  # the node belongs to the cluster, and has accepted the token
         self.lost = False
+        self.methods: frozenset[str] = frozenset()  # that the node has
         self.silent_ticks = 0
         self.output = bytearray()
         self.calls: dict[int, Callback] = {}

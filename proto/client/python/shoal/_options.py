@@ -7,9 +7,9 @@ from uuid import UUID
 
 from ._errors import error_of
 from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, ExpiryOptions,
-                     GetOptions, ListOptions, LockOptions, PageOptions, PutOptions, ReadOptions,
-                     RegisterAddOptions, RegisterDeleteOptions, RegisterPutOptions, RegisterTouchOptions,
-                     TimeoutOptions, TypedReadOptions, UpdateOptions)
+                     GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions, PutManyOptions,
+                     PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteOptions, RegisterPutOptions,
+                     RegisterTouchOptions, TimeoutOptions, TypedReadOptions, UpdateOptions, WriteOptions)
 
 Options = dict[str, Any]
 
@@ -26,6 +26,8 @@ KNOWN = {
     'modify': ExpiryOptions.__annotations__.keys(), 'lock': LockOptions.__annotations__.keys(),
     'read': TypedReadOptions.__annotations__.keys(), 'add': AddOptions.__annotations__.keys(),
     'change': ChangeOptions.__annotations__.keys(),
+    'get_many': GetManyOptions.__annotations__.keys(), 'put_many': PutManyOptions.__annotations__.keys(),
+    'delete_many': WriteOptions.__annotations__.keys(),
 }
 _KINDS: dict[str, type | tuple[type, ...]] = {
     **dict.fromkeys(['n', 'limit', 'timeout_ms', 'if_match', 'after_version', 'min', 'max', 'wait_ms'], int),
@@ -34,7 +36,7 @@ _KINDS: dict[str, type | tuple[type, ...]] = {
     'holder': str, 'expires_ms': int,
 }  # all others are bool
 _CONDITIONS = 'if_absent', 'if_exists', 'if_match', 'min', 'max'
-_PLAIN_WRITES = 'put', 'delete', 'update', 'add', 'change'
+_PLAIN_WRITES = 'put', 'delete', 'update', 'add', 'change', 'put_many', 'delete_many'
 _FOR_THE_READ = ReadOptions.__annotations__.keys() - {'explain'}
 
 

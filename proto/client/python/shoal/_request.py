@@ -19,11 +19,12 @@ _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
 # Another node may not have these troubles. Not `overloaded`: overload must not create load.
 _CANNOT_WRITE = {'disk_full', 'disk_failed', 'memory_full', 'clock_skew'}
 _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'}
+REPEATABLE = _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
 T = TypeVar('T')
 Name = tuple[bytes, bytes]  # bucket and key
-Call = tuple[str, tuple[bytes | str | int | None, ...], Options]  # method, parameters, options
+Call = tuple[str, tuple[object, ...], Options]  # method, parameters, options
 # Yields calls, and gets the answer or the final error of each. None waits until a node is ready.
 Plan = Generator[Call | None, Answer, T]
 
@@ -37,6 +38,10 @@ class Request:
     waiter: Any = None  # belongs to the driver
     node: Node | None = None  # that was asked last
     changes: Name | None = None  # the register, if this is a write of one
+    needs = ''  # a method that the node must have named in its hello
+    parts: 'list[Request] | None' = None  # if its plan sets them and yields None, it waits for them
+    parts_left = 0
+    whole: 'Request | None' = None  # that this is a part of
     # About the present call:
     writes = False
     attempts = 0
@@ -233,7 +238,9 @@ class Request:
 
     def _write(self, method: str, params: tuple[bytes, ...]) -> Plan[Written]:
         self._share = 1
-        answer = yield method, params, self._options
+        return self.written((yield method, params, self._options))
+
+    def written(self, answer: Answer) -> Written:
         stamp, known = answer.get('timestamp_us'), self._cluster.timestamp_us
         # A node answers below `after_us` if that came from a clock that was far ahead.
         if stamp and (stamp > known or known == self._after_us):

@@ -213,6 +213,7 @@ class Router:
             asked = self.now
             hello = yield 'hello', {'token': cluster.token}
         link.note_clock(hello, asked)
+        link.methods = frozenset(hello.get('methods', ()))
         lww = {name.encode() for name, each in hello['defaults']['buckets'].items() if each.get('lww')}
         if 'cluster_id' not in first or not cluster.layout:
             layout = Layout((yield 'layout', {}))

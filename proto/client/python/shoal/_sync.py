@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The blocking client."""
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Self, Unpack, cast
 
 from ._base import BaseClient
@@ -9,12 +9,15 @@ from ._bucket import Bucket, Codec
 from ._cluster import Cluster
 from ._lock import Lock
 from ._pool import Pool
+from ._reads import many
 from ._registers import Registers
 from ._request import Request
+from ._steps import follow
 from ._system import new_request_id
-from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Entry,
-                     Fields, GetOptions, ListOptions, LockOptions, Names, PutOptions, Read, Typed,
-                     TypedReadOptions, UpdateOptions, Written)
+from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
+                     Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
+                     PutManyOptions, PutOptions, Puts, Read, Typed, TypedReadOptions, UpdateOptions,
+                     WriteOptions, Written)
 from ._update import Update
 
 
@@ -44,6 +47,22 @@ class Client(BaseClient):
         """Removes what `context` covers, or without one what is there now."""
         request = self._request('delete', options).delete(bucket, key, new_request_id())
         return cast(Written, self._run(request))
+
+    def get_many(self, bucket: Data, keys: Iterable[Data],
+                 **options: Unpack[GetManyOptions]) -> list[Read]:
+        """Reads any number of keys, each with its own quorum. If some fail, it raises the error of the
+        first, whose `results` has the result or the error of each key."""
+        return follow(many.get_many(self, bucket, keys, options), self._run)
+
+    def put_many(self, bucket: Data, items: Puts[Data],
+                 **options: Unpack[PutManyOptions]) -> list[Written]:
+        """Stores a mapping, or (key, value) and (key, value, context) tuples. It is not atomic, and
+        fails like `get_many`."""
+        return follow(many.put_many(self, bucket, items, options), self._run)
+
+    def delete_many(self, bucket: Data, keys: Deletes, **options: Unpack[WriteOptions]) -> list[Written]:
+        """Deletes keys, or (key, context) tuples. It is not atomic, and fails like `get_many`."""
+        return follow(many.delete_many(self, bucket, keys, options), self._run)
 
     def update(self, bucket: Data, key: Data, merge: Callable[[list[bytes]], Data],
                **options: Unpack[UpdateOptions]) -> Written:

@@ -15,6 +15,9 @@ DataType = Literal['counter', 'set', 'map']
 Names = Data | Iterable[Data]  # a single str or bytes is one name
 _Content = TypeVar('_Content')
 Fields = Mapping[str, _Content] | Mapping[bytes, _Content] | Mapping[str | bytes, _Content]
+Puts = (Mapping[str, _Content] | Mapping[bytes, _Content] | Mapping[str | bytes, _Content]
+        | Iterable[tuple[Data, _Content] | tuple[Data, _Content, bytes | None]])  # perhaps with a context
+Deletes = Iterable[Data | tuple[Data, bytes]]  # keys, perhaps with a context
 
 
 class ReadOptions(TypedDict, total=False):
@@ -57,6 +60,15 @@ class PutOptions(UpdateOptions, RepeatOptions, total=False):
 
 class DeleteOptions(WriteOptions, RepeatOptions, total=False):
     context: bytes
+
+
+class GetManyOptions(ReadOptions, total=False):
+    notfound_ok: bool | None
+    head: bool | None
+
+
+class PutManyOptions(UpdateOptions, total=False):
+    overwrite: bool | None
 
 
 class BucketOptions(UpdateOptions, total=False):

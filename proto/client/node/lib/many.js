@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// getMany, putMany and deleteMany. Each key is a request of its own, whose attempts share batches with
+// others (gatherer.js). All arguments are checked before the first is sent.
+import { isUint8Array } from 'node:util/types';
+import { ShoalError, errorOf } from './errors.js';
+import { checkTimeout, protocolOptions, splitOptions, toBytes } from './options.js';
+
+/** @import { Data } from '../index.js' */
+/** @import { Options } from './options.js' */
+/** @import { Request } from './request.js' */
+/** @typedef {{key: Buffer, value?: Buffer, own: Options}} Item */
+
+const SLICE_KEYS = 1000; // under way; so many failures in a row end the call
+const SLICE_BYTES = 8 << 20;
+
+/** @param {Iterable<any>} items */
+export function several(items) {
+  if (typeof items === 'string' || isUint8Array(items) || !items?.[Symbol.iterator]) {
+    throw new TypeError('give an array of keys or entries');
+  }
+  return Array.from(items);
+}
+
+/** @param {unknown} entry @returns {any[]} */
+export function entryOf(entry) {
+  if (Array.isArray(entry) && (entry.length === 2 || entry.length === 3)) return entry;
+  throw new TypeError('an entry must be [key, value] or [key, value, context]');
+}
+
+/** @param {'get' | 'put' | 'delete'} method @param {any} given @returns {Item} */
+function itemOf(method, given) {
+  if (method === 'put') {
+    const [key, value, context] = entryOf(given);
+    return {
+      key: toBytes('key', key, 1, 1024), value: toBytes('value', value, 0, 8 << 20), own: protocolOptions(method, { context }),
+    };
+  }
+  if (method === 'get' || !Array.isArray(given)) return { key: toBytes('key', given, 1, 1024), own: {} };
+  return { key: toBytes('key', given[0], 1, 1024), own: protocolOptions(method, { context: given[1] }) };
+}
+
+/** @param {Item[]} items */
+function* slices(items) {
+  for (let first = 0, end = 0; first < items.length; first = end) {
+    for (let bytes = 0; end < items.length && end - first < SLICE_KEYS && bytes < SLICE_BYTES; end++) {
+      bytes += items[end].value?.length ?? 0;
+    }
+    yield items.slice(first, end);
+  }
+}
+
+/** @param {any[]} results @param {boolean} writes */
+function throwIfFailed(results, writes) {
+  const errors = results.filter((each) => each instanceof ShoalError);
+  if (errors.length === 0) return;
+  const { code, message, details } = errors[0];
+  const mayApply = writes && (errors.length < results.length || errors.some((each) => each.mayApply));
+  throw Object.assign(
+    errorOf(code, `${errors.length} of ${results.length} keys failed; the first: ${message}`, details), { results, mayApply });
+}
+
+/**
+ * @param {(names: [Data, Data], options: Options) => Request} newRequest
+ * @param {'get' | 'put' | 'delete'} method @param {Data} bucket @param {Iterable<any>} given @param {Options} [options]
+ * @returns {Promise<any[]>}
+ */
+export async function many(newRequest, method, bucket, given, options) {
+  const name = toBytes('bucket', bucket, 1, 255);
+  const shared = protocolOptions(`${method}Many`, options);
+  const withContext = splitOptions(shared)[1]; // nothing is read then
+  const items = several(given).map((each) => itemOf(method, each));
+  checkTimeout(shared.timeout_ms ?? 1);
+  const run = (/** @type {Item} */ { key, value, own }) => {
+    const request = newRequest([name, key], 'context' in own ? { ...withContext, ...own } : { ...shared });
+    request.batched = true;
+    return (value ? request.put(value) : method === 'get' ? request.get() : request.delete()).catch((error) => error);
+  };
+  /** @type {any[]} */
+  const results = [];
+  for (const slice of slices(items)) {
+    const hopeless = results.length >= SLICE_KEYS && results.slice(-SLICE_KEYS).every((each) => each instanceof ShoalError);
+    results.push(...hopeless ? Array(slice.length).fill(errorOf('not_sent', 'a thousand keys before this one have failed'))
+      : await Promise.all(slice.map(run)));
+  }
+  throwIfFailed(results, method !== 'get');
+  return results;
+}

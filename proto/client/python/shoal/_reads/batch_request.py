@@ -1,0 +1,225 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A request for up to a thousand keys. It sends a batch to each owner. A key that fails there, or
+cannot go in a batch, goes on as a request of its own, under the usual rules. It does no I/O."""
+import itertools
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from .._cluster import Cluster
+from .._errors import ShoalError, error_of
+from .._options import Options, split_options
+from .._request import REPEATABLE, Call, Plan, Request
+from .._types import Answer
+
+_BATCH_BYTES_MAX, _ELEMENT_BYTES_MAX = 256 << 10, 64 << 10
+_turns = itertools.count()  # spreads reads over the owners
+
+
+@dataclass(slots=True)
+class Write:
+    key: bytes
+    value: bytes | None  # None: a delete
+    context: bytes | None = None
+    request_id: bytes = b''
+    may_apply: bool = False  # an attempt may have been applied
+
+    @property
+    def size(self) -> int:
+        return len(self.key) + len(self.value or b'') + len(self.context or b'')
+
+    def element(self) -> tuple[object, ...]:
+        options = {'request_id': self.request_id}
+        if self.context:
+            options['context'] = self.context
+        return (self.key, options) if self.value is None else (self.key, self.value, options)
+
+
+class _Batch(Request):
+    """One call of get_many, put_many or delete_many. Its outcome has an answer for each key."""
+    indexes: list[int]  # of its keys, in the whole request
+    preferred: list[str]
+
+    def send(self, bucket: bytes, elements: list[Any], share: float) -> '_Batch':
+        self.needs, self._share = f'{self.method}_many', share
+        self.plan = self._send((self.needs, (bucket, elements), self._options))
+        return self
+
+    def owners(self) -> list[str]:
+        return self.preferred
+
+    def begin(self, call: Call | None) -> None:
+        super().begin(call)
+        self.writes = self.method != 'get'
+
+    def _send(self, call: Call) -> Plan[list[Answer]]:
+        results: list[Answer] = (yield call)['results']
+        if len(results) != len(self.indexes):
+            raise ValueError('a batch has the wrong number of results')
+        layout = self._cluster.layout
+        if layout and results[0].get('layout', layout.digest) != layout.digest:
+            self._cluster.doubt_layout()
+        return results
+
+    def answers(self) -> list[Answer | ShoalError]:
+        if isinstance(self.outcome, ShoalError):
+            return [self.outcome] * len(self.indexes)
+        return [self._error(*each['error'][:3]) if 'error' in each else each for each in self.outcome]
+
+    def _error(self, code: str, message: str, details: Answer) -> ShoalError:
+        error = error_of(code, message, dict(details or ()))
+        error.may_apply = self.writes and (
+            self._retry or code == 'unknown' or error.details.get('may_apply') is not False)
+        return error
+
+
+def _goes_on_alone(error: ShoalError, batch: _Batch) -> bool:
+    """A batch that failed as a whole has had all its attempts, unless its node was too old."""
+    if error is batch.outcome:
+        return error.code == 'unknown_method'
+    return error.code in REPEATABLE or 'batch_answer_bytes' in error.details
+
+
+class Many(Request):
+    """Its outcome has a result or an error for each key."""
+
+    def __init__(self, cluster: Cluster, method: str, bucket: bytes, options: Options, timeout_ms: int,
+                 now: float) -> None:
+        super().__init__(cluster, method, options, timeout_ms, now)
+        self._bucket = bucket
+        self._results: list[Any] = []
+        self._alone: dict[int, Request] = {}  # by index; they run beside the next batches
+
+    def get_all(self, keys: list[bytes]) -> 'Many':
+        self.plan = self._get_all(keys)
+        return self
+
+    def write_all(self, writes: list[Write]) -> 'Many':
+        self.plan = self._write_all(writes)
+        return self
+
+    def _get_all(self, keys: list[bytes]) -> Plan[list[Any]]:
+        self._results = [None] * len(keys)
+        if not self._cluster.layout:
+            yield None
+        batches = self._read_batches(keys, range(len(keys)), self._options, 1)
+        yield from self._run(batches)
+        self._take(batches, self.read, lambda index, _: self._part(Request, 'get', self._options).get(
+            self._bucket, keys[index]))
+        yield from self._run([])
+        return self._results
+
+    def _write_all(self, writes: list[Write]) -> Plan[list[Any]]:
+        def again(index: int, error: ShoalError) -> Request:
+            writes[index].may_apply = error.may_apply
+            return self._single_write(writes[index], options)
+
+        self._results = [None] * len(writes)
+        yield None  # until the layout and the bucket's defaults are known
+        options = self._options
+        for index, write in enumerate(writes):
+            if write.size > _ELEMENT_BYTES_MAX or write.context == b'':
+                self._alone[index] = self._single_write(write, options)
+        together = [index for index in range(len(writes)) if index not in self._alone]
+        self.may_apply = True
+        batches = []
+        if self.method == 'delete_many' or options.get('overwrite'):
+            blind = [index for index in together if not writes[index].context]
+            if options.get('lww', self._bucket in self._cluster.lww_buckets):
+                batches = self._write_batches(writes, blind, options)
+                together = [index for index in together if writes[index].context]
+            else:
+                failed = yield from self._read_contexts(writes, blind)
+                together = [index for index in together if index not in failed]
+            batches += self._write_batches(writes, together, split_options(options)[1])
+        else:
+            batches = self._write_batches(writes, together, options)
+        yield from self._run(batches)
+        self._take(batches, self.written, again)
+        yield from self._run([])
+        return self._results
+
+    def _read_contexts(self, writes: list[Write], indexes: list[int]) -> Plan[set[int]]:
+        """Fixes what the writes replace, as single ones do. Returns those that begin anew, alone."""
+        options = {**split_options(self._options)[0], 'head': True, 'notfound_ok': self.method == 'put_many'}
+        batches = self._read_batches([write.key for write in writes], indexes, options, 0.5)
+        yield from self._run(batches)
+        for batch in batches:
+            for index, answer in zip(batch.indexes, batch.answers()):
+                if isinstance(answer, ShoalError) or not answer['context']:
+                    self._alone[index] = self._single_write(writes[index], self._options)
+                else:
+                    writes[index].context = answer['context']
+        return set(self._alone)
+
+    def _run(self, batches: list[_Batch]) -> Plan[None]:
+        """Runs them and the single requests side by side."""
+        alone, self._alone = self._alone, {}
+        self.parts = [*batches, *alone.values()]
+        if self.parts:
+            yield None
+        for index, single in alone.items():
+            self._results[index] = single.outcome
+
+    def _take(self, batches: list[_Batch], result_of: Callable[[Answer], object],
+              again: Callable[[int, ShoalError], Request]) -> None:
+        for batch in batches:
+            for index, answer in zip(batch.indexes, batch.answers()):
+                if not isinstance(answer, ShoalError):
+                    self._results[index] = result_of(answer)
+                elif _goes_on_alone(answer, batch):
+                    self._alone[index] = again(index, answer)
+                else:
+                    self._results[index] = answer
+
+    def _part(self, kind: type[Request], method: str, options: Options) -> Request:
+        part = kind(self._cluster, method, dict(options), self._timeout_ms, self.submitted)
+        part._after_us = self._after_us
+        return part
+
+    def _batch(self, method: str, options: Options, indexes: list[int], preferred: list[str]) -> _Batch:
+        batch = self._part(_Batch, method, options)
+        assert isinstance(batch, _Batch)
+        batch.indexes, batch.preferred = indexes, preferred
+        return batch
+
+    def _single_write(self, write: Write, options: Options) -> Request:
+        if write.context is not None:
+            options = {**split_options(options)[1], 'context': write.context}
+        single = self._part(Request, self.method.removesuffix('_many'), {**options, 'retry': write.may_apply})
+        if write.value is None:
+            return single.delete(self._bucket, write.key, write.request_id)
+        return single.put(self._bucket, write.key, write.value, write.request_id)
+
+    def _read_batches(self, keys: list[bytes], indexes: Iterable[int], options: Options,
+                      share: float) -> list[_Batch]:
+        """A key joins the batch of any of its owners, so that there are few batches."""
+        layout, turn = self._cluster.layout, next(_turns)
+        assert layout
+        groups: dict[str, list[int]] = {}
+        if layout.owners_of_all:
+            groups[''] = list(indexes)
+        for index in () if groups else indexes:
+            owners = layout.owners(self._bucket, keys[index])
+            owner = next(filter(groups.__contains__, owners), owners[turn % len(owners)])
+            groups.setdefault(owner, []).append(index)
+        return [self._batch('get', options, group, layout.owners_of_all or [owner])
+                .send(self._bucket, [keys[index] for index in group], share)
+                for owner, group in groups.items() if group]
+
+    def _write_batches(self, writes: list[Write], indexes: list[int], options: Options) -> list[_Batch]:
+        """A write goes to its first owner, as a single one does."""
+        layout, method = self._cluster.layout, self.method.removesuffix('_many')
+        assert layout
+        batches: list[_Batch] = []
+        filling: dict[str, tuple[_Batch | None, int]] = {}  # by owner, with its bytes
+        for index in indexes:
+            owners = layout.owners(self._bucket, writes[index].key)
+            batch, size = filling.get(owners[0], (None, 0))
+            if not batch or size >= _BATCH_BYTES_MAX:
+                batch, size = self._batch(method, options, [], owners), 0
+                batches.append(batch)
+            batch.indexes.append(index)
+            filling[owners[0]] = batch, size + writes[index].size
+        return [batch.send(self._bucket, [writes[index].element() for index in batch.indexes], 1)
+                for batch in batches]

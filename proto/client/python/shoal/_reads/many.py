@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""get_many, put_many and delete_many of both clients. They check all arguments, and then work through
+the keys in slices, each with a timeout of its own."""
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from .._errors import ShoalError, error_of
+from .._options import check_options, to_bytes
+from .._steps import Steps
+from .._system import new_request_id, now
+from .._types import Data, Deletes, Puts, Read, Written
+from .batch_request import Many, Write
+
+if TYPE_CHECKING:
+    from .._base import BaseClient
+
+_SLICE_KEYS, _SLICE_BYTES = 1000, 8 << 20
+T = TypeVar('T')
+
+
+def get_many(client: 'BaseClient', bucket: Data, keys: Iterable[Data],
+             options: Mapping[str, object]) -> Steps[list[Read]]:
+    names = [to_bytes('key', key, 1, 1024) for key in _several(keys)]
+    slices = (names[first:first + _SLICE_KEYS] for first in range(0, len(names), _SLICE_KEYS))
+    return _run(_maker(client, 'get_many', bucket, options), Many.get_all, slices)
+
+
+def put_many(client: 'BaseClient', bucket: Data, items: Puts[Data],
+             options: Mapping[str, object]) -> Steps[list[Written]]:
+    writes = [Write(to_bytes('key', key, 1, 1024), to_bytes('value', value, 0, 8 << 20),
+                    None if context is None else _context(context))
+              for key, value, context in triples(items)]
+    return _run(_maker(client, 'put_many', bucket, options), Many.write_all, _slices(writes))
+
+
+def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
+                options: Mapping[str, object]) -> Steps[list[Written]]:
+    writes = []
+    for each in _several(keys):
+        # A context of None is refused: that delete would remove values that nobody has read.
+        key, context = (each[0], _context(each[1])) if isinstance(each, tuple) else (each, None)
+        writes.append(Write(to_bytes('key', key, 1, 1024), None, context))
+    return _run(_maker(client, 'delete_many', bucket, options), Many.write_all, _slices(writes))
+
+
+def triples(items: Puts[T]) -> Iterator[tuple[Data, T, bytes | None]]:
+    """Key, value and context."""
+    rows: Iterable[Any] = items.items() if isinstance(items, Mapping) else _several(items)
+    for row in rows:
+        if not isinstance(row, (tuple, list)) or not 2 <= len(row) <= 3:
+            raise TypeError('an item must be (key, value) or (key, value, context)')
+        yield row[0], row[1], row[2] if len(row) == 3 else None
+
+
+def _several(keys: Iterable[T]) -> Iterable[T]:
+    if isinstance(keys, (str, bytes, bytearray, memoryview)):
+        raise TypeError(f'give a list of keys or items, not one {type(keys).__name__}')
+    return keys
+
+
+def _context(context: object) -> bytes:
+    if not isinstance(context, bytes):
+        raise TypeError(f'a context cannot be {type(context).__name__}')
+    return to_bytes('context', context, 0, 1 << 19)
+
+
+def _maker(client: 'BaseClient', method: str, bucket: Data,
+           options: Mapping[str, object]) -> Callable[[], Many]:
+    def make() -> Many:
+        client._notice_fork()
+        return Many(client._cluster, method, name, dict(checked), client._timeout_ms, now())
+
+    name, checked = to_bytes('bucket', bucket, 1, 255), check_options(method, options)
+    return make
+
+
+def _slices(writes: list[Write]) -> Iterator[list[Write]]:
+    """Draws the request ids late, because they hold the time."""
+    piece: list[Write] = []
+    size = 0
+    for write in writes:
+        if len(piece) == _SLICE_KEYS or size >= _SLICE_BYTES:
+            yield piece
+            piece, size = [], 0
+        write.request_id = new_request_id()
+        piece.append(write)
+        size += write.size
+    if piece:
+        yield piece
+
+
+def _run(make: Callable[[], Many], begin: Callable[[Many, list[T]], Many],
+         slices: Iterable[list[T]]) -> Steps[list[Any]]:
+    results: list[Any] = []
+    unsent = None
+    for piece in slices:
+        if unsent:
+            results += [unsent] * len(piece)
+            continue
+        request = begin(make(), piece)
+        try:
+            results += yield request
+        except ShoalError as error:
+            results += [error] * len(piece)
+        if len(results) >= _SLICE_KEYS and all(isinstance(it, ShoalError) for it in results[-_SLICE_KEYS:]):
+            unsent = error_of('not_sent', 'a thousand keys before this one have failed')
+    if errors := [each for each in results if isinstance(each, ShoalError)]:
+        first = errors[0]
+        message = f'{len(errors)} of {len(results)} keys failed; the first: {first.message}'
+        whole = error_of(first.code, message, first.details)
+        whole.results = results
+        whole.may_apply = any(isinstance(each, Written) for each in results) or any(
+            each.may_apply for each in errors)
+        raise whole
+    return results
