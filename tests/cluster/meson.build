@@ -15,6 +15,7 @@ cluster_tests = {
   'admin': 'the admin port tells what is',
   'alerts': 'each alert fires when it should',
   'auth': 'clients do what their tokens allow',
+  'batches': 'many keys go in one request',
   'build_scripts': 'a release build is configured right',
   'caught_up': 'a node says when it has caught up',
   'client_faults': 'the clients outlast names and networks',

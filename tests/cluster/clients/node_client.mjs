@@ -41,7 +41,7 @@ createInterface(process.stdin).on('line', async (line) => {
     const [target, name] = method.startsWith('registers.') ? [db.registers, method.split('.')[1]] : [db, method];
     const result = ['list', 'next'].includes(method) ? listing.next() : target[name](...args);
     say(id, 'done', method === 'ping' ? { answered: await result } : await result ?? {});
-  } catch ({ name, message, code, mayApply }) {
-    say(id, 'failed', { name, message, code, may_apply: mayApply });
+  } catch ({ name, message, code, mayApply, results }) {
+    say(id, 'failed', { name, message, code, may_apply: mayApply, results });
   }
 });

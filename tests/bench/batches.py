@@ -1,0 +1,91 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Batches of 100 keys beside single requests, and beside redis's MGET: `tests/bench/run batches`.
+
+The first rows show the CPU time of three nodes for a key. Single requests go 16 at a time on each
+connection: on the 51 connections of speed.py, and on one to each node. Batches keep as many keys under
+way, but at least 100. The last row is the time that a Python program waits for 100 keys. Each pair
+takes turns, and a row shows the medians of its rounds."""
+import argparse
+import os
+import statistics
+import subprocess
+import tempfile
+import time
+
+import redis
+
+import clients
+import speed
+from clients import KEYS, VALUE, shoal
+from harness.cluster import SHOAL, Cluster, free_port
+from redis_peer import PROGRAM
+
+BATCH = 100
+
+
+def show(name, ours, theirs, unit):
+    ours, theirs = statistics.median(ours), statistics.median(theirs)
+    print(f'| {name} | {ours:.1f} {unit} | {theirs:.1f} {unit} | {ours / theirs:.2f} |', flush=True)
+
+
+def compare_cpu(nodes, connections, arguments):
+    system = speed.System([node.pid for node in nodes], SHOAL, [node.client_port for node in nodes],
+                          [f'--connections={connections}', f'--bucket=bench{connections}'])
+    common = f'--keys {arguments.keys} --value-size {len(VALUE)} --bucket bench{connections} --depth 16'
+    try:
+        system.run(f'--mode insert --requests {arguments.keys} --batch {BATCH} {common}')
+        for name, mode in ('get', 'get'), ('put', 'update'):
+            line = f'--mode {mode} --seconds {arguments.seconds} {common}'
+            rounds = [(system.run(f'{line} --batch {BATCH}')['cpu'], system.run(line)['cpu'])
+                      for _ in range(arguments.rounds)]
+            show(f'CPU a {name}, beside single ones on {3 * connections} connections', *zip(*rounds), 'us')
+    finally:
+        system.end()
+
+
+def compare_python(node, port, rounds):
+    def ours(keys):
+        assert [read.values[0] for read in db.get_many('b', keys)] == [VALUE] * BATCH
+
+    def theirs(keys):
+        assert peer.mget(keys) == [VALUE] * BATCH
+
+    def measure(fetch):
+        begun = time.perf_counter()
+        for first in range(0, len(KEYS), BATCH):
+            fetch(KEYS[first:first + BATCH])
+        return (time.perf_counter() - begun) * BATCH / len(KEYS) * 1e6
+
+    clients.fill(node, port)
+    with shoal.Client(node.address) as db, redis.Redis('127.0.0.1', port) as peer:
+        times = [(measure(ours), measure(theirs)) for _ in range(3 * rounds + 1)][1:]
+    parser = 'with' if redis.utils.HIREDIS_AVAILABLE else 'without'
+    show(f'{BATCH} keys from Python, beside MGET {parser} hiredis', *zip(*times), 'us')
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('--keys', type=int, default=100000)
+    parser.add_argument('--rounds', type=int, default=3)
+    parser.add_argument('--seconds', type=int, default=1)
+    arguments, port = parser.parse_args(), free_port()
+    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory, subprocess.Popen(
+            ['redis-server', '--bind', '127.0.0.1', '--port', str(port), '--save', ''],
+            executable=PROGRAM, cwd=directory, stdout=subprocess.DEVNULL) as server:
+        cluster = Cluster(directory)
+        try:
+            nodes = cluster.start('abc', loops=1, segment_bytes='64 MiB')
+            print('| | batches | beside | ratio |\n|---|---|---|---|')
+            for connections in speed.CONNECTIONS, 1:
+                compare_cpu(nodes, connections, arguments)
+            compare_python(nodes[0], port, arguments.rounds)
+            print(f'load average {os.getloadavg()[0]:.1f}')
+        finally:
+            server.kill()
+            faults = cluster.end()
+        assert not faults, faults
+
+
+if __name__ == '__main__':
+    main()

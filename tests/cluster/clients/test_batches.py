@@ -1,0 +1,261 @@
+# SPDX-License-Identifier: Apache-2.0
+"""get_many, put_many and delete_many: on the wire, in Python and Node.js, and in the tool."""
+import asyncio
+import json
+import types
+
+from clients import test_auth, test_node_client
+from clients.test_python_client import shoal as python
+from clients.test_python_registers import Awaiting
+from harness.client_rules import behind_proxies, fails
+from harness.cluster import free_port, refused, run, shoal, wait_whole
+from harness.proxy import WITHHOLD
+from operations.test_admin import metrics
+from operations.test_loops import started
+
+KEYS = [f'k{number}' for number in range(1000)]
+MIB = 1 << 20
+PATIENT = {'timeout_ms': 30000}
+
+
+def results(client, method, *params):
+    return client.call(method, *params)['results']
+
+
+def codes(answers):
+    return [each['error'][0] if 'error' in each else 'ok' for each in answers]
+
+
+def check_answers(one, other):
+    done = results(one, 'put_many', 'b', [[key, key] for key in KEYS], {'w': 'all', **PATIENT})
+    assert [each['acks']['owners'] for each in done] == [3] * 1000
+    seen = results(other, 'get_many', 'b', KEYS[:999] + ['absent'], PATIENT)
+    assert [each['values'] for each in seen] == [[key.encode()] for key in KEYS[:999]] + [[]]
+    assert seen[0].keys() == other.call('get', 'b', 'k0').keys()
+    assert results(one, 'get_many', 'b', []) == []
+
+    repeated = ['once', 'v', {'request_id': b'0123456789abcdef'}]
+    results(one, 'put_many', 'b', [repeated], {'w': 'all'})
+    assert results(other, 'put_many', 'b', [repeated], {'retry': True})[0]['siblings'] == 1
+    done = results(one, 'put_many', 'b', [
+        ['k0', 'new', {'context': seen[0]['context']}], ['k1', 'new', {'context': seen[0]['context']}],
+        ['k2', 'x' * (MIB + 1)], 'k3', ['k4', 'v', {'w': 2}], ['', 'v'], ['k5', 'v', {'force': True}],
+        ['k6', 'v', 7], ['k7', 'sibling', None]], {'w': 'all'})
+    assert codes(done) == ['ok', 'bad_request', 'too_large'] + ['bad_request'] * 5 + ['ok']
+    assert [done[0]['siblings'], done[-1]['siblings'], done[2]['error'][2]['may_apply']] == [1, 2, False]
+    done = results(other, 'delete_many', 'b', ['k0', ['k7', {'context': seen[7]['context']}]], {'w': 'all'})
+    assert [each['siblings'] for each in done] == [0, 1]
+    one.call('change', 'b', 'counter', 'counter', {'add': 5}, {'w': 'all'})
+    assert results(one, 'get_many', 'b', ['counter'], {'typed': True})[0]['value'] == 5
+    assert codes(results(one, 'get_many', 'b', [['k1', {'wait_ms': 9, 'context': seen[1]['context']}]])) == [
+        'bad_request']
+
+
+def check_limits(client):
+    for count in 1001, 100000:
+        refused('too_large', 'may have 1000 keys', client.call, 'get_many', 'b', ['k'] * count)
+    refused('bad_request', 'for one key', client.call, 'delete_many', 'b', ['k'], {'context': b'x'})
+    refused('bad_request', 'no meaning for get_many', client.call, 'get_many', 'b', ['k'], {'w': 1})
+    refused('bad_request', 'must be an array', client.call, 'get_many', 'b', 'k')
+    assert codes(results(client, 'put_many', 'large', [[key, bytes(MIB)] for key in KEYS[:2]])) == ['ok'] * 2
+    seen = results(client, 'get_many', 'large', KEYS[:2] * 500, PATIENT)
+    assert codes(seen).count('ok') == 15 and codes(seen).count('too_large') == 985
+    assert '16 MiB' in seen[-1]['error'][1]
+    client.call('change', 'large', 'set', 'set', {'add': KEYS[:200]}, {'w': 'all'})
+    seen = results(client, 'get_many', 'large', ['set'] * 1000, {'typed': True, **PATIENT})
+    assert 400 < codes(seen).count('ok') < 500
+
+
+def test_each_key_gets_the_usual_answer_on_any_node_and_loop(cluster):
+    nodes = started(cluster, [2, 1, 1, 2])
+    with nodes[0].connect() as one, nodes[1].connect() as other:
+        check_answers(one, other)
+        check_limits(one)
+        for node in nodes[1:]:
+            node.pause()
+        begun = one.call('ping', {'clock': True})['clock_ms']
+    with nodes[0].connect() as fresh:  # a new client may begin only a few requests at a time
+        seen = results(fresh, 'get_many', 'b', KEYS, {'timeout_ms': 200, 'r': 'all'})
+        assert 'ok' not in codes(seen) and fresh.call('ping', {'clock': True})['clock_ms'] < begun + 5000
+
+
+def test_a_peer_gets_one_send_for_a_batch(cluster):
+    def sends(method, keys, options):
+        """The least of several attempts, because pings and repair send too."""
+        counts = []
+        for _ in range(10):
+            before = [metrics(node)['shoal_peer_sends_total'] for node in nodes]
+            assert codes(results(nodes[0], method, 'b', keys, options)) == ['ok'] * len(keys)
+            counts.append([metrics(node)['shoal_peer_sends_total'] - was for node, was in zip(nodes, before)])
+        return [min(each) for each in zip(*counts)]
+
+    nodes = cluster.add_group('abc', loops=1)
+    for node in nodes:
+        node.admin_port = free_port()
+        node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
+        node.start()
+    wait_whole(nodes)
+    assert sends('put_many', [[key, 'v' * 100] for key in KEYS[:100]], {'w': 'all', 'lww': True}) == [2, 1, 1]
+    assert sends('get_many', KEYS[:100], {'r': 'all'}) == [2, 1, 1]
+    counted = metrics(nodes[0])
+    assert counted['shoal_requests_total{method="get_many",code="ok"}'] == 10
+    assert counted['shoal_requests_total{method="get",code="ok"}'] == 1000
+    assert nodes[0].call('top')['keys']
+
+
+def test_tokens_hold_for_batches(cluster):
+    (node,), tokens = test_auth.start(cluster, 'a')
+    with tokens.connect(node, 'reader') as reader, tokens.connect(node, 'app') as app:
+        assert codes(results(reader, 'get_many', 'b', ['k'])) == ['ok']
+        error = test_auth.needs('write', reader.call, 'put_many', 'b', [['k', 'v']])
+        assert error.details['may_apply'] is False
+        test_auth.needs('write', reader.call, 'delete_many', 'b', ['k'])
+        test_auth.needs('bucket', app.call, 'get_many', 'b', ['k'])
+        test_auth.needs('admin', app.call, 'put_many', 'carts.a', [['k', 'v']], {'force': True})
+        assert codes(results(app, 'put_many', 'carts.a', [['k', 'v', {'force': True}], ['k', 'v']])) == [
+            'bad_request', 'ok']
+
+
+def fields(each):
+    """Node.js gives maps."""
+    return types.SimpleNamespace(**each) if isinstance(each, dict) else each
+
+
+def values(reads):
+    return [sorted(fields(each).values) for each in reads]
+
+
+def heard(proxies, method):
+    return [params for proxy in proxies for params in proxy.heard(method)]
+
+
+def forget(proxies, **faults):
+    for proxy in proxies:
+        proxy.requests.clear()
+        proxy.faults = dict(faults)
+
+
+def check_calls(db, b, proxies):
+    keys = [f'k{number}' for number in range(1100)]
+    assert db.get_many(b, []) == []
+    db.put_many(b, [(key, 'old') for key in keys])
+    db.put_many(b, [(key, key) for key in keys], overwrite=True)
+    seen = db.get_many(b, keys + ['absent'])
+    assert values(seen) == [[key.encode()] for key in keys] + [[]]
+    assert not heard(proxies, 'get') and not heard(proxies, 'put') and len(heard(proxies, 'put_many')) < 60
+    assert not any('overwrite' in params[-1] for params in heard(proxies, 'put_many'))
+    contexts = [fields(each).context for each in seen]
+    error = fails('TooLarge', '2 of 4 keys failed', db.put_many, b, [
+        ('k0', 'new', contexts[0]), ('k1', bytes(MIB + 1)), ('k2', 'new', contexts[0]), ('k3', 'sibling')])
+    assert error.may_apply and [getattr(fields(each), 'code', 'ok') for each in error.results] == [
+        'ok', 'too_large', 'bad_request', 'ok']
+    db.delete_many(b, ['k1', ('k3', contexts[3]), ('k4', b''), 'absent'])
+    assert values(db.get_many(b, keys[:5])) == [[b'new'], [], [b'k2'], [b'sibling'], [b'k4']]
+    db.put_many('latest', [('k', b)], overwrite=True)
+    assert values(db.get_many('latest', ['k'])) == [[b.encode()]]
+    fails('TypeError', 'keys', db.get_many, b, 'k0')
+    fails('TypeError', 'context', db.delete_many, b, [('k0', None)])
+    fails('BadRequest', 'key has 0', db.put_many, b, [('k0', 'never'), ('', 'v')])
+    error = fails('BadRequest', '`r`', db.get_many, b, keys, r=9)
+    assert not error.may_apply and fields(error.results[-1]).code == 'not_sent'
+    assert [fields(each).sizes for each in db.get_many(b, ['k0'], head=True)] == [[3]]
+
+
+def check_repeats(db, b, proxies):
+    """Only what failed is sent again, and under its request id."""
+    forget(proxies)
+    proxies[0].faults = {'put_many': WITHHOLD}
+    db.put_many(b, [(f'r{number}', 'v') for number in range(60)])
+    lost = [element for params in proxies[0].heard('put_many') for element in params[1]]
+    sent = [(element, params) for params in heard(proxies[1:], 'put_many') for element in params[1]]
+    ids = {element[0]: element[2]['request_id'] for element in lost}
+    assert 0 < len(ids) < 60 and len(sent) == 60
+    for (key, _, options), params in sent:
+        assert key not in ids or (options['request_id'] == ids[key] and
+                                  (options.get('retry') or params[2]['retry']))
+
+    forget(proxies)
+    for proxy in proxies:
+        proxy.failing = {b'r7': ['unknown', 'lost', {'may_apply': True}]}
+    db.put_many(b, [(f'r{number}', 'w') for number in range(10)])
+    attempts = [element for params in heard(proxies, 'put_many') for element in params[1]]
+    attempts += [params[1:] for params in heard(proxies, 'put')]
+    again = [each for each in attempts if each[0] == b'r7']
+    assert len(attempts) == 9 + len(again) and any(each[2].get('retry') for each in again)
+    assert len({each[2]['request_id'] for each in again}) == 1
+    assert values(db.get_many(b, ['r7'])) == [[b'v', b'w']]
+    for proxy in proxies:
+        proxy.failing = {}
+
+
+def check_library(connect, name, proxies):
+    addresses = ','.join(proxy.address for proxy in proxies)
+    forget(proxies)
+    with connect(addresses) as db:
+        check_calls(db, name, proxies)
+        check_repeats(db, name, proxies)
+    for proxy in proxies:  # as older nodes, which close the connection on so many values
+        proxy.hidden = ['methods']
+    forget(proxies)
+    with connect(addresses) as db:
+        db.put_many(name, [(key, 'older') for key in KEYS[:20]], overwrite=True)
+        assert values(db.get_many(name, KEYS[:20])) == [[b'older']] * 20
+    assert not heard(proxies, 'get_many') and not heard(proxies, 'put_many')
+    for proxy in proxies:
+        proxy.hidden = ()
+
+
+def check_python_only(proxies):
+    with asyncio.Runner() as runner:
+        client = python.AsyncClient(proxies[0].address, **PATIENT)
+        forget(proxies)
+        check_calls(Awaiting(runner, client), 'asyncio', proxies)
+        runner.run(client.close())
+    with python.Client(proxies[0].address, **PATIENT) as db:
+        people = db.bucket('people', codec=json, overwrite=True, r=2)
+        people.put_many({'ann': {'age': 3}, 'bob': None})
+        assert values(people.get_many(['ann', 'bob'])) == [[{'age': 3}], [None]]
+        db.put('large', 'k', bytes(MIB))
+        assert [len(each.values[0]) for each in db.get_many('large', ['k'] * 17)] == [MIB] * 17
+
+
+def test_libraries_split_and_repeat_batches(cluster):
+    proxies = behind_proxies(cluster)
+    check_library(lambda nodes: python.Client(nodes, **PATIENT), 'python', proxies)
+    check_library(lambda nodes: test_node_client.Client(nodes, **PATIENT), 'node', proxies)
+    check_python_only(proxies)
+
+
+def test_the_tool_uses_batches(cluster):
+    def tool(*words, stdin='', code=0):
+        done = shoal('--node', proxy.address, '--timeout-ms', 30000, *words, stdin=stdin)
+        assert done.returncode == code, done
+        return done.stdout
+
+    proxy, = behind_proxies(cluster, 'a')
+    tool('load', 'b', '-', stdin=''.join(f'{key};v\n' for key in KEYS))
+    exported = tool('export', 'b')
+    tool('drop', 'b')
+    forget([proxy])
+    tool('import', '-', stdin=exported)
+    lines = tool('get-many', 'b', '--file', '-', stdin='\ufeff' + '\r\n'.join(KEYS + ['', 'absent']), code=1)
+    assert lines == ''.join(f'{key}\t{key};v\n' for key in KEYS)
+    assert not proxy.heard('put') and not proxy.heard('get') and len(proxy.heard('put_many')) < 250
+
+    proxy.node.call('put', 'b', 'k1', 'two\n\t\\')
+    assert sorted(tool('get-many', 'b', 'k1', code=3).splitlines()) == ['k1\tk1;v', 'k1\ttwo\\x0a\\x09\\x5c']
+    rows = [json.loads(line) for line in tool('get-many', 'b', 'k2', 'no', '--json', code=1).splitlines()]
+    assert [(row['key'], row['values']) for row in rows] == [('azI=', ['azI7dg==']), ('bm8=', [])]
+    tool('get-many', 'b', 'k2', '--r', 2, code=2)
+    tool('get-many', 'b', code=2)
+    proxy.node.call('put', 'b', 'large', b'x' * MIB)
+    assert len(tool('get-many', 'b', *['large'] * 16, '--json').splitlines()) == 16
+    proxy.failing = {b'k2': ['unknown', 'lost', {}]}
+    assert tool('get-many', 'b', 'k2', 'k3') == 'k2\tk2;v\nk3\tk3;v\n'
+    proxy.hidden = ['methods']
+    forget([proxy])
+    assert tool('get-many', 'b', 'k2') == 'k2\tk2;v\n' and not proxy.heard('get_many')
+
+
+if __name__ == '__main__':
+    run(globals())
