@@ -14,6 +14,7 @@
 # all changed nodes at once. Put these variables in deploy/.env, so that every command sees them:
 #
 #   SHOAL_PORT_1 to SHOAL_PORT_7                 the client ports, instead of 7401 to 7407
+#   SHOAL_PORT_WEST1 to SHOAL_PORT_WEST3         those of the profile `regions`, instead of 7411 to 7413
 #   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (SECURITY.md)
 #   SHOAL_TLS=required                           clients use TLS, with the profile `tls` (TLS.md)
 #
@@ -48,6 +49,12 @@ x-settings: &settings
   SHOAL_CLIENT_OPEN: "true"   # to the containers; the ports below are only published on localhost
   SHOAL_CLIENT_AUTH_FILE: ${SHOAL_CLIENT_AUTH_FILE:-}   # /etc/shoal/clients requires tokens
   SHOAL_TOKEN_FILE: /etc/shoal/compose-health.token     # for the tool, as is SHOAL_NODES
+
+x-west: &west
+  <<: *settings
+  SHOAL_REGION: west
+  SHOAL_EXPECT: ""
+  SHOAL_JOIN: "false"
 
 x-confined: &confined
   image: shoal:local
@@ -216,6 +223,50 @@ services:
     ports: ["127.0.0.1:${SHOAL_PORT_7:-7407}:${SHOAL_PORT_7:-7407}"]
     volumes: ["key:/etc/shoal:ro", "data7:/var/lib/shoal"]
 
+  # A second region. Start it, and then add it with `shoal region add`: see INSTALL.md, "Containers".
+  # While it is part of the cluster, keep COMPOSE_PROFILES=regions in .env.
+  west1:
+    <<: *node
+    profiles: [regions]
+    environment:
+      <<: *west
+      SHOAL_NAME: west1
+      SHOAL_ZONE: a
+      SHOAL_ADVERTISE_NODE: west1:7501
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_WEST1:-7411}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_WEST1:-7411}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_WEST1:-7411}
+    ports: ["127.0.0.1:${SHOAL_PORT_WEST1:-7411}:${SHOAL_PORT_WEST1:-7411}"]
+    volumes: ["key:/etc/shoal:ro", "west1:/var/lib/shoal"]
+
+  west2:
+    <<: *node
+    profiles: [regions]
+    environment:
+      <<: *west
+      SHOAL_NAME: west2
+      SHOAL_ZONE: b
+      SHOAL_ADVERTISE_NODE: west2:7501
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_WEST2:-7412}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_WEST2:-7412}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_WEST2:-7412}
+    ports: ["127.0.0.1:${SHOAL_PORT_WEST2:-7412}:${SHOAL_PORT_WEST2:-7412}"]
+    volumes: ["key:/etc/shoal:ro", "west2:/var/lib/shoal"]
+
+  west3:
+    <<: *node
+    profiles: [regions]
+    environment:
+      <<: *west
+      SHOAL_NAME: west3
+      SHOAL_ZONE: c
+      SHOAL_ADVERTISE_NODE: west3:7501
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_WEST3:-7413}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_WEST3:-7413}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_WEST3:-7413}
+    ports: ["127.0.0.1:${SHOAL_PORT_WEST3:-7413}:${SHOAL_PORT_WEST3:-7413}"]
+    volumes: ["key:/etc/shoal:ro", "west3:/var/lib/shoal"]
+
 volumes:
   key:
   data1:
@@ -225,3 +276,6 @@ volumes:
   data5:
   data6:
   data7:
+  west1:
+  west2:
+  west3:

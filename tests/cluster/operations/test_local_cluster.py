@@ -1,18 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""deploy/cluster grows and shrinks. A copy of it runs here, whose build steps do nothing."""
+"""deploy/cluster grows, shrinks and cuts regions. A copy of it runs here, whose build steps do nothing."""
 import os
 import pathlib
 import shutil
 import socket
 import subprocess
 
-from harness.cluster import SLOW_S, Client, environment, free_block, run
+from harness.cluster import SLOW_S, Client, environment, free_block, is_free, run, wait_until
+
+PORT = free_block(207)  # there is no room for a second block
 
 
-def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
-    deploy, home, port = cluster.directory / 'deploy', cluster.directory / 'my nodes', free_block(204)
-    deploy.mkdir()
-    shutil.copy(pathlib.Path(__file__).resolve().parents[3] / 'deploy/cluster', deploy)
+def copy_of_the_script(cluster, home):
+    deploy, original = cluster.directory / 'deploy', pathlib.Path(__file__).resolve().parents[3] / 'deploy'
+    shutil.copytree(original / 'local', deploy / 'local')
+    shutil.copy(original / 'cluster', deploy)
     (cluster.directory / 'build').symlink_to(os.environ['BUILD'])
     for name in 'build', 'install-packages', 'ninja':
         (deploy / name).symlink_to(shutil.which('true'))
@@ -22,9 +24,14 @@ def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
                               timeout=2 * SLOW_S, env={
                                   **environment(), 'PATH': f'{deploy}:{os.environ["PATH"]}', **variables,
                                   'CLUSTER_DIR': home, 'CLUSTER_BUILD': cluster.directory / 'build'})
-        assert done.returncode == code, done
+        assert code in (done.returncode, None), done
         return done.stdout + done.stderr
+    return script
 
+
+def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
+    home, port = cluster.directory / 'my nodes', PORT
+    script = copy_of_the_script(cluster, home)
     try:
         assert 'room for 16' in script('up 17', code=1)
         assert 'CLUSTER_DIR' in script('up --help')
@@ -46,6 +53,36 @@ def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
         script('up')
         with Client(port + 1) as client:
             assert client.call('status')['keys'] == 1 and client.call('get', 'b', 'k')['values'] == [b'v']
+    finally:
+        script('destroy')
+
+
+def test_a_region_is_cut_off_and_healed(cluster):
+    port = PORT
+    script = copy_of_the_script(cluster, cluster.directory / 'my nodes')
+
+    def routed_around():
+        with Client(port + 1) as client:
+            return {each['name'] for each in client.call('status')['members'] if each['routed_around']}
+
+    try:
+        for words, message in (('up --regions 6', 'from 2 to 5'), ('up --delay-ms 70', 'need --regions'),
+                               ('up --regions=2 --delay-ms 70ms', "not '70ms'"), ('up --regions', 'a value'),
+                               ('up 2 --regions 2', 'three nodes'), ('up 6 --regions 3', 'room for 5'),
+                               ('up --region 3', 'takes --regions'), ('cut eu', 'no cluster with regions')):
+            assert message in script(words, code=1)
+        said = script('up --regions 2 --delay-ms 20', CLUSTER_PORT=str(port))
+        assert f'in region us: export SHOAL_NODES=127.0.0.1:{port + 4},' in said, said
+        assert 'one of: eu us' in script('cut ue', code=1)
+        assert 'other regions' in script('up --regions 3', code=1)
+        wait_until('all have links', lambda: not routed_around())
+        script('cut us')
+        wait_until('the cut shows', lambda: routed_around() == {'node4', 'node5', 'node6'})
+        assert 'region us is cut off' in script('status', code=None)
+        script('heal')
+        wait_until('all have links again', lambda: not routed_around())
+        script('down')
+        assert is_free(port + 101) and 'does not run' in script('heal', code=1)
     finally:
         script('destroy')
 
