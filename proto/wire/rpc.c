@@ -307,9 +307,9 @@ void rpc_answer_begin(struct buffer *buffer, uint32_t id)
 
 static void encode_details(struct buffer *buffer, const struct rpc_details *details)
 {
-    pack_map(buffer,
-             (uint32_t)((details->needed >= 0) + (details->got >= 0) + (details->may_apply >= 0) +
-                        (details->retry_after_ms >= 0) + (details->name != NULL)));
+    pack_map(buffer, (uint32_t)((details->needed >= 0) + (details->got >= 0) +
+                                (details->may_apply >= 0) + (details->retry_after_ms >= 0) +
+                                (details->name != NULL) + (details->region != NULL)));
     if (details->needed >= 0)
         pack_entry_uint(buffer, "needed", (uint64_t)details->needed);
     if (details->got >= 0)
@@ -320,6 +320,8 @@ static void encode_details(struct buffer *buffer, const struct rpc_details *deta
         pack_entry_uint(buffer, "retry_after_ms", (uint64_t)details->retry_after_ms);
     if (details->name)
         pack_entry_uint(buffer, details->name, details->number);
+    if (details->region)
+        pack_entry_str(buffer, "region", details->region);
 }
 
 /* Up to the details, which are packed next, and then nil. */

@@ -19,13 +19,28 @@ enum {
 #define RPC_TIME_MAX (UINT64_C(1) << 53)     /* of clocks and timestamps: exact as a double */
 
 /* Quorum options hold a number, or one of these. */
-enum rpc_quorum { RPC_QUORUM_ONE = -1, RPC_QUORUM_MAJORITY = -2, RPC_QUORUM_ALL = -3 };
+enum rpc_quorum {
+    RPC_QUORUM_ONE = -1,
+    RPC_QUORUM_MAJORITY = -2,
+    RPC_QUORUM_ALL = -3,
+    RPC_QUORUM_GLOBAL = -4, /* a majority in most regions; only for `r` and `w`, like the next */
+    RPC_QUORUM_EACH = -5,   /* a majority in every region */
+    /* Numbers and the first three count only the client's region, so these are synonyms. */
+    RPC_QUORUM_LOCAL_ONE = RPC_QUORUM_ONE,
+    RPC_QUORUM_LOCAL = RPC_QUORUM_MAJORITY,
+};
 
-/* Between those and their words "one", "quorum" and "all". NULL or false: it is no such word. */
+/* Whether the quorum waits for other regions. */
+static inline bool rpc_quorum_is_wide(int32_t value)
+{
+    return value <= RPC_QUORUM_GLOBAL;
+}
+
+/* Between those and their words, such as "quorum". NULL or false: it is no such word. */
 const char *rpc_quorum_word(int32_t value);
 MUST_CHECK bool rpc_quorum_parse(struct bytes word, int32_t *ret_value);
 
-/* The number that a quorum option means for n copies. */
+/* The number that a quorum option means for the n copies of one region. */
 int32_t rpc_quorum_of(int32_t value, unsigned n);
 
 /* The type of a `change`, and what it does. The change itself stays packed, in `value`. */
@@ -121,6 +136,7 @@ struct rpc_details { /* of a failed request; fields that are RPC_UNSAID are left
     int64_t retry_after_ms;
     const char *name; /* of one more detail, whose value is `number`; NULL: there is none */
     uint64_t number;
+    const char *region; /* that has caused the failure; NULL: none has */
 };
 #define RPC_RETRY_AFTER(ms, may)                                                                   \
     ((struct rpc_details){                                                                         \

@@ -25,7 +25,13 @@ const struct rpc_option_row rpc_option_rows[RPC_OPTION_ROWS] = {
 static const struct {
     const char *name;
     enum rpc_quorum value;
-} words[] = {{"one", RPC_QUORUM_ONE}, {"quorum", RPC_QUORUM_MAJORITY}, {"all", RPC_QUORUM_ALL}};
+} words[] = {{"one", RPC_QUORUM_ONE},
+             {"quorum", RPC_QUORUM_MAJORITY},
+             {"all", RPC_QUORUM_ALL},
+             {"local_one", RPC_QUORUM_LOCAL_ONE},
+             {"local_quorum", RPC_QUORUM_LOCAL},
+             {"global_quorum", RPC_QUORUM_GLOBAL},
+             {"each_quorum", RPC_QUORUM_EACH}};
 
 const char *rpc_quorum_word(int32_t value)
 {
@@ -47,12 +53,21 @@ bool rpc_quorum_parse(struct bytes word, int32_t *ret_value)
     return false;
 }
 
+bool rpc_option_parse_word(const struct rpc_option_row *option, struct bytes word,
+                           int32_t *ret_value)
+{
+    return rpc_quorum_parse(word, ret_value) &&
+           (!rpc_quorum_is_wide(*ret_value) || rpc_option_spans_regions(option));
+}
+
 int32_t rpc_quorum_of(int32_t value, unsigned n)
 {
     switch (value) {
     case RPC_QUORUM_ONE:
         return 1;
     case RPC_QUORUM_MAJORITY:
+    case RPC_QUORUM_GLOBAL:
+    case RPC_QUORUM_EACH:
         return (int32_t)n / 2 + 1;
     case RPC_QUORUM_ALL:
         return (int32_t)n;
@@ -138,9 +153,13 @@ const struct rpc_option_row *rpc_option_find(struct bytes name)
 static int decode_number(const struct rpc_option_row *option, const struct packed *value,
                          uint64_t *ret_number, struct rpc_refusal *ret_refusal)
 {
-    const char *or_word =
-        option->type == OPTION_QUORUM ? ", or \"one\", \"quorum\" or \"all\"" : "";
+    const char *or_word = "";
 
+    if (rpc_option_spans_regions(option))
+        or_word = ", or \"one\", \"quorum\", \"all\", \"local_one\", \"local_quorum\", "
+                  "\"global_quorum\" or \"each_quorum\"";
+    else if (option->type == OPTION_QUORUM)
+        or_word = ", or \"one\", \"quorum\" or \"all\"";
     *ret_number = value->number;
     if (value->type == PACKED_UINT && value->number >= option->min && value->number <= option->max)
         return 0;
@@ -232,7 +251,7 @@ static int decode_value(const struct rpc_option_row *option, const struct packed
     case OPTION_ID:
         return decode_id(option, value, field, ret_refusal);
     case OPTION_QUORUM:
-        if (packed_is_bytes(value) && rpc_quorum_parse(value->bytes, field))
+        if (packed_is_bytes(value) && rpc_option_parse_word(option, value->bytes, field))
             return 0;
         break;
     case OPTION_COPIES:
@@ -357,6 +376,11 @@ static int check_combination(const struct rpc_options *options, enum rpc_method 
 {
     if ((options->set & (RPC_OPTION_VERSION | RPC_OPTION_WAIT_MS)) == RPC_OPTION_VERSION)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'version' needs 'wait_ms'");
+    if (rpc_quorum_is_wide(options->r) && !rpc_method_is(method, RPC_ON_KEY)) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "'%s' reads only this region, so option 'r' cannot be \"%s\"",
+                          rpc_method_text(method), rpc_quorum_word(options->r));
+    }
     if (options->deleted && !options->registers)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'deleted' needs 'registers'");
     if (options->registers && options->set & (RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW)) {

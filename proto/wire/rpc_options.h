@@ -39,3 +39,13 @@ uint64_t rpc_options_per_bucket(void);
 int64_t rpc_option_number(const struct rpc_option_row *option, const struct rpc_options *options);
 void rpc_option_set_number(const struct rpc_option_row *option, struct rpc_options *options,
                            int64_t number);
+
+/* Whether the option may wait for other regions. */
+static inline bool rpc_option_spans_regions(const struct rpc_option_row *option)
+{
+    return option->bit & (RPC_OPTION_R | RPC_OPTION_W);
+}
+
+/* As rpc_quorum_parse, for the words that this option takes. */
+MUST_CHECK bool rpc_option_parse_word(const struct rpc_option_row *option, struct bytes word,
+                                      int32_t *ret_value);

@@ -21,12 +21,16 @@ static uint64_t greatest(const struct rpc_option_row *option)
 
 static const char *allowed_values(const struct rpc_option_row *option, char text[static LIST_SIZE])
 {
+    const char *words = option->type == OPTION_QUORUM ? ", one, quorum or all" : "";
+
     if (option->type == OPTION_BOOL)
         return "true or false";
     if (option->bit == RPC_OPTION_TTL_MS)
         return "a number of milliseconds up to 100 years; 0: never expires";
+    if (rpc_option_spans_regions(option))
+        words = ", one, quorum, all, local_one, local_quorum, global_quorum or each_quorum";
     (void)snprintf(text, LIST_SIZE, "a number from %" PRIu64 " to %" PRIu64 "%s", option->min,
-                   greatest(option), option->type == OPTION_QUORUM ? ", one, quorum or all" : "");
+                   greatest(option), words);
     return text;
 }
 
@@ -53,7 +57,8 @@ static bool parse_option(const struct rpc_option_row *option, const char *text,
 
     if (option->type == OPTION_BOOL)
         return value_boolean(text, field);
-    if (option->type == OPTION_QUORUM && rpc_quorum_parse(bytes_of_string(text), field))
+    if (option->type == OPTION_QUORUM &&
+        rpc_option_parse_word(option, bytes_of_string(text), field))
         return true;
     if (!value_number(text, &number) || number < option->min || number > greatest(option))
         return false;

@@ -8,6 +8,10 @@
 
 #include <cmocka.h>
 
+#define WORDS                                                                                      \
+    "\"one\", \"quorum\", \"all\", \"local_one\", \"local_quorum\", \"global_quorum\" or "         \
+    "\"each_quorum\""
+
 #define RAW(literal) bytes_of(literal, sizeof(literal) - 1)
 
 /* A request under construction, in MessagePack. */
@@ -341,12 +345,15 @@ static void test_wrong_options_are_named_with_what_was_expected(void **state)
         {"put", "r", "\x01", "option 'r' has no meaning for put without 'overwrite'"},
         {"put", "pr", "\x01", "option 'pr' has no meaning for put without 'overwrite'"},
         {"put", "w", "\xc3",
-         "option 'w' must be a number from 1 to 255, or \"one\", \"quorum\" or \"all\"; "
-         "got a boolean"},
+         "option 'w' must be a number from 1 to 255, or " WORDS "; got a boolean"},
         {"put", "w",
          "\xa4"
          "many",
-         "option 'w' must be a number from 1 to 255, or \"one\", \"quorum\" or \"all\"; "
+         "option 'w' must be a number from 1 to 255, or " WORDS "; got a string"},
+        {"put", "dw",
+         "\xab"
+         "each_quorum",
+         "option 'dw' must be a number from 0 to 255, or \"one\", \"quorum\" or \"all\"; "
          "got a string"},
         {"put", "dw", "\xff",
          "option 'dw' must be a number from 0 to 255, or \"one\", \"quorum\" or \"all\"; "
@@ -416,8 +423,7 @@ static void test_zero_is_refused_where_one_is_the_least(void **state)
     pack_map(to, 1);
     pack_str(to, "w"), pack_uint(to, 0);
     assert_refused(draft, RPC_BAD_REQUEST,
-                   "option 'w' must be a number from 1 to 255, or \"one\", \"quorum\" or "
-                   "\"all\"; got 0");
+                   "option 'w' must be a number from 1 to 255, or " WORDS "; got 0");
 }
 
 static void test_options_that_exclude_each_other_are_refused(void **state)

@@ -242,7 +242,9 @@ static void test_errors_name_where_what_and_what_is_allowed(void **state)
         {"[cluster]\nname = a", "file:2: section [cluster]: only [bucket NAME] is allowed"},
         {"[bucket  ]\nr = 1", "file:2: section [bucket  ]: only [bucket NAME] is allowed"},
         {"[bucket a]\nq = 1", "file:2: unknown key 'q' in [bucket a]: n, r, w"},
-        {"[bucket a]\nr = 8", "[bucket a] r = 8: must be a number from 1 to 7, one, quorum or all"},
+        {"[bucket a]\nr = 8", "[bucket a] r = 8: must be a number from 1 to 7, one, quorum, all, "
+                              "local_one, local_quorum, global_quorum or each_quorum"},
+        {"[bucket a]\ndw = each_quorum", "must be a number from 0 to 7, one, quorum or all"},
         {"[bucket a]\nr = 1\nr = 2", "given before"},
         {"[bucket a]\ntimeout_ms = 60001", "must be a number from 1 to 60000"},
         {"just words", "file:1: neither `key = value`"},
