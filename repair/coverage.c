@@ -14,6 +14,26 @@ static bool owns(const struct coverage *coverage, unsigned partition)
     return tree_place(coverage->layout, coverage->self, partition) >= 0;
 }
 
+static uint64_t oldest_ms_of(const struct coverage *coverage, unsigned partition, bool far_too)
+{
+    const int self = tree_place(coverage->layout, coverage->self, partition);
+    const uint16_t *owners =
+        &coverage->layout->owners[(size_t)partition * coverage->layout->owner_count];
+    uint64_t oldest_ms = UINT64_MAX;
+
+    for (int place = 0; self >= 0 && place < (int)coverage->layout->owner_count; place++) {
+        if (place != self && owners[place] != TREE_NO_OWNER &&
+            (far_too || !coverage->far[owners[place]]))
+            oldest_ms = MIN(oldest_ms, row_of(coverage, partition)[place]);
+    }
+    return oldest_ms;
+}
+
+static bool is_alone_in_region(const struct coverage *coverage, unsigned partition)
+{
+    return oldest_ms_of(coverage, partition, false) == UINT64_MAX;
+}
+
 /* Sets a flag of a partition, and keeps the count of such partitions. */
 static void set_flag(bool *flag, unsigned *count, bool value)
 {
@@ -39,9 +59,15 @@ void coverage_fini(struct coverage *coverage)
     mem_free(coverage->partitions);
 }
 
+void coverage_spoil(struct coverage *coverage, unsigned partition)
+{
+    coverage->partitions[partition].spoiled[false] = true;
+    coverage->partitions[partition].spoiled[true] = true;
+}
+
 static void forget_comparisons(struct coverage *coverage, unsigned partition)
 {
-    coverage->partitions[partition].spoiled = true;
+    coverage_spoil(coverage, partition);
     memset(row_of(coverage, partition), 0, coverage->layout->owner_count * sizeof(uint64_t));
 }
 
@@ -66,14 +92,14 @@ void coverage_away(struct coverage *coverage)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
         set_flag(&coverage->partitions[p].stale, &coverage->stale,
-                 coverage_oldest_ms(coverage, p) != UINT64_MAX);
-        coverage->partitions[p].spoiled = true;
+                 !is_alone_in_region(coverage, p));
+        coverage->partitions[p].spoiled[false] = true;
     }
 }
 
 static void complete(struct coverage *coverage, struct coverage_partition *partition)
 {
-    assert(!coverage->unsettled && !partition->spoiled); /* else it may still lack writes */
+    assert(!coverage->unsettled); /* else it may still lack writes */
     if (partition->doubted && coverage->appended)
         partition->fetched = *coverage->appended;
     set_flag(&partition->doubted, &coverage->doubted, false);
@@ -87,7 +113,7 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former, 
 {
     assert(coverage->layout->parameters.partitions == former->layout->parameters.partitions);
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        const bool alone = coverage_oldest_ms(coverage, p) == UINT64_MAX;
+        const bool alone = is_alone_in_region(coverage, p);
 
         if (former->partitions[p].recovering)
             coverage_lose(coverage, p);
@@ -103,7 +129,8 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former, 
 void coverage_expect(struct coverage *coverage, const struct layout *from)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        if (tree_place(from, coverage->self, p) < 0 && coverage_oldest_ms(coverage, p) == 0)
+        if ((!from || tree_place(from, coverage->self, p) < 0) &&
+            coverage_oldest_ms(coverage, p) == 0)
             set_flag(&coverage->partitions[p].uncopied, &coverage->uncopied, true);
     }
     coverage->incoming = coverage->uncopied;
@@ -120,17 +147,26 @@ bool coverage_settle(struct coverage *coverage)
     return true;
 }
 
-void coverage_begin(struct coverage *coverage)
+void coverage_begin(struct coverage *coverage, bool far)
 {
     assert(coverage->recovering <= coverage->owned);
+    coverage->loss_is_shared &= coverage->recovering > 0;
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++)
-        coverage->partitions[p].spoiled = false;
+        coverage->partitions[p].spoiled[far] = false;
+}
+
+/* A replaced disk should not stay useless while another region is cut off. */
+static bool has_recovered_in_region(const struct coverage *coverage, unsigned partition)
+{
+    return coverage->region_suffices && !coverage->loss_is_shared && !coverage->unsettled &&
+           oldest_ms_of(coverage, partition, false) > 0;
 }
 
 void coverage_end(struct coverage *coverage, struct tree_owner other, struct tree_range range,
                   uint64_t begun_ms)
 {
     const unsigned last = layout_partition(coverage->layout, tree_last(range));
+    const bool far = coverage->far[other.member];
 
     assert((int)range.bits <= __builtin_ctz(coverage->layout->parameters.partitions) &&
            begun_ms > 0);
@@ -138,10 +174,13 @@ void coverage_end(struct coverage *coverage, struct tree_owner other, struct tre
         struct coverage_partition *partition = &coverage->partitions[p];
         const int place = tree_place(coverage->layout, other, p);
 
-        if (place < 0 || partition->spoiled)
+        if (place < 0 || partition->spoiled[far])
             continue;
         row_of(coverage, p)[place] = begun_ms;
-        set_flag(&partition->stale, &coverage->stale, false);
+        if (!far)
+            set_flag(&partition->stale, &coverage->stale, false);
+        if (partition->recovering && has_recovered_in_region(coverage, p))
+            set_flag(&partition->recovering, &coverage->recovering, false);
         if ((partition->recovering || partition->doubted || partition->uncopied) &&
             !coverage->unsettled && coverage_oldest_ms(coverage, p) > 0)
             complete(coverage, partition);
@@ -150,14 +189,18 @@ void coverage_end(struct coverage *coverage, struct tree_owner other, struct tre
 
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition)
 {
-    const int self = tree_place(coverage->layout, coverage->self, partition);
-    const uint16_t *owners =
-        &coverage->layout->owners[(size_t)partition * coverage->layout->owner_count];
+    return oldest_ms_of(coverage, partition, true);
+}
+
+uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct tree_owner other)
+{
     uint64_t oldest_ms = UINT64_MAX;
 
-    for (int place = 0; self >= 0 && place < (int)coverage->layout->owner_count; place++) {
-        if (place != self && owners[place] != TREE_NO_OWNER)
-            oldest_ms = MIN(oldest_ms, row_of(coverage, partition)[place]);
+    for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
+        const int place = tree_place(coverage->layout, other, p);
+
+        if (place >= 0 && owns(coverage, p))
+            oldest_ms = MIN(oldest_ms, row_of(coverage, p)[place]);
     }
     return oldest_ms;
 }

@@ -3,8 +3,9 @@
  * When each partition of a loop was last compared with each of its other owners, and what follows:
  *
  *   - A partition that has lost data votes again when it was compared with every other owner since.
- *     If it has no other owner it never does.
- *   - After the node was away, a partition is stale until it was compared with one other owner.
+ *     If it has no other owner it never does. The owners in this loop's region may be enough.
+ *   - After the node was away, a partition is stale until it was compared with one other owner in
+ *     this region.
  *   - A partition that has lost data, or may be from a backup, is doubted until it was compared
  * with every other owner since. It does not vote on registers meanwhile.
  *   - A new owner has copied a partition when it has compared it with every other owner, old and
@@ -21,11 +22,15 @@ struct coverage {
     struct coverage_partition {
         uint64_t fetched; /* the store's last write when its doubt ended */
         bool recovering, doubted, stale, uncopied;
-        bool spoiled; /* the comparison under way does not count for it */
+        bool spoiled[2]; /* the comparison under way in this region, or with another, does not count
+                          */
     } * partitions;
     unsigned owned, recovering, doubted, stale, incoming, uncopied; /* partitions */
     const uint64_t *appended; /* the number of the store's last write; may be NULL */
     bool unsettled;
+    bool far[LAYOUT_MEMBERS_MAX]; /* the member is in another region */
+    bool region_suffices;         /* this region has a second copy of every acknowledged write */
+    bool loss_is_shared;          /* unless another owner in it has lost data, too */
 };
 
 void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self);
@@ -33,7 +38,7 @@ void coverage_fini(struct coverage *coverage);
 
 /* The owners have changed. Partitions that were recovering, doubted or stale stay so. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying);
-/* What this loop does not own in `from` must be copied. */
+/* What this loop does not own in `from` must be copied. NULL: everything must. */
 void coverage_expect(struct coverage *coverage, const struct layout *from);
 bool coverage_settle(struct coverage *coverage); /* false: it was settled already */
 
@@ -41,10 +46,11 @@ void coverage_lose(struct coverage *coverage, unsigned partition); /* nothing if
 void coverage_doubt(struct coverage *coverage,
                     unsigned partition); /* nor if it has no other owner */
 void coverage_away(struct coverage *coverage);
+void coverage_spoil(struct coverage *coverage, unsigned partition); /* the comparisons under way */
 
 /* A comparison begins; it ended, and this loop has all that `other` had in the range at `begun_ms`.
  */
-void coverage_begin(struct coverage *coverage);
+void coverage_begin(struct coverage *coverage, bool far);
 void coverage_end(struct coverage *coverage, struct tree_owner other, struct tree_range range,
                   uint64_t begun_ms);
 
@@ -58,3 +64,5 @@ static inline bool coverage_lacks(const struct coverage *coverage, unsigned part
 /* Of the partition's other owners, the oldest comparison. UINT64_MAX: there is nothing to compare.
  */
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition);
+/* Of the partitions that this loop shares with `other`, the oldest comparison with it. */
+uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct tree_owner other);

@@ -30,16 +30,16 @@ unsigned priority_find(struct repair *repair)
             fewest = MAX(fewest, (unsigned)repair->good_copies[p]);
     }
     for (unsigned p = 0; p < repair->owners.parameters.partitions; p++) {
-        for (unsigned i = 0; i < repair->partner_count && repair->good_copies[p] < fewest &&
+        for (unsigned i = 0; i < repair->near.partner_count && repair->good_copies[p] < fewest &&
                              coverage_lacks(&repair->coverage, p);
              i++) {
-            if (!partner_is_due(repair, &repair->partners[i]) ||
-                !may_go_first(repair, &repair->partners[i], p))
+            if (!partner_is_due(repair, &repair->near.partners[i]) ||
+                !may_go_first(repair, &repair->near.partners[i], p))
                 continue;
             found = true;
             fewest = repair->good_copies[p];
-            repair->turn = i;
-            repair->sixteenth = sixteenth_with(repair, p);
+            repair->near.turn = i;
+            repair->near.sixteenth = sixteenth_with(repair, p);
         }
     }
     return found ? fewest : UINT8_MAX;
@@ -47,17 +47,17 @@ unsigned priority_find(struct repair *repair)
 
 void priority_add(struct repair *repair, unsigned copies)
 {
-    struct partner *partner = &repair->partners[repair->turn];
+    struct partner *partner = &repair->near.partners[repair->near.turn];
     const unsigned count = repair->owners.parameters.partitions / TREE_FANOUT;
 
-    for (unsigned p = (repair->sixteenth + 1) * count; p-- > repair->sixteenth * count;) {
+    for (unsigned p = (repair->near.sixteenth + 1) * count; p-- > repair->near.sixteenth * count;) {
         const struct tree_range range = tree_partition(&repair->owners, p);
 
         if (repair->good_copies[p] != copies || !may_go_first(repair, partner, p))
             continue;
-        exchange_add(&repair->exchange, range);
-        buffer_append(&repair->first, &range, sizeof(range));
+        exchange_add(&repair->near.exchange, range);
+        buffer_append(&repair->near.first, &range, sizeof(range));
     }
-    assert(repair->first.size > 0);
-    partner->copies_done[repair->sixteenth] = (uint8_t)(copies + 1);
+    assert(repair->near.first.size > 0);
+    partner->copies_done[repair->near.sixteenth] = (uint8_t)(copies + 1);
 }

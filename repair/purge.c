@@ -113,6 +113,16 @@ static void add_partners(struct purge *purge, uint32_t *added, unsigned partitio
     }
 }
 
+/* The first owner in one region leads a partition, and the regions take turns. */
+static bool leads(const struct purge *purge, unsigned partition)
+{
+    const struct layout *layout = purge->layout;
+    const struct layout_region *region = &layout->regions[partition % layout->region_count];
+
+    return tree_place(layout, purge_self(purge), partition) ==
+           (region->owner_count > 0 ? (int)region->owner_first : 0);
+}
+
 static void begin_step(struct purge *purge, enum purge_step step)
 {
     const struct layout *layout = purge->layout;
@@ -127,7 +137,7 @@ static void begin_step(struct purge *purge, enum purge_step step)
     memset(purge->verdicts, 0, purge->count);
     buffer_clear(&purge->partners);
     for (unsigned p = 0; step == PURGE_HELD && p < layout->parameters.partitions; p++)
-        if (tree_place(layout, self, p) == 0)
+        if (leads(purge, p))
             add_partners(purge, added, p);
     /* Also the partitions that this loop may own later. */
     for (unsigned p = self.loop; step == PURGE_HINTS && p < layout->parameters.partitions;
@@ -328,7 +338,6 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
 {
     const struct purge_source *source = &purge->config.source;
     const struct layout *layout = purge->layout;
-    const struct tree_owner self = purge_self(purge);
     struct purge_search search = {
         .kind = purge->kind,
         .cut.sequence = MIN(purge_mark_of(purge, purge->k), purge_delayed(purge).sequence),
@@ -343,7 +352,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
         const unsigned partition = layout_partition(layout, search.next);
 
         search.last = tree_last(tree_partition(layout, partition));
-        search.done = purge->kind != PURGE_UNCONFIRMED && tree_place(layout, self, partition) != 0;
+        search.done = purge->kind != PURGE_UNCONFIRMED && !leads(purge, partition);
         purge->count +=
             source->find(source->context, &search, purge->items + purge->count, max - purge->count);
         if (search.done)
@@ -373,8 +382,10 @@ static void book(struct purge *purge, unsigned visited)
 static void begin_purge_batch(struct purge *purge, enum purge_kind kind)
 {
     struct purge_round *round = &purge->rounds[kind];
-    const unsigned max =
-        kind == PURGE_ERASE ? PURGE_BATCH_MAX : budget_records(purge->config.budget);
+    /* Between regions a batch takes two long round trips, however small it is. */
+    const unsigned max = kind == PURGE_ERASE || purge->layout->region_count > 1
+                             ? PURGE_BATCH_MAX
+                             : budget_records(purge->config.budget);
 
     assert(round->running && max <= PURGE_BATCH_MAX);
     purge->kind = kind;

@@ -6,13 +6,20 @@
  * A pass with a partner compares the roots, then each sixteenth of the ring that differs. Partners
  * take turns by sixteenths, so a record that two partners have is fetched once. Within a turn
  * several questions are under way. Partitions that lack data here, and have fewer good copies than
- * other such partitions, get turns of their own before the rest. */
+ * other such partitions, get turns of their own before the rest.
+ *
+ * Partners in other regions take turns among themselves, so that repair within a region never waits
+ * for a long round trip. Such a turn compares all sixteenths that differ. */
 #pragma once
 
 #include "repair/budget.h"
 #include "repair/exchange.h"
 
-enum { REPAIR_INTERVAL_MS = 4000 }; /* between two passes with one partner */
+enum {
+    REPAIR_INTERVAL_MS = 4000,                         /* between two passes with one partner */
+    REPAIR_FAR_INTERVAL_MS = 20000,                    /* the same in another region */
+    REPAIR_QUESTIONS_MAX = 2 * EXCHANGE_QUESTIONS_MAX, /* under way, here and to other regions */
+};
 
 struct repair_config {
     const struct layout *layout, *next; /* the old and the new owners; `next` may be NULL */
@@ -24,15 +31,16 @@ struct repair_config {
     struct budget *budget;
     const uint8_t *good_copies; /* of each partition, as far as is known; borrowed, too */
     const uint64_t *appended;   /* the number of the store's last write; borrowed, or NULL */
+    uint64_t far_bytes_per_s;   /* that may be fetched from other regions; 0: no limit */
     uint64_t seed;
 };
 
 enum repair_event_kind {
     /* These may have effects. */
     REPAIR_TICK = 1,  /* repair_wake_ms is reached */
-    REPAIR_ANSWER,    /* number, bytes; pause_ms: the partner's budget asks for it */
+    REPAIR_ANSWER,    /* number, bytes, recovering; pause_ms: the partner asks for it */
     REPAIR_NO_ANSWER, /* number: the question was refused or lost */
-    REPAIR_MERGED,    /* all records of one effect; changed: how many brought news */
+    REPAIR_MERGED,    /* number: all records of that effect; changed: how many brought news */
     /* These have none. */
     REPAIR_NOT_MERGED, /* partition: one of those records could not be read or stored */
     REPAIR_UP,         /* partner: it can be asked, on a new link */
@@ -46,6 +54,7 @@ enum repair_event_kind {
     REPAIR_AUDIT,   /* begins an audit */
     REPAIR_HURRY,   /* the next comparisons should begin now */
     REPAIR_ROOM,    /* the disk has room again */
+    REPAIR_WANTED,  /* partner, since_ms: it wants a comparison that begins after that time */
 };
 
 /* An audit is done when every partition was compared with all its other owners, by whole sums. It
@@ -55,9 +64,10 @@ enum repair_audit { AUDIT_NONE, AUDIT_RUNNING, AUDIT_DONE };
 
 struct repair_event {
     enum repair_event_kind kind;
-    uint64_t now_ms;
+    uint64_t now_ms, since_ms;
     struct tree_owner partner;
     unsigned number, partition, changed, pause_ms;
+    bool recovering; /* the partner has lost data */
     struct bytes bytes;
 };
 
@@ -66,7 +76,7 @@ struct repair_effects {
     struct bytes question; /* send it to `partner`, then feed ANSWER or NO_ANSWER */
     struct bytes records;  /* merge them (exchange_record_next), then feed MERGED */
     struct tree_owner partner;
-    unsigned number; /* of the question: below EXCHANGE_QUESTIONS_MAX, and not under way */
+    unsigned number; /* of the question: below REPAIR_QUESTIONS_MAX, and not under way */
 };
 
 struct repair_status {
@@ -92,6 +102,12 @@ uint64_t repair_wake_ms(const struct repair *repair); /* UINT64_MAX: nothing is 
 MUST_CHECK int repair_answer(const struct repair *repair, struct bytes question,
                              struct exchange_answer *ret_answer);
 
+/* Whether the question with this number goes to another region. */
+static inline bool repair_asks_far(unsigned number)
+{
+    return number >= EXCHANGE_QUESTIONS_MAX;
+}
+
 bool repair_votes(const struct repair *repair, unsigned partition);
 bool repair_all_vote(const struct repair *repair);
 /* Whether the partition is not doubted, and the records fetched for that are within `synced`. */
@@ -99,6 +115,8 @@ bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t syn
 /* The same for all partitions. False while the loop has none, or has not copied its new ones. */
 bool repair_trusts_all(const struct repair *repair, uint64_t synced);
 unsigned repair_doubted(const struct repair *repair); /* partitions */
+/* This loop has all that the partner had at the time that is returned. 0: no time is known. */
+uint64_t repair_compared_ms(const struct repair *repair, struct tree_owner partner);
 enum repair_audit repair_audit(const struct repair *repair);
 /* Whether reads may switch to the new owners as far as this loop is concerned. */
 bool repair_copied(const struct repair *repair);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state that repair.c and priority.c share. */
+ * The state that repair.c, turns.c and priority.c share. */
 #pragma once
 
 #include "proto/base/prng.h"
@@ -10,6 +10,7 @@
 struct partner {
     struct tree_owner owner;
     uint64_t due_ms;        /* of its next turn */
+    uint64_t pass_ms;       /* when its last pass began */
     uint16_t differing;     /* sixteenths that the pass under way has still to compare */
     bool again;             /* another pass is wanted after this one */
     bool demanded, exact;   /* its next pass, and this one, use whole sums */
@@ -30,23 +31,30 @@ enum stage {
     STAGE_GIVING_UP, /* a question has failed, and the others have yet to end */
 };
 
-struct repair {
-    struct layout owners; /* of both layouts (tree_unite) */
-    struct coverage coverage;
+/* Partners that take turns: those in this region, or those in all others. */
+struct turns {
+    bool far;
     struct exchange exchange;
-    struct budget *budget;
-    struct prng prng;
     struct partner *partners;
     unsigned partner_count, in_line; /* the partner that was last in line for a turn */
-    const uint8_t *good_copies;
     /* The turn under way. */
     enum stage stage;
     unsigned turn, sixteenth, merging;
-    struct buffer first; /* struct tree_range: the partitions that it compares; empty: all */
+    struct buffer first; /* struct tree_range: the ranges that it compares; empty: the sixteenth */
     uint64_t begun_ms, asked_ms[EXCHANGE_QUESTIONS_MAX];
     uint64_t answer_bytes; /* of a large recent answer with records; 0: none came yet */
-    uint64_t now_ms, resume_ms;
-    uint64_t wake_ms, started_ms, demanded_ms, behind_since_ms;
+    uint64_t resume_ms;
+    struct budget link; /* only limits the bytes a second */
+};
+
+struct repair {
+    struct layout owners; /* of both layouts (tree_unite) */
+    struct coverage coverage;
+    struct budget *budget;
+    struct prng prng;
+    const uint8_t *good_copies;
+    struct turns near, far;
+    uint64_t now_ms, wake_ms, started_ms, demanded_ms, behind_since_ms;
     enum repair_audit audit;
     uint64_t audit_ms; /* when it began */
     unsigned audited;  /* the partitions below this one are done */
@@ -58,6 +66,25 @@ static inline bool partner_is_due(const struct repair *repair, const struct part
     return partner->up && partner->due_ms <= repair->now_ms;
 }
 
+/* Fetching records that cannot be stored may stall a loop, which must not make it try again. */
+static inline void partner_hurry(struct partner *partner)
+{
+    partner->again = true;
+    partner->due_ms = partner->demanded ? 0 : partner->rest_until_ms;
+}
+
+static inline bool repair_lacks_data(const struct repair *repair)
+{
+    return repair_any_behind(repair) || repair->coverage.uncopied > 0;
+}
+
+/* turns.c. The numbers of questions in events and effects are those of the repair. */
+void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects);
+void turns_answer(struct repair *repair, struct turns *turns, const struct repair_event *event,
+                  struct repair_effects *effects);
+uint64_t turns_wake_ms(const struct repair *repair, const struct turns *turns);
+
+/* priority.c, for the partners in this region. */
 /* Sets the turn to the partition with the fewest good copies, and returns their number. Returns
  * UINT8_MAX if no partition that can be fetched now is worse off than the others. */
 unsigned priority_find(struct repair *repair);

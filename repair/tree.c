@@ -27,6 +27,15 @@ void tree_unite(const struct layout *from, const struct layout *to, struct layou
     }
 }
 
+bool tree_copies_fall(const struct layout *from, const struct layout *to)
+{
+    for (unsigned i = 0; i < from->region_count; i++) {
+        if (to->regions[i].owner_count < from->regions[i].owner_count)
+            return true;
+    }
+    return false;
+}
+
 int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition)
 {
     const uint16_t *owners = &layout->owners[(size_t)partition * layout->owner_count];

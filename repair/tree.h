@@ -110,6 +110,9 @@ enum { TREE_NO_OWNER = UINT16_MAX };
  * either layout that were not removed, then TREE_NO_OWNER. */
 void tree_unite(const struct layout *from, const struct layout *to, struct layout *ret_both);
 
+/* Whether some region has fewer owners in `to`. */
+bool tree_copies_fall(const struct layout *from, const struct layout *to);
+
 /* Its place among the partition's owners; -1: the partition is not this loop's. */
 int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition);
 bool tree_shared(const struct tree_view *view, unsigned partition);

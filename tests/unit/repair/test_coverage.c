@@ -22,7 +22,7 @@ static struct layout *layout_with(uint32_t own_weight)
 
 static void compare(struct coverage *coverage, unsigned member)
 {
-    coverage_begin(coverage);
+    coverage_begin(coverage, coverage->far[member]);
     coverage_end(coverage, (struct tree_owner){member, 0, 1}, (struct tree_range){0}, 1);
 }
 

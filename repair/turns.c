@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Gives each partner its turns, asks their questions, and takes the answers. */
+#include "repair/repair_private.h"
+
+enum {
+    RETRY_MS = 300,
+    PARTNER_MS = 50, /* with many partners the interval is this much for each */
+    FAR_PARTNER_MS = 1000,
+    MANY_CHANGES = 64, /* short digests may have missed one: the next pass follows at once */
+    FRUITLESS_MS_MAX = 600000,
+    QUESTIONS_PER_MS = 3,        /* of the round trip: so many more are under way */
+    ANSWERS_BYTES_MAX = 4 << 20, /* that the questions under way are expected to bring */
+};
+
+static struct tree_range sixteenth_of(unsigned index)
+{
+    return tree_part((struct tree_range){0}, TREE_LEVEL_BITS, index);
+}
+
+static uint64_t interval_ms_of(const struct repair *repair, const struct turns *turns)
+{
+    if (turns->far && !repair_lacks_data(repair) && repair->coverage.doubted == 0)
+        return MAX((unsigned)REPAIR_FAR_INTERVAL_MS, FAR_PARTNER_MS * turns->partner_count);
+    return MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * turns->partner_count);
+}
+
+/* A difference may be one that no pass can mend, as with a full disk. Then passes become rare
+ * enough to spend at most 1,000 records a second on it. */
+static void end_partner_turn(struct repair *repair, struct turns *turns)
+{
+    struct partner *partner = &turns->partners[turns->turn];
+    const uint64_t rest_ms =
+        partner->changed == 0 ? MIN(partner->work, (uint64_t)FRUITLESS_MS_MAX) : 0;
+    const uint64_t interval_ms = interval_ms_of(repair, turns);
+
+    assert(turns->stage == STAGE_ROOT || turns->stage == STAGE_COMPARING);
+    turns->stage = STAGE_IDLE;
+    partner->due_ms = repair->now_ms;
+    if (partner->differing)
+        return;
+    partner->rest_until_ms = partner->failed ? repair->now_ms + rest_ms : 0;
+    if (partner->again || (!turns->far && partner->changed >= MANY_CHANGES))
+        partner_hurry(partner);
+    else
+        partner->due_ms += MAX(interval_ms, rest_ms);
+}
+
+/* A partner that keeps this loop waiting gets a third of its time at most. */
+static void give_up_turn(struct repair *repair, struct turns *turns, unsigned number)
+{
+    struct partner *partner = &turns->partners[turns->turn];
+    const uint64_t waited_ms = repair->now_ms - turns->asked_ms[number];
+
+    assert(turns->turn < turns->partner_count);
+    turns->stage = STAGE_GIVING_UP;
+    partner->demanded |= partner->exact;
+    partner->due_ms = repair->now_ms + RETRY_MS + 2 * MIN(waited_ms, (uint64_t)REPAIR_INTERVAL_MS);
+}
+
+/* The owners of a region fetch at the same time, and pass the records on among themselves. With
+ * a random order, most records cross to the region only once. */
+static void add_all_sixteenths(struct repair *repair, struct turns *turns)
+{
+    for (unsigned left = turns->partners[turns->turn].differing; left;) {
+        const unsigned index = (unsigned)(prng_next(&repair->prng) % TREE_FANOUT);
+        const struct tree_range range = sixteenth_of(index);
+
+        if (!(left >> index & 1))
+            continue;
+        left &= ~(1U << index);
+        exchange_add(&turns->exchange, range);
+        buffer_append(&turns->first, &range, sizeof(range));
+    }
+}
+
+static void begin_comparing(struct repair *repair, struct turns *turns)
+{
+    const unsigned copies = turns->far ? UINT8_MAX : priority_find(repair);
+    const struct partner *partner = &turns->partners[turns->turn];
+    const bool exact = turns->far || partner->exact || repair->coverage.doubted > 0 ||
+                       repair->coverage.uncopied > 0 || repair->audit == AUDIT_RUNNING;
+
+    turns->stage = STAGE_COMPARING;
+    turns->exchange.view.other = partner->owner;
+    exchange_begin(&turns->exchange, exact ? 0 : (uint32_t)prng_next(&repair->prng));
+    buffer_clear(&turns->first);
+    if (turns->far) {
+        add_all_sixteenths(repair, turns);
+        return;
+    }
+    if (copies != UINT8_MAX) {
+        priority_add(repair, copies);
+        return;
+    }
+    turns->sixteenth = (unsigned)__builtin_ctz(partner->differing);
+    exchange_add(&turns->exchange, sixteenth_of(turns->sixteenth));
+}
+
+static void begin_turn(struct repair *repair, struct turns *turns)
+{
+    struct partner *partner = &turns->partners[turns->in_line];
+
+    assert(turns->stage == STAGE_IDLE);
+    assert(partner->up);
+    turns->turn = turns->in_line;
+    turns->begun_ms = MAX(repair->now_ms, UINT64_C(1));
+    coverage_begin(&repair->coverage, turns->far);
+    if (partner->differing) {
+        begin_comparing(repair, turns);
+        return;
+    }
+    *partner = (struct partner){.owner = partner->owner,
+                                .up = true,
+                                .pass_ms = turns->begun_ms,
+                                .exact = partner->demanded,
+                                .round_trip_ms = REPAIR_INTERVAL_MS};
+    turns->stage = STAGE_ROOT;
+    turns->exchange.view.other = partner->owner;
+    exchange_ask_root(&turns->exchange.view,
+                      !repair_lacks_data(repair) && !partner->exact &&
+                          repair->coverage.doubted == 0,
+                      &repair->question);
+}
+
+static void end_comparing(struct repair *repair, struct turns *turns)
+{
+    const struct tree_range *first = (const struct tree_range *)turns->first.data;
+    const struct tree_owner other = turns->exchange.view.other;
+
+    for (size_t i = 0; i < turns->first.size / sizeof(*first); i++)
+        coverage_end(&repair->coverage, other, first[i], turns->begun_ms);
+    if (turns->far)
+        turns->partners[turns->turn].differing = 0;
+    if (turns->first.size == 0) {
+        turns->partners[turns->turn].differing &= (uint16_t) ~(1U << turns->sixteenth);
+        coverage_end(&repair->coverage, other, sixteenth_of(turns->sixteenth), turns->begun_ms);
+    }
+    end_partner_turn(repair, turns);
+}
+
+/* Answers arrive together, and requests wait behind them. So only a long round trip, which requests
+ * have as well, allows many questions. One is asked until the size of answers is known. */
+static bool may_ask(const struct repair *repair, const struct turns *turns)
+{
+    const unsigned open = turns->exchange.under_way + turns->merging;
+    const uint64_t half_second = turns->link.bytes_per_s ? turns->link.bytes_per_s / 2 : UINT64_MAX;
+
+    if (turns->stage != STAGE_COMPARING || !exchange_has_question(&turns->exchange))
+        return false;
+    if (open == 0 || turns->answer_bytes == 0)
+        return open == 0;
+    return open < EXCHANGE_QUESTIONS_MAX &&
+           (open + 1) * turns->answer_bytes <= MIN(half_second, (uint64_t)ANSWERS_BYTES_MAX) &&
+           open < budget_batches(repair->budget) +
+                      QUESTIONS_PER_MS * turns->partners[turns->turn].round_trip_ms;
+}
+
+/* What a loop lacks is cheaper to fetch in its own region, so that goes first. */
+static bool may_begin_turn(const struct repair *repair, const struct turns *turns)
+{
+    if (turns->stage != STAGE_IDLE || !turns->far || !repair_lacks_data(repair))
+        return turns->stage == STAGE_IDLE;
+    for (unsigned i = 0; i < repair->near.partner_count; i++) {
+        if (partner_is_due(repair, &repair->near.partners[i]))
+            return false;
+    }
+    return true;
+}
+
+void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects)
+{
+    const bool quiet = turns->exchange.under_way == 0 && turns->merging == 0;
+    unsigned number = 0;
+
+    assert(repair->question.size == 0);
+    if (quiet && turns->stage == STAGE_GIVING_UP)
+        turns->stage = STAGE_IDLE;
+    if (quiet && turns->stage == STAGE_COMPARING && !exchange_has_question(&turns->exchange))
+        end_comparing(repair, turns);
+    if (repair->now_ms < turns->resume_ms)
+        return;
+    for (unsigned i = 0; i < turns->partner_count && may_begin_turn(repair, turns); i++) {
+        turns->in_line = (turns->in_line + 1) % turns->partner_count;
+        if (partner_is_due(repair, &turns->partners[turns->in_line]))
+            begin_turn(repair, turns);
+    }
+    if (may_ask(repair, turns))
+        number = exchange_ask(&turns->exchange, budget_records(repair->budget), &repair->question);
+    if (repair->question.size == 0)
+        return;
+    turns->asked_ms[number] = repair->now_ms;
+    effects->number = number + (turns->far ? EXCHANGE_QUESTIONS_MAX : 0);
+    effects->partner = turns->exchange.view.other;
+}
+
+static bool take_root(struct repair *repair, struct turns *turns, struct bytes answer)
+{
+    struct partner *partner = &turns->partners[turns->turn];
+    struct exchange_root root;
+
+    assert(partner->differing == 0);
+    if (!exchange_take_root(&turns->exchange.view, answer, &root))
+        return false;
+    for (unsigned i = 0; i < TREE_FANOUT; i++) {
+        if (!(root.differing >> i & 1)) {
+            coverage_end(&repair->coverage, turns->exchange.view.other, sixteenth_of(i),
+                         turns->begun_ms);
+        }
+    }
+    partner->differing = root.differing;
+    partner->bytes_more = root.bytes_more / (unsigned)MAX(__builtin_popcount(root.differing), 1);
+    end_partner_turn(repair, turns);
+    return true;
+}
+
+static bool take_answer(struct repair *repair, struct turns *turns,
+                        const struct repair_event *event, struct repair_effects *effects)
+{
+    struct partner *partner = &turns->partners[turns->turn];
+    const struct bytes answer = event->kind == REPAIR_ANSWER ? event->bytes : bytes_of(NULL, 0);
+    struct bytes records;
+    unsigned pause_ms;
+
+    assert(turns->stage != STAGE_IDLE);
+    if (event->kind == REPAIR_ANSWER) {
+        partner->round_trip_ms =
+            MIN(partner->round_trip_ms, repair->now_ms - turns->asked_ms[event->number]);
+    }
+    if (turns->stage == STAGE_ROOT)
+        return event->kind == REPAIR_ANSWER && take_root(repair, turns, answer);
+    if (!exchange_take(&turns->exchange, event->number, answer,
+                       MIN(budget_bytes(repair->budget), budget_bytes(&turns->link)), &records))
+        return false;
+    pause_ms =
+        budget_spend(repair->budget, repair->now_ms, (unsigned)turns->exchange.work, records.size);
+    pause_ms = MAX(pause_ms, budget_spend(&turns->link, repair->now_ms, 0, answer.size));
+    turns->resume_ms = MAX(turns->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
+    partner->work += turns->exchange.work + records.size / 1024;
+    if (records.size > 0) {
+        turns->answer_bytes = MAX((uint64_t)records.size, turns->answer_bytes * 7 / 8);
+        turns->merging++;
+    }
+    effects->records = records;
+    return true;
+}
+
+void turns_answer(struct repair *repair, struct turns *turns, const struct repair_event *event,
+                  struct repair_effects *effects)
+{
+    struct repair_event own = *event;
+
+    own.number %= EXCHANGE_QUESTIONS_MAX;
+    effects->number = event->number;
+    repair->coverage.loss_is_shared |= event->recovering && !turns->far;
+    if (!take_answer(repair, turns, &own, effects))
+        give_up_turn(repair, turns, own.number);
+}
+
+uint64_t turns_wake_ms(const struct repair *repair, const struct turns *turns)
+{
+    const bool begins = may_begin_turn(repair, turns);
+    uint64_t due_ms = may_ask(repair, turns) ? 0 : UINT64_MAX;
+
+    assert(turns->stage == STAGE_IDLE || turns->partner_count > 0);
+    for (unsigned i = 0; begins && i < turns->partner_count; i++) {
+        if (turns->partners[i].up)
+            due_ms = MIN(due_ms, turns->partners[i].due_ms);
+    }
+    return MAX(due_ms, MAX(turns->resume_ms, repair->now_ms));
+}
