@@ -143,6 +143,28 @@ static void end_watch(struct node *node, const struct arrival *end)
         subscriptions_relay(&node->replica, end->message->id);
 }
 
+static void serve_relay(struct node *node, uint64_t link, const struct message *request)
+{
+    requests_begin_forwarded(&node->requests, link, request);
+}
+
+static void end_relay(struct node *node, const struct arrival *end)
+{
+    requests_relayed(&node->requests, end);
+}
+
+static void serve_compare(struct node *node, uint64_t link, const struct message *request)
+{
+    lag_serve_compare(&node->replica, link, request);
+}
+
+static void end_compare(struct node *node, const struct arrival *end)
+{
+    (void)node;
+    if (end->message)
+        lag_compared(end->peer, end->sent_us / 1000, end->message);
+}
+
 #define HANDLERS(name, link, feature, request, reply)                                              \
     [MESSAGE_KIND_OF request] = {serve_##name, end_##name},
 static const struct {
@@ -260,6 +282,8 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
             requests_down(&node->requests, &arrival->call);
         else if (call == CALL_JOIN)
             requests_join_down(&node->requests, &arrival->call);
+        else if (arrival->asked == MESSAGE_RELAY)
+            requests_relayed(&node->requests, arrival);
         break;
     case ARRIVAL_GREETED:
         if (arrival->message->flags & MESSAGE_OLDER)

@@ -19,6 +19,7 @@ struct repair_batch {
     bool synced;         /* the answer lets a former owner erase records */
     uint64_t charged;    /* in env->peer_bytes */
     uint64_t link, call; /* reading: of the question */
+    unsigned number;     /* merging: of the question */
     unsigned pause_ms, waiting, changed;
     struct repair_op {
         struct replica_op op;
@@ -233,15 +234,15 @@ static void not_merged(struct background *background, unsigned partition)
 
 static void end_merge(struct background *background, struct repair_batch *batch)
 {
-    const unsigned changed = batch->changed;
+    const struct repair_event merged = {
+        .kind = REPAIR_MERGED, .number = batch->number, .changed = batch->changed};
     const bool outdated = merge_is_outdated(background, batch);
 
     assert(batch->waiting == 0);
-    background->env->counters.repair_records += changed;
+    background->env->counters.repair_records += merged.changed;
     repair_batch_free(background, batch);
     if (!outdated)
-        step_repair(background, (struct repair_event){.kind = REPAIR_MERGED, .changed = changed},
-                    NULL);
+        step_repair(background, merged, NULL);
 }
 
 static void merge_run(void *owner, struct replica_op *op, int outcome,
@@ -276,8 +277,10 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
 }
 
 /* False: there is nothing to wait for. */
-static bool begin_merge(struct background *background, struct epoch *epoch, struct bytes records)
+static bool begin_merge(struct background *background, struct epoch *epoch,
+                        const struct repair_effects *effects)
 {
+    const struct bytes records = effects->records;
     struct reader reader = {.rest = records};
     struct exchange_record record;
     struct repair_batch *batch;
@@ -288,6 +291,7 @@ static bool begin_merge(struct background *background, struct epoch *epoch, stru
         count++;
     batch = repair_batch_new(background, count, records.size);
     batch->epoch = epoch_ref(epoch);
+    batch->number = effects->number;
     budget_note_copy(&background->env->budget);
     buffer_append(&batch->bytes, records.data, records.size);
     reader = (struct reader){.rest = buffer_bytes(&batch->bytes)};
@@ -362,7 +366,7 @@ static void step_repair(struct background *background, struct repair_event event
         background->env->counters.repair_record_bytes += effects.records.size;
         event = (struct repair_event){.number = effects.number};
         if (effects.records.size > 0) {
-            const bool merging = begin_merge(background, asked_in, effects.records);
+            const bool merging = begin_merge(background, asked_in, &effects);
 
             event.kind = merging ? REPAIR_TICK : REPAIR_MERGED;
         } else if (effects.question.size > 0) {
@@ -387,6 +391,9 @@ void anti_entropy_answer(struct background *background, struct peer *peer, unsig
         event.kind = REPAIR_ANSWER;
         event.bytes = message->payload;
         event.pause_ms = message->timeout_ms;
+        event.recovering = message->flags & MESSAGE_RECOVERING;
+        background->env->counters.wan_repair_bytes +=
+            repair_asks_far(number) ? event.bytes.size : 0;
     }
     step_repair(background, event, asked_in);
 }
@@ -444,14 +451,15 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
                 (struct tree_owner){member, loop, background->peers->by_member[member].loops});
         }
     }
-    for (unsigned number = 0; number < EXCHANGE_QUESTIONS_MAX; number++)
+    for (unsigned number = 0; number < REPAIR_QUESTIONS_MAX; number++)
         time_out_question(background, number);
     votes_tick(background->replica);
+    lag_tick(background->replica);
 }
 
 void anti_entropy_restart(struct background *background)
 {
-    for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++) {
+    for (unsigned i = 0; i < REPAIR_QUESTIONS_MAX; i++) {
         if (background->questions[i].call)
             call_abandon(TAKE(background->questions[i].call));
         epoch_free(TAKE(background->questions[i].epoch));
@@ -475,7 +483,7 @@ void anti_entropy_wake(struct background *background)
 
 void anti_entropy_fini(struct background *background)
 {
-    for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++)
+    for (unsigned i = 0; i < REPAIR_QUESTIONS_MAX; i++)
         epoch_free(background->questions[i].epoch);
     while (!LIST_EMPTY(&background->batches))
         repair_batch_free(background, LIST_FIRST(&background->batches));

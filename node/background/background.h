@@ -86,7 +86,7 @@ struct background {
     const struct loop_status *loops; /* what the node's other loops said last */
     struct partner *partners;        /* by index in the layout */
     uint64_t synced, synced_ms; /* the last write that was synced; when that was new, or the last */
-    struct question questions[EXCHANGE_QUESTIONS_MAX];
+    struct question questions[REPAIR_QUESTIONS_MAX];
     LIST_HEAD(, repair_batch) batches;
     struct map handoffs;    /* peer_key: struct handoff */
     uint64_t hints_wake_ms; /* when a batch may be due; 0: none is */

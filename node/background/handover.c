@@ -67,24 +67,29 @@ static bool can_take(const struct peer *peer, const struct message *message)
                                  (peer->features & MESSAGE_FEATURE_REGISTERS));
 }
 
-/* Calls each owner that reads ask, and each that they will ask. The second pass sends records
- * only to the first owner. */
+/* Calls each owner of one region that reads ask, and each that they will ask. The second pass
+ * sends records only to the first owner. */
 static void call_owners(struct background *background, struct call_for call,
                         struct message *message)
 {
     struct handover_batch *batch = call.owner;
     const struct epoch *epoch = batch->epoch;
     const unsigned partition = layout_partition(epoch->from, batch->last);
-    const unsigned first = epoch->to->owners[(size_t)partition * epoch->to->owner_count];
     const bool to_all = call.kind == CALL_OFFER || batch->pass == HANDOVER_SEND_TO_ALL;
+    struct preflist owners;
+    unsigned first;
 
     assert(call.kind == CALL_OFFER || call.kind == CALL_HANDOVER);
+    background_home_owners(background, epoch, partition, &owners);
+    first = owners.member[0];
     batch->failed |= handover_is_outdated(background, batch);
     cluster_stamp(epoch, message);
     for (unsigned member = 0; member < epoch->from->member_count && !batch->failed; member++) {
         struct peer *peer = peer_for_partition(background->peers, member, partition);
 
         if (to_all ? !epoch_owns(epoch, partition, member) : member != first)
+            continue;
+        if (epoch->from->members[member].region != epoch->from->members[first].region)
             continue;
         if (epoch->from->members[member].removed && !layout_owns(epoch->to, partition, member))
             continue; /* it never answers, and a new owner takes its place */

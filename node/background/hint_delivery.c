@@ -123,7 +123,7 @@ static void give_to_other_owners(struct background *background, const struct sto
 
     if (background_works(background) && cluster->epoch->stage == EPOCH_STABLE &&
         store_hints_targets(background->replica->store, &hint) &&
-        hint.target_count < cluster->layout->owner_count)
+        hint.target_count < cluster->layout->regions[cluster->region].owner_count)
         hint_redirect(background, key);
 }
 

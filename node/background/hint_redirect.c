@@ -26,13 +26,16 @@ static bool is_misdirected(const struct background *background, const struct sto
 }
 
 /* The new owners are enough. If the change is cancelled, they hand over what they got. */
-static void direct_to_owners(const struct layout *layout, struct store_record *hint)
+static void direct_to_owners(const struct background *background, struct store_record *hint)
 {
-    const uint16_t *owners = &layout->owners[(size_t)hint->key.partition * layout->owner_count];
+    const struct layout *layout = background->cluster->epoch->to;
+    struct preflist list;
+    const uint16_t *owners = list.member;
 
     static_assert((int)LAYOUT_OWNERS_MAX <= (int)STORE_TARGETS_MAX, "a hint can name all owners");
+    background_home_owners(background, background->cluster->epoch, hint->key.partition, &list);
     hint->target_count = 0;
-    for (unsigned i = 0; i < layout->owner_count; i++)
+    for (unsigned i = 0; i < list.owner_count; i++)
         if (!layout->members[owners[i]].removed)
             hint->targets[hint->target_count++] = layout->members[owners[i]].id;
 }
@@ -47,7 +50,7 @@ static void redirect_run(void *owner, struct replica_op *op, int outcome,
 
     assert(op->exclusive);
     hint.key = op->key;
-    direct_to_owners(background->cluster->epoch->to, &hint);
+    direct_to_owners(background, &hint);
     if (hint.target_count > 0 && outcome == STORE_E_UNREADABLE) {
         replica_report_damaged(background->replica, &op->key, hint.targets[0]);
     } else if (hint.target_count > 0 && found) {

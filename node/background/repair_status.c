@@ -102,9 +102,11 @@ static uint64_t keys_of(const struct background *background, unsigned partition)
     return tree.sum(tree.context, tree_partition(background->cluster->layout, partition)).count;
 }
 
+/* Only the copies in this node's region count. */
 static void examine_partition(struct background *background, unsigned partition)
 {
-    const unsigned owners = background->cluster->layout->owner_count;
+    const struct layout *layout = background->cluster->layout;
+    const unsigned owners = layout->regions[background->cluster->region].owner_count;
     struct loop_report *own = &background->reporting.own;
     enum copy best = COPY_AWAY, mine = COPY_AWAY;
     unsigned good = 0, waits_for = 0;
@@ -112,9 +114,11 @@ static void examine_partition(struct background *background, unsigned partition)
     uint64_t keys;
 
     assert(partition % background->env->config.loops == background->env->config.loop);
-    for (unsigned i = 0; i < owners; i++) {
-        const unsigned member = background->cluster->layout->owners[partition * owners + i];
-        const enum copy copy = repair_status_copy(background, member, partition);
+    for (unsigned i = 0; i < layout->owner_count; i++) {
+        const unsigned member = layout->owners[partition * layout->owner_count + i];
+        const enum copy copy = layout->members[member].region == background->cluster->region
+                                   ? repair_status_copy(background, member, partition)
+                                   : COPY_AWAY;
 
         good += copy == COPY_GOOD;
         if (copy > best)
@@ -122,7 +126,7 @@ static void examine_partition(struct background *background, unsigned partition)
         best = MAX(best, copy);
         if ((int)member == background->cluster->self_member)
             mine = copy;
-        else if (!background->cluster->layout->members[member].removed &&
+        else if (!layout->members[member].removed &&
                  !anti_entropy_reaches(background, member, partition))
             waits_for = member + 1;
     }

@@ -119,6 +119,17 @@ void cluster_forget(struct cluster *cluster, uint64_t id)
             (size_t)(cluster->members + cluster->member_count - member) * sizeof(*member));
 }
 
+/* A member that has not switched yet leaves a new region out of `each_quorum` reads. So that region
+ * takes no write before all have. */
+static void check_region_serves(struct cluster *cluster)
+{
+    const struct epoch *epoch = cluster->epoch;
+
+    cluster->region_serves =
+        epoch_region_serves(epoch, cluster->region) &&
+        (epoch->from->regions[cluster->region].owner_count > 0 || cluster_settled(cluster));
+}
+
 void cluster_enter(struct cluster *cluster, struct epoch *epoch)
 {
     assert(!cluster->epoch || epoch->number == cluster->epoch->number + 1);
@@ -131,7 +142,7 @@ void cluster_enter(struct cluster *cluster, struct epoch *epoch)
     assert(cluster->self_member >= 0);
     cluster->region = cluster->layout->members[cluster->self_member].region;
     cluster->home_region = cluster_home_region(cluster, epoch);
-    cluster->region_serves = epoch_region_serves(epoch, cluster->region);
+    check_region_serves(cluster);
     check_features(cluster);
 }
 
@@ -139,6 +150,7 @@ void cluster_note_announced(struct cluster *cluster, uint64_t number)
 {
     assert(cluster->epoch);
     cluster->all_announced |= number == cluster->epoch->number;
+    check_region_serves(cluster);
 }
 
 void cluster_ignore(struct cluster *cluster, struct bytes ids)

@@ -64,12 +64,14 @@ struct place {
  * both, so that the hints and records of a leaving node go there. */
 unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *epoch);
 
-/* False while this node's region is being added, until reads ask it, and once its removal has
- * begun. */
+/* False while this node's region is being added, until all members' reads ask it, and once its
+ * removal has begun. */
 static inline bool cluster_region_serves(const struct cluster *cluster)
 {
     return cluster->region_serves;
 }
+
+#define REGION_NOT_SERVING_TEXT "this node's region is being added or removed; use another region"
 
 /* The only way to find the owners of a key. They are those of the home region. */
 void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,

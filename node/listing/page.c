@@ -371,6 +371,8 @@ static int admit(const struct listing *listing, struct page *page,
     }
     if (env->phase != NODE_SERVING)
         return rpc_refuse(why, RPC_NOT_READY, "this node is not serving; use another");
+    if (!cluster_region_serves(listing->cluster))
+        return rpc_refuse(why, RPC_NOT_READY, REGION_NOT_SERVING_TEXT);
     if (options->registers && check_feature(listing, why) != 0)
         return RPC_E_REFUSED;
     if (!cursor_open(listing, options->cursor, &page->query)) {

@@ -41,6 +41,8 @@ struct counters {
     uint64_t register_requests, register_retries;
     uint64_t register_rounds[3]; /* reads, prepares, accepts */
     uint64_t changes, increments_batched, counter_folds;
+    uint64_t relays, relay_bytes, relay_drops; /* to other regions */
+    uint64_t relays_served, wan_repair_bytes;  /* from other regions */
     uint64_t slow;
     uint64_t waits, waits_ended, wait_reads; /* requests with `wait_ms`, and their reads */
     uint64_t garbage; /* clients cut off because they spoke another protocol */

@@ -49,7 +49,7 @@ struct call *call_find(const struct peers *peers, uint64_t id)
 /* Other calls count in the memory of the request or batch that waits for them. */
 static bool is_unawaited(enum call_kind kind)
 {
-    return kind == CALL_ABANDONED || kind == CALL_REPAIR;
+    return kind == CALL_ABANDONED || kind == CALL_REPAIR || kind == CALL_RELAY_ALONE;
 }
 
 /* A message larger than the bound may go alone. Read repair must not crowd out other calls. */
@@ -154,6 +154,18 @@ void call_abandon(struct call *call)
         call->lane->unawaited_bytes += call->bytes;
     call->kind = CALL_ABANDONED;
     call->owner = NULL;
+}
+
+void peers_abandon(struct peers *peers, uint64_t call_id)
+{
+    call_abandon(call_find(peers, call_id));
+}
+
+void call_leave_alone(struct call *call)
+{
+    assert(call->kind == CALL_RELAY);
+    call_abandon(call);
+    call->kind = CALL_RELAY_ALONE;
 }
 
 /* The owner of one call may end others before they are taken, so only ids are queued. */

@@ -49,6 +49,7 @@ static bool take_call(struct peers *peers, struct arrival *arrival)
     arrival->call = (struct call_for){call->kind, call->owner, call->target};
     arrival->asked = (uint8_t)call->asked;
     arrival->peer = call->lane->peer;
+    arrival->sent_us = call->sent_us;
     if (arrival->kind != ARRIVAL_DOWN)
         call_end(peers, call);
     return arrival->call.kind != CALL_ABANDONED;

@@ -70,6 +70,7 @@ struct peer {
     uint64_t orphaned_awake_ms;   /* when the interactive link was last missing */
     struct remote_clock clock;
     struct peer_wall wall;
+    uint64_t compared_ms; /* in another region: it has fetched all that this loop had by then */
     uint64_t told_wall_ms, told_awake_ms; /* the Unix time that it told last (0: none), and when */
 };
 
@@ -83,6 +84,9 @@ enum call_kind {
     CALL_REPAIR,
     CALL_FORWARD,
     CALL_JOIN,
+    CALL_RELAY,       /* a write for another region, which a request waits for */
+    CALL_RELAY_ALONE, /* the same without a request */
+    CALL_RELAY_READ,
     CALL_PAGE, /* for a merged slice */
     CALL_SCAN, /* for one owner's slice */
     CALL_DROP, /* a delete for `drop` */
@@ -132,6 +136,7 @@ struct arrival {
     uint8_t asked;    /* with `call`: the enum message_kind of its request */
     bool from_member; /* cluster_listens_to its sender */
     uint64_t link, call_id;
+    uint64_t sent_us;              /* with `call` */
     const struct message *message; /* lives until the step ends */
     struct peer *peer;
     struct call_for call;
@@ -241,6 +246,9 @@ struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for 
                         struct message *message, struct after after);
 /* The owner is told nothing more. Until the reply comes, the call still counts as outstanding. */
 void call_abandon(struct call *call);
+void peers_abandon(struct peers *peers, uint64_t call_id); /* the same for an ARRIVAL_DOWN */
+/* Turns a CALL_RELAY into a CALL_RELAY_ALONE. */
+void call_leave_alone(struct call *call);
 /* Sends a reply. The returned effect lives until the next one is added. */
 struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
                           struct after after);

@@ -54,6 +54,17 @@ bool horizon_is_urgent(const struct replica *replica)
     return replica->unfolded_in != 0 && replica->env->now_ms < replica->env->started_ms + URGENT_MS;
 }
 
+/* What was lost comes back from the owners in this region, and their horizons may be earlier. */
+void horizon_forget(struct replica *replica)
+{
+    const struct layout *layout = replica->cluster->layout;
+
+    if (!layout || layout->region_count == 1 || replica->horizon.epoch == 0)
+        return;
+    replica->horizon.epoch = 0;
+    replica_save_state(replica, false);
+}
+
 /* The fetched records must survive a power loss before the horizon moves. */
 void horizon_tick(struct replica *replica)
 {

@@ -60,7 +60,11 @@ void damaged_names_fini(struct damaged_names *names);
 
 /* horizon.c */
 void horizon_enter_epoch(struct replica *replica);
+void horizon_forget(struct replica *replica);
 void horizon_tick(struct replica *replica);
+
+/* lag.c: after a start or a change of owners, any region may lack writes. */
+void lag_start(struct replica *replica);
 
 /* trust.c */
 struct store_file;

@@ -90,6 +90,12 @@ struct trust {
     bool objected;    /* a member knew a later start than this one */
 };
 
+/* The writes of this loop that one region may lack, by the times of the first and the last. */
+struct drops {
+    uint64_t first_ms, last_ms; /* 0: there are none */
+    uint64_t ask_ms;            /* when the region's owners are next asked to compare */
+};
+
 /* When this loop last agreed to purge a key. */
 struct purge_times {
     uint32_t *slots_s;        /* monotonic seconds, by the last bits of the position; 0: never */
@@ -170,6 +176,7 @@ struct replica {
     uint64_t recovery_write;
     uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 
+    struct drops drops[REGIONS_MAX]; /* lag.c */
     struct trust trust;
     struct subscriptions subscriptions;
     struct horizon horizon;
@@ -368,6 +375,16 @@ void votes_told_older(struct replica *replica, struct bytes peer_name);
 /* Whether reads may switch to the new owners as far as this loop is concerned. */
 bool votes_copied(const struct replica *replica);
 void votes_tick(struct replica *replica);
+
+/* --- what other regions lack (lag.c) --- */
+
+/* A write that was made at that time has not reached the region of this member. */
+void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms);
+void lag_tick(struct replica *replica);
+void lag_serve_compare(struct replica *replica, uint64_t link, const struct message *message);
+void lag_compared(struct peer *peer, uint64_t asked_ms, const struct message *reply);
+/* The age of this loop's oldest write that the region may lack. */
+uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region);
 
 /* --- trust after a start --- */
 

@@ -114,8 +114,10 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
         r = replica_merge(replica, &merge, record);
     if (merge.changed)
         replica_remember_news(replica, &op->key, 0);
-    if (replace && r == 0) /* it may lack what the damaged one took */
+    if (replace && r == 0) { /* it may lack what the damaged one took */
         recent_forget(replica->recent, op->key.position, replica->env->now_ms);
+        horizon_forget(replica);
+    }
     reply.outcome = replica_outcome(replica, r);
     if (apply->target == 0)
         reply.flags |= MESSAGE_OWNER;

@@ -86,7 +86,7 @@ bool votes_copied(const struct replica *replica)
     if (repair_copied(replica->repair))
         return true;
     if (store_may_repair(replica->store) || !cluster_settled(replica->cluster) ||
-        epoch->to->owner_count < epoch->from->owner_count)
+        tree_copies_fall(epoch->from, epoch->to))
         return false;
     for (unsigned p = 0; p < epoch->from->parameters.partitions; p++) {
         if (!repair_votes(replica->repair, p) &&
@@ -128,6 +128,7 @@ void votes_start(struct replica *replica)
                                          .budget = &replica->env->budget,
                                          .good_copies = replica->good_copies,
                                          .appended = &replica->appended,
+                                         .far_bytes_per_s = replica->env->config.wan_rate,
                                          .seed = prng_next(&replica->env->prng)};
 
     assert(replica->open);
@@ -143,7 +144,10 @@ void votes_start(struct replica *replica)
         votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
     if (repair_doubted(replica->repair) > 0)
         replica->trust.doubt = MAX(replica->trust.doubt, (enum doubt)DOUBT_EARLIER);
+    if (!repair_all_vote(replica->repair))
+        horizon_forget(replica);
     markers_check_partitions(replica);
+    lag_start(replica);
 }
 
 static void set_lost_history(struct replica *replica, bool lost)
@@ -161,6 +165,7 @@ static void lose_votes(struct replica *replica, struct repair_event event)
     replica->vote_losses++;
     replica->recovery_syncs = false;
     votes_note(replica, event);
+    horizon_forget(replica);
     if (!replica->lost_history)
         set_lost_history(replica, true);
 }

@@ -55,9 +55,9 @@ static enum rpc_error refuse_value(const struct requests *requests, size_t size,
     return RPC_TOO_LARGE;
 }
 
-/* Why a request is refused; RPC_OK: it is admitted. */
+/* Why a request is refused; RPC_OK: it is admitted. A relay is, also where clients are not. */
 static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
-                                uint64_t charge, unsigned times, struct why *ret_why)
+                                uint64_t charge, unsigned times, bool relay, struct why *ret_why)
 {
     if (requests->env->phase == NODE_STOPPING || requests->env->phase == NODE_STOPPED) {
         ret_why->text = "this node is stopping; use another";
@@ -76,6 +76,10 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
         ret_why->text = requests->env->phase == NODE_OPENING
                             ? "this node is still reading its store"
                             : "the cluster is not formed yet, or this node was not added";
+        return RPC_NOT_READY;
+    }
+    if (!cluster_region_serves(requests->cluster) && !relay) {
+        ret_why->text = REGION_NOT_SERVING_TEXT;
         return RPC_NOT_READY;
     }
     if (overload_refuses(&requests->overload, requests->env->busy_us, times)) {
@@ -273,7 +277,7 @@ void request_admit(struct requests *requests, struct client *client,
     uint32_t timeout_ms;
 
     if (!hop)
-        error = admission(requests, decoded, charge, client_times(client), &why);
+        error = admission(requests, decoded, charge, client_times(client), false, &why);
     else if (is_full(requests, charge)) /* the loop that has the key checks the rest */
         error = refuse_full(requests, &why);
     if (error != RPC_OK) {
@@ -342,7 +346,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
         assert(false); /* the other loop has decoded the same bytes */
         return;
     }
-    error = admission(requests, &decoded, charge, FORWARDED_TIMES, &why);
+    error = admission(requests, &decoded, charge, FORWARDED_TIMES, false, &why);
     if (error != RPC_OK) {
         struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), decoded.options.retry);
 
@@ -370,9 +374,11 @@ static enum message_outcome outcome_of(enum rpc_error error)
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message)
 {
-    struct message reply = {
-        .kind = MESSAGE_FORWARDED, .id = message->id, .outcome = MESSAGE_NOT_READY};
-    uint64_t charge = message->payload.size + REQUEST_OVERHEAD_BYTES;
+    const bool relay = message->kind == MESSAGE_RELAY;
+    struct message reply = {.kind = message_rules[message->kind].reply,
+                            .id = message->id,
+                            .outcome = MESSAGE_NOT_READY};
+    uint64_t charge = message->payload.size + message->object.size + REQUEST_OVERHEAD_BYTES;
     struct rpc_request decoded;
     struct rpc_refusal refusal;
     struct request *request;
@@ -380,9 +386,10 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     enum rpc_error error = RPC_NOT_READY;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
     bool fits = r == 0 && !decoded.notification &&
-                rpc_method_is(decoded.method, RPC_WRITES_KEY | RPC_ON_REGISTER);
+                (relay ? decoded.method == RPC_PUT || decoded.method == RPC_GET
+                       : rpc_method_is(decoded.method, RPC_WRITES_KEY | RPC_ON_REGISTER));
 
-    assert(message->kind == MESSAGE_FORWARD);
+    assert(message->kind == MESSAGE_FORWARD || relay);
     if (message->flags & MESSAGE_HOP && link & LOCAL_LINK) {
         take_hop(requests, link, message);
         return;
@@ -391,7 +398,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     if (fits && requests->cluster->layout && !cluster_epoch_for(requests->cluster, message))
         reply.outcome = MESSAGE_STALE;
     else if (fits)
-        error = admission(requests, &decoded, charge, FORWARDED_TIMES, &why);
+        error = admission(requests, &decoded, charge, FORWARDED_TIMES, relay, &why);
     if (error != RPC_NOT_READY)
         reply.outcome = outcome_of(error);
     if (reply.outcome != MESSAGE_DONE) {
@@ -403,6 +410,8 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     request->answer.link = link;
     request->answer.link_call = message->id;
     request->forwarded_here = true;
+    if (relay)
+        relayed_init(requests, request, &decoded.options, message);
     start_request(requests, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)),
                   0);
 }

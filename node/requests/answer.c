@@ -57,10 +57,15 @@ struct buffer *answer_begin(struct requests *requests, const struct request *req
     return answer;
 }
 
+static enum message_kind reply_kind(const struct request *request)
+{
+    return request->relayed ? MESSAGE_RELAYED : MESSAGE_FORWARDED;
+}
+
 static void send_answer(struct requests *requests, struct request *request,
                         const struct buffer *buffer, bool done, struct after after)
 {
-    struct message reply = {.kind = MESSAGE_FORWARDED,
+    struct message reply = {.kind = reply_kind(request),
                             .id = request->answer.link_call,
                             .payload = buffer_bytes(buffer)};
 
@@ -164,7 +169,7 @@ enum request_next request_refuse(struct requests *requests, struct request *requ
                                  enum message_outcome outcome)
 {
     struct message reply = {
-        .kind = MESSAGE_FORWARDED, .id = request->answer.link_call, .outcome = outcome};
+        .kind = reply_kind(request), .id = request->answer.link_call, .outcome = outcome};
 
     assert(outcome != MESSAGE_DONE);
     assert(request->forwarded_here && !request->answered);

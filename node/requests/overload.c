@@ -25,7 +25,8 @@ bool overload_refuses(const struct overload *overload, uint64_t busy_us, unsigne
     uint64_t allowed = MAX(overload->least, overload->per_s * OVERLOAD_DELAY_MS / 1000);
 
     assert(times > 0);
-    return busy_us >= OVERLOAD_BUSY_US && overload->under_way >= allowed * times;
+    return busy_us >= OVERLOAD_BUSY_US &&
+           overload->under_way >= allowed * times + overload->far_away;
 }
 
 bool overload_refused_lately(uint64_t refused_us, uint64_t now_us)

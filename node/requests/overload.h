@@ -20,6 +20,7 @@ enum overload_limits {
 struct overload {
     unsigned least;     /* so many may be under way however slow the node is */
     unsigned under_way; /* begun and not answered */
+    unsigned far_away;  /* requests that wait for other regions: they take long without any load */
     unsigned answered;  /* in this window */
     uint64_t window_us; /* when it began */
     uint64_t per_s;     /* answers, smoothed */

@@ -158,12 +158,17 @@ unsigned read_quorum_owners(const struct read_quorum *read)
     return tally_of(read).owners;
 }
 
-bool read_quorum_lost(const struct read_quorum *read)
+bool read_quorum_lost_here(const struct read_quorum *read)
 {
     for (unsigned i = 0; read->damaged && i < read->owner_count; i++)
         if (read->targets[i].state != READ_ABSENT && !read->targets[i].damaged)
             return false;
     return read->damaged;
+}
+
+bool read_quorum_lost(const struct read_quorum *read)
+{
+    return !read->elsewhere && read_quorum_lost_here(read);
 }
 
 bool read_quorum_may_delete(const struct read_quorum *read)
@@ -173,13 +178,19 @@ bool read_quorum_may_delete(const struct read_quorum *read)
 }
 
 /* An owner whose horizon is past the context's date lacks a covered write only after a purge. */
-static bool meets_context(const struct read_quorum *read)
+bool read_quorum_had_context(const struct read_quorum *read)
 {
-    assert(read->options.context);
     for (unsigned i = 0; i < read->owner_count; i++)
         if (is_answer(&read->targets[i]) && read->targets[i].had_context)
             return true;
-    return read->search == SEARCH_EXHAUSTED ||
+    return read->had_context;
+}
+
+static bool meets_context(const struct read_quorum *read)
+{
+    assert(read->options.context);
+    return read_quorum_had_context(read) ||
+           (read->search == SEARCH_EXHAUSTED && !read->elsewhere) ||
            context_covered(read->options.context, &read->merged);
 }
 
@@ -496,7 +507,8 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
         bool all_in = !read->options.ask_all || tally.pending_owners == 0;
 
         lack = lacking(read, &tally);
-        if (lack == READ_E_STALE && event->kind != READ_DEADLINE && !read->partial) {
+        if (lack == READ_E_STALE && event->kind != READ_DEADLINE && !read->partial &&
+            read->search != SEARCH_EXHAUSTED) {
             search_on(read, event->now_us, ret_effects);
             tally = tally_of(read);
             lack = lacking(read, &tally);
@@ -513,6 +525,42 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
     for (unsigned i = 0; i < read->count; i++)
         pending += is_pending(&read->targets[i]) && !read->targets[i].down;
     read->finished = read->answered && pending == 0;
+}
+
+bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date)
+{
+    struct read_target region = {0};
+
+    if (!read->too_large)
+        merge(read, &region, object);
+    read->date = MAX(read->date, date);
+    if (read->too_large && read->answered)
+        read->outcome = READ_E_TOO_LARGE;
+    return read->too_large || region.state == READ_MERGED;
+}
+
+/* Where every owner here has lost the key, the other regions' copy is the only one. */
+void read_quorum_reconsider(struct read_quorum *read)
+{
+    const struct tally tally = tally_of(read);
+
+    assert(read->answered);
+    read->outcome = lacking(read, &tally);
+    if (read->outcome == READ_E_UNAVAILABLE && read_quorum_lost_here(read))
+        read->outcome = read->elsewhere || (read->options.context && !meets_context(read))
+                            ? READ_E_DAMAGED
+                            : READ_OK;
+}
+
+bool read_quorum_searched(const struct read_quorum *read)
+{
+    if (read->options.context)
+        return read->search == SEARCH_EXHAUSTED;
+    for (unsigned i = 0; i < read->owner_count; i++) {
+        if (!is_answer(&read->targets[i]) && !read->targets[i].damaged)
+            return false;
+    }
+    return true;
 }
 
 struct bytes read_quorum_bytes(const struct read_quorum *read, struct buffer *buffer)

@@ -77,14 +77,16 @@ struct read_quorum {
     bool answered, finished;
     enum read_outcome outcome;
     enum read_search search;
-    bool has_merged; /* someone's object is in `merged`, which is within its limits */
-    bool too_large;  /* it would not be: then there is nothing to answer or repair with */
-    bool applied;    /* some replica whose object is in `merged` knows the request id asked for */
-    bool damaged;    /* some owner is */
-    bool partial;    /* some replica has more than it showed */
-    bool forgotten;  /* one of these may have known it, and does not any more */
-    bool unpurged;   /* an owner knows of no purge since that id was drawn */
-    bool digests;    /* a digest came: from then on `digest` is that of merged */
+    bool has_merged;  /* someone's object is in `merged`, which is within its limits */
+    bool too_large;   /* it would not be: then there is nothing to answer or repair with */
+    bool applied;     /* some replica whose object is in `merged` knows the request id asked for */
+    bool damaged;     /* some owner is */
+    bool partial;     /* some replica has more than it showed */
+    bool forgotten;   /* one of these may have known it, and does not any more */
+    bool unpurged;    /* an owner knows of no purge since that id was drawn */
+    bool elsewhere;   /* the caller says: other regions may have more than was added */
+    bool had_context; /* the caller says: an owner in one of them has received all that it covers */
+    bool digests;     /* a digest came: from then on `digest` is that of merged */
     struct hash128 digest;
     uint64_t date; /* all `replies` were stored in this epoch or earlier */
     unsigned reply_count;
@@ -93,7 +95,7 @@ struct read_quorum {
     } answers;                 /* as of the answer; unknown: owners that had not answered */
     struct object merged;      /* views into `replies`; grows by what comes after the answer */
     struct buffer first_reply; /* memory of replies[0] */
-    struct bytes replies[PREFLIST_MAX + LAYOUT_OWNERS_MAX]; /* copies */
+    struct bytes replies[PREFLIST_MAX + LAYOUT_OWNERS_MAX + REGIONS_MAX]; /* copies */
     struct read_target targets[PREFLIST_MAX]; /* owners first, then fallbacks in order */
 };
 
@@ -140,7 +142,15 @@ unsigned read_quorum_owners(const struct read_quorum *read);
 bool read_quorum_shows(const struct read_quorum *read);
 
 /* Every owner has answered, none with a readable copy, and some with damage. */
-bool read_quorum_lost(const struct read_quorum *read);
+bool read_quorum_lost_here(const struct read_quorum *read);
+bool read_quorum_lost(const struct read_quorum *read); /* and other regions were searched */
+/* No node of this region has more than `merged`: of the context, or else of the key. */
+bool read_quorum_searched(const struct read_quorum *read);
+bool read_quorum_had_context(const struct read_quorum *read); /* as in struct read_target */
+/* Merges another region's object, also after the answer. False: it is malformed. */
+MUST_CHECK bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date);
+/* After the answer: sets `outcome` anew, with all that other regions have added. */
+void read_quorum_reconsider(struct read_quorum *read);
 /* After READ_E_DAMAGED: a delete has read enough to go on. */
 bool read_quorum_may_delete(const struct read_quorum *read);
 

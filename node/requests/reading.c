@@ -116,12 +116,38 @@ static void fail_too_large(struct requests *requests, struct request *request)
                  "context, and again until all can be read");
 }
 
+/* REQUEST_WAITS: the request goes on as a read. */
+static enum request_next take_outcome(struct requests *requests, struct request *request)
+{
+    if (request->read_quorum.outcome == READ_E_TOO_LARGE)
+        fail_too_large(requests, request);
+    else if ((!request->relays || !wide_read_fails(requests, request)) && !request_writes(request))
+        request->operation->answer_read(requests, request);
+    if (request->relays)
+        relays_end(requests, request);
+    return request->answered || !request_writes(request) ? REQUEST_WAITS : REQUEST_HAS_READ;
+}
+
+enum request_next reading_go_on(struct requests *requests, struct request *request, bool answer)
+{
+    if (request->place.epoch->from->region_count > 1)
+        answer = wide_read_decides(requests, request);
+    if (answer && take_outcome(requests, request) == REQUEST_HAS_READ)
+        return REQUEST_HAS_READ;
+    if (!request->read_quorum.finished || !request->answered)
+        return REQUEST_WAITS;
+    read_repair(requests, request);
+    return REQUEST_ENDS;
+}
+
 /* One step of the read quorum. Adds the targets that cannot be asked to `failed`, by bit. */
 static enum request_next read_step(struct requests *requests, struct request *request,
                                    struct read_event *event, uint32_t *failed)
 {
     struct read_effects effects;
 
+    if (request->read_quorum.finished) /* it waits only for other regions */
+        return reading_go_on(requests, request, false);
     if (event->kind == READ_HEDGE && requests->hedge_credit < HEDGE_COST)
         return REQUEST_WAITS;
     if (event->kind == READ_FAILED && waits_for_leaver(requests, request, event))
@@ -147,16 +173,7 @@ static enum request_next read_step(struct requests *requests, struct request *re
     }
     if (event->kind == READ_START)
         request_arm(requests, request); /* a hedge waits for the p95 of the peers just asked */
-    if (effects.answer && request->read_quorum.outcome == READ_E_TOO_LARGE)
-        fail_too_large(requests, request);
-    else if (effects.answer && request_writes(request))
-        return REQUEST_HAS_READ;
-    else if (effects.answer)
-        request->operation->answer_read(requests, request);
-    if (!request->read_quorum.finished)
-        return REQUEST_WAITS;
-    read_repair(requests, request);
-    return REQUEST_ENDS;
+    return reading_go_on(requests, request, effects.answer);
 }
 
 enum request_next reading_step(struct requests *requests, struct request *request,
@@ -250,6 +267,9 @@ enum request_next reading_timer(struct requests *requests, struct request *reque
     request->reading.hedged |= event.kind == READ_HEDGE;
     if (event.kind == READ_HALF && request_writes(request)) /* it must leave time for the write */
         event.kind = READ_DEADLINE;
+    request->reading.expired = event.kind == READ_DEADLINE;
+    if (request->reading.expired && request->relays)
+        relays_expire(request);
     request_arm(requests, request);
     return reading_step(requests, request, &event);
 }
@@ -290,5 +310,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     read_quorum_init(&request->read_quorum, &options, &request->place.list, down, costs);
     request->stage = REQUEST_READING;
     request->reading.started = true;
+    if (request->place.epoch->from->region_count > 1)
+        wide_read_start(requests, request);
     return reading_step(requests, request, &start);
 }

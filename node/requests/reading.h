@@ -16,6 +16,8 @@ struct local_read {
 struct request_reading {
     bool started;            /* request->read_quorum is valid */
     bool hedged;             /* the time to ask one more node has passed */
+    bool expired, decided;   /* with several regions: its time is over; it has an outcome */
+    bool seeks_copy;         /* for a region that has only damaged ones */
     uint32_t silent_leavers; /* drained members that could not be asked, by bit */
     uint64_t hint_for;       /* the read renews a damaged hint for this owner; 0: it does not */
     struct local_read own;
@@ -24,6 +26,8 @@ struct request_reading {
 enum request_next reading_start(struct requests *requests, struct request *request);
 enum request_next reading_step(struct requests *requests, struct request *request,
                                struct read_event *event);
+/* After news of any kind. `answer`: this region's read quorum has just decided. */
+enum request_next reading_go_on(struct requests *requests, struct request *request, bool answer);
 enum request_next reading_reply(struct requests *requests, struct request *request, unsigned target,
                                 const struct message *message);
 enum request_next reading_own_copy(struct requests *requests, struct request *request, int outcome,

@@ -183,6 +183,8 @@ void request_release(struct requests *requests, struct request *request)
     request_unqueue(requests, request);
     request_stop_waiting(requests, request);
     abandon_calls(request);
+    if (request->relays)
+        relays_end(requests, request);
     if (request->stage == REQUEST_PROPOSING)
         proposing_leave(requests, request);
     else if (request->stage == REQUEST_FOLLOWING)
@@ -200,16 +202,20 @@ uint32_t request_remaining_ms(const struct requests *requests, const struct requ
     return deadline > requests->env->now_ms ? (uint32_t)(deadline - requests->env->now_ms) : 1;
 }
 
+struct peer *requests_member_peer(const struct requests *requests, const struct place *place,
+                                  int member)
+{
+    if (place->epoch != requests->cluster->epoch) /* the members may have other indexes now */
+        member = layout_find(requests->cluster->layout, place->epoch->from->members[member].id);
+    return member < 0 ? NULL
+                      : peer_for_partition(requests->peers, (unsigned)member, place->partition);
+}
+
 struct peer *requests_peer(const struct requests *requests, const struct place *place,
                            unsigned target)
 {
-    int member = place->list.member[target];
-
     assert(target < place->list.count);
-    if (place->epoch != requests->cluster->epoch) /* the members may have other indexes now */
-        member = layout_find(requests->cluster->layout, place_member(place, target)->id);
-    return member < 0 ? NULL
-                      : peer_for_partition(requests->peers, (unsigned)member, place->partition);
+    return requests_member_peer(requests, place, place->list.member[target]);
 }
 
 bool request_target_down(const struct requests *requests, const struct request *request,
@@ -235,6 +241,8 @@ void request_arm(struct requests *requests, struct request *request)
     }
     if (request_awaits_proposer(request))
         at_ms = MIN(at_ms, requests->env->now_ms + WATCH_MS);
+    if (request->relays)
+        at_ms = MIN(at_ms, MAX(relays_wake_ms(request), requests->env->now_ms + 1));
     if (at_ms <= requests->env->now_ms)
         at_ms = requests->env->now_ms + LATE_MS;
     timers_set(&requests->timers, &request->timer, at_ms);

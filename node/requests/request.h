@@ -5,6 +5,7 @@
 
 #include "node/requests/batches/key_batch.h"
 #include "node/requests/reading.h"
+#include "node/requests/regions/regions.h"
 #include "node/requests/registers/proposer.h"
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
@@ -67,6 +68,8 @@ struct request {
     bool half_told;              /* its stage was told that half of the timeout has passed */
     bool has_context;            /* `context` is valid */
     bool forwarded_here;         /* another node has forwarded it */
+    bool relayed;                /* that node is in another region */
+    struct relays *relays;       /* NULL: it waits for no other region */
     TAILQ_ENTRY(request) in_all; /* a free request uses only the link to the next one */
 
     /* An operation that never enters a stage leaves that part all zeroes. */
@@ -126,6 +129,9 @@ uint32_t request_remaining_ms(const struct requests *requests, const struct requ
 /* NULL: the target is this node, or is not known. */
 struct peer *requests_peer(const struct requests *requests, const struct place *place,
                            unsigned target);
+/* The same for an index among the members of the place's epoch. */
+struct peer *requests_member_peer(const struct requests *requests, const struct place *place,
+                                  int member);
 bool request_target_down(const struct requests *requests, const struct request *request,
                          unsigned target);
 void request_draw_id(struct requests *requests, struct request *request);

@@ -309,6 +309,8 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
     assert(!request->done);
     if (request->admission.linking)
         return route_again(requests, request, over);
+    if (request->relays && !over && !half && requests->env->now_ms >= relays_wake_ms(request))
+        return relays_wake(requests, request);
     request->half_told |= half;
     if (request->stage == REQUEST_READING)
         return reading_timer(requests, request, over, half);
@@ -321,7 +323,8 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
         return fail_late(requests, request);
     if (request_awaits_proposer(request))
         return forwarding_watch(requests, request);
-    if (!half || request->stage != REQUEST_WRITING || !forwarding_finds_owner(requests, request))
+    if (!half || request->stage != REQUEST_WRITING || request->relayed ||
+        !forwarding_finds_owner(requests, request))
         return REQUEST_WAITS;
     request->forwarding.refusal = MESSAGE_OVERLOADED; /* the own disk has not read the record yet */
     return REQUEST_DECLINES;
@@ -385,6 +388,7 @@ void requests_fini(struct requests *requests)
     assert(requests->count == 0);
     timers_fini(&requests->timers);
     buffer_fini(&requests->answer);
+    buffer_fini(&requests->relay_payload);
     object_fini(&requests->changed);
     editor_fini(&requests->editor);
     context_fini(&requests->shown);

@@ -65,7 +65,7 @@ struct requests {
     uint64_t slow_unlogged; /* since the last such line */
 
     /* Memory that each step uses anew. */
-    struct buffer answer;
+    struct buffer answer, relay_payload;
     struct object changed;          /* what a request makes of a record */
     struct editor editor;           /* for counters, sets and maps */
     struct context shown, replaced; /* by an answer; by an `lww` write */
@@ -83,6 +83,7 @@ void requests_begin(struct requests *requests, struct client *client,
 void requests_begin_batch(struct requests *requests, struct client *client,
                           const struct rpc_request *decoded, const struct event *event);
 bool requests_continue_batches(struct requests *requests);
+/* A FORWARD or a RELAY. */
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message);
 void requests_begin_queued(struct requests *requests); /* as far as there is room */
@@ -100,6 +101,7 @@ void requests_down(struct requests *requests, const struct call_for *call);
 void requests_joined(struct requests *requests, const struct call_for *call,
                      const struct message *reply);
 void requests_join_down(struct requests *requests, const struct call_for *call);
+void requests_relayed(struct requests *requests, const struct arrival *end); /* and for a relay */
 void requests_durable(struct requests *requests); /* the disk has written or synced more */
 void requests_wake(struct requests *requests);    /* timers are due */
 uint64_t requests_wake_ms(const struct requests *requests);

@@ -30,18 +30,22 @@ static void describe(struct requests *requests, struct request *request,
 }
 
 static void answer_write(struct requests *requests, struct request *request,
-                         const struct write_quorum *write)
+                         const struct request *leader)
 {
+    const struct write_quorum *write = &leader->write_quorum;
     struct buffer *answer = answer_begin(requests, request);
 
     assert(write->outcome == WRITE_OK);
-    pack_map(answer, 3U + request->writing.body_entries + request->options.explain);
+    pack_map(answer, 3U + request->writing.body_entries + request->options.explain +
+                         (leader->relays != NULL));
     pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
     pack_entry_uint(answer, "siblings", request->writing.siblings);
     pack_entry_map(answer, "acks", 3);
     pack_entry_uint(answer, "owners", write->acks.owners);
     pack_entry_uint(answer, "fallbacks", write->acks.fallbacks);
     pack_entry_uint(answer, "durable", write->acks.durable);
+    if (leader->relays)
+        relays_pack(leader, answer);
     pack_raw(answer, buffer_bytes(&request->body));
     if (request->options.explain)
         explain_write(requests, request, answer);
@@ -71,12 +75,18 @@ static void answer_write_failed(struct requests *requests, struct request *reque
 }
 
 void writing_answer(struct requests *requests, struct request *request,
-                    const struct write_quorum *write)
+                    const struct request *leader)
 {
-    if (write->outcome == WRITE_OK)
-        answer_write(requests, request, write);
-    else
+    const struct write_quorum *write = &leader->write_quorum;
+
+    if (write->outcome != WRITE_OK)
         answer_write_failed(requests, request, write);
+    else if (leader->relays && !relays_agree(leader))
+        relays_fail_quorum(requests, request, leader);
+    else if (request->relayed)
+        relayed_answer_write(requests, request);
+    else
+        answer_write(requests, request, leader);
 }
 
 /* --- the own copy --- */
@@ -232,7 +242,7 @@ static enum request_next answer_nothing_stored(struct requests *requests, struct
     request->write_quorum = (struct write_quorum){0};
     request->write_quorum.acks.owners = request->read_quorum.answers.owners;
     request->write_quorum.acks.fallbacks = request->read_quorum.answers.fallbacks;
-    answer_write(requests, request, &request->write_quorum);
+    answer_write(requests, request, request);
     return REQUEST_ENDS;
 }
 
@@ -268,15 +278,31 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
         requests->env->config.inflight_bytes_max);
 }
 
+enum request_next writing_spread(struct requests *requests, struct request *request)
+{
+    struct write_event start = {.kind = WRITE_START};
+    struct write_options options = {
+        .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
+    bool down[PREFLIST_MAX];
+
+    for (unsigned i = 0; i < request->place.list.count; i++)
+        down[i] = request_target_down(requests, request, i);
+    if (request->place.other_owners)
+        options_for_other_owners(request, &options);
+    write_quorum_init(&request->write_quorum, &options, &request->place.list,
+                      (unsigned)request->place.self, down);
+    request->writing.started = true;
+    request_wait_for_disk(requests, request, request->dw > 0);
+    if (request->place.epoch->from->region_count > 1 && !request->relayed)
+        relays_write(requests, request);
+    return writing_step(requests, request, &start);
+}
+
 static enum request_next write_local(struct requests *requests, struct request *request,
                                      const struct store_record *record)
 {
     struct object *object = &requests->changed;
-    struct write_event start = {.kind = WRITE_START};
     struct object_change change = {.record = record, .object = object};
-    struct write_options options = {
-        .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
-    bool down[PREFLIST_MAX];
     enum request_next next;
     int r;
 
@@ -303,15 +329,7 @@ static enum request_next write_local(struct requests *requests, struct request *
     r = store_object(requests, request, record, object, change.minted);
     if (r != 0)
         return fail_store(requests, request, r);
-    for (unsigned i = 0; i < request->place.list.count; i++)
-        down[i] = request_target_down(requests, request, i);
-    if (request->place.other_owners)
-        options_for_other_owners(request, &options);
-    write_quorum_init(&request->write_quorum, &options, &request->place.list,
-                      (unsigned)request->place.self, down);
-    request->writing.started = true;
-    request_wait_for_disk(requests, request, request->dw > 0);
-    return writing_step(requests, request, &start);
+    return writing_spread(requests, request);
 }
 
 /* A damaged record may have had writes that another owner still has. So a write replaces it only
@@ -346,7 +364,7 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
     return decline(request, MESSAGE_UNREADABLE);
 }
 
-static enum request_next lock_own_copy(struct requests *requests, struct request *request)
+enum request_next writing_lock(struct requests *requests, struct request *request)
 {
     assert(request->place.self >= 0);
     request->stage = REQUEST_WRITING;
@@ -401,7 +419,7 @@ enum request_next writing_start(struct requests *requests, struct request *reque
     change_name(requests, request);
     if (operation->needs_read(&request->options) && !request->reading.started)
         return REQUEST_READS;
-    return lock_own_copy(requests, request);
+    return writing_lock(requests, request);
 }
 
 void writing_plan_read(struct requests *requests, struct request *request,
@@ -442,7 +460,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     }
     if (!request->operation->after_read(requests, request))
         return REQUEST_ENDS;
-    return request->writing.reads_for_owner ? REQUEST_FORWARDS : lock_own_copy(requests, request);
+    return request->writing.reads_for_owner ? REQUEST_FORWARDS : writing_lock(requests, request);
 }
 
 static bool write_there(struct requests *requests, struct request *request, unsigned target,
@@ -489,12 +507,25 @@ static uint32_t write_step(struct requests *requests, struct request *request,
         if (!write_there(requests, request, target, effects.asks[i].stands_for))
             failed |= UINT32_C(1) << target;
     }
-    if (!effects.answer)
-        return failed;
-    writing_answer(requests, request, &request->write_quorum);
-    if (request->writing.followers > 0)
-        increments_answer(requests, request);
     return failed;
+}
+
+static bool waits_for_regions(const struct request *request)
+{
+    return request->relays && request->write_quorum.outcome == WRITE_OK && !relays_agree(request) &&
+           relays_may_agree(request);
+}
+
+enum request_next writing_go_on(struct requests *requests, struct request *request)
+{
+    if (request->write_quorum.answered && !request->answered && !waits_for_regions(request)) {
+        writing_answer(requests, request, request);
+        if (request->writing.followers > 0)
+            increments_answer(requests, request);
+        if (request->relays)
+            relays_end(requests, request);
+    }
+    return request->write_quorum.finished && request->answered ? REQUEST_ENDS : REQUEST_WAITS;
 }
 
 enum request_next writing_step(struct requests *requests, struct request *request,
@@ -503,6 +534,8 @@ enum request_next writing_step(struct requests *requests, struct request *reques
     uint32_t failed;
 
     assert(request->writing.started && !request->done);
+    if (request->relays && event->kind == WRITE_DEADLINE)
+        relays_expire(request);
     failed = write_step(requests, request, event);
     while (failed) {
         struct write_event refused = {.kind = WRITE_FAILED,
@@ -512,5 +545,5 @@ enum request_next writing_step(struct requests *requests, struct request *reques
         failed &= failed - 1;
         failed |= write_step(requests, request, &refused);
     }
-    return request->write_quorum.finished ? REQUEST_ENDS : REQUEST_WAITS;
+    return writing_go_on(requests, request);
 }

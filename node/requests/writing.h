@@ -38,9 +38,14 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
                                    const struct store_record *record);
 enum request_next writing_step(struct requests *requests, struct request *request,
                                struct write_event *event);
-/* Answers with the outcome of a write quorum: the request's own, or its leader's. */
+enum request_next writing_lock(struct requests *requests, struct request *request); /* own copy */
+/* The own copy is changed: sends request->object to the other nodes. */
+enum request_next writing_spread(struct requests *requests, struct request *request);
+enum request_next writing_go_on(struct requests *requests,
+                                struct request *request); /* after news */
+/* Answers with the outcome of the leader's quorums. Most requests are their own leader. */
 void writing_answer(struct requests *requests, struct request *request,
-                    const struct write_quorum *write);
+                    const struct request *leader);
 
 /* change.c */
 void change_name(struct requests *requests, struct request *request); /* sets writing.name */

@@ -51,7 +51,8 @@
     ROW(32, predecessor, U64, 0, UINT64_MAX)                                                       \
     ROW(33, epoch, U64, 0, UINT64_MAX)                                                             \
     ROW(34, start, U64, 0, UINT64_C(1) << 62)                                                      \
-    ROW(35, known_start, U64, 0, UINT64_C(1) << 62)
+    ROW(35, known_start, U64, 0, UINT64_C(1) << 62)                                                \
+    ROW(36, age_ms, U32, 0, UINT32_MAX)
 
 #define FIELD_NUMBER(key, member, type, min, max) FIELD_##member = (key),
 enum field { FIELD_TABLE(FIELD_NUMBER) FIELD_END };
@@ -156,7 +157,7 @@ static ALWAYS_INLINE bool consistent(enum message_kind kind, const struct messag
         return (present & (F(digest) | F(object))) ==
                (message->outcome == MESSAGE_DONE ? wanted : 0);
     }
-    if (kind == MESSAGE_FORWARDED)
+    if (kind == MESSAGE_FORWARDED || kind == MESSAGE_RELAYED)
         return ((present & F(payload)) != 0) == (message->outcome == MESSAGE_DONE);
     if (kind == MESSAGE_READ && message->flags & MESSAGE_REQUEST_ID)
         return request_id_compare(&message->request_id, &no_id) != 0;

@@ -73,7 +73,16 @@ enum {
      * record changes there. Between local loops the request has the record's name. */             \
     ROW(watch, INTERACTIVE, 1 << 7,                                                                \
         (WATCH, 21, F(id), F(bucket) | F(key)),                                                    \
-        (CHANGED, 22, F(id), 0))
+        (CHANGED, 22, F(id), 0))                                                                   \
+    /* Carries a write or a read to another region. The payloads are those of `forward`. */        \
+    ROW(relay, INTERACTIVE, 0,                                                                     \
+        (RELAY, 23, F(id) | F(cluster_id) | F(timeout_ms) | F(payload),                            \
+         F(flags) | F(object) | F(predecessor) | F(epoch)),                                        \
+        (RELAYED, 24, F(id) | F(outcome), F(payload)))                                             \
+    /* The sender dropped a write age_ms ago. The reply has the age of the last comparison. */     \
+    ROW(compare, INTERACTIVE, 0,                                                                   \
+        (COMPARE, 25, F(id) | F(cluster_id), F(loop) | F(epoch) | F(age_ms)),                      \
+        (COMPARED, 26, F(id) | F(outcome), F(age_ms)))
 /* clang-format on */
 
 #define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),
@@ -132,7 +141,8 @@ enum message_flag {
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
-    MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error */
+    MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error;
+                                    RELAY: all owners in the sender's region have lost the key */
     MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
     MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
     MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender may lack what the asker has lost */
@@ -167,6 +177,7 @@ struct message {
     uint64_t epoch;      /* the epoch in which a request began, set by cluster_stamp */
     uint64_t target;     /* APPLY: node id of the hint's owner; 0: for the receiver */
     uint32_t timeout_ms; /* time left until the deadline; 0: the receiver's default */
+    uint32_t age_ms;     /* COMPARE, COMPARED */
     uint64_t clock_ms;   /* HELLO, PONG, a hop: the sender's monotonic clock; 0: not told */
     uint64_t wall_ms;    /* HELLO, PONG: the sender's Unix time; 0: not told */
     uint64_t store_id;

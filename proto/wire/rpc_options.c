@@ -376,7 +376,7 @@ static int check_combination(const struct rpc_options *options, enum rpc_method 
 {
     if ((options->set & (RPC_OPTION_VERSION | RPC_OPTION_WAIT_MS)) == RPC_OPTION_VERSION)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'version' needs 'wait_ms'");
-    if (rpc_quorum_is_wide(options->r) && !rpc_method_is(method, RPC_ON_KEY)) {
+    if (rpc_quorum_is_wide(options->r) && rpc_method_is(method, RPC_PAGED)) {
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "'%s' reads only this region, so option 'r' cannot be \"%s\"",
                           rpc_method_text(method), rpc_quorum_word(options->r));

@@ -36,6 +36,7 @@ static void answer_values(struct requests *requests, struct request *request)
     struct buffer *answer = answer_begin(requests, request);
     const struct read_quorum *read = &request->read_quorum;
     struct context *context = answer_context(requests, &read->merged);
+    const bool wide = request->relays && request->relays->quorum != 0;
     bool head = request->options.head;
     size_t begin = 0;
 
@@ -43,7 +44,7 @@ static void answer_values(struct requests *requests, struct request *request)
     if (request->options.set & (RPC_OPTION_TYPED | RPC_OPTION_WAIT_MS))
         begin = pack_map_begin(answer);
     else
-        pack_map(answer, 4U + head + request->options.explain);
+        pack_map(answer, 4U + head + wide + request->options.explain);
     if (request->options.typed)
         answer_pack_typed(requests, request, &read->merged, answer);
     else if (read->outcome == READ_OK)
@@ -60,6 +61,8 @@ static void answer_values(struct requests *requests, struct request *request)
     pack_entry_uint(answer, "fallbacks", read->answers.fallbacks);
     pack_entry_uint(answer, "unknown", read->answers.unknown);
     pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
+    if (wide)
+        relays_pack(request, answer);
     if (request->options.explain)
         explain_read(requests, request, answer);
     if (begin) {

@@ -173,6 +173,7 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
 {
     struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, false);
     const unsigned owners = request->place.list.owner_count;
+    const struct layout *layout = request->place.epoch->from;
     char missing[RPC_MESSAGE_SIZE_MAX] = "";
 
     details.needed = (int)owners / 2 + 1;
@@ -187,11 +188,19 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
         (void)snprintf(missing + size, sizeof(missing) - size, "; %s %s",
                        place_member(&request->place, i)->name, why);
     }
-    return request_fail(requests, request, error, &details,
-                        "this register needs %d of its %u owners%s%s", details.needed, owners,
-                        request->place.other_owners ? ", and a majority of those it moves between"
-                                                    : "",
-                        missing[0] ? missing : "; they are not ready, or cannot reach each other");
+    for (unsigned left = proposing_missing_regions(requests, &request->place); left;
+         left &= left - 1) {
+        const size_t size = strlen(missing);
+
+        details.region = layout->regions[__builtin_ctz(left)].name;
+        (void)snprintf(missing + size, sizeof(missing) - size, "; region %s cannot be reached",
+                       details.region);
+    }
+    return request_fail(
+        requests, request, error, &details, "this register needs %d of its %u owners%s%s%s",
+        details.needed, owners, layout->region_count > 1 ? " (a majority) in most regions" : "",
+        request->place.other_owners ? ", and a majority of those it moves between" : "",
+        missing[0] ? missing : "; they are not ready, or cannot reach each other");
 }
 
 /* --- the operations --- */

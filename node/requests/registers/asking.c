@@ -3,7 +3,13 @@
  * Sends a round's `join` to the other owners, and counts their replies and this node's own. */
 #include "node/requests/registers/private.h"
 
-static void ask(struct requests *requests, struct proposer *proposer, uint32_t owners,
+static struct peer *peer_of_voter(const struct requests *requests, const struct proposer *proposer,
+                                  unsigned owner)
+{
+    return requests_member_peer(requests, &proposer->place, proposer->voters.member[owner]);
+}
+
+static void ask(struct requests *requests, struct proposer *proposer, owner_bits owners,
                 struct bytes record)
 {
     struct message join = {.kind = MESSAGE_JOIN,
@@ -14,8 +20,8 @@ static void ask(struct requests *requests, struct proposer *proposer, uint32_t o
     cluster_stamp(proposer->place.epoch, &join);
     proposer->unasked &= ~owners;
     for (; owners; owners &= owners - 1) {
-        const unsigned owner = (unsigned)__builtin_ctz(owners);
-        struct peer *peer = requests_peer(requests, &proposer->place, owner);
+        const unsigned owner = owner_first(owners);
+        struct peer *peer = peer_of_voter(requests, proposer, owner);
 
         if (peer_usable(peer)) {
             proposer->calls[owner] =
@@ -28,32 +34,59 @@ static void ask(struct requests *requests, struct proposer *proposer, uint32_t o
     }
 }
 
-static uint32_t reachable_owners(const struct requests *requests, const struct place *place)
+void asking_find_voters(const struct requests *requests, struct proposer *proposer)
 {
-    uint32_t owners = UINT32_C(1) << place->self;
+    voters_init(&proposer->voters, &proposer->place);
+    proposer->far_ms = 0;
+    for (unsigned i = proposer->place.writers; i < proposer->voters.count; i++)
+        proposer->far_ms = MAX(proposer->far_ms,
+                               (uint64_t)peer_round_trip_ms(peer_of_voter(requests, proposer, i)));
+}
 
-    for (unsigned i = 0; i < place->writers; i++)
-        owners |= (uint32_t)peer_usable(requests_peer(requests, place, i)) << i;
+static owner_bits reachable_owners(const struct requests *requests, const struct place *place,
+                                   const struct voters *voters)
+{
+    owner_bits owners = place_is_own(place) ? owner_bit((unsigned)place->self) : 0;
+
+    for (unsigned i = 0; i < voters->count; i++)
+        owners |= peer_usable(requests_member_peer(requests, place, voters->member[i]))
+                      ? owner_bit(i)
+                      : 0;
     return owners;
 }
 
-bool asking_reaches_quorum(const struct requests *requests, const struct place *place)
+bool asking_reaches_quorum(const struct requests *requests, const struct proposer *proposer)
 {
     struct round round;
 
-    round_init(&round, ROUND_READ, place);
-    return round_is_quorum(&round, reachable_owners(requests, place));
+    round_init(&round, ROUND_READ, &proposer->voters);
+    return round_is_quorum(&round, reachable_owners(requests, &proposer->place, &proposer->voters));
+}
+
+unsigned proposing_missing_regions(const struct requests *requests, const struct place *place)
+{
+    struct voters voters;
+    owner_bits reachable;
+    unsigned regions = 0;
+
+    voters_init(&voters, place);
+    reachable = reachable_owners(requests, place, &voters);
+    for (unsigned i = 0; i < voters.region_count; i++) {
+        if (i != place->region && voters.asked[i] && !voters_carry_region(&voters, reachable, i))
+            regions |= 1U << i;
+    }
+    return regions;
 }
 
 /* Takes and returns owners by bit. */
-static uint32_t cheapest_owner(const struct requests *requests, const struct place *place,
-                               uint32_t owners)
+static owner_bits cheapest_owner(const struct requests *requests, const struct place *place,
+                                 owner_bits owners)
 {
     uint64_t least = UINT64_MAX;
-    uint32_t best = owners & -owners;
+    owner_bits best = owners & -owners;
 
     for (; owners; owners &= owners - 1) {
-        const struct peer *peer = requests_peer(requests, place, (unsigned)__builtin_ctz(owners));
+        const struct peer *peer = requests_peer(requests, place, owner_first(owners));
         const uint64_t cost = peer->behind ? UINT64_MAX : peer_cost(requests->peers, peer);
 
         if (cost < least) {
@@ -64,12 +97,14 @@ static uint32_t cheapest_owner(const struct requests *requests, const struct pla
     return best;
 }
 
-/* The cheapest other owners that make a quorum with this node. */
-static uint32_t enough_owners(const struct requests *requests, const struct proposer *proposer)
+/* The cheapest other owners that make a quorum with this node. With several regions it is all of
+ * them, because asking more later would take another long round trip. */
+static owner_bits enough_owners(const struct requests *requests, const struct proposer *proposer)
 {
-    const uint32_t self = UINT32_C(1) << proposer->place.self;
-    const uint32_t others = reachable_owners(requests, &proposer->place) & ~self;
-    uint32_t chosen = 0;
+    const owner_bits self = owner_bit((unsigned)proposer->place.self);
+    const owner_bits others =
+        reachable_owners(requests, &proposer->place, &proposer->voters) & ~self;
+    owner_bits chosen = proposer->voters.region_count > 1 ? others : 0;
 
     while (chosen != others && !round_is_quorum(&proposer->round, chosen | self))
         chosen |= cheapest_owner(requests, &proposer->place, others & ~chosen);
@@ -89,8 +124,8 @@ void asking_begin(struct requests *requests, struct proposer *proposer, enum rou
     proposer->phase = PROPOSER_ASKS;
     proposer->round_us = requests->env->now_us;
     requests->env->counters.register_rounds[kind]++;
-    round_init(&proposer->round, kind, &proposer->place);
-    proposer->unasked = proposer->round.open & ~(UINT32_C(1) << proposer->place.self);
+    round_init(&proposer->round, kind, &proposer->voters);
+    proposer->unasked = proposer->round.open & ~owner_bit((unsigned)proposer->place.self);
     ask(requests, proposer,
         kind == ROUND_READ ? enough_owners(requests, proposer) : proposer->unasked, record);
     proposer->own_write = own.write;
@@ -120,7 +155,7 @@ void asking_end(struct requests *requests, struct proposer *proposer)
 {
     stop_waiting_for_sync(requests, proposer);
     timers_cancel(&requests->proposers.timers, &proposer->timer);
-    for (unsigned i = 0; i < proposer->place.writers; i++) {
+    for (unsigned i = 0; i < proposer->voters.count; i++) {
         if (proposer->calls[i])
             call_abandon(TAKE(proposer->calls[i]));
     }

@@ -196,6 +196,7 @@ void batch_note_wait(const struct requests *requests, const struct proposer *pro
     const uint64_t from_us = MAX(proposer->round_us, request->begun_us);
 
     if (requests->env->now_us > from_us + request->proposing.awaited_us &&
+        owner < request->place.writers &&
         request->place.epoch->changed == proposer->place.epoch->changed) {
         request->proposing.awaited = owner;
         request->proposing.awaited_us = requests->env->now_us - from_us;

@@ -31,6 +31,8 @@ struct proposer {
 
     /* A turn is one attempt to carry out a batch. */
     struct place place; /* its epoch is referenced during a turn, and NULL otherwise */
+    struct voters voters;
+    uint64_t far_ms; /* the longest round trip to an owner in another region */
     uint64_t began_ms;
     uint64_t vote_losses; /* of the replica, when the turn began */
     struct ballot ballot;
@@ -42,8 +44,8 @@ struct proposer {
     struct round round;
     uint64_t round_us;    /* when it began */
     uint64_t predecessor; /* the item hash of the own record before the round; 0: none */
-    uint32_t unasked;     /* a read asks these owners only if the others do not suffice */
-    struct call *calls[PREFLIST_MAX];
+    owner_bits unasked;   /* a read asks these owners only if the others do not suffice */
+    struct call *calls[VOTERS_MAX];
     uint64_t own_write; /* this node agrees when that write is synced; 0: it does not wait */
     TAILQ_ENTRY(proposer) in_unsynced;
 
@@ -74,7 +76,8 @@ void batch_decline(struct requests *requests, struct proposer *proposer, enum me
 void batch_fail_without_quorum(struct requests *requests, struct proposer *proposer);
 
 /* asking.c */
-bool asking_reaches_quorum(const struct requests *requests, const struct place *place);
+void asking_find_voters(const struct requests *requests, struct proposer *proposer);
+bool asking_reaches_quorum(const struct requests *requests, const struct proposer *proposer);
 /* This node has stored `record` already. It is empty for a read. */
 void asking_begin(struct requests *requests, struct proposer *proposer, enum round_kind kind,
                   struct bytes record);

@@ -15,7 +15,8 @@ enum {
     OBJECTION_MS = 20,  /* after one objection, the other replies may take this long */
     NO_QUORUM_MS = 200, /* an owner that has just started or entered an epoch is ready by then */
     PAUSE_MS_MAX = 250,
-    RETURN_MS = 3, /* a nearby client sends its next request by then */
+    PAUSE_ROUND_TRIPS = 4, /* to other regions, on top of that */
+    RETURN_MS = 3,         /* a nearby client sends its next request by then */
     PROPOSAL_KEPT_MAX = 64 << 10,
     MODEST_BYTES = 64 << 10, /* a smaller record is never refused for lack of memory */
 };
@@ -100,6 +101,7 @@ static void begin_turn(struct requests *requests, struct proposer *proposer)
 
     cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), bytes_of(NULL, 0),
                   proposer->op.key.key, &proposer->place);
+    asking_find_voters(requests, proposer);
     proposer->began_ms = requests->env->now_ms;
     proposer->vote_losses = requests->replica->vote_losses;
     /* After a loss the own record may be an older one, and its next step may have been used. */
@@ -135,7 +137,8 @@ static void fail_turn(struct requests *requests, struct proposer *proposer)
     proposer->failures++;
     proposer->has_led = false;
     end_turn(requests, proposer,
-             1 + prng_next(&requests->env->prng) % MIN(longest_ms, (uint64_t)PAUSE_MS_MAX));
+             1 + prng_next(&requests->env->prng) %
+                     MIN(longest_ms, PAUSE_MS_MAX + PAUSE_ROUND_TRIPS * proposer->far_ms));
 }
 
 static void decline_turn(struct requests *requests, struct proposer *proposer,
@@ -182,7 +185,8 @@ static void begin_round(struct requests *requests, struct proposer *proposer, en
 {
     asking_begin(requests, proposer, kind, record);
     if (proposer->unasked) {
-        timers_set(&requests->proposers.timers, &proposer->timer, requests->env->now_ms + WIDEN_MS);
+        timers_set(&requests->proposers.timers, &proposer->timer,
+                   requests->env->now_ms + WIDEN_MS + 2 * proposer->far_ms);
     }
     proposer_step(requests, proposer);
 }
@@ -265,7 +269,7 @@ static enum message_outcome check_own(const struct requests *requests,
         return replica_outcome(requests->replica, outcome);
     if (!replica_votes_on_registers(requests->replica, &proposer->op.key))
         return MESSAGE_ABSENT;
-    return asking_reaches_quorum(requests, place) ? MESSAGE_DONE : MESSAGE_NOT_READY;
+    return asking_reaches_quorum(requests, proposer) ? MESSAGE_DONE : MESSAGE_NOT_READY;
 }
 
 static bool has_lost_vote(const struct requests *requests, const struct proposer *proposer)
@@ -336,7 +340,7 @@ static void lack_quorum(struct requests *requests, struct proposer *proposer)
 {
     if (proposer->no_quorum_ms == 0)
         proposer->no_quorum_ms = requests->env->now_ms;
-    if (requests->env->now_ms >= proposer->no_quorum_ms + NO_QUORUM_MS)
+    if (requests->env->now_ms >= proposer->no_quorum_ms + NO_QUORUM_MS + 2 * proposer->far_ms)
         batch_fail_without_quorum(requests, proposer);
     fail_turn(requests, proposer);
 }
@@ -382,7 +386,7 @@ void proposer_step(struct requests *requests, struct proposer *proposer)
         end_round(requests, proposer, result);
     } else if ((round->objected & ~round->without_vote) && proposer->timer.place == 0) {
         timers_set(&requests->proposers.timers, &proposer->timer,
-                   requests->env->now_ms + OBJECTION_MS);
+                   requests->env->now_ms + OBJECTION_MS + proposer->far_ms);
     }
 }
 
@@ -450,7 +454,8 @@ enum request_next proposing_fail_late(struct requests *requests, struct request 
         silent = UINT32_C(1) << request->place.self;
     else if (proposer && proposer->phase == PROPOSER_ASKS &&
              proposer->place.epoch->changed == request->place.epoch->changed)
-        silent = proposer->round.open & ~proposer->unasked;
+        silent = (uint32_t)(proposer->round.open & ~proposer->unasked &
+                            (owner_bit(proposer->place.writers) - 1));
     if (silent && proposer->phase == PROPOSER_ASKS)
         batch_note_wait(requests, proposer, request, (unsigned)__builtin_ctz(silent));
     return register_fail_missing(requests, request, RPC_TIMEOUT, silent);

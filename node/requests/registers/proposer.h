@@ -26,6 +26,8 @@ struct request_proposing {
 enum request_next proposing_start(struct requests *requests, struct request *request);
 enum request_next proposing_fail_late(struct requests *requests, struct request *request);
 void proposing_leave(struct requests *requests, struct request *request); /* it is released */
+/* The other regions in which most owners cannot be reached, by bit. */
+unsigned proposing_missing_regions(const struct requests *requests, const struct place *place);
 
 void proposers_durable(struct requests *requests);
 void proposers_wake(struct requests *requests);

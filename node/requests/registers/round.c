@@ -1,25 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/registers/round.h"
 
-void round_init(struct round *round, enum round_kind kind, const struct place *place)
+static owner_bits add_owners(struct voters *voters, const struct layout *layout, unsigned region,
+                             unsigned partition)
 {
-    *round = (struct round){.kind = kind,
-                            .owners = (UINT32_C(1) << place->list.owner_count) - 1,
-                            .other_owners = place->other_owners,
-                            .open = (UINT32_C(1) << place->writers) - 1};
+    const uint16_t *members = layout_region_owners(layout, region, partition);
+    owner_bits owners = 0;
+
+    for (unsigned i = 0; i < layout->regions[region].owner_count; i++) {
+        unsigned at = 0;
+
+        while (at < voters->count && voters->member[at] != members[i])
+            at++;
+        if (at == voters->count)
+            voters->member[voters->count++] = members[i];
+        owners |= owner_bit(at);
+    }
+    return owners;
+}
+
+void voters_init(struct voters *voters, const struct place *place)
+{
+    const struct epoch *epoch = place->epoch;
+    const struct layout *asked = epoch_read_layout(epoch);
+    const struct layout *other = asked == epoch->from ? epoch->to : epoch->from;
+
+    voters->count = place->writers;
+    voters->region_count = asked->region_count;
+    voters->moves = other != asked;
+    memcpy(voters->member, place->list.member, sizeof(place->list.member));
+    for (unsigned i = 0; i < voters->region_count; i++) {
+        voters->asked[i] = add_owners(voters, asked, i, place->partition);
+        voters->other[i] = voters->moves ? add_owners(voters, other, i, place->partition) : 0;
+    }
+}
+
+void round_init(struct round *round, enum round_kind kind, const struct voters *voters)
+{
+    *round = (struct round){.kind = kind, .voters = voters, .open = owner_bit(voters->count) - 1};
 }
 
 void round_refusal(struct round *round, unsigned owner, enum message_outcome outcome)
 {
-    assert(round->open & (UINT32_C(1) << owner));
-    round->open &= ~(UINT32_C(1) << owner);
+    assert(round->open & owner_bit(owner));
+    round->open &= ~owner_bit(owner);
     round->last = owner;
     round->refusals[owner] = (uint8_t)outcome;
 }
 
 void round_reply(struct round *round, unsigned owner, bool agrees, bool votes)
 {
-    const uint32_t bit = UINT32_C(1) << owner;
+    const owner_bits bit = owner_bit(owner);
 
     round_refusal(round, owner, votes ? MESSAGE_DONE : MESSAGE_ABSENT);
     round->without_vote |= votes ? 0 : bit;
@@ -27,16 +58,45 @@ void round_reply(struct round *round, unsigned owner, bool agrees, bool votes)
     round->objected |= agrees ? 0 : bit;
 }
 
-static bool is_majority(uint32_t some, uint32_t all)
+static unsigned count_of(owner_bits owners)
 {
-    return 2 * __builtin_popcount(some & all) > __builtin_popcount(all);
+    unsigned count = 0;
+
+    for (; owners; owners &= owners - 1)
+        count++;
+    return count;
+}
+
+static bool is_majority(owner_bits some, owner_bits all)
+{
+    return 2 * count_of(some & all) > count_of(all);
+}
+
+bool voters_carry_region(const struct voters *voters, owner_bits owners, unsigned region)
+{
+    return is_majority(owners, voters->asked[region]);
+}
+
+/* Two such sets have a region in common, and an owner in it. */
+static bool is_majority_in_most(owner_bits some, const owner_bits *regions, unsigned region_count)
+{
+    unsigned carried = 0, all = 0;
+
+    for (unsigned i = 0; i < region_count; i++) {
+        all += regions[i] != 0;
+        carried += is_majority(some, regions[i]);
+    }
+    return 2 * carried > all;
 }
 
 /* The owners of the other layout need no vote: those that are still copying have none. */
-bool round_is_quorum(const struct round *round, uint32_t owners)
+bool round_is_quorum(const struct round *round, owner_bits owners)
 {
-    return is_majority(owners & ~round->without_vote, round->owners) &&
-           (round->other_owners == 0 || is_majority(owners, round->other_owners));
+    const struct voters *voters = round->voters;
+
+    return is_majority_in_most(owners & ~round->without_vote, voters->asked,
+                               voters->region_count) &&
+           (!voters->moves || is_majority_in_most(owners, voters->other, voters->region_count));
 }
 
 enum round_result round_result(const struct round *round)

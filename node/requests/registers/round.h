@@ -1,9 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts the replies to one round of a proposer. Owners are bits, by their index in the place. */
+ * Counts the replies to one round of a proposer. Owners are bits, by their index in the voters. */
 #pragma once
 
 #include "node/cluster/cluster.h"
+
+enum { VOTERS_MAX = 2 * LAYOUT_ALL_OWNERS_MAX };
+
+__extension__ typedef unsigned __int128 owner_bits;
+
+static inline owner_bits owner_bit(unsigned owner)
+{
+    return (owner_bits)1 << owner;
+}
+
+static inline unsigned owner_first(owner_bits owners)
+{
+    return (uint64_t)owners ? (unsigned)__builtin_ctzll((uint64_t)owners)
+                            : 64U + (unsigned)__builtin_ctzll((uint64_t)(owners >> 64));
+}
+
+/* A register's owners in all regions and both layouts. Those of the place come first, with the same
+ * indexes. */
+struct voters {
+    unsigned count, region_count;
+    bool moves;
+    owner_bits asked[REGIONS_MAX]; /* the owners that reads ask */
+    owner_bits other[REGIONS_MAX]; /* with `moves`: those of the other layout */
+    uint16_t member[VOTERS_MAX];
+};
+
+void voters_init(struct voters *voters, const struct place *place);
+/* Whether these are most of the region's owners that reads ask. */
+bool voters_carry_region(const struct voters *voters, owner_bits owners, unsigned region);
 
 enum round_kind { ROUND_READ, ROUND_PREPARE, ROUND_ACCEPT };
 
@@ -16,19 +45,18 @@ enum round_result {
 
 struct round {
     enum round_kind kind;
-    uint32_t owners;       /* those that reads ask; a majority of them must vote and agree */
-    uint32_t other_owners; /* while the key moves, a majority of these must agree, too */
-    uint32_t open;         /* they may still reply */
-    uint32_t agreed, objected;
-    uint32_t without_vote;
-    unsigned last;                  /* the owner that has replied last */
-    uint8_t refusals[PREFLIST_MAX]; /* enum message_outcome; MESSAGE_ABSENT: it does not vote */
+    const struct voters *voters; /* borrowed */
+    owner_bits open;             /* they may still reply */
+    owner_bits agreed, objected;
+    owner_bits without_vote;
+    unsigned last;                /* the owner that has replied last */
+    uint8_t refusals[VOTERS_MAX]; /* enum message_outcome; MESSAGE_ABSENT: it does not vote */
 };
 
-void round_init(struct round *round, enum round_kind kind, const struct place *place);
+void round_init(struct round *round, enum round_kind kind, const struct voters *voters);
 void round_reply(struct round *round, unsigned owner, bool agrees, bool votes);
 /* MESSAGE_DONE: the owner cannot be reached. */
 void round_refusal(struct round *round, unsigned owner, enum message_outcome outcome);
 /* Whether these owners are enough, unless more of them turn out to have no vote. */
-bool round_is_quorum(const struct round *round, uint32_t owners);
+bool round_is_quorum(const struct round *round, owner_bits owners);
 enum round_result round_result(const struct round *round);

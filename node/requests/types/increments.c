@@ -133,7 +133,7 @@ void increments_answer(struct requests *requests, struct request *leader)
         follower->writing.siblings = leader->writing.siblings;
         follower->writing.body_entries =
             (uint8_t)pack_value(follower->batch.value, leader->batch.expires_ms, &follower->body);
-        writing_answer(requests, follower, &leader->write_quorum);
+        writing_answer(requests, follower, leader);
         request_release(requests, follower);
     }
 }

@@ -45,6 +45,13 @@ static struct message example(enum message_kind kind, bool full)
         message.timeout_ms = 5000;
         message.payload = text("request");
         message.flags = full ? MESSAGE_SYNC : 0;
+    } else if (kind == MESSAGE_RELAY || kind == MESSAGE_COMPARE) {
+        message.cluster_id = 4;
+        message.timeout_ms = kind == MESSAGE_RELAY ? 5000 : 0;
+        message.payload = kind == MESSAGE_RELAY ? text("request") : bytes_of(NULL, 0);
+        message.age_ms = kind == MESSAGE_COMPARE ? 150 : 0;
+    } else if (kind == MESSAGE_RELAYED) {
+        message.payload = text("answer");
     } else if (kind == MESSAGE_FORWARDED) {
         message.outcome = full ? MESSAGE_STALE : MESSAGE_DONE;
         message.cluster_id = full ? 4 : 0;
@@ -89,6 +96,7 @@ static void assert_equal(const struct message *a, const struct message *b)
     assert_int_equal(a->cluster_id, b->cluster_id);
     assert_int_equal(a->target, b->target);
     assert_int_equal(a->timeout_ms, b->timeout_ms);
+    assert_int_equal(a->age_ms, b->age_ms);
     assert_int_equal(a->store_id, b->store_id);
     assert_true(bytes_equal(a->bucket, b->bucket));
     assert_true(bytes_equal(a->key, b->key));

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Knows how far each other region is behind this loop's writes. A write that a relay has not taken
+ * is dropped, and never sent again. Instead the region's owners are asked to compare with this loop
+ * until a majority of each partition's owners has done so since the last drop. Only durations cross
+ * the link, so the clocks need not agree. */
+#include "node/replica/private.h"
+
+enum { ASK_MS = 250 };
+
+static void note_drop(struct drops *drops, uint64_t at_ms)
+{
+    at_ms = MAX(at_ms, UINT64_C(1));
+    drops->first_ms = drops->first_ms ? MIN(drops->first_ms, at_ms) : at_ms;
+    drops->last_ms = MAX(drops->last_ms, at_ms);
+}
+
+/* The regions may have other indexes now, so all get the oldest drop. */
+void lag_start(struct replica *replica)
+{
+    const struct cluster *cluster = replica->cluster;
+    struct drops all = {0};
+
+    note_drop(&all, replica->env->now_ms);
+    for (unsigned i = 0; i < REGIONS_MAX; i++) {
+        if (replica->drops[i].first_ms)
+            note_drop(&all, replica->drops[i].first_ms);
+    }
+    for (unsigned i = 0; i < REGIONS_MAX; i++) {
+        const bool is_other = i < cluster->layout->region_count && i != cluster->region;
+
+        replica->drops[i] = is_other ? all : (struct drops){0};
+    }
+}
+
+void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms)
+{
+    const struct layout *layout = replica->cluster->layout;
+    const int member = layout ? layout_find(layout, member_id) : -1;
+
+    replica->env->counters.relay_drops++;
+    if (member >= 0 && layout->members[member].region != replica->cluster->region)
+        note_drop(&replica->drops[layout->members[member].region], written_ms);
+}
+
+/* The time until which a majority of the region's owners has this loop's writes. */
+static uint64_t partition_reached_ms(const struct replica *replica, unsigned region,
+                                     unsigned partition)
+{
+    uint64_t latest_first[LAYOUT_OWNERS_MAX] = {0};
+    struct preflist list;
+
+    layout_preflist(replica->cluster->epoch->to, region, partition, &list);
+    for (unsigned i = 0; i < list.owner_count; i++) {
+        const struct peer *peer = peer_for_partition(replica->peers, list.member[i], partition);
+        const uint64_t compared_ms = peer ? peer->compared_ms : 0;
+        unsigned at = i;
+
+        for (; at > 0 && latest_first[at - 1] < compared_ms; at--)
+            latest_first[at] = latest_first[at - 1];
+        latest_first[at] = compared_ms;
+    }
+    return list.owner_count > 0 ? latest_first[list.owner_count / 2] : UINT64_MAX;
+}
+
+static void clear_drops(struct replica *replica, unsigned region)
+{
+    const struct node_config *config = &replica->env->config;
+    const struct cluster *cluster = replica->cluster;
+    struct drops *drops = &replica->drops[region];
+    uint64_t reached_ms = UINT64_MAX;
+
+    for (unsigned p = config->loop; p < config->partitions && reached_ms > drops->first_ms;
+         p += config->loops) {
+        if (epoch_owns(cluster->epoch, p, (unsigned)cluster->self_member))
+            reached_ms = MIN(reached_ms, partition_reached_ms(replica, region, p));
+    }
+    drops->first_ms = MAX(drops->first_ms, reached_ms);
+    if (reached_ms > drops->last_ms)
+        *drops = (struct drops){0};
+}
+
+static bool is_in_region(const struct replica *replica, const struct peer *peer, unsigned region)
+{
+    const int member = layout_find(replica->cluster->layout, peer->id);
+
+    return member >= 0 && replica->cluster->layout->members[member].region == region;
+}
+
+static void ask_to_compare(struct replica *replica, unsigned region)
+{
+    const uint64_t last_ms = replica->drops[region].last_ms;
+    struct message message = {
+        .kind = MESSAGE_COMPARE,
+        .loop = replica->env->config.loop,
+        .age_ms = (uint32_t)MIN(replica->env->now_ms - last_ms, (uint64_t)UINT32_MAX)};
+
+    cluster_stamp(replica->cluster->epoch, &message);
+    MAP_FOR_EACH (struct peer, peer, &replica->peers->table) {
+        if (peer_usable(peer) && peer->compared_ms <= last_ms &&
+            is_in_region(replica, peer, region))
+            (void)peers_call(replica->peers, peer, (struct call_for){.kind = CALL_PLAIN}, &message,
+                             (struct after){0});
+    }
+}
+
+void lag_tick(struct replica *replica)
+{
+    for (unsigned region = 0; region < replica->cluster->layout->region_count; region++) {
+        struct drops *drops = &replica->drops[region];
+
+        if (drops->first_ms == 0 || replica->env->now_ms < MAX(drops->ask_ms, drops->last_ms))
+            continue;
+        drops->ask_ms = replica->env->now_ms + ASK_MS;
+        clear_drops(replica, region);
+        if (drops->first_ms != 0)
+            ask_to_compare(replica, region);
+    }
+}
+
+/* The reply says how long ago the last complete comparison with the sender began. */
+void lag_serve_compare(struct replica *replica, uint64_t link, const struct message *message)
+{
+    const struct cluster *cluster = replica->cluster;
+    const uint64_t now_ms = replica->env->now_ms;
+    const int member =
+        replica->repair && cluster->epoch && cluster_epoch_for(cluster, message) == cluster->epoch
+            ? layout_find(cluster->layout, peers_link_node(replica->peers, link))
+            : -1;
+    struct message reply = {
+        .kind = MESSAGE_COMPARED, .id = message->id, .outcome = MESSAGE_NOT_READY};
+
+    if (member >= 0 && message->loop < replica->peers->by_member[member].loops) {
+        const struct tree_owner partner = {(unsigned)member, message->loop,
+                                           replica->peers->by_member[member].loops};
+        const uint64_t compared_ms = MIN(repair_compared_ms(replica->repair, partner), now_ms);
+
+        votes_note(replica, (struct repair_event){
+                                .kind = REPAIR_WANTED,
+                                .partner = partner,
+                                .since_ms = now_ms - MIN(now_ms, (uint64_t)message->age_ms)});
+        if (compared_ms > 0 && now_ms - compared_ms <= UINT32_MAX) {
+            reply.outcome = MESSAGE_DONE;
+            reply.age_ms = (uint32_t)(now_ms - compared_ms);
+        }
+    }
+    peers_send(replica->peers, link, &reply, (struct after){0});
+}
+
+void lag_compared(struct peer *peer, uint64_t asked_ms, const struct message *reply)
+{
+    if (reply->outcome == MESSAGE_DONE && reply->age_ms < asked_ms)
+        peer->compared_ms = MAX(peer->compared_ms, asked_ms - reply->age_ms);
+}
+
+static uint64_t oldest_relay_ms(const struct peer *peer)
+{
+    const struct call *call;
+
+    TAILQ_FOREACH(call, &peer->interactive.calls, in_lane)
+    {
+        if (call->kind == CALL_RELAY || call->kind == CALL_RELAY_ALONE)
+            return call->sent_us / 1000;
+    }
+    return UINT64_MAX;
+}
+
+uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region)
+{
+    const uint64_t now_ms = replica->env->now_ms;
+    uint64_t since_ms = replica->drops[region].first_ms ? replica->drops[region].first_ms : now_ms;
+
+    if (!replica->cluster->layout || region == replica->cluster->region)
+        return 0;
+    MAP_FOR_EACH (const struct peer, peer, &replica->peers->table) {
+        if (is_in_region(replica, peer, region))
+            since_ms = MIN(since_ms, oldest_relay_ms(peer));
+    }
+    return now_ms - MIN(now_ms, since_ms);
+}

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The part of a request that concerns other regions (node/REGIONS.md). A coordinator talks to one
+ * owner in each, its *relay*, which runs the usual quorum there.
+ *
+ *     relays.c      asks the relays, counts their answers, and decides about wide quorums
+ *     wide_read.c   merges what they have read, and searches them for a context or a whole copy
+ *     relayed.c     the relay's side */
+#pragma once
+
+#include "node/requests/operations/operation.h"
+
+/* What a relay answers: a MessagePack-RPC result that is one byte string. It has the first four
+ * members as u8. For a read the date follows as u64, and then the object. */
+struct relay_result {
+    uint8_t flags; /* enum relay_flag */
+    uint8_t owners, fallbacks, durable;
+    uint64_t date;
+    struct bytes object; /* empty: there is none */
+};
+
+enum relay_flag {
+    RELAY_MET = 1 << 0,         /* the quorum of that region holds */
+    RELAY_SEARCHED = 1 << 1,    /* no node of that region has more */
+    RELAY_HAD_CONTEXT = 1 << 2, /* an owner there has received all that the context covers */
+};
+
+/* One other region. */
+struct relay {
+    struct call *calls[LAYOUT_OWNERS_MAX]; /* by owner */
+    unsigned asked;                        /* so many owners were asked or passed over */
+    uint64_t silent_ms;                    /* then the next owner is asked, too; 0: never */
+    struct relay_result result;            /* without the object */
+    char refusal[RPC_MESSAGE_SIZE_MAX];    /* of the last owner; "": none has answered */
+};
+
+/* Exists only while a request waits for other regions. Sets of regions have a bit for each. */
+struct relays {
+    bool writes;
+    int32_t quorum;     /* RPC_QUORUM_GLOBAL, RPC_QUORUM_EACH; 0: a search, which needs no quorum */
+    unsigned voters[2]; /* the quorum must hold among both: the regions of the two layouts */
+    unsigned asked, open, met, searched, late;
+    struct relay at[REGIONS_MAX];
+};
+
+/* relays.c */
+void relays_write(struct requests *requests, struct request *request);
+void relays_read(struct requests *requests, struct request *request, int32_t quorum);
+bool relays_agree(const struct request *request); /* the quorum holds */
+bool relays_may_agree(const struct request *request);
+uint64_t relays_wake_ms(const struct request *request);
+enum request_next relays_wake(struct requests *requests, struct request *request);
+void relays_expire(struct request *request); /* the time is over */
+/* The first region of the set that has failed; -1: none has. */
+int relays_failed(const struct request *request, unsigned regions);
+/* Answers with an error that begins with `what`, and says why that region has failed. */
+void relays_fail(struct requests *requests, struct request *request, enum rpc_error error,
+                 const char *what, unsigned region);
+void relays_fail_quorum(struct requests *requests, struct request *request,
+                        const struct request *leader);
+void relays_pack(const struct request *request, struct buffer *answer); /* the entry "regions" */
+void relays_end(struct requests *requests, struct request *request);
+
+/* wide_read.c */
+void wide_read_start(struct requests *requests, struct request *request);
+/* False: the object is malformed. */
+MUST_CHECK bool wide_read_take(struct requests *requests, struct request *request, unsigned region,
+                               const struct relay_result *result);
+/* True once: when this region's read quorum and the relays have together decided. */
+bool wide_read_decides(struct requests *requests, struct request *request);
+/* True: it has answered with an error that names a region. */
+bool wide_read_fails(struct requests *requests, struct request *request);
+
+/* relayed.c */
+void relayed_init(struct requests *requests, struct request *request,
+                  const struct rpc_options *options, const struct message *message);
+void relayed_answer_write(struct requests *requests, struct request *request);
+MUST_CHECK bool relay_result_decode(struct bytes packed, struct relay_result *ret_result);

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Carries out a write or a read for a coordinator in another region. It is a request like any
+ * other, but it never leaves this region, and its answer is a struct relay_result. */
+#include "node/requests/request.h"
+#include "proto/msgpack/read.h"
+
+enum { HEAD_SIZE = 4 };
+
+static void relayed_answer(struct requests *requests, struct request *request,
+                           const struct relay_result *result)
+{
+    const uint8_t head[HEAD_SIZE] = {result->flags, result->owners, result->fallbacks,
+                                     result->durable};
+    const bool has_object = result->object.size > 0;
+    struct buffer *answer = answer_begin(requests, request);
+
+    pack_bin_head(answer,
+                  HEAD_SIZE + (has_object ? sizeof(result->date) : 0) + result->object.size);
+    buffer_append(answer, head, sizeof(head));
+    if (has_object) {
+        buffer_append_u64(answer, result->date);
+        buffer_append(answer, result->object.data, result->object.size);
+    }
+    request_answer(requests, request, answer);
+}
+
+bool relay_result_decode(struct bytes packed, struct relay_result *ret_result)
+{
+    struct reader outer = {.rest = packed}, reader = {0};
+
+    if (!packed_bytes(&outer, &reader.rest))
+        return false;
+    *ret_result = (struct relay_result){.flags = reader_u8(&reader)};
+    ret_result->owners = reader_u8(&reader);
+    ret_result->fallbacks = reader_u8(&reader);
+    ret_result->durable = reader_u8(&reader);
+    if (reader.rest.size > 0)
+        ret_result->date = reader_u64(&reader);
+    ret_result->object = reader.rest;
+    return !reader.failed;
+}
+
+/* --- writes --- */
+
+void relayed_answer_write(struct requests *requests, struct request *request)
+{
+    const struct write_quorum *write = &request->write_quorum;
+
+    relayed_answer(requests, request,
+                   &(struct relay_result){.flags = RELAY_MET,
+                                          .owners = (uint8_t)write->acks.owners,
+                                          .fallbacks = (uint8_t)write->acks.fallbacks,
+                                          .durable = (uint8_t)write->acks.durable});
+}
+
+static bool replaces_unread(void *owner, struct replica_op *op)
+{
+    const struct requests *requests = owner;
+    const struct request *request = CONTAINER_OF(op, struct request, writing.op);
+
+    return op->item_hash == request->writing.predecessor &&
+           replica_may_replace(requests->replica, buffer_bytes(&request->object));
+}
+
+/* The own copy is written first, as at any coordinator. An owner that acknowledges the write and
+ * then loses its disk finds it here. */
+static enum request_next merge_and_spread(struct requests *requests, struct request *request,
+                                          int outcome, const struct store_record *record)
+{
+    struct replica *replica = requests->replica;
+    struct replica_merge merge = {.key = &request->writing.op.key,
+                                  .object = buffer_bytes(&request->object),
+                                  .replaces = outcome == REPLICA_UNREAD};
+
+    if (replica->disk_failed || replica->disk_stalled)
+        outcome = replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
+    else if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD)
+        outcome = replica_merge(replica, &merge, record);
+    if (outcome == STORE_E_UNREADABLE)
+        replica_report_damaged(replica, merge.key, 0);
+    if (outcome != 0)
+        return request_refuse(requests, request, replica_outcome(replica, outcome));
+    if (merge.changed)
+        replica_remember_news(replica, merge.key, 0);
+    request->writing.written = replica->appended;
+    return writing_spread(requests, request);
+}
+
+static void own_merge_run(void *owner, struct replica_op *op, int outcome,
+                          const struct store_record *record)
+{
+    struct request *request = CONTAINER_OF(op, struct request, writing.op);
+
+    assert(request->busy > 0);
+    request->busy--;
+    request_advance(owner, request,
+                    request->done ? REQUEST_ENDS
+                                  : merge_and_spread(owner, request, outcome, record));
+}
+
+static enum request_next relayed_write_start(struct requests *requests, struct request *request)
+{
+    if (!place_is_own(&request->place) || request->object.size == 0)
+        return request_refuse(requests, request, MESSAGE_STALE);
+    request->writing.op.run = own_merge_run;
+    request->writing.op.skips_read = request->writing.predecessor ? replaces_unread : NULL;
+    request_arm(requests, request);
+    return writing_lock(requests, request);
+}
+
+static const struct operation relayed_write_operation = {
+    .counter = offsetof(struct counters, relays_served),
+    .start = relayed_write_start,
+};
+
+/* --- reads --- */
+
+/* This node may be in a later epoch, in which its region has no owners any more. */
+static enum request_next relayed_read_start(struct requests *requests, struct request *request)
+{
+    if (request->place.region != requests->cluster->region)
+        return request_refuse(requests, request, MESSAGE_STALE);
+    return get_operation.start(requests, request);
+}
+
+static void relayed_plan_read(struct requests *requests, struct request *request,
+                              struct read_options *options)
+{
+    get_operation.plan_read(requests, request, options);
+    if (request->reading.seeks_copy) {
+        options->want_full = options->ask_all = true;
+        options->n = request->place.list.owner_count;
+    }
+}
+
+static void relayed_answer_read(struct requests *requests, struct request *request)
+{
+    const struct read_quorum *read = &request->read_quorum;
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+    struct relay_result result = {.owners = (uint8_t)read->answers.owners,
+                                  .fallbacks = (uint8_t)read->answers.fallbacks,
+                                  .date = read->date};
+
+    if (read->outcome != READ_OK && read->outcome != READ_E_STALE &&
+        read->outcome != READ_E_DAMAGED) {
+        get_operation.answer_read(requests, request);
+        return;
+    }
+    result.flags = (read->outcome != READ_E_DAMAGED ? RELAY_MET : 0) |
+                   (read_quorum_searched(read) ? RELAY_SEARCHED : 0) |
+                   (read_quorum_had_context(read) ? RELAY_HAD_CONTEXT : 0);
+    if (read->has_merged)
+        result.object = read_quorum_bytes(read, &encoded);
+    relayed_answer(requests, request, &result);
+}
+
+static const struct operation relayed_read_operation = {
+    .counter = offsetof(struct counters, relays_served),
+    .start = relayed_read_start,
+    .plan_read = relayed_plan_read,
+    .answer_read = relayed_answer_read,
+};
+
+/* The coordinator has applied the bucket's defaults. Like defaults, its numbers are lowered to the
+ * copies that this region has. */
+void relayed_init(struct requests *requests, struct request *request,
+                  const struct rpc_options *options, const struct message *message)
+{
+    const struct bytes context = request->options.context;
+
+    request->relayed = true;
+    request->operation =
+        request_writes(request) ? &relayed_write_operation : &relayed_read_operation;
+    request->options = *options;
+    request->options.context = context;
+    request->options.set = 0;
+    request->reading.seeks_copy = message->flags & MESSAGE_DAMAGED;
+    request->writing.predecessor = message->predecessor;
+    buffer_append(&request->object, message->object.data, message->object.size);
+    requests->replica->peer_requests++;
+}

@@ -1,0 +1,430 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends a write or a read to one owner of each other region, and counts the regions that answer. */
+#include "node/requests/request.h"
+#include "proto/base/memory.h"
+
+#include <stdio.h>
+
+enum {
+    SILENT_MS = 100, /* after this and two round trips, the region's next owner is asked, too */
+    MARGIN_MS = 100, /* with a round trip, so that a relay's own error arrives in time */
+};
+
+#define WRITE_OPTIONS (RPC_OPTION_PW | RPC_OPTION_DW | RPC_OPTION_SLOPPY)
+#define READ_OPTIONS                                                                               \
+    (RPC_OPTION_R | RPC_OPTION_PR | RPC_OPTION_SLOPPY | RPC_OPTION_NOTFOUND_OK | RPC_OPTION_LWW)
+
+/* --- sets of regions --- */
+
+static unsigned regions_with_owners(const struct layout *layout)
+{
+    unsigned regions = 0;
+
+    for (unsigned i = 0; i < layout->region_count; i++)
+        regions |= (unsigned)(layout->regions[i].owner_count > 0) << i;
+    return regions;
+}
+
+/* A region that an operator has given up has only removed members. */
+static unsigned regions_with_members(const struct layout *layout)
+{
+    unsigned regions = 0;
+
+    for (unsigned i = 0; i < layout->member_count; i++)
+        regions |= (unsigned)!layout->members[i].removed << layout->members[i].region;
+    return regions;
+}
+
+static unsigned others_among(const struct request *request, unsigned regions)
+{
+    return regions & ~(1U << request->place.region);
+}
+
+/* The request's own region always counts: its quorum is needed in any case. */
+static bool are_enough(const struct request *request, unsigned regions)
+{
+    const struct relays *relays = request->relays;
+
+    regions |= 1U << request->place.region;
+    for (unsigned i = 0; relays->quorum != 0 && i < ARRAY_SIZE(relays->voters); i++) {
+        const int all = __builtin_popcount(relays->voters[i]);
+        const int some = __builtin_popcount(relays->voters[i] & regions);
+
+        if (relays->quorum == RPC_QUORUM_EACH ? some < all : 2 * some <= all)
+            return false;
+    }
+    return true;
+}
+
+bool relays_agree(const struct request *request)
+{
+    return are_enough(request, request->relays->met);
+}
+
+bool relays_may_agree(const struct request *request)
+{
+    return are_enough(request, request->relays->met | request->relays->open);
+}
+
+/* --- asking --- */
+
+/* A write that nobody waits for has the default options, and so needs a majority there. */
+static struct message message_for(struct requests *requests, const struct request *request)
+{
+    const struct relays *relays = request->relays;
+    const bool writes = !relays || relays->writes;
+    struct rpc_request onward = {.method = writes ? RPC_PUT : RPC_GET,
+                                 .bucket = request->bucket,
+                                 .key = request->key,
+                                 .options = request->options};
+    struct message message = {.kind = MESSAGE_RELAY, .timeout_ms = TIMEOUT_MS_DEFAULT};
+    struct buffer *payload = &requests->relay_payload;
+
+    onward.options.set = !relays ? 0 : writes ? WRITE_OPTIONS : READ_OPTIONS;
+    if (relays && request->options.n != 0)
+        onward.options.set |= RPC_OPTION_N;
+    if (writes) {
+        message.object = buffer_bytes(&request->object);
+        message.predecessor = request->writing.predecessor;
+    } else {
+        onward.options.notfound_ok = request->read_quorum.options.notfound_ok;
+        onward.options.set |= request->read_quorum.options.context ? RPC_OPTION_CONTEXT : 0;
+        message.flags = request->read_quorum.damaged ? MESSAGE_DAMAGED : 0;
+    }
+    buffer_clear(payload);
+    rpc_request_encode(&onward, payload);
+    message.payload = buffer_bytes(payload);
+    cluster_stamp(request->place.epoch, &message);
+    return message;
+}
+
+static struct call *call_relay(struct requests *requests, struct request *request,
+                               struct peer *peer, struct call_for what, struct message *message)
+{
+    const uint64_t written = what.kind == CALL_RELAY_READ ? 0 : request->writing.written;
+    struct call *call;
+
+    if (!peer_usable(peer))
+        return NULL;
+    if (what.owner) {
+        const uint32_t left_ms = request_remaining_ms(requests, request);
+
+        message->timeout_ms =
+            left_ms - (uint32_t)MIN(left_ms / 4, MARGIN_MS + peer_round_trip_ms(peer));
+    }
+    call = peers_call(requests->peers, peer, what, message,
+                      (struct after){.write = written > requests->replica->written ? written : 0});
+    requests->env->counters.relays += call != NULL;
+    requests->env->counters.relay_bytes += call ? message->object.size : 0;
+    return call;
+}
+
+static struct place place_in(const struct requests *requests, const struct request *request,
+                             unsigned region)
+{
+    struct place place = request->place;
+
+    cluster_place_in(requests->cluster, &place, region);
+    return place;
+}
+
+static void send_alone(struct requests *requests, struct request *request, unsigned region,
+                       struct message *message)
+{
+    const struct place place = place_in(requests, request, region);
+
+    for (unsigned i = 0; i < place.list.owner_count; i++) {
+        if (call_relay(requests, request, requests_peer(requests, &place, i),
+                       (struct call_for){.kind = CALL_RELAY_ALONE}, message))
+            return;
+    }
+    lag_drop(requests->replica, place_member(&place, 0)->id, requests->env->now_ms);
+}
+
+static bool has_calls(const struct relay *relay)
+{
+    for (unsigned i = 0; i < relay->asked; i++) {
+        if (relay->calls[i])
+            return true;
+    }
+    return false;
+}
+
+/* The region has failed when no owner is left to ask, and none can still answer. */
+static void ask_next_owner(struct requests *requests, struct request *request, unsigned region)
+{
+    struct relays *relays = request->relays;
+    struct relay *relay = &relays->at[region];
+    const struct place place = place_in(requests, request, region);
+    struct message message = message_for(requests, request);
+
+    relay->silent_ms = 0;
+    while (relay->asked < place.list.owner_count) {
+        const unsigned owner = relay->asked++;
+        struct peer *peer = requests_peer(requests, &place, owner);
+        const struct call_for what = {relays->writes ? CALL_RELAY : CALL_RELAY_READ, request,
+                                      region * LAYOUT_OWNERS_MAX + owner};
+
+        relay->calls[owner] = call_relay(requests, request, peer, what, &message);
+        if (relay->calls[owner]) {
+            relay->silent_ms = requests->env->now_ms + SILENT_MS + 2 * peer_round_trip_ms(peer);
+            return;
+        }
+    }
+    if (has_calls(relay))
+        return;
+    relays->open &= ~(1U << region);
+    if (relays->writes)
+        lag_drop(requests->replica, place_member(&place, 0)->id, requests->env->now_ms);
+}
+
+static void begin_waiting(struct requests *requests, struct request *request, bool writes,
+                          int32_t quorum)
+{
+    const struct epoch *epoch = request->place.epoch;
+    const unsigned counted = quorum == RPC_QUORUM_EACH ? regions_with_members(epoch->from) : ~0U;
+    const unsigned read = regions_with_owners(epoch_read_layout(epoch));
+    const unsigned from = writes ? regions_with_owners(epoch->from) : read;
+    const unsigned to = writes ? regions_with_owners(epoch->to) : read;
+    struct relays *relays = mem_alloc(sizeof(*relays));
+
+    assert(!request->relays);
+    relays->writes = writes;
+    relays->quorum = quorum;
+    /* After the switch, a region that is being removed never serves again. */
+    relays->voters[0] = (quorum == RPC_QUORUM_EACH ? read : from) & counted;
+    relays->voters[1] = to & counted;
+    relays->asked = relays->open = others_among(request, from | to);
+    request->relays = relays;
+    request_charge(requests, request, sizeof(*relays));
+    requests->overload.far_away++;
+    for (unsigned left = relays->asked; left; left &= left - 1)
+        ask_next_owner(requests, request, (unsigned)__builtin_ctz(left));
+    request_arm(requests, request);
+}
+
+void relays_write(struct requests *requests, struct request *request)
+{
+    const struct epoch *epoch = request->place.epoch;
+    struct message message;
+
+    if (rpc_quorum_is_wide(request->options.w)) {
+        begin_waiting(requests, request, true, request->options.w);
+        return;
+    }
+    message = message_for(requests, request);
+    for (unsigned left = others_among(request, regions_with_owners(epoch->from) |
+                                                   regions_with_owners(epoch->to));
+         left; left &= left - 1)
+        send_alone(requests, request, (unsigned)__builtin_ctz(left), &message);
+}
+
+void relays_read(struct requests *requests, struct request *request, int32_t quorum)
+{
+    begin_waiting(requests, request, false, quorum);
+}
+
+/* --- answers of relays --- */
+
+/* A write that is still on its way goes on counting toward the region's lag. */
+static void stop_waiting_for(struct relays *relays, unsigned region)
+{
+    struct relay *relay = &relays->at[region];
+
+    for (unsigned i = 0; i < relay->asked; i++) {
+        if (relay->calls[i] && relays->writes && !(relays->met >> region & 1))
+            call_leave_alone(TAKE(relay->calls[i]));
+        else if (relay->calls[i])
+            call_abandon(TAKE(relay->calls[i]));
+    }
+    relay->silent_ms = 0;
+    relays->open &= ~(1U << region);
+}
+
+static const char *refusal_text(uint32_t outcome)
+{
+    switch (outcome) {
+    case MESSAGE_OVERLOADED:
+        return "its owners are overloaded";
+    case MESSAGE_DISK_FULL:
+        return "its owners have full disks";
+    case MESSAGE_DISK_FAILED:
+        return "its owners have failed disks";
+    case MESSAGE_MEMORY_FULL:
+        return "its owners have no memory for new keys";
+    case MESSAGE_UNREADABLE:
+        return "its owners cannot read their copies";
+    default:
+        return "its owners are not ready";
+    }
+}
+
+static void note_refusal(struct relay *relay, const struct message *reply)
+{
+    struct rpc_response response;
+    struct bytes text = bytes_of_string(refusal_text(reply->outcome));
+
+    if (rpc_response_decode(reply->payload, &response) == 0 && response.failed)
+        text = response.message;
+    (void)snprintf(relay->refusal, sizeof(relay->refusal), "%.*s", (int)text.size,
+                   (const char *)text.data);
+}
+
+static bool result_of(const struct message *reply, struct relay_result *ret_result)
+{
+    struct rpc_response response;
+
+    return reply && rpc_response_decode(reply->payload, &response) == 0 && !response.failed &&
+           relay_result_decode(response.result, ret_result);
+}
+
+static enum request_next go_on(struct requests *requests, struct request *request)
+{
+    request_arm(requests, request);
+    return request->relays->writes ? writing_go_on(requests, request)
+                                   : reading_go_on(requests, request, false);
+}
+
+/* `result` NULL: this owner has failed. */
+static void take_answer(struct requests *requests, struct request *request,
+                        const struct arrival *end, const struct relay_result *result)
+{
+    const unsigned region = end->call.target / LAYOUT_OWNERS_MAX;
+    struct relays *relays = request->relays;
+    struct relay *relay = &relays->at[region];
+
+    relay->calls[end->call.target % LAYOUT_OWNERS_MAX] = NULL;
+    if (!result || (!relays->writes && !wide_read_take(requests, request, region, result))) {
+        if (end->message)
+            note_refusal(relay, end->message);
+        ask_next_owner(requests, request, region);
+        return;
+    }
+    relay->result = *result;
+    relay->result.object = bytes_of(NULL, 0);
+    if (result->flags & RELAY_MET)
+        relays->met |= 1U << region;
+    else
+        note_refusal(relay, &(struct message){.outcome = MESSAGE_UNREADABLE});
+    stop_waiting_for(relays, region);
+}
+
+void requests_relayed(struct requests *requests, const struct arrival *end)
+{
+    struct request *request = end->call.owner;
+    struct relay_result result;
+    const bool answered = result_of(end->message, &result);
+
+    if (end->kind == ARRIVAL_DOWN)
+        peers_abandon(requests->peers, end->call_id);
+    if (!answered && end->call.kind != CALL_RELAY_READ)
+        lag_drop(requests->replica, end->peer->id, end->sent_us / 1000);
+    if (!request)
+        return;
+    take_answer(requests, request, end, answered ? &result : NULL);
+    request_advance(requests, request, go_on(requests, request));
+}
+
+/* --- time --- */
+
+uint64_t relays_wake_ms(const struct request *request)
+{
+    uint64_t wake_ms = UINT64_MAX;
+
+    for (unsigned i = 0; i < REGIONS_MAX; i++) {
+        if (request->relays->at[i].silent_ms != 0)
+            wake_ms = MIN(wake_ms, request->relays->at[i].silent_ms);
+    }
+    return wake_ms;
+}
+
+enum request_next relays_wake(struct requests *requests, struct request *request)
+{
+    for (unsigned i = 0; i < REGIONS_MAX; i++) {
+        const uint64_t silent_ms = request->relays->at[i].silent_ms;
+
+        if (silent_ms != 0 && silent_ms <= requests->env->now_ms)
+            ask_next_owner(requests, request, i);
+    }
+    return go_on(requests, request);
+}
+
+void relays_expire(struct request *request)
+{
+    struct relays *relays = request->relays;
+
+    relays->late |= relays->open;
+    while (relays->open)
+        stop_waiting_for(relays, (unsigned)__builtin_ctz(relays->open));
+}
+
+void relays_end(struct requests *requests, struct request *request)
+{
+    relays_expire(request);
+    requests->overload.far_away--;
+    mem_free(TAKE(request->relays));
+}
+
+/* --- answers for the client --- */
+
+int relays_failed(const struct request *request, unsigned regions)
+{
+    const struct relays *relays = request->relays;
+    const unsigned failed = regions & relays->asked & ~relays->met & ~relays->open;
+
+    return failed ? __builtin_ctz(failed) : -1;
+}
+
+/* `asker` has the relays. */
+static void fail_for(struct requests *requests, struct request *request,
+                     const struct request *asker, enum rpc_error error, const char *what,
+                     unsigned region)
+{
+    const struct relay *relay = &asker->relays->at[region];
+    struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, asker->relays->writes);
+    const char *why = relay->refusal[0] ? "has failed: " : "cannot be reached";
+    const bool late = asker->relays->late >> region & 1;
+
+    details.region = asker->place.epoch->from->regions[region].name;
+    request_fail(requests, request, late && error == RPC_UNAVAILABLE ? RPC_TIMEOUT : error,
+                 &details, "%s: region %s %s%s", what, details.region,
+                 late ? "did not answer in time" : why, late ? "" : relay->refusal);
+}
+
+void relays_fail(struct requests *requests, struct request *request, enum rpc_error error,
+                 const char *what, unsigned region)
+{
+    fail_for(requests, request, request, error, what, region);
+}
+
+void relays_fail_quorum(struct requests *requests, struct request *request,
+                        const struct request *leader)
+{
+    const struct relays *relays = leader->relays;
+    const int region = relays_failed(leader, relays->voters[0] | relays->voters[1]);
+    char what[RPC_MESSAGE_SIZE_MAX];
+
+    assert(region >= 0);
+    (void)snprintf(what, sizeof(what), "%s=%s cannot be met", relays->writes ? "w" : "r",
+                   rpc_quorum_word(relays->quorum));
+    fail_for(requests, request, leader, RPC_UNAVAILABLE, what, (unsigned)region);
+}
+
+void relays_pack(const struct request *request, struct buffer *answer)
+{
+    const struct relays *relays = request->relays;
+
+    pack_entry_map(answer, "regions", (uint32_t)__builtin_popcount(relays->met));
+    for (unsigned left = relays->met; left; left &= left - 1) {
+        const unsigned region = (unsigned)__builtin_ctz(left);
+        const struct relay_result *result = &relays->at[region].result;
+
+        pack_text(answer, request->place.epoch->from->regions[region].name);
+        pack_map(answer, 2U + relays->writes);
+        pack_entry_uint(answer, "owners", result->owners);
+        pack_entry_uint(answer, "fallbacks", result->fallbacks);
+        if (relays->writes)
+            pack_entry_uint(answer, "durable", result->durable);
+    }
+}

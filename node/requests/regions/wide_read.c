@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads that go beyond this region. A wide quorum asks the other regions from the start. Any other
+ * read asks them only when this region has less than the context covers, or only damaged copies. */
+#include "node/requests/request.h"
+
+/* The read before a retry only looks for the first attempt, so `r` does not widen it. */
+static bool uses_what_it_reads(const struct request *request)
+{
+    struct rpc_options first_attempt = request->options;
+
+    first_attempt.retry = false;
+    return !request_writes(request) || request->operation->needs_read(&first_attempt);
+}
+
+void wide_read_start(struct requests *requests, struct request *request)
+{
+    request->read_quorum.elsewhere = true;
+    if (!request->relayed && rpc_quorum_is_wide(request->options.r) && uses_what_it_reads(request))
+        relays_read(requests, request, request->options.r);
+}
+
+bool wide_read_take(struct requests *requests, struct request *request, unsigned region,
+                    const struct relay_result *result)
+{
+    struct read_quorum *read = &request->read_quorum;
+
+    request_charge(requests, request, result->object.size);
+    if (result->object.size > 0 && !read_quorum_add(read, result->object, result->date))
+        return false;
+    read->had_context |= (result->flags & RELAY_HAD_CONTEXT) != 0;
+    request->relays->searched |= result->flags & RELAY_SEARCHED ? 1U << region : 0;
+    /* The members of a region without owners may still have records, and no relay asks them. */
+    read->elsewhere = (unsigned)__builtin_popcount(request->relays->searched) + 1 <
+                      request->place.epoch->from->region_count;
+    return true;
+}
+
+static bool others_may_help(const struct read_quorum *read)
+{
+    return read->outcome == READ_E_STALE ||
+           (read->outcome == READ_E_DAMAGED && read_quorum_lost_here(read));
+}
+
+/* After any other failure in this region, the other regions do not matter. */
+static bool depends_on_relays(const struct read_quorum *read)
+{
+    return read->outcome == READ_OK || others_may_help(read);
+}
+
+bool wide_read_decides(struct requests *requests, struct request *request)
+{
+    struct read_quorum *read = &request->read_quorum;
+
+    if (!read->answered || request->reading.decided)
+        return false;
+    if (!request->relays && !request->relayed && !request->reading.expired && others_may_help(read))
+        relays_read(requests, request, 0);
+    if (request->relays && others_may_help(read))
+        read_quorum_reconsider(read);
+    if (request->relays && depends_on_relays(read) && request->relays->open &&
+        relays_may_agree(request) && (read->outcome != READ_OK || !relays_agree(request)))
+        return false;
+    request->reading.decided = true;
+    return true;
+}
+
+bool wide_read_fails(struct requests *requests, struct request *request)
+{
+    const struct read_quorum *read = &request->read_quorum;
+    const int region = relays_failed(request, ~0U);
+
+    if (depends_on_relays(read) && !relays_agree(request)) {
+        relays_fail_quorum(requests, request, request);
+        return true;
+    }
+    if (read->outcome != READ_E_STALE || region < 0)
+        return false;
+    relays_fail(requests, request, RPC_STALE,
+                "no node that can be reached has all that the given context covers",
+                (unsigned)region);
+    return true;
+}
