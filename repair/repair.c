@@ -2,6 +2,8 @@
 #include "proto/base/memory.h"
 #include "repair/repair_private.h"
 
+enum { GUESSED_BYTES = 4096 }; /* of a record, so that the first answer keeps to the link's rate */
+
 /* A write that counted in a region of one copy may be in any other region, but not in this one. */
 static void learn_regions(struct coverage *coverage, const struct layout *from,
                           const struct layout *to)
@@ -37,6 +39,8 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
     repair->far = (struct turns){.far = true,
                                  .exchange.view = repair->near.exchange.view,
                                  .link.bytes_per_s = config->far_bytes_per_s};
+    repair->far.exchange.wanted.fit =
+        1 + (unsigned)(budget_bytes(&repair->far.link) / GUESSED_BYTES);
     repair->budget = config->budget;
     repair->good_copies = config->good_copies;
     repair->prng.state = config->seed;

@@ -220,7 +220,7 @@ static bool take_answer(struct repair *repair, struct turns *turns,
     struct partner *partner = &turns->partners[turns->turn];
     const struct bytes answer = event->kind == REPAIR_ANSWER ? event->bytes : bytes_of(NULL, 0);
     struct bytes records;
-    unsigned pause_ms;
+    unsigned pause_ms, link_ms;
 
     assert(turns->stage != STAGE_IDLE);
     if (event->kind == REPAIR_ANSWER) {
@@ -234,7 +234,8 @@ static bool take_answer(struct repair *repair, struct turns *turns,
         return false;
     pause_ms =
         budget_spend(repair->budget, repair->now_ms, (unsigned)turns->exchange.work, records.size);
-    pause_ms = MAX(pause_ms, budget_spend(&turns->link, repair->now_ms, 0, answer.size));
+    link_ms = budget_spend(&turns->link, repair->now_ms, 0, answer.size);
+    pause_ms = MAX(pause_ms, link_ms);
     turns->resume_ms = MAX(turns->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
     partner->work += turns->exchange.work + records.size / 1024;
     if (records.size > 0) {
