@@ -20,6 +20,9 @@ foreach name : [
   'register_requests', 'repair_status', 'split_retry', 'store_files', 'trust', 'data_types']
   unit_tests += {'node/' + name: node_rig_dep}
 endforeach
+foreach name : ['region_requests', 'region_repair']
+  unit_tests += {'node/regions/' + name: node_rig_dep}
+endforeach
 foreach name : ['control_copies', 'control_epochs', 'control_features', 'control_founding',
     'control_restores']
   unit_tests += {'node/control/' + name: control_rig_dep}

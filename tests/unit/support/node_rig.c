@@ -15,7 +15,8 @@ enum {
     SPACE_BYTES = 1 << 30,
 };
 
-static const char *const names[NODE_RIG_NODES] = {"alpha", "beta", "gamma", "delta"};
+static const char *const names[NODE_RIG_NODES] = {"alpha", "beta",    "gamma",
+                                                  "delta", "epsilon", "zeta"};
 
 /* --- effects --------------------------------------------------------------------------------- */
 

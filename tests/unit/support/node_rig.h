@@ -19,7 +19,7 @@
 #include <sys/queue.h>
 
 enum {
-    NODE_RIG_NODES = 4,
+    NODE_RIG_NODES = 6,
     NODE_RIG_LINKS = 1024,
     NODE_RIG_ANSWERS = 4096,
     NODE_RIG_KEY_SIZE = 16,
