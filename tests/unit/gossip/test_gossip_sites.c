@@ -141,13 +141,15 @@ static void test_a_site_that_is_cut_off_stays_healthy_and_buries_the_others(void
     (void)state;
     assemble(&world, NODES, 1, 150, 0);
     cut_first_site(&world);
+    world_kill(&world, 2);
     for (unsigned step = 0; step < 200; step++) {
         (void)world_run(&world, WORLD_SECOND_US / 10, NULL, 0);
         assert_int_equal(gossip_counters(world.nodes[0].gossip).health, 0);
     }
     for (unsigned i = 1; i < NODES; i++)
-        assert_int_equal(world.nodes[0].sees[i], i < SITE ? GOSSIP_ALIVE : GOSSIP_DEAD);
+        assert_int_equal(world.nodes[0].sees[i], i == 1 ? GOSSIP_ALIVE : GOSSIP_DEAD);
     network_heal(&world.network);
+    world_start(&world, 2);
     assert_true(world_run(&world, 5 * (uint64_t)WORLD_SECOND_US, world_is_whole, 0));
     world_fini(&world);
 }
