@@ -173,23 +173,28 @@ static void on_timer(struct ev_loop *loop, ev_timer *timer, int events)
     run(ev_userdata(loop), timer->data);
 }
 
+static void flow_start(struct wan *wan, struct flow *flow, int source, int sink)
+{
+    const int on = 1;
+
+    (void)setsockopt(sink, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    STAILQ_INIT(&flow->packets);
+    ev_io_init(&flow->source, on_source, source, EV_READ);
+    ev_io_init(&flow->sink, on_sink, sink, EV_WRITE);
+    ev_init(&flow->timer, on_timer);
+    flow->source.data = flow->sink.data = flow->timer.data = flow;
+    advance(wan, flow);
+}
+
 static void stream_new(struct wan *wan, const int fds[static 2], const unsigned regions[static 2])
 {
     struct stream *stream = mem_alloc(sizeof(*stream));
-    const int on = 1;
 
     LIST_INSERT_HEAD(&wan->streams, stream, others);
     for (unsigned i = 0; i < 2; i++) {
-        struct flow *flow = &stream->flows[i];
-
-        (void)setsockopt(fds[i], IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-        *flow = (struct flow){.stream = stream, .from = regions[i], .to = regions[1 - i]};
-        STAILQ_INIT(&flow->packets);
-        ev_io_init(&flow->source, on_source, fds[i], EV_READ);
-        ev_io_init(&flow->sink, on_sink, fds[1 - i], EV_WRITE);
-        ev_init(&flow->timer, on_timer);
-        flow->source.data = flow->sink.data = flow->timer.data = flow;
-        advance(wan, flow);
+        stream->flows[i] =
+            (struct flow){.stream = stream, .from = regions[i], .to = regions[1 - i]};
+        flow_start(wan, &stream->flows[i], fds[i], fds[1 - i]);
     }
 }
 
