@@ -4,7 +4,7 @@
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
-#include "proto/client/tool/commands/change_view.h"
+#include "proto/client/tool/members/change_view.h"
 
 enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
 

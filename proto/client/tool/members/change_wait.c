@@ -5,7 +5,7 @@
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
-#include "proto/client/tool/commands/change_view.h"
+#include "proto/client/tool/members/change_view.h"
 
 enum { POLL_MS = 200, SILENCE_S = 60 };
 

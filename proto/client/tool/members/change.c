@@ -3,8 +3,8 @@
  * add, remove, replace, weight, zone, cancel and hold. The node checks names and plans. */
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/cli/wait.h"
-#include "proto/client/tool/commands/change_view.h"
 #include "proto/client/tool/formats/lines.h"
+#include "proto/client/tool/members/change_view.h"
 #include "proto/msgpack/write.h"
 
 #include <stdlib.h>

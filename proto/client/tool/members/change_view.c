@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A change of members as text: its plan, and its part in `shoal status`. */
-#include "proto/client/tool/commands/change_view.h"
+#include "proto/client/tool/members/change_view.h"
 
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/tool.h"
