@@ -8,6 +8,7 @@
 #include "node/listing/listing.h"
 #include "node/node.h"
 #include "node/requests/requests.h"
+#include "node/status/growth.h"
 #include "node/waiting/waiting.h"
 #include "ring/progress.h"
 #include "ring/room.h"
@@ -29,6 +30,7 @@ struct node {
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */
+    struct growth growth;                /* of the keys, while purging waits */
     struct room room;                    /* as the control was told last */
     uint64_t reload_ms;                  /* the next `reload` not before */
     bool asks_control;                   /* a NOTE_COMMAND has no answer yet */

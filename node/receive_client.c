@@ -180,7 +180,14 @@ static void answer_top(struct node *node, struct client_call *call)
 
 static void answer_layout(struct node *node, struct client_call *call)
 {
-    status_pack_layout(node, result_of(call));
+    const struct cluster *cluster = &node->cluster;
+    const bool other_regions = call->request->options.regions;
+
+    /* A client without regions could not route by a layout that has no owners. */
+    if (cluster->layout->regions[cluster->region].owner_count == 0 && !other_regions)
+        answer_not_ready(call, "this node's region has no owners: it is being added or removed");
+    else
+        status_pack_layout(node, other_regions, result_of(call));
 }
 
 static void answer_locate(struct node *node, struct client_call *call)

@@ -50,12 +50,15 @@ void control_tell_first_epoch(struct control *control)
     tell_epoch(control);
 }
 
+/* In one region. */
 static bool several_zones(const struct layout *layout)
 {
-    for (unsigned i = 1; i < layout->member_count; i++)
-        if (strcmp(layout->members[i].zone, layout->members[0].zone) != 0)
-            return true;
-    return false;
+    unsigned zones[LAYOUT_MEMBERS_MAX], count = 0;
+
+    layout_number_zones(layout, zones);
+    for (unsigned i = 0; i < layout->member_count; i++)
+        count += zones[i] == i;
+    return count > layout->region_count;
 }
 
 static void log_epoch(struct control *control)

@@ -2,6 +2,7 @@
 metrics_lib = static_library('metrics',
   'exposition.c',
   'metrics.c',
+  'regions.c',
   'repair_report.c',
   dependencies: [ring_dep])
 metrics_dep = declare_dependency(link_with: metrics_lib, dependencies: [ring_dep])

@@ -29,6 +29,11 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
         (part->purge_since_ms && part->purge_since_ms < sum->purge_since_ms))
         sum->purge_since_ms = part->purge_since_ms;
     sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
+    if (sum->memory_left_ms == 0 ||
+        (part->memory_left_ms && part->memory_left_ms < sum->memory_left_ms))
+        sum->memory_left_ms = part->memory_left_ms;
+    for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++)
+        sum->region_lag_ms[i] = MAX(sum->region_lag_ms[i], part->region_lag_ms[i]);
     sum->space_limit = MAX(sum->space_limit, part->space_limit);
     sum->doubt = MAX(sum->doubt, part->doubt);
     for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
@@ -61,6 +66,8 @@ void metrics_add(struct metrics *sum, const struct metrics *part)
     sum->phase = MIN(sum->phase, part->phase);
     for (unsigned i = 0; i < MIN(sum->peer_count, part->peer_count); i++)
         add_peer(&sum->peers[i], &part->peers[i]);
+    for (unsigned i = 0; i < MIN(sum->region_count, part->region_count); i++)
+        sum->regions[i].members_up = MIN(sum->regions[i].members_up, part->regions[i].members_up);
 }
 
 /* --- requests -------------------------------------------------------------------------------- */
@@ -251,6 +258,9 @@ static void purge_text(const struct metrics *m, struct buffer *text)
     gauge(text, "shoal_purge_waiting_seconds",
           "An upper bound of how long the oldest has waited; at most this node's uptime.",
           m->purge_waiting_ms / 1000);
+    gauge(text, "shoal_purge_memory_left_seconds",
+          "While purging waits for a member: time until new keys reach memory_max; 0: no estimate.",
+          (m->load.memory_left_ms + 999) / 1000);
     counter(text, "shoal_purged_keys_total", "Deleted and expired keys that were purged.",
             m->counters.purged);
     counter(text, "shoal_stripped_keys_total",
@@ -504,4 +514,5 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
     purge_text(metrics, text);
     dropped_text(metrics, text);
     peers_text(metrics, text);
+    metrics_regions_text(metrics, text);
 }

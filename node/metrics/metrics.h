@@ -41,6 +41,7 @@ struct loop_status {
     uint64_t space_limit;                            /* enum store_space_limit */
     uint64_t doubt;                                  /* enum doubt */
     uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
+    uint64_t memory_left_ms;                         /* while purging waits; 0: no estimate */
     uint64_t region_lag_ms[REGIONS_MAX];             /* by the index of the region */
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
@@ -99,3 +100,5 @@ void metrics_add(struct metrics *sum, const struct metrics *part);
 
 /* Appends all of it in the text format of exposition.h. */
 void metrics_text(const struct metrics *metrics, struct buffer *text);
+/* The part of it about regions. */
+void metrics_regions_text(const struct metrics *metrics, struct buffer *text);

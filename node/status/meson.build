@@ -3,8 +3,12 @@ status_lib = static_library('status',
   'damaged_keys.c',
   'dashboard.c',
   'epoch.c',
+  'growth.c',
   'loops.c',
   'observe.c',
+  'regions.c',
+  'routing.c',
   'status.c',
   dependencies: [requests_dep, background_dep])
 status_dep = declare_dependency(link_with: status_lib, dependencies: [requests_dep, background_dep])
+unit_tests += {'node/status/growth': status_dep}

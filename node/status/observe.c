@@ -91,6 +91,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
     loops_own_status(node, &ret_metrics->load);
     ret_metrics->purge_waiting_ms = loops_purge_waiting_ms(node, &ret_metrics->load);
     observe_peers(node, ret_metrics);
+    regions_observe(node, ret_metrics);
     ret_metrics->epoch.number = node->progress.number;
     ret_metrics->epoch.stage = node->progress.stage;
     ret_metrics->epoch.wanted = node->progress.wanted;
@@ -134,6 +135,8 @@ void observe_waiting(const struct node *node, char ret_for[static NODE_ERROR_SIZ
     ret_for[0] = '\0';
     if (node->env.phase == NODE_JOINING)
         (void)snprintf(ret_for, NODE_ERROR_SIZE, "%s", node->cluster.forming);
+    if (node->env.phase == NODE_SERVING && regions_why_idle(node))
+        (void)snprintf(ret_for, NODE_ERROR_SIZE, "%s", regions_why_idle(node));
     if (node->env.phase != NODE_SERVING || node->peers.reached ||
         !has_other_members(node->cluster.layout, node->env.config.node_id))
         return;

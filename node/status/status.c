@@ -8,9 +8,7 @@
 #include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_options.h"
 
-#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 static void pack_entry_text(struct buffer *buffer, const char *name, const char *value)
 {
@@ -148,6 +146,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
     pack_entry_uint(buffer, "protocol_min", RPC_PROTOCOL_VERSION);
     pack_entry_uint(buffer, "protocol_max", RPC_PROTOCOL_VERSION);
     pack_entry_str(buffer, "node", node->env.config.name);
+    pack_entry_str(buffer, "region", regions_own_name(node));
     pack_entry_str(buffer, "zone", own_zone(node));
     pack_cluster(node, buffer);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
@@ -161,7 +160,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
     pack_map_end(buffer, map);
 }
 
-static const char *state_of(const struct node *node, uint64_t id)
+const char *status_state_of(const struct node *node, uint64_t id)
 {
     static const char *const states[] = {"alive", "suspect", "dead", "left", "removed"};
     const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
@@ -176,124 +175,7 @@ static const char *state_of(const struct node *node, uint64_t id)
     return gossiped ? states[gossiped->state] : "unseen";
 }
 
-static const char *client_address(const struct node *node, uint64_t id)
-{
-    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
-
-    return gossiped ? gossiped->meta.client : "";
-}
-
-/* Where the loop that has the partition answers clients. */
-static void pack_loop_address(const struct node *node, uint64_t id, unsigned partition,
-                              struct buffer *buffer)
-{
-    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
-    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
-    char address[MEMBER_CLIENT_SIZE_MAX + 8];
-    uint64_t port;
-
-    assert(!gossiped || gossiped->meta.loops > 0);
-    if (!colon) {
-        pack_entry_str(buffer, "address", client_address(node, id));
-        return;
-    }
-    port = strtoul(colon + 1, NULL, 10) +
-           (uint64_t)(partition % gossiped->meta.loops) * gossiped->meta.port_step;
-    (void)snprintf(address, sizeof(address), "%.*s:%" PRIu64, (int)(colon - gossiped->meta.client),
-                   gossiped->meta.client, port);
-    pack_entry_str(buffer, "address", address);
-}
-
-static void pack_locations(const struct node *node, const struct place *place, unsigned from,
-                           unsigned to, struct buffer *buffer)
-{
-    assert(from <= to && to <= place->list.count);
-    pack_array(buffer, to - from);
-    for (unsigned i = from; i < to; i++) {
-        const struct layout_member *member = place_member(place, i);
-
-        pack_map(buffer, 5);
-        pack_entry_uint(buffer, "id", member->id);
-        pack_entry_str(buffer, "name", member->name);
-        pack_entry_str(buffer, "zone", member->zone);
-        pack_loop_address(node, member->id, place->partition, buffer);
-        pack_entry_str(buffer, "state", state_of(node, member->id));
-    }
-}
-
-void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
-                        bool of_register, struct buffer *buffer)
-{
-    struct place place;
-
-    assert(node->cluster.epoch);
-    if (of_register)
-        cluster_place_register(&node->cluster, node->cluster.epoch, bucket, key, &place);
-    else
-        cluster_place(&node->cluster, node->cluster.epoch, bucket, key, &place);
-    pack_map(buffer, 5);
-    pack_entry_uint(buffer, "partition", place.partition);
-    pack_entry_uint(buffer, "position", place.position);
-    pack_str(buffer, "owners");
-    pack_locations(node, &place, 0, place.list.owner_count, buffer);
-    pack_str(buffer, "fallbacks");
-    pack_locations(node, &place, place.list.owner_count, place.list.count, buffer);
-    pack_entry_uint(buffer, "layout", node->cluster.layout->digest);
-}
-
-static void pack_owner_table(const struct layout *layout, struct buffer *buffer)
-{
-    CLEANUP(buffer_fini) struct buffer table = {0};
-
-    for (unsigned i = 0; i < layout->parameters.partitions * layout->owner_count; i++) {
-        buffer_append_u8(&table, (uint8_t)(layout->owners[i] >> 8));
-        buffer_append_u8(&table, (uint8_t)layout->owners[i]);
-    }
-    pack_entry_bin(buffer, "owners", buffer_bytes(&table));
-}
-
-/* The port of each loop. Partition p belongs to loop p modulo their number. */
-static void pack_loops(const struct node *node, uint64_t id, struct buffer *buffer)
-{
-    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
-    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
-    uint64_t port = colon ? strtoul(colon + 1, NULL, 10) : 0;
-
-    pack_entry_array(buffer, "ports", colon ? gossiped->meta.loops : 0);
-    for (unsigned i = 0; colon && i < gossiped->meta.loops; i++)
-        pack_uint(buffer, port + (uint64_t)i * gossiped->meta.port_step);
-}
-
-void status_pack_layout(const struct node *node, struct buffer *buffer)
-{
-    const struct layout *layout = node->cluster.layout;
-
-    assert(layout);
-    pack_map(buffer, 8);
-    pack_entry_uint(buffer, "version", layout->version);
-    pack_entry_uint(buffer, "digest", layout->digest);
-    pack_entry_bin(buffer, "seed", bytes_of(layout->parameters.ring_seed, HASH_KEY_SIZE));
-    pack_entry_uint(buffer, "partitions", layout->parameters.partitions);
-    pack_entry_uint(buffer, "n_max", layout->parameters.n_max);
-    pack_entry_uint(buffer, "owner_count", layout->owner_count);
-    pack_entry_array(buffer, "members", layout->member_count);
-    for (unsigned i = 0; i < layout->member_count; i++) {
-        const struct layout_member *member = &layout->members[i];
-
-        pack_map(buffer, 8);
-        pack_entry_uint(buffer, "id", member->id);
-        pack_entry_str(buffer, "name", member->name);
-        pack_entry_str(buffer, "zone", member->zone);
-        pack_entry_uint(buffer, "weight", member->weight);
-        pack_loops(node, member->id, buffer);
-        pack_entry_str(buffer, "address", client_address(node, member->id));
-        pack_entry_str(buffer, "state", state_of(node, member->id));
-        pack_entry_bool(buffer, "removed", member->removed);
-    }
-    pack_owner_table(layout, buffer);
-}
-
-static bool routed_around(const struct node *node, const struct loop_status *sum, uint64_t id)
+bool status_routed_around(const struct node *node, const struct loop_status *sum, uint64_t id)
 {
     int index = node->cluster.layout ? layout_find(node->cluster.layout, id) : -1;
 
@@ -329,15 +211,16 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
     pack_entry_uint(buffer, "id", member->id);
     pack_entry_str(buffer, "name", meta->name);
     pack_entry_str(buffer, "version", meta->version);
+    pack_entry_str(buffer, "region", region_name(meta->region));
     pack_entry_str(buffer, "zone", meta->zone);
     pack_entry_uint(buffer, "weight", meta->weight);
     pack_entry_uint(buffer, "partitions", owned);
     pack_entry_str(buffer, "address", meta->client);
     pack_entry_str(buffer, "node_address", address);
-    pack_entry_str(buffer, "state", state_of(node, member->id));
+    pack_entry_str(buffer, "state", status_state_of(node, member->id));
     pack_entry_bool(buffer, "stray", cluster_is_stray(&node->cluster, member->id));
     pack_entry_uint(buffer, "incarnation", member->incarnation);
-    pack_entry_bool(buffer, "routed_around", routed_around(node, sum, member->id));
+    pack_entry_bool(buffer, "routed_around", status_routed_around(node, sum, member->id));
     pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(&node->peers, peer) : 0);
     pack_wall(peer_wall(peer), buffer);
     pack_entry_uint(buffer, "layout", meta->layout_digest);
@@ -370,6 +253,8 @@ static void pack_listed_member(const struct node *node, const struct loop_status
         if (!gossiped.has_meta)
             memcpy(gossiped.meta.name, member->name, sizeof(gossiped.meta.name));
         memcpy(gossiped.meta.zone, member->zone, sizeof(gossiped.meta.zone));
+        memcpy(gossiped.meta.region, node->cluster.layout->regions[member->region].name,
+               sizeof(gossiped.meta.region));
     }
     pack_member(node, sum, &gossiped, at < 0 ? 0 : owned[at], buffer);
 }
@@ -444,13 +329,14 @@ static void pack_purge(const struct node *node, const struct loop_status *sum,
     const struct layout *layout = node->cluster.layout;
     const int blocker = layout ? layout_find(layout, sum->purge_blocker) : -1;
 
-    pack_entry_map(buffer, "purge", 6);
+    pack_entry_map(buffer, "purge", 7);
     pack_entry_uint(buffer, "waiting", sum->purge_waiting);
     pack_entry_uint(buffer, "waiting_ms", loops_purge_waiting_ms(node, sum));
     pack_entry_text(buffer, "waits_for", blocker < 0 ? "" : layout->members[blocker].name);
     pack_entry_uint(buffer, "purged", sum->purged);
     pack_entry_uint(buffer, "waiting_strip", sum->strip_waiting);
     pack_entry_uint(buffer, "suspect", sum->unconfirmed);
+    pack_entry_uint(buffer, "memory_left_ms", sum->memory_left_ms);
 }
 
 static void pack_layout_summary(const struct node *node, struct buffer *buffer)
@@ -504,6 +390,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     observe_waiting(node, waiting);
     map = pack_map_begin(buffer);
     pack_entry_str(buffer, "node", node->env.config.name);
+    pack_entry_str(buffer, "region", regions_own_name(node));
     pack_entry_str(buffer, "zone", own_zone(node));
     pack_entry_uint(buffer, "id", node->env.config.node_id);
     pack_cluster(node, buffer);
@@ -543,6 +430,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_str(buffer, "epoch");
     status_pack_epoch(node, buffer);
     pack_entry_bool(buffer, "machine_crashed", sum.machine_crashed);
+    regions_pack(node, &sum, buffer);
     pack_members(node, &sum, buffer);
     pack_limits(node, buffer);
     pack_defaults(node, token, buffer);

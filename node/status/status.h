@@ -9,7 +9,8 @@
  *
  * **status** [] returns, for all loops together:
  *
- * - `node`, `zone`, `id`, `cluster`, `cluster_id`, `version`, `limits`, `defaults`: as in hello.
+ * - `node`, `region`, `zone`, `id`, `cluster`, `cluster_id`, `version`, `limits`, `defaults`: as in
+ * hello.
  * - `commit`: the commit of the build.
  * - `versions`: of the protocols for `clients`, `links` and `gossip`, and of the `store`.
  * - `state`: opening, joining, serving, stopping or removed.
@@ -25,7 +26,9 @@
  * - `keys`, `bytes`: the objects that it holds as an owner, and the size of its live records.
  * - `purge`: `waiting` (deleted and expired keys, which "keys" leaves out), `waiting_ms` (an upper
  *   bound for the oldest, in this run), `waits_for` (a member or nil), `purged` (since the start),
- *   `waiting_strip` (live keys with old metadata), `suspect` (unconfirmed records).
+ *   `waiting_strip` (live keys with old metadata), `suspect` (unconfirmed records),
+ * `memory_left_ms` (while purging waits for a member and keys are added: about how long until
+ * memory_max is reached; else 0).
  * - `hints_pending`, `log_bytes`, `segments`, `corrupt_bytes`: of the store.
  * - `unreadable_keys`: damaged records and damage markers.
  * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or 2
@@ -46,11 +49,19 @@
  * - `layout`: nil, or `version`, `digest`, `partitions`, `n_max` and `zones_shared` (some partition
  *   has two owners in one zone).
  * - `epoch`: see below; nil if this node is no member.
+ * - `regions`: an array of the layout's regions.
  * - `members`: an array of all known nodes, with this one and all members of the layout.
+ *
+ * Each **region** has:
+ *
+ * - `name`, `state`: the state is serving, joining or leaving.
+ * - `copies`, `owner_count`: the wanted and the actual number of owners of a partition.
+ * - `members`, `members_up`: how many it has, and how many of them answer this node.
+ * - `lag_ms`: the age of this node's oldest write that the region may lack; 0 for its own.
  *
  * Each **member** has:
  *
- * - `id`, `name`, `zone`, `weight`, `incarnation`, `catching_up`: from its record.
+ * - `id`, `name`, `region`, `zone`, `weight`, `incarnation`, `catching_up`: from its record.
  * - `version`, `pace`, `keys`: its software, its pace, and the ids of its cluster keys, the primary
  *   first. Each is empty if it does not report that.
  * - `address`, `node_address`: for clients, and for nodes.
@@ -119,11 +130,24 @@
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer);
 /* Names only the buckets that the client's token is for. NULL: all buckets, and no keys. */
 void status_pack(const struct node *node, const struct client *client, struct buffer *buffer);
-void status_pack_layout(const struct node *node, struct buffer *buffer);
-void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
-                        bool of_register, struct buffer *buffer);
 /* An entry of a map: "keys" and the ids, the primary first. */
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);
+
+const char *status_state_of(const struct node *node, uint64_t id);
+bool status_routed_around(const struct node *node, const struct loop_status *sum, uint64_t id);
+
+/* routing.c: each appends one packed value. */
+void status_pack_layout(const struct node *node, bool other_regions, struct buffer *buffer);
+void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
+                        bool of_register, struct buffer *buffer);
+
+/* regions.c */
+const char *regions_own_name(const struct node *node);
+/* What a member waits for while its region takes no requests. NULL: it takes them. */
+const char *regions_why_idle(const struct node *node);
+void regions_observe(const struct node *node, struct metrics *metrics);
+void regions_pack(const struct node *node, const struct loop_status *sum,
+                  struct buffer *buffer); /* an entry of a map */
 
 /* damaged_keys.c */
 void damaged_keys_observe(const struct node *node, struct loop_status *status);

@@ -49,7 +49,7 @@ def test_answers_have_the_keys_that_are_documented(cluster):
         assert set(hello[each]) == named(rows('hello')[each]), hello[each]
     check_keys('status', call('status'))
     check_keys('locate', call('locate', 'b', 'k'))
-    check_keys('layout', call('layout'))
+    check_keys('layout', call('layout', {'regions': True}))
     check_keys('epoch', wait_until('an epoch', lambda: call('status')['epoch']))
     check_keys('plan', call('weight', {'a': 50}, {'plan': True}))
     check_keys('top', call('top'))
@@ -70,6 +70,7 @@ def test_maps_inside_of_answers_have_the_keys_that_are_documented(cluster):
     assert set(status['counters']) == named(table['counters']), set(status['counters'])
     assert set(status['versions']) == named(table['versions']), status['versions']
     assert set(status['layout']) == named(table['layout']), set(status['layout'])
+    check_keys('region', status['regions'][0])
     check_keys('member', status['members'][0])
     check_keys('report', wait_until('a report', lambda: nodes[0].status()['members'][0]['repair']))
     layout = nodes[0].call('layout')

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The metrics of regions. */
+#include "node/metrics/metrics.h"
+
+static uint64_t region_value(const struct metrics *metrics, unsigned index, unsigned which)
+{
+    const struct metrics_region *region = &metrics->regions[index];
+    const uint64_t values[] = {metrics->load.region_lag_ms[index] * 1000,
+                               region->own,
+                               region->serves,
+                               region->copies,
+                               region->members,
+                               region->members_up};
+
+    return values[which];
+}
+
+void metrics_regions_text(const struct metrics *metrics, struct buffer *text)
+{
+    static const struct {
+        const char *name, *help;
+        enum exposition_unit unit;
+    } families[] = {
+        {"shoal_region_lag_seconds",
+         "Age of this node's oldest write that the region may lack; 0 for its own.",
+         EXPOSITION_MICROSECONDS},
+        {"shoal_region_own", "1 for the region that this node is in.", EXPOSITION_NUMBER},
+        {"shoal_region_serving", "1 if the region takes requests; 0 while it is added or removed.",
+         EXPOSITION_NUMBER},
+        {"shoal_region_copies", "Copies of each key that the region is to have.",
+         EXPOSITION_NUMBER},
+        {"shoal_region_members", "Members of the region.", EXPOSITION_NUMBER},
+        {"shoal_region_members_up", "Members of the region that answer this node.",
+         EXPOSITION_NUMBER},
+    };
+
+    for (unsigned i = 0; i < ARRAY_SIZE(families); i++) {
+        exposition_family(text, families[i].name, EXPOSITION_GAUGE, families[i].help);
+        for (unsigned k = 0; k < metrics->region_count; k++) {
+            const struct exposition_label label = {"region", metrics->regions[k].name};
+
+            exposition_sample(text, families[i].name, &label, 1, region_value(metrics, k, i),
+                              families[i].unit);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The regions as this node sees them, for `status` and the metrics. */
+#include "node/status/status.h"
+
+const char *regions_own_name(const struct node *node)
+{
+    const struct layout *layout = node->cluster.layout;
+
+    return layout ? layout->regions[node->cluster.region].name
+                  : region_name(node->env.config.region);
+}
+
+static bool is_joining(const struct epoch *epoch, unsigned region)
+{
+    return !epoch_region_serves(epoch, region) && epoch->to->regions[region].owner_count > 0;
+}
+
+const char *regions_why_idle(const struct node *node)
+{
+    const struct cluster *cluster = &node->cluster;
+
+    if (cluster_region_serves(cluster))
+        return NULL;
+    return is_joining(cluster->epoch, cluster->region)
+               ? "its region is being added, and takes requests when it has copied the data"
+               : "its region is being removed, and takes no requests any more";
+}
+
+static struct metrics_region describe(const struct node *node, const struct loop_status *sum,
+                                      unsigned index)
+{
+    const struct layout *layout = node->cluster.layout;
+    struct metrics_region region = {.own = index == node->cluster.region,
+                                    .serves = epoch_region_serves(node->cluster.epoch, index),
+                                    .copies = layout->regions[index].copies};
+
+    memcpy(region.name, layout->regions[index].name, sizeof(region.name));
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+
+        if (member->region != index || member->removed)
+            continue;
+        region.members++;
+        region.members_up += !status_routed_around(node, sum, member->id);
+    }
+    return region;
+}
+
+void regions_observe(const struct node *node, struct metrics *metrics)
+{
+    metrics->region_count = node->cluster.layout ? node->cluster.layout->region_count : 0;
+    for (unsigned i = 0; i < metrics->region_count; i++) {
+        metrics->regions[i] = describe(node, &metrics->load, i);
+        text_make_readable(metrics->regions[i].name, strlen(metrics->regions[i].name));
+    }
+}
+
+void regions_pack(const struct node *node, const struct loop_status *sum, struct buffer *buffer)
+{
+    const struct layout *layout = node->cluster.layout;
+
+    pack_entry_array(buffer, "regions", layout ? layout->region_count : 0);
+    for (unsigned i = 0; layout && i < layout->region_count; i++) {
+        const struct metrics_region region = describe(node, sum, i);
+        const char *idle = is_joining(node->cluster.epoch, i) ? "joining" : "leaving";
+
+        pack_map(buffer, 7);
+        pack_entry_str(buffer, "name", region.name);
+        pack_entry_str(buffer, "state", region.serves ? "serving" : idle);
+        pack_entry_uint(buffer, "copies", region.copies);
+        pack_entry_uint(buffer, "owner_count", layout->regions[i].owner_count);
+        pack_entry_uint(buffer, "members", region.members);
+        pack_entry_uint(buffer, "members_up", region.members_up);
+        pack_entry_uint(buffer, "lag_ms", sum->region_lag_ms[i]);
+    }
+}

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The answers to `locate` and `layout`. Clients route by them, so they show this node's region. */
+#include "node/status/status.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static const char *client_address(const struct node *node, uint64_t id)
+{
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
+
+    return gossiped ? gossiped->meta.client : "";
+}
+
+/* Where the loop that has the partition answers clients. */
+static void pack_loop_address(const struct node *node, uint64_t id, unsigned partition,
+                              struct buffer *buffer)
+{
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
+    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
+    char address[MEMBER_CLIENT_SIZE_MAX + 8];
+    uint64_t port;
+
+    assert(!gossiped || gossiped->meta.loops > 0);
+    if (!colon) {
+        pack_entry_str(buffer, "address", client_address(node, id));
+        return;
+    }
+    port = strtoul(colon + 1, NULL, 10) +
+           (uint64_t)(partition % gossiped->meta.loops) * gossiped->meta.port_step;
+    (void)snprintf(address, sizeof(address), "%.*s:%" PRIu64, (int)(colon - gossiped->meta.client),
+                   gossiped->meta.client, port);
+    pack_entry_str(buffer, "address", address);
+}
+
+static void pack_locations(const struct node *node, const struct place *place, unsigned from,
+                           unsigned to, struct buffer *buffer)
+{
+    assert(from <= to && to <= place->list.count);
+    pack_array(buffer, to - from);
+    for (unsigned i = from; i < to; i++) {
+        const struct layout_member *member = place_member(place, i);
+
+        pack_map(buffer, 5);
+        pack_entry_uint(buffer, "id", member->id);
+        pack_entry_str(buffer, "name", member->name);
+        pack_entry_str(buffer, "zone", member->zone);
+        pack_loop_address(node, member->id, place->partition, buffer);
+        pack_entry_str(buffer, "state", status_state_of(node, member->id));
+    }
+}
+
+static void pack_other_owners(const struct node *node, struct place place, struct buffer *buffer)
+{
+    const struct layout *layout = node->cluster.layout;
+    const unsigned own = place.region;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < layout->region_count; i++)
+        count += i != own && layout->regions[i].owner_count > 0;
+    pack_entry_map(buffer, "regions", count);
+    for (unsigned i = 0; i < layout->region_count; i++) {
+        if (i == own || layout->regions[i].owner_count == 0)
+            continue;
+        cluster_place_in(&node->cluster, &place, i);
+        pack_str(buffer, layout->regions[i].name);
+        pack_locations(node, &place, 0, place.list.owner_count, buffer);
+    }
+}
+
+void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
+                        bool of_register, struct buffer *buffer)
+{
+    struct place place;
+
+    assert(node->cluster.epoch);
+    if (of_register)
+        cluster_place_register(&node->cluster, node->cluster.epoch, bucket, key, &place);
+    else
+        cluster_place(&node->cluster, node->cluster.epoch, bucket, key, &place);
+    pack_map(buffer, 7);
+    pack_entry_uint(buffer, "partition", place.partition);
+    pack_entry_uint(buffer, "position", place.position);
+    pack_str(buffer, "owners");
+    pack_locations(node, &place, 0, place.list.owner_count, buffer);
+    pack_str(buffer, "fallbacks");
+    pack_locations(node, &place, place.list.owner_count, place.list.count, buffer);
+    pack_entry_uint(buffer, "layout", node->cluster.layout->digest);
+    pack_entry_str(buffer, "region", node->cluster.layout->regions[place.region].name);
+    pack_other_owners(node, place, buffer);
+}
+
+/* The indexes count only the region's members. */
+static void pack_owner_table(const struct layout *layout, unsigned region, struct buffer *buffer)
+{
+    CLEANUP(buffer_fini) struct buffer table = {0};
+    unsigned numbers[LAYOUT_MEMBERS_MAX] = {0};
+
+    for (unsigned i = 1; i < layout->member_count; i++)
+        numbers[i] = numbers[i - 1] + (layout->members[i - 1].region == region);
+    for (unsigned p = 0; p < layout->parameters.partitions; p++) {
+        const uint16_t *owners = layout_region_owners(layout, region, p);
+
+        for (unsigned k = 0; k < layout->regions[region].owner_count; k++) {
+            buffer_append_u8(&table, (uint8_t)(numbers[owners[k]] >> 8));
+            buffer_append_u8(&table, (uint8_t)numbers[owners[k]]);
+        }
+    }
+    pack_entry_bin(buffer, "owners", buffer_bytes(&table));
+}
+
+/* The port of each loop. Partition p belongs to loop p modulo their number. */
+static void pack_loops(const struct node *node, uint64_t id, struct buffer *buffer)
+{
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
+    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
+    uint64_t port = colon ? strtoul(colon + 1, NULL, 10) : 0;
+
+    pack_entry_array(buffer, "ports", colon ? gossiped->meta.loops : 0);
+    for (unsigned i = 0; colon && i < gossiped->meta.loops; i++)
+        pack_uint(buffer, port + (uint64_t)i * gossiped->meta.port_step);
+}
+
+static void pack_members(const struct node *node, struct buffer *buffer)
+{
+    const struct layout *layout = node->cluster.layout;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < layout->member_count; i++)
+        count += layout->members[i].region == node->cluster.region;
+    pack_entry_array(buffer, "members", count);
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+
+        if (member->region != node->cluster.region)
+            continue;
+        pack_map(buffer, 8);
+        pack_entry_uint(buffer, "id", member->id);
+        pack_entry_str(buffer, "name", member->name);
+        pack_entry_str(buffer, "zone", member->zone);
+        pack_entry_uint(buffer, "weight", member->weight);
+        pack_loops(node, member->id, buffer);
+        pack_entry_str(buffer, "address", client_address(node, member->id));
+        pack_entry_str(buffer, "state", status_state_of(node, member->id));
+        pack_entry_bool(buffer, "removed", member->removed);
+    }
+}
+
+static bool takes_clients(const struct node *node, unsigned member, unsigned region)
+{
+    const struct layout_member *each = &node->cluster.layout->members[member];
+
+    return each->region == region && !each->removed && client_address(node, each->id)[0];
+}
+
+static void pack_addresses(const struct node *node, unsigned region, struct buffer *buffer)
+{
+    const struct layout *layout = node->cluster.layout;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < layout->member_count; i++)
+        count += takes_clients(node, i, region);
+    pack_entry_array(buffer, layout->regions[region].name, count);
+    for (unsigned i = 0; i < layout->member_count; i++)
+        if (takes_clients(node, i, region))
+            pack_str(buffer, client_address(node, layout->members[i].id));
+}
+
+static void pack_other_regions(const struct node *node, struct buffer *buffer)
+{
+    const struct cluster *cluster = &node->cluster;
+    size_t map;
+
+    pack_str(buffer, "regions");
+    map = pack_map_begin(buffer);
+    for (unsigned i = 0; i < cluster->layout->region_count; i++)
+        if (i != cluster->region && epoch_region_serves(cluster->epoch, i))
+            pack_addresses(node, i, buffer);
+    pack_map_end(buffer, map);
+}
+
+void status_pack_layout(const struct node *node, bool other_regions, struct buffer *buffer)
+{
+    const struct layout *layout = node->cluster.layout;
+    const struct layout_region *region = &layout->regions[node->cluster.region];
+
+    pack_map(buffer, 9U + other_regions);
+    pack_entry_uint(buffer, "version", layout->version);
+    pack_entry_uint(buffer, "digest", layout->digest);
+    pack_entry_bin(buffer, "seed", bytes_of(layout->parameters.ring_seed, HASH_KEY_SIZE));
+    pack_entry_uint(buffer, "partitions", layout->parameters.partitions);
+    pack_entry_uint(buffer, "n_max", region->copies);
+    pack_entry_uint(buffer, "owner_count", region->owner_count);
+    pack_members(node, buffer);
+    pack_owner_table(layout, node->cluster.region, buffer);
+    pack_entry_str(buffer, "region", region->name);
+    if (other_regions)
+        pack_other_regions(node, buffer);
+}
