@@ -7,4 +7,4 @@ ring_lib = static_library('ring',
   dependencies: proto_dep)
 ring_dep = declare_dependency(link_with: ring_lib, dependencies: proto_dep)
 unit_tests += {'ring/formation': ring_dep, 'ring/layout': ring_dep, 'ring/placement': ring_dep}
-unit_tests += {'ring/agreement': ring_dep, 'ring/plan': ring_dep}
+unit_tests += {'ring/agreement': ring_dep, 'ring/plan': ring_dep, 'ring/regions': ring_dep}

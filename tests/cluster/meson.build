@@ -57,6 +57,7 @@ cluster_tests = {
   'python_registers': 'registers and locks are exact from Python',
   'types': 'counters, sets and maps answer as documented',
   'types_tool': 'the tool changes, exports and imports data types',
+  'region_commands': 'regions are added, resized, shown and removed',
   'registers': 'registers answer as documented',
   'register_tool': 'the tool changes registers and holds locks',
   'register_listing': 'listings, exports, tokens and monitoring cover registers',

@@ -436,6 +436,56 @@ static void test_refuses_members_without_any_weight(void **state)
     assert_says(f, "weight");
 }
 
+static void test_regions_are_sorted_and_get_n_max_copies_each(void **state)
+{
+    struct fixture *f = *state;
+
+    f->parameters.n_max = 1;
+    f->members[0].region = "us";
+    f->members[2].region = "default";
+    run(f);
+    assert_int_equal(f->result.state, FORMATION_ACK);
+    assert_int_equal(f->result.layout->region_count, 2);
+    assert_int_equal(f->result.layout->owner_count, 2);
+    assert_string_equal(f->result.layout->regions[1].name, "us");
+    assert_int_equal(f->result.layout->members[layout_find(f->result.layout, 50)].region, 1);
+    f->members[1].lacks_regions = true;
+    run(f);
+    assert_says(f, "beta runs a version without regions");
+}
+
+static void test_a_mistyped_region_blocks_the_formation(void **state)
+{
+    struct fixture *f = *state;
+
+    f->parameters.n_max = 2;
+    f->members[0].region = f->members[1].region = "us";
+    f->members[2].region = "uss";
+    run(f);
+    assert_int_equal(f->result.state, FORMATION_CONFLICT);
+    assert_says(f, "the region uss has too few nodes for 2 copies (gamma)");
+    assert_says(f, "the other regions are us");
+    f->parameters.n_max = 5;
+    f->members[2].region = "us";
+    run(f);
+    assert_int_equal(f->result.state, FORMATION_ACK);
+}
+
+static void test_a_new_node_of_an_unknown_region_names_the_known_ones(void **state)
+{
+    struct fixture *f = *state;
+
+    f->members[0].region = "uss";
+    f->members[1].region = "us";
+    f->members[1].serving = f->members[2].serving = true;
+    f->members[1].layout_digest = f->members[2].layout_digest = 9;
+    run(f);
+    assert_says(f, "in the region uss, but the cluster has only us, default");
+    f->members[0].region = "us";
+    run(f);
+    assert_says(f, "shoal add alpha");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -463,6 +513,9 @@ int main(void)
         TEST(test_refuses_a_rival_first_layout),
         TEST(test_a_member_that_changed_meanwhile_makes_a_rival),
         TEST(test_refuses_members_without_any_weight),
+        TEST(test_regions_are_sorted_and_get_n_max_copies_each),
+        TEST(test_a_mistyped_region_blocks_the_formation),
+        TEST(test_a_new_node_of_an_unknown_region_names_the_known_ones),
     };
 
     if (hash_start() < 0)

@@ -280,7 +280,7 @@ static void pack_words(enum rpc_method method, const char *words, struct buffer 
 
     for (const char *at = words; *at; at++)
         count += *at == ' ';
-    if (method == RPC_WEIGHT || method == RPC_ZONE)
+    if (method == RPC_WEIGHT || method == RPC_ZONE || method == RPC_REGION)
         pack_map(buffer, count / 2);
     else if (method != RPC_HOLD)
         pack_array(buffer, count);

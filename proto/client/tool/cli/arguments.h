@@ -40,6 +40,7 @@ enum command {
     COMMAND_ZONE,
     COMMAND_CANCEL,
     COMMAND_HOLD,
+    COMMAND_REGION,
 };
 
 enum exit_code {
@@ -101,6 +102,7 @@ struct arguments {
     uint64_t connections, rate, keys, value_size, get_percent;
     uint64_t batch; /* bench: requests that are submitted together; 0: no batches */
     const char *bucket, *mode, *pace;
+    uint64_t copies; /* region add; 0: not given */
     bool runs, wait, watch, plan, force, lost;
 };
 

@@ -24,7 +24,8 @@ enum {
     C_STATUS = 1 << COMMAND_STATUS,
     C_REMOVE = 1 << COMMAND_REMOVE,
     C_HOLD = 1 << COMMAND_HOLD,
-    C_CHANGE = C_HOLD - (1 << COMMAND_ADD), /* add to cancel */
+    C_REGION = 1 << COMMAND_REGION,
+    C_CHANGE = (C_HOLD - (1 << COMMAND_ADD)) | C_REGION, /* add to cancel, and region */
     C_WAITS = C_REPAIR | C_STATUS | C_CHANGE | C_HOLD,
     C_ALL = ~0,
     C_WRITE = C_PUT | C_DEL | C_LOAD | C_BENCH,
@@ -238,6 +239,17 @@ const struct command_text help_commands[] = {
     [COMMAND_HOLD] = {"hold", "TIME", 1, 1, "pauses purging and changes of members, for a backup",
                       "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
                       "Returns when all members have agreed. Requests go on.\n"},
+    [COMMAND_REGION] =
+        {"region", "add|copies|remove REGION ...", 2, ARGUMENTS_POSITIONAL_MAX,
+         "adds or removes a region, or sets its copies",
+         "  add REGION NAME...     makes running nodes a new region with --copies copies.\n"
+         "                         Start them as for shoal add, with the setting `region`\n"
+         "  copies REGION NUMBER   sets its copies of each key, 1 to 7\n"
+         "  remove REGION          hands its writes to the other regions, then removes its\n"
+         "                         members. --lost gives them up at once, with the writes\n"
+         "                         that only they have\n"
+         "The nodes of a cluster that has named no region are in the region "
+         "default.\n" CHANGE_MORE},
 };
 const unsigned help_command_count = ARRAY_SIZE(help_commands);
 
@@ -362,8 +374,10 @@ const struct flag help_flags[] = {
      "only show what would move"},
     {"force", FLAG_ON, C_CHANGE | C_IMPORT, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
      "accept the risk or pass the limit that the refusal named"},
-    {"lost", FLAG_ON, C_REMOVE | C_REPAIR, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
+    {"lost", FLAG_ON, C_REMOVE | C_REPAIR | C_REGION, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
      "give up what is lost for good, as described above"},
+    {"copies", FLAG_NUMBER, C_REGION, ARGUMENT(copies), 0, 1, 7, "NUMBER",
+     "add: the new region's copies of each key (the cluster's n_max)"},
     {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
      "stop after this many requests"},
     {"rate", FLAG_NUMBER, C_BENCH, ARGUMENT(rate), 0, 1, 10000000, "NUMBER",

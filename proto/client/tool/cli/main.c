@@ -185,6 +185,7 @@ static const struct {
     [COMMAND_REGISTER] = {tool_register, true}, [COMMAND_LOCK] = {tool_lock, true},
     [COMMAND_COUNTER] = {tool_data_type, true}, [COMMAND_SET] = {tool_data_type, true},
     [COMMAND_MAP] = {tool_data_type, true},     [COMMAND_GET_MANY] = {tool_get_many, true},
+    [COMMAND_REGION] = {tool_change, false},
 };
 
 /* Replaces the text by its first line that is neither blank nor a comment. */

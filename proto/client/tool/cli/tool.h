@@ -40,7 +40,7 @@ enum exit_code tool_change(struct tool *tool);
 enum change_goal { CHANGE_COMPLETE, CHANGE_HELD, CHANGE_RELEASED };
 /* `plan` is the answer of `node`, or an empty map. The result is added to it, and printed.
  * `asked` lists what must hold at the end: maps with `name`, `leaves`, and perhaps `weight` or
- * `zone`. NULL: the goals that the nodes report meanwhile. */
+ * `zone`; for a region, `name` and `copies`. NULL: the goals that the nodes report meanwhile. */
 enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
                                     json_t *plan, const json_t *asked);
 /* Opens a handle that asks only this node. Returns an outcome of libshoal. */

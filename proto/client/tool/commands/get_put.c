@@ -262,6 +262,24 @@ static void print_nodes(const json_t *nodes, const char *role)
                json_get_string(node, "state"));
 }
 
+static void print_location(const json_t *json)
+{
+    json_t *others = json_object_get(json, "regions");
+    const json_t *owners;
+    const char *name;
+
+    printf("partition %lld\n", json_get_number(json, "partition"));
+    if (json_object_size(others) > 0)
+        printf("region %s\n", json_get_string(json, "region"));
+    print_nodes(json_object_get(json, "owners"), "owner");
+    print_nodes(json_object_get(json, "fallbacks"), "fallback");
+    json_object_foreach(others, name, owners)
+    {
+        printf("region %s\n", name);
+        print_nodes(owners, "owner");
+    }
+}
+
 enum exit_code tool_locate(struct tool *tool)
 {
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
@@ -270,12 +288,9 @@ enum exit_code tool_locate(struct tool *tool)
     if (call_for_key(tool, (struct shoal_request){.method = SHOAL_LOCATE}, &reply) != TOOL_OK)
         return TOOL_ERROR;
     json = json_of_reply(&reply);
-    if (tool->arguments.json) {
+    if (tool->arguments.json)
         json_print(json_incref(json));
-    } else {
-        printf("partition %lld\n", json_get_number(json, "partition"));
-        print_nodes(json_object_get(json, "owners"), "owner");
-        print_nodes(json_object_get(json, "fallbacks"), "fallback");
-    }
+    else
+        print_location(json);
     return TOOL_OK;
 }

@@ -5,8 +5,10 @@
 #include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/members/change_view.h"
+#include "proto/client/tool/members/region_view.h"
 
 enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
+enum { DAY_MS = 86400 * 1000 };
 
 static void print_damaged_keys(const json_t *status)
 {
@@ -166,13 +168,15 @@ static void print_member_notes(const json_t *member, const char *version)
     }
 }
 
-static void print_member(const json_t *member, const char *version)
+static void print_member(const json_t *member, const char *version, bool regions)
 {
     const json_int_t latency_us = json_get_number(member, "latency_us");
 
-    printf("  %-12s %-8s %-8s %-22s %-22s ", json_get_string(member, "name"),
-           json_get_string(member, "zone"), json_get_string(member, "state"),
-           json_get_string(member, "address"), json_get_string(member, "node_address"));
+    printf("  %-12s ", json_get_string(member, "name"));
+    region_print_cell(regions, member);
+    printf("%-8s %-8s %-22s %-22s ", json_get_string(member, "zone"),
+           json_get_string(member, "state"), json_get_string(member, "address"),
+           json_get_string(member, "node_address"));
     if (latency_us > 0 &&
         (json_has_string(member, "state", "alive") || json_has_string(member, "state", "suspect")))
         printf("%7.1f ms", (double)latency_us / 1000);
@@ -185,6 +189,7 @@ static void print_member(const json_t *member, const char *version)
 static void print_purge(const json_t *purge)
 {
     const char *member = json_get_string(purge, "waits_for");
+    const long long left_ms = json_get_number(purge, "memory_left_ms");
     char waited[DURATION_SIZE];
 
     if (json_get_number(purge, "waiting") == 0)
@@ -193,15 +198,32 @@ static void print_purge(const json_t *purge)
            json_get_number(purge, "waiting"),
            tool_duration(json_get_number(purge, "waiting_ms"), waited),
            member[0] ? "; waits for " : "", member);
+    if (left_ms > 0) {
+        printf("  %-14s at this rate of new keys, memory lasts %s while purging waits\n",
+               left_ms < DAY_MS ? "ALARM" : "memory", tool_duration(left_ms, waited));
+    }
+}
+
+/* Older nodes have no regions. */
+static long long most_owners(const json_t *status)
+{
+    long long sum = 0;
+
+    JSON_EACH (region, json_object_get(status, "regions"))
+        sum += json_get_number(region, "copies");
+    return sum ? sum : json_get_number(json_object_get(status, "layout"), "n_max");
 }
 
 static void print_status(const json_t *status)
 {
     const json_t *layout = json_object_get(status, "layout");
-    json_auto_t *members = json_sorted(json_object_get(status, "members"), "name");
+    json_auto_t *members = region_sorted(json_object_get(status, "members"));
+    const bool regions = region_is_shown(members);
     char uptime[DURATION_SIZE];
 
     printf("%s of cluster %s", json_get_string(status, "node"), json_get_string(status, "cluster"));
+    if (regions)
+        printf(", in region %s", json_get_string(status, "region"));
     if (json_get_string(status, "zone")[0])
         printf(", in zone %s", json_get_string(status, "zone"));
     printf(": %s, version %s, up %s", json_get_string(status, "state"),
@@ -221,16 +243,18 @@ static void print_status(const json_t *status)
     if (json_is_object(layout)) {
         printf("  layout         version %lld, %s, %lld partitions, up to %lld owners each\n",
                json_get_number(layout, "version"), json_get_string(layout, "digest"),
-               json_get_number(layout, "partitions"), json_get_number(layout, "n_max"));
+               json_get_number(layout, "partitions"), most_owners(status));
     }
+    region_print_status(status);
     change_print_status(status, members);
     print_alarms(status, layout);
     JSON_EACH (member, members)
         print_member_alarms(member);
-    printf("\n  %-12s %-8s %-8s %-22s %-22s %10s\n", "member", "zone", "state", "clients", "nodes",
-           "answers in");
+    printf("\n  %-12s ", "member");
+    region_print_cell(regions, NULL);
+    printf("%-8s %-8s %-22s %-22s %10s\n", "zone", "state", "clients", "nodes", "answers in");
     JSON_EACH (member, members)
-        print_member(member, json_get_string(status, "version"));
+        print_member(member, json_get_string(status, "version"), regions);
     if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
         !json_has_string(status, "state", "joining"))
         tool_print_replicas(members);

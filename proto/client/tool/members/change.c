@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * add, remove, replace, weight, zone, cancel and hold. The node checks names and plans. */
+ * add, remove, replace, weight, zone, cancel, hold and region. The node checks names and plans. */
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/formats/lines.h"
@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-enum { WEIGHT_MAX = 1000, HOLD_S_MAX = 7 * 86400 };
+enum { WEIGHT_MAX = 1000, COPIES_MAX = 7, HOLD_S_MAX = 7 * 86400 };
 enum { NEWS_WAIT_S = 10, NEWS_POLL_US = 100000, NEWS_QUIET_US = 1000000 };
 
 static bool complain(const char *expected, const char *word)
@@ -71,13 +71,15 @@ static bool pack_setting(struct buffer *buffer, const char *word, bool is_weight
     return (rest && line_trim(bytes_of_string(rest)).size == 0) || complain(form, word);
 }
 
-static bool pack_names(const struct arguments *arguments, struct buffer *buffer, json_t *asked)
+/* The arguments from `first` on. */
+static bool pack_names(const struct arguments *arguments, unsigned first, struct buffer *buffer,
+                       json_t *asked)
 {
     const bool settings =
         arguments->command == COMMAND_WEIGHT || arguments->command == COMMAND_ZONE;
 
-    (settings ? pack_map : pack_array)(buffer, arguments->positional_count);
-    for (unsigned i = 0; i < arguments->positional_count; i++) {
+    (settings ? pack_map : pack_array)(buffer, arguments->positional_count - first);
+    for (unsigned i = first; i < arguments->positional_count; i++) {
         const char *word = arguments->positional[i];
         json_auto_t *target = json_pack("{sb}", "leaves", arguments->command == COMMAND_REMOVE);
 
@@ -92,6 +94,74 @@ static bool pack_names(const struct arguments *arguments, struct buffer *buffer,
     return true;
 }
 
+static bool is_action(const struct arguments *arguments, const char *action)
+{
+    return arguments->command == COMMAND_REGION && strcmp(arguments->positional[0], action) == 0;
+}
+
+static bool check_region_usage(const struct arguments *arguments)
+{
+    const unsigned count = arguments->positional_count;
+    const char *usage = "add|copies|remove REGION ...";
+    bool fits = false;
+
+    if (is_action(arguments, "add")) {
+        usage = "add REGION NAME... [--copies NUMBER]";
+        fits = count > 2 && !arguments->lost;
+    } else if (is_action(arguments, "copies")) {
+        usage = "copies REGION NUMBER";
+        fits = count == 3 && !arguments->lost && !arguments->copies;
+    } else if (is_action(arguments, "remove")) {
+        usage = "remove REGION [--lost]";
+        fits = count == 2 && !arguments->copies;
+    }
+    if (!fits)
+        tool_complain("usage: shoal region %s", usage);
+    return fits;
+}
+
+static bool pack_region(const struct arguments *arguments, struct buffer *buffer, json_t *asked)
+{
+    json_auto_t *region = json_object();
+    uint64_t copies = arguments->copies;
+
+    if (!check_region_usage(arguments))
+        return false;
+    if (is_action(arguments, "copies")) {
+        const char *rest = read_number(arguments->positional[2], COPIES_MAX, &copies);
+
+        if (!rest || line_trim(bytes_of_string(rest)).size > 0 || copies == 0)
+            return complain("a number of copies from 1 to 7", arguments->positional[2]);
+    }
+    pack_map(buffer, 2U + (copies > 0) + is_action(arguments, "add"));
+    pack_entry_str(buffer, "action", arguments->positional[0]);
+    pack_str(buffer, "name");
+    pack_word(buffer, bytes_of_string(arguments->positional[1]), region, "name");
+    if (copies > 0) {
+        pack_entry_uint(buffer, "copies", copies);
+        (void)json_object_set_new(region, "copies", json_integer((json_int_t)copies));
+        (void)json_array_append(asked, region);
+    }
+    if (!is_action(arguments, "add"))
+        return true;
+    pack_str(buffer, "nodes");
+    return pack_names(arguments, 2, buffer, asked);
+}
+
+/* Only the plan says which members leave with a region. */
+static void list_leavers(const struct arguments *arguments, const json_t *plan, json_t *asked)
+{
+    const struct bytes region = line_trim(bytes_of_string(arguments->positional[1]));
+
+    JSON_EACH (member, json_object_get(plan, "members")) {
+        if (bytes_equal(bytes_of_string(json_get_string(member, "region")), region)) {
+            (void)json_array_append_new(
+                asked,
+                json_pack("{sO sb}", "name", json_object_get(member, "name"), "leaves", true));
+        }
+    }
+}
+
 static const char *result_of(const struct arguments *arguments, const json_t *plan)
 {
     if (arguments->plan)
@@ -104,12 +174,14 @@ static const char *result_of(const struct arguments *arguments, const json_t *pl
 }
 
 static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
-                           enum change_goal goal, const json_t *asked)
+                           enum change_goal goal, json_t *asked)
 {
     const struct arguments *arguments = &tool->arguments;
     const bool waits = goal != CHANGE_COMPLETE || arguments->wait || arguments->seconds;
     json_auto_t *plan = json_of_reply(reply);
 
+    if (is_action(arguments, "remove"))
+        list_leavers(arguments, plan, asked);
     if (!arguments->json && goal == CHANGE_COMPLETE)
         change_print_plan(plan);
     if (waits && !arguments->plan)
@@ -123,9 +195,10 @@ static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
 
 /* Whether the refusal may only mean that gossip has not yet told the member of a node that was just
  * started or stopped. Members of all versions say so in these words (ring/plan/plan.c). */
-static bool may_lack_news(enum shoal_method method, const struct shoal_reply *reply)
+static bool may_lack_news(const struct arguments *arguments, const struct shoal_reply *reply)
 {
-    if (!reply->failed || (method != SHOAL_ADD && method != SHOAL_REPLACE))
+    if (!reply->failed || (arguments->command != COMMAND_ADD &&
+                           arguments->command != COMMAND_REPLACE && !is_action(arguments, "add")))
         return false;
     return strstr(reply->message, "no new node called") ||
            strstr(reply->message, "If it has just crashed");
@@ -145,7 +218,7 @@ static enum exit_code call_patiently(struct tool *tool, struct shoal_request *re
 
         if (r)
             return tool_refused(r);
-        if (!may_lack_news(request->method, ret_reply) ||
+        if (!may_lack_news(&tool->arguments, ret_reply) ||
             waited_us >= NEWS_WAIT_S * UINT64_C(1000000))
             break;
         if (!told && waited_us >= NEWS_QUIET_US) {
@@ -169,12 +242,16 @@ enum exit_code tool_change(struct tool *tool)
     uint64_t hold_ms;
 
     static_assert(SHOAL_HOLD - SHOAL_ADD == COMMAND_HOLD - COMMAND_ADD, "the same order");
-    if (request.method == SHOAL_HOLD) {
+    if (arguments->command == COMMAND_REGION) {
+        request.method = SHOAL_REGION;
+        if (!pack_region(arguments, &parameter, asked))
+            return TOOL_ERROR;
+    } else if (request.method == SHOAL_HOLD) {
         if (!read_duration(arguments->positional[0], &hold_ms))
             return TOOL_ERROR;
         pack_uint(&parameter, hold_ms);
         goal = hold_ms ? CHANGE_HELD : CHANGE_RELEASED;
-    } else if (!pack_names(arguments, &parameter, asked)) {
+    } else if (!pack_names(arguments, 0, &parameter, asked)) {
         return TOOL_ERROR;
     }
     request.value = shoal_view(parameter.data, parameter.size);

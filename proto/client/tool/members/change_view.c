@@ -5,6 +5,7 @@
 
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/members/region_view.h"
 
 enum {
     ROUTINE_MS = 2000,   /* members wait for each other in every epoch */
@@ -30,16 +31,28 @@ static void print_cost(const json_t *plan)
     }
 }
 
-/* The name of the member that gets the most partitions for its weight. */
+/* The member's partitions over its share of its region's, by weight. */
+static double fullness_of(const json_t *members, const json_t *member)
+{
+    long long weights = 0, copies = 0;
+
+    JSON_EACH (other, members) {
+        if (strcmp(json_get_string(other, "region"), json_get_string(member, "region")) == 0) {
+            weights += number(other, "weight");
+            copies += number(other, "after");
+        }
+    }
+    return (double)(number(member, "after") * weights) /
+           (double)MAX(number(member, "weight") * copies, 1LL);
+}
+
 static const char *fullest_of(const json_t *members)
 {
     const json_t *fullest = NULL;
 
     JSON_EACH (member, members) {
-        if (number(member, "weight") == 0)
-            continue;
-        if (!fullest || number(member, "after") * number(fullest, "weight") >
-                            number(fullest, "after") * number(member, "weight"))
+        if (number(member, "weight") > 0 &&
+            (!fullest || fullness_of(members, member) > fullness_of(members, fullest)))
             fullest = member;
     }
     return json_get_string(fullest, "name");
@@ -60,14 +73,19 @@ static void print_room(const json_t *member)
 
 void change_print_plan(const json_t *plan)
 {
-    json_auto_t *members = json_sorted(json_object_get(plan, "members"), "name");
+    json_auto_t *members = region_sorted(json_object_get(plan, "members"));
+    const bool regions = region_is_shown(members);
 
-    printf("  %-12s %-8s %6s %16s %12s %10s\n", "member", "zone", "weight", "partitions now",
-           "afterwards", "to fetch");
+    printf("  %-12s ", "member");
+    region_print_cell(regions, NULL);
+    printf("%-8s %6s %16s %12s %10s\n", "zone", "weight", "partitions now", "afterwards",
+           "to fetch");
     JSON_EACH (member, members) {
-        printf("  %-12s %-8s %6lld %16lld %12lld %10lld", json_get_string(member, "name"),
-               json_get_string(member, "zone"), number(member, "weight"), number(member, "before"),
-               number(member, "after"), number(member, "fetches"));
+        printf("  %-12s ", json_get_string(member, "name"));
+        region_print_cell(regions, member);
+        printf("%-8s %6lld %16lld %12lld %10lld", json_get_string(member, "zone"),
+               number(member, "weight"), number(member, "before"), number(member, "after"),
+               number(member, "fetches"));
         if (json_get_string(member, "replaces")[0])
             printf("  replaces %s", json_get_string(member, "replaces"));
         (void)fputc('\n', stdout);

@@ -139,6 +139,24 @@ static void note_goals(struct wait *wait, const json_t *goals)
     }
 }
 
+/* NULL: the request failed. The answer to `layout` has only one region. */
+static json_t *ask_table(const struct wait *wait)
+{
+    json_auto_t *layout = NULL;
+    json_t *table;
+
+    if (json_array_size(json_object_get(wait->status, "regions")) <= 1) {
+        layout = ask(wait, SHOAL_LAYOUT);
+        return json_incref(json_object_get(layout, "members"));
+    }
+    table = json_array();
+    JSON_EACH (member, json_object_get(wait->status, "members")) {
+        if (tool_owns_data(member))
+            (void)json_array_append(table, member);
+    }
+    return table;
+}
+
 static void look(struct wait *wait)
 {
     json_auto_t *status = ask(wait, SHOAL_STATUS);
@@ -155,9 +173,7 @@ static void look(struct wait *wait)
     if (wait->goals && json_get_bool(epoch, "changing"))
         note_goals(wait, json_object_get(epoch, "goals"));
     if (is_done(wait, epoch)) {
-        json_auto_t *layout = ask(wait, SHOAL_LAYOUT);
-
-        wait->table = json_incref(json_object_get(layout, "members"));
+        wait->table = ask_table(wait);
         wait->done = wait->table != NULL;
     }
     show_progress(wait, epoch);
@@ -205,14 +221,28 @@ static json_t *describe_difference(const json_t *table, const json_t *target)
     return NULL;
 }
 
+static json_t *describe_copies(const json_t *status, const json_t *target)
+{
+    const json_t *region =
+        find_member(json_object_get(status, "regions"), json_object_get(target, "name"));
+
+    if (!region)
+        return json_string("is not a region");
+    if (differs_in(target, region, "copies"))
+        return json_sprintf("has %lld copies", json_get_number(region, "copies"));
+    return NULL;
+}
+
 /* A change also ends when another command takes it back. Returns the differences by name. */
-static json_t *report_overridden(const json_t *table, const json_t *asked)
+static json_t *report_overridden(const struct wait *wait, const json_t *asked)
 {
     json_t *overridden = json_object();
 
     JSON_EACH (target, asked) {
         const char *name = json_get_string(target, "name");
-        json_t *difference = describe_difference(table, target);
+        json_t *difference = json_object_get(target, "copies")
+                                 ? describe_copies(wait->status, target)
+                                 : describe_difference(wait->table, target);
 
         if (!difference)
             continue;
@@ -268,8 +298,7 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
     (void)fflush(stdout);
     (void)tool_stay_with(tool, node);
     follow(&wait);
-    overridden =
-        wait.done ? report_overridden(wait.table, asked ? asked : wait.goals) : json_object();
+    overridden = wait.done ? report_overridden(&wait, asked ? asked : wait.goals) : json_object();
     if (json_object_size(overridden) > 0) {
         wait.done = false;
     } else if (wait.done && goal == CHANGE_HELD &&

@@ -142,6 +142,59 @@ static void test_a_feature_is_lacking_until_it_is_on_and_while_an_old_member_run
     assert_null(cluster_lacks_feature(&cluster, FEATURE_REGISTERS));
 }
 
+static void enter_with(const struct change *list, unsigned count)
+{
+    CLEANUP(changes_fini) struct changes changes = {0};
+
+    for (unsigned i = 0; i < count; i++)
+        changes_add(&changes, &list[i]);
+    cluster_enter(&cluster, epoch_next(cluster.epoch, &changes));
+}
+
+/* The place must be that of the region "us", whose only member is z. */
+static void assert_only_z(struct place *place)
+{
+    assert_int_equal(place->region, 1);
+    place_add_former_owners(&cluster, place);
+    assert_int_equal(place->list.count, 1);
+    assert_int_equal(place->list.owner_count, 1);
+    assert_int_equal(place->writers, 1);
+    assert_int_equal(place->other_owners, 0);
+    assert_int_equal(place->self, -1);
+    assert_string_equal(place_member(place, 0)->name, "z");
+}
+
+static void test_a_place_is_of_one_region_and_always_has_owners(void **state)
+{
+    const struct change add[] = {
+        {.rev = 1, .kind = CHANGE_REGION, .value = 1, .region = "us"},
+        {.rev = 2, .kind = CHANGE_ADD, .id = 26, .weight = 1, .name = "z", .region = "us"}};
+    const struct bytes name = bytes_of_string("k");
+    struct place place;
+
+    (void)state;
+    enter_with(add, ARRAY_SIZE(add));
+    cluster_place(&cluster, cluster.epoch, name, name, &place);
+    assert_int_equal(place.writers, 3);
+    assert_int_equal(place.list.count, 5);
+    cluster_place_in(&cluster, &place, 1);
+    assert_only_z(&place);
+    enter_next();
+    enter_next();
+    assert_true(cluster_region_serves(&cluster));
+
+    enter_with(&(struct change){.kind = CHANGE_REGION}, 1); /* removes this node's region */
+    assert_false(cluster_region_serves(&cluster));
+    for (unsigned stage = EPOCH_COPYING; stage <= EPOCH_SWITCHING; stage++) {
+        cluster_place(&cluster, cluster.epoch, name, name, &place);
+        assert_int_equal(place.region, 0);
+        assert_int_equal(place.list.owner_count, 3);
+        enter_next();
+    }
+    cluster_place(&cluster, cluster.epoch, name, name, &place);
+    assert_only_z(&place);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -150,6 +203,7 @@ int main(void)
         MODULE_TEST(test_old_owners_serve_until_all_have_announced_the_change),
         MODULE_TEST(test_strangers_and_ignored_members_are_not_heard),
         MODULE_TEST(test_a_feature_is_lacking_until_it_is_on_and_while_an_old_member_runs),
+        MODULE_TEST(test_a_place_is_of_one_region_and_always_has_owners),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

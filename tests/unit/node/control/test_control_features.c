@@ -72,6 +72,23 @@ static void test_a_version_without_the_features_cannot_join(void **state)
     assert_refused(rig, RPC_REPLACE, "n2 n3", "too old to join");
 }
 
+static void test_regions_change_only_after_the_last_upgrade(void **state)
+{
+    static const char words[] = "action copies name default copies 2";
+    struct control_rig *rig = *state;
+
+    rig->machines[C].member = C;
+    rig->plain_id = control_rig_id(rig, C);
+    control_rig_form(rig, 3);
+    assert_refused(rig, RPC_REGION, words, "upgrade the member n2");
+    control_rig_kill(rig, C);
+    rig->plain_id = 0;
+    start(rig, C);
+    control_rig_run(rig, DEAD_MS);
+    ask(rig, RPC_REGION, words, 0);
+    assert_int_equal(rig->machines[C].epoch->to->owner_count, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -79,6 +96,7 @@ int main(void)
         TEST(test_the_last_upgrade_turns_features_on_for_good),
         TEST(test_removing_the_last_old_member_turns_features_on),
         TEST(test_a_version_without_the_features_cannot_join),
+        TEST(test_regions_change_only_after_the_last_upgrade),
     };
 
     if (hash_start() < 0)

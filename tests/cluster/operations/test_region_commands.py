@@ -1,0 +1,155 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`shoal region` on real processes, and what nodes say about regions."""
+import struct
+
+from harness.changes import command, filled, newcomers, plain_load
+from harness.cluster import Refused, free_port, refused, run, wait_until, wait_whole
+from harness.soak_faults import BUCKET, in_batches
+from operations.test_admin import ask, metrics
+from operations.test_released import FIRST_WITH_EXPORT, check_values, start, unpacked
+
+
+def check_keys(node, keys):
+    answers = in_batches(node, [('get', BUCKET, key.name, {'r': 'all', 'timeout_ms': 20000}) for key in keys])
+    for key, answer in zip(keys, answers):
+        assert not isinstance(answer, Refused), f'{key.name}: {answer}'
+        key.check(answer)
+
+
+def regions(node):
+    return {each.pop('name'): each for each in node.status()['regions']}
+
+
+def check_clients_see_one_region(near, far):
+    """The owners in `layout` are those of `locate`, though other regions' members are left out."""
+    layout = far[0].call('layout')
+    assert (layout['region'], far[0].call('hello')['region'], layout['owner_count']) == ('us', 'us', 2)
+    assert {each['name'] for each in layout['members']} == {node.name for node in far}
+    assert layout['digest'] == near[0].call('layout')['digest']
+    others = far[0].call('layout', {'regions': True})['regions']
+    assert {name: set(addresses) for name, addresses in others.items()} == {
+        'default': {node.address for node in near}}
+    for key in 'abcdefgh':
+        told = far[0].call('locate', BUCKET, key)
+        owners = struct.unpack_from('>2H', layout['owners'], 4 * told['partition'])
+        assert [layout['members'][at]['name'] for at in owners] == [each['name'] for each in told['owners']]
+        assert {each['name'] for each in told['regions']['default']} == {node.name for node in near}
+    assert 'region default\n  owner     node' in command(far[0], 'locate b k')
+
+
+def check_mistakes(first):
+    for words, message in (
+            ('region add us u1 u2', 'the region us has too few nodes for 3 copies'),
+            ('region add uss u1 u2 u3', 'u1 is in the region us, not in uss'),
+            ('add u1', 'u1 is in the region us, but the cluster has only default'),
+            ('region remove us', "no region is called 'us': the cluster has default"),
+            ('region add us,eu u1', 'must not contain spaces, commas'),
+            (f'region add {"r" * 32} u1', 'up to 31 bytes'),
+            ('region add us', 'usage: shoal region add REGION NAME...'),
+            ('region copies default 8', 'from 1 to 7'),
+            ('region rename default eu', 'usage: shoal region add|copies|remove')):
+        assert message in command(first, words, code=2), words
+    for parameter in (7, {}, {'action': 'copies', 'name': 'default'}, {'action': 'add', 'name': 'us'},
+                      {'action': 'copies', 'name': 'default', 'copies': 0}, {'action': 'remove', 'nme': 'us'}):
+        refused('bad_request', '', first.call, 'region', parameter)
+
+
+def test_a_released_cluster_gets_a_region_under_load_and_moves_there(cluster):
+    near = unpacked(cluster, FIRST_WITH_EXPORT)
+    start(near)
+    first, keys = near[0], filled(near[0], 60)
+    far = newcomers(cluster, first, ['u1', 'u2', 'u3'], region='us',
+                    cluster_key_file=first.settings['cluster_key_file'])
+    wait_until('u1 knows its trouble',
+               lambda: 'in the region us, but the cluster has only default' in far[0].status()['waiting_for'])
+    check_mistakes(first)
+    assert 'nothing was changed' in command(first, 'region add us u1 u2 u3 --plan')
+    assert list(regions(first)) == ['default']
+
+    with plain_load(near, keys):
+        assert command(first, 'region add us --copies 2 u1 u2 u3 --wait --json')['done']
+    check_values(far[0], {'r': 'all'}, FIRST_WITH_EXPORT)
+    check_clients_see_one_region(near, far)
+    with plain_load(near, keys):
+        assert 'complete' in command(far[1], 'region copies us 3 --wait')
+    command(first, 'repair --wait')
+    with plain_load(far, keys):
+        assert 'complete' in command(far[0], 'region remove default --wait')
+    assert {name: each['owner_count'] for name, each in regions(far[0]).items()} == {'us': 3}
+    check_keys(far[2], keys)
+    check_values(far[2], {'r': 'all'}, FIRST_WITH_EXPORT)
+
+
+def formed(cluster, settings):
+    """Node names begin with their region's."""
+    nodes = cluster.add_group(['e1', 'e2', 'u1'], n_max=1, partitions=16, **settings)
+    for node in nodes:
+        node.admin_port = free_port()
+        node.settings.update(region={'e': 'eu', 'u': 'us'}[node.name[0]],
+                             listen_admin=f'127.0.0.1:{node.admin_port}')
+        node.start()
+    wait_whole(nodes)
+    return nodes
+
+
+def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
+    first, _, lost = formed(cluster, {'memory_max': '64 MiB'})
+    astray, = newcomers(cluster, first, ['x'], n_max=1, region='uss', join='true')
+    newcomers(cluster, first, ['e3'], n_max=1, region='eu', join='true')
+    wait_until('e3 has joined', lambda: regions(first)['eu']['members'] == 3)
+    command(first, 'status --wait')
+    assert 'the cluster has only eu, us' in astray.status()['waiting_for'].replace('us, eu', 'eu, us')
+    assert any('region uss has no owners; the cluster has eu, us' in node.log() for node in cluster.nodes)
+
+    lost.stop()
+    owned = (key for key in map(str, range(100000))
+             if first.call('locate', 'b', key)['owners'][0]['name'] == first.name)
+
+    def churn():
+        key = next(owned)
+        first.call('put', 'b', key, 'v')
+        first.call('delete', 'b', key)
+        return first.status()['purge']['memory_left_ms']
+    assert wait_until('an estimate of the memory', churn) > 60000
+    shown = metrics(first)
+    assert shown['shoal_purge_memory_left_seconds'] > 60
+    assert shown['shoal_region_members_up{region="us"}'] == 0
+    assert shown['shoal_region_lag_seconds{region="eu"}'] == 0
+    text = command(first, 'status')
+    for words in ('us: serving, 1 copies, 0 of 1 members answer; lag', 'shoal region remove us --lost',
+                  'memory lasts'):
+        assert words in text, text
+
+    assert 'u1 is away' in command(first, 'region remove us', code=2)
+    assert 'complete' in command(first, 'region remove us --lost --wait')
+    assert list(regions(first)) == ['eu']
+    wait_until('purging goes on', lambda: first.status()['purge']['memory_left_ms'] == 0)
+    lost.settings['region'] = 'eu'
+    assert lost.start().wait_ended() != 0
+    assert 'member of the region us, but the configuration says region=eu' in lost.log()
+    lost.settings['region'] = 'us'
+    lost.start()
+    wait_until('it knows that it was removed', lambda: lost.status()['state'] == 'removed')
+
+
+def test_a_region_that_still_copies_is_not_ready(cluster):
+    first, away, _ = formed(cluster, {})
+    port = free_port()
+    new, = newcomers(cluster, first, ['a1'], n_max=1, region='ap', listen_admin=f'127.0.0.1:{port}',
+                     wan_rate='1 KiB', repair_bytes_per_second='1 KiB')
+    new.admin_port = port
+    for key in range(64):
+        first.call('put', 'b', str(key), bytes(100000))
+    command(away, 'region add ap a1')
+    wait_until('it copies', new.serves)
+    assert ask(new, '/readyz')[0] == 503 and 'region is being added' in new.status()['waiting_for']
+    assert regions(new)['ap']['state'] == 'joining'
+    refused('not_ready', 'no owners', new.call, 'layout')
+    assert set(new.call('layout', {'regions': True})['regions']) == {'eu', 'us'}
+    assert set(first.call('layout', {'regions': True})['regions']) == {'us'}
+    assert 'cancelled' in command(first, 'cancel --wait')
+    assert list(regions(first)) == ['eu', 'us']
+
+
+if __name__ == '__main__':
+    run(globals())
