@@ -16,6 +16,24 @@ static uint64_t region_value(const struct metrics *metrics, unsigned index, unsi
     return values[which];
 }
 
+static void traffic_text(const struct counters *c, struct buffer *text)
+{
+    exposition_one(text, "shoal_relays_sent_total", EXPOSITION_COUNTER,
+                   "Writes and reads that this node sent to an owner in another region.",
+                   c->relays);
+    exposition_one(text, "shoal_relay_bytes_total", EXPOSITION_COUNTER,
+                   "Bytes of the objects in those writes.", c->relay_bytes);
+    exposition_one(text, "shoal_relays_dropped_total", EXPOSITION_COUNTER,
+                   "Writes that did not reach another region, which must fetch them by repair.",
+                   c->relay_drops);
+    exposition_one(text, "shoal_relays_served_total", EXPOSITION_COUNTER,
+                   "Writes and reads that this node took from other regions.", c->relays_served);
+    exposition_one(
+        text, "shoal_wan_repair_bytes_total", EXPOSITION_COUNTER,
+        "Bytes that this node's repair fetched from other regions; wan_rate limits them.",
+        c->wan_repair_bytes);
+}
+
 void metrics_regions_text(const struct metrics *metrics, struct buffer *text)
 {
     static const struct {
@@ -44,4 +62,5 @@ void metrics_regions_text(const struct metrics *metrics, struct buffer *text)
                               families[i].unit);
         }
     }
+    traffic_text(&metrics->counters, text);
 }

@@ -143,6 +143,8 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->machine_crashed = node->replica.machine_crashed;
     memcpy(status->catching_up, node->replica.catching_up_why, sizeof(status->catching_up));
     mark_routed_around(node, status->routed_around);
+    for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->region_count; i++)
+        status->region_lag_ms[i] = replica_region_lag_ms(&node->replica, i);
     observe_store(node, status);
 }
 

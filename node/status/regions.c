@@ -11,9 +11,10 @@ const char *regions_own_name(const struct node *node)
                   : region_name(node->env.config.region);
 }
 
+/* For a region that does not serve. */
 static bool is_joining(const struct epoch *epoch, unsigned region)
 {
-    return !epoch_region_serves(epoch, region) && epoch->to->regions[region].owner_count > 0;
+    return epoch->to->regions[region].owner_count > 0;
 }
 
 const char *regions_why_idle(const struct node *node)

@@ -114,7 +114,8 @@ def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
     shown = metrics(first)
     assert shown['shoal_purge_memory_left_seconds'] > 60
     assert shown['shoal_region_members_up{region="us"}'] == 0
-    assert shown['shoal_region_lag_seconds{region="eu"}'] == 0
+    assert shown['shoal_region_lag_seconds{region="eu"}'] == 0 < shown['shoal_relays_dropped_total']
+    assert shown['shoal_region_lag_seconds{region="us"}'] > 1 and regions(first)['us']['lag_ms'] > 1000
     text = command(first, 'status')
     for words in ('us: serving, 1 copies, 0 of 1 members answer; lag', 'shoal region remove us --lost',
                   'memory lasts'):

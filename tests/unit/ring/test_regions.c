@@ -472,5 +472,7 @@ int main(void)
         TEST(test_cut_or_changed_bytes_of_a_layout_are_refused),
     };
 
+    if (hash_start() < 0)
+        return 1;
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
