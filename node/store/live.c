@@ -72,7 +72,8 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
         .fingerprint = fingerprint,
         .segment = (uint32_t)segment,
         .offset = (uint32_t)offset,
-        .size = record->size ? record->size : (uint32_t)log_record_size(&record->record),
+        .size = (record->size ? record->size : (uint32_t)log_record_size(&record->record)) &
+                INDEX_SIZE_MAX,
     };
 
     assert(record->sequence <= INDEX_SEQUENCE_MAX);
@@ -80,6 +81,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     assert(offset <= UINT32_MAX);
     assert(!log_is_removal(record->kind));
     store_candidates_describe(&set, record->record.object);
+    entry_set_tag(&set, entry && entry_tag(entry) ? entry_tag(entry) : store_key_tag(key));
     if (entry) {
         assert(entry->sequence <= record->sequence);
         count(store, entry, false);
@@ -139,7 +141,7 @@ void store_state_move(struct store *store, struct entry *entry, uint64_t segment
     count(store, entry, false);
     entry->segment = (uint32_t)segment;
     entry->offset = (uint32_t)offset;
-    entry->size = size;
+    entry->size = size & INDEX_SIZE_MAX;
     count(store, entry, true);
 }
 

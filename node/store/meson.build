@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 store_lib = static_library('store',
   'damage.c', 'erase.c', 'live.c', 'memory.c', 'state_file.c', 'store.c',
-  'index/hints.c', 'index/index.c', 'index/purge_candidates.c', 'index/tree.c',
+  'index/buckets.c', 'index/hints.c', 'index/index.c', 'index/names.c',
+  'index/purge_candidates.c', 'index/tree.c',
   'log/crc32c.c', 'log/log.c', 'log/segments.c', 'log/writer.c',
   'recovery/check.c', 'recovery/checkpoint.c', 'recovery/checkpoint_read.c', 'recovery/copy.c',
   'recovery/recovery.c', 'recovery/scan.c', 'recovery/torn_or_corrupt.c',

@@ -5,6 +5,7 @@
 
 #include "node/base/map.h"
 #include "node/store/damage.h"
+#include "node/store/index/buckets.h"
 #include "node/store/index/hints.h"
 #include "node/store/index/index.h"
 #include "node/store/index/purge_candidates.h"

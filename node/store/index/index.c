@@ -177,6 +177,7 @@ static struct entry *insert_entry(struct index_shard *shard, const struct entry 
     }
     shard->at[slot] = *entry;
     shard->count++;
+    shard->tags |= entry_tag_bits(entry);
     return &shard->at[slot];
 }
 
@@ -200,6 +201,7 @@ static void move_shard(struct store_index *index, struct index_shard *shard, str
     }
     array_free(index, shard);
     index->slots += to.slots;
+    to.tags = shard->tags;
     *shard = to;
 }
 

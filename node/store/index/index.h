@@ -24,7 +24,11 @@ enum {
     INDEX_SHARDS = 1 << INDEX_SHARD_BITS,
 };
 
-#define INDEX_SEQUENCE_MAX ((UINT64_C(1) << 56) - 1) /* a million a second for 2,000 years */
+enum { INDEX_SEQUENCE_BITS = 50, INDEX_SIZE_BITS = 27, INDEX_TAG_LOW_BITS = 6 };
+
+/* A loop that writes 300,000 records a second reaches it after 118 years. */
+#define INDEX_SEQUENCE_MAX ((UINT64_C(1) << INDEX_SEQUENCE_BITS) - 1)
+#define INDEX_SIZE_MAX     ((UINT32_C(1) << INDEX_SIZE_BITS) - 1)
 
 enum entry_flag {
     ENTRY_HINT = 1 << 0,        /* STORE_HINT */
@@ -47,19 +51,43 @@ enum {
 struct entry {
     uint64_t position;
     uint64_t hash; /* tree_hash of the object */
-    uint64_t sequence : 56;
+    uint64_t sequence : INDEX_SEQUENCE_BITS;
+    uint64_t tag_low : INDEX_TAG_LOW_BITS;
     uint64_t flags : 8; /* enum entry_flag */
     uint32_t fingerprint;
-    uint32_t segment, offset, size; /* of the record */
-    uint32_t due_s;                 /* Unix time of an expiry; UINT32_MAX: none */
+    uint32_t segment, offset; /* of the record */
+    uint32_t size : INDEX_SIZE_BITS;
+    uint32_t tag_high : 32 - INDEX_SIZE_BITS;
+    uint32_t due_s; /* Unix time of an expiry; UINT32_MAX: none */
 } __attribute__((packed, aligned(4)));
 
 static_assert(sizeof(struct entry) == 44, "what a key costs");
+
+/* Eleven bits of a hash of the key's bucket (buckets.h). 0: it may be of any bucket. */
+static inline unsigned entry_tag(const struct entry *entry)
+{
+    return (unsigned)entry->tag_high << INDEX_TAG_LOW_BITS | (unsigned)entry->tag_low;
+}
+
+static inline void entry_set_tag(struct entry *entry, unsigned tag)
+{
+    entry->tag_low = tag & ((1U << INDEX_TAG_LOW_BITS) - 1);
+    entry->tag_high = tag >> INDEX_TAG_LOW_BITS & (UINT32_MAX >> INDEX_SIZE_BITS);
+}
+
+/* The bits that an entry sets in its shard's `tags`. */
+static inline uint16_t entry_tag_bits(const struct entry *entry)
+{
+    const unsigned tag = entry_tag(entry);
+
+    return tag ? (uint16_t)(1U << (tag & 15) | 1U << (tag >> 4 & 15)) : UINT16_MAX;
+}
 
 struct index_shard {
     uint32_t count, capacity; /* `capacity` homes */
     uint32_t slots;           /* the homes and what overflows the last */
     bool apart;               /* not in a table */
+    uint16_t tags;            /* a Bloom filter of its entries' tags, and of some former ones */
     struct entry *at;         /* a gap is all zeroes */
 };
 

@@ -97,11 +97,12 @@ static void encode_entry(uint8_t *at, const struct entry *entry)
 {
     assert(entry->size != 0);
     at = put64(at, entry->position);
-    at = put64(at, entry->sequence | ((uint64_t)entry->flags << 56));
+    at = put64(at, entry->sequence | (uint64_t)entry->tag_low << INDEX_SEQUENCE_BITS |
+                       (uint64_t)entry->flags << 56);
     at = put32(at, entry->fingerprint);
     at = put32(at, entry->segment);
     at = put32(at, entry->offset);
-    at = put32(at, entry->size);
+    at = put32(at, entry->size | (uint32_t)entry->tag_high << INDEX_SIZE_BITS);
     at = put32(at, entry->due_s);
     (void)put64(at, entry->hash);
 }

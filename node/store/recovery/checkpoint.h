@@ -26,9 +26,10 @@ enum {
     CHECKPOINT_SEGMENT_SIZE = 29,
 };
 
-/* Begins the root. Older versions have their size or 2^64 - 1 there, so that each version of the
- * node ignores the checkpoints of the others. */
-#define CHECKPOINT_FORMAT (UINT64_MAX - 1)
+/* Begins the root. A version ignores the checkpoints whose number it does not know. The one before
+ * differs only in that its entries have zeroes in place of their tags. */
+#define CHECKPOINT_FORMAT          (UINT64_MAX - 2)
+#define CHECKPOINT_FORMAT_UNTAGGED (UINT64_MAX - 1)
 
 /* In a LOG_CLOSE record. */
 enum checkpoint_flag {

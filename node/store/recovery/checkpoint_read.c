@@ -84,7 +84,9 @@ static struct entry decode_entry(const uint8_t *at)
         .fingerprint = get32(at + 16),
         .segment = get32(at + 20),
         .offset = get32(at + 24),
-        .size = get32(at + 28),
+        .size = get32(at + 28) & INDEX_SIZE_MAX,
+        .tag_low = word >> INDEX_SEQUENCE_BITS & ((1U << INDEX_TAG_LOW_BITS) - 1),
+        .tag_high = get32(at + 28) >> INDEX_SIZE_BITS & (UINT32_MAX >> INDEX_SIZE_BITS),
         .due_s = undated ? 0 : get32(at + 32),
         .hash = get64(at + 36),
     };
@@ -240,6 +242,7 @@ static void load_root(struct store *store, struct store_load *load)
     struct log_record record;
     struct log_batch batch;
     struct reader reader;
+    uint64_t format;
 
     assert(!load->rooted);
     load->rooted = true;
@@ -253,7 +256,8 @@ static void load_root(struct store *store, struct store_load *load)
         record.kind != LOG_ROOT)
         return;
     reader = (struct reader){.rest = record.record.object};
-    if (reader_u64(&reader) != CHECKPOINT_FORMAT)
+    format = reader_u64(&reader);
+    if (format != CHECKPOINT_FORMAT && format != CHECKPOINT_FORMAT_UNTAGGED)
         return;
     load->file = current_checkpoint(load)->id;
     load->end = reader_u64(&reader);

@@ -138,7 +138,7 @@ static void remove_key(struct store *store, const struct store_key *key,
         .fingerprint = store_state_fingerprint(store, key),
         .segment = (uint32_t)store->recovery->scan.segment,
         .offset = (uint32_t)item->offset,
-        .size = item->record.size,
+        .size = item->record.size & INDEX_SIZE_MAX,
     };
 
     if (entry && entry->sequence > removal.sequence)

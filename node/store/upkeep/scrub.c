@@ -71,6 +71,8 @@ void store_scrub(struct store *store, uint64_t bytes_max, struct effects *effect
         scrub->begin_ms = store->now_ms;
     }
     if (scrub->end == 0 && !next_segment(store)) {
+        store->checkpoint.outdated |= scrub->tagged;
+        scrub->tagged = false;
         end_pass(scrub, store->now_ms);
         return;
     }
@@ -94,6 +96,10 @@ static void check_record(struct store *store, struct segment *segment, const str
         store_mend_found(store, segment, item->offset, effects);
     if (!entry || item->record.kind != LOG_PUT)
         return;
+    if (entry_tag(entry) == 0) {
+        entry_set_tag(entry, store_key_tag(&record->key));
+        store->scrub.tagged |= entry_tag(entry) != 0;
+    }
     if (item->object_damaged)
         store_state_unreadable(store, entry);
     else if (entry->hash != tree_hash(entry->position, record->object) ||

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The scrub reads the synced log again, oldest segment first, to find damage that no request meets.
- * It hands segments with damage to mend.h, and corrects wrong hashes in the index. If the disk
- * refuses a read, the pass skips the rest of that segment (`scrub-skipped`). Private to
- * node/store. */
+ * It hands segments with damage to mend.h, and corrects wrong hashes and missing tags in the
+ * index. If the disk refuses a read, the pass skips the rest of that segment (`scrub-skipped`).
+ * Private to node/store. */
 #pragma once
 
 #include "node/store/recovery/scan.h"
@@ -15,6 +15,7 @@ struct store_scrub {
     uint64_t end;      /* of the bytes to check in the scan's segment; 0: it is done */
     uint64_t begin_ms; /* of this pass, or of the next; 0: not chosen yet */
     uint64_t pending_bytes, passes;
+    bool tagged; /* this pass has given entries their tags, which the checkpoint lacks */
 };
 
 /* The answer to the read with `tag`. */

@@ -288,6 +288,66 @@ static void test_only_the_newest_whole_checkpoint_counts(void **state)
     rig_fini(&rig);
 }
 
+static unsigned selected(struct rig *rig, const char *bucket)
+{
+    struct store_selection selection = {.bucket = bytes_of_string(bucket), .last = UINT64_MAX};
+    struct tree_item items[KEYS];
+
+    return store_select(rig->store, &selection, items, KEYS);
+}
+
+/* Stops the store as the version without tags did. */
+static void stop_untagged(struct rig *rig)
+{
+    CLEANUP(buffer_fini) struct buffer root = {0};
+    struct log_place place = {.store_id = rig->options.store_id, .offset = LOG_BATCH_SIZE};
+    struct index_cursor cursor = {0};
+    uint8_t object[2 * sizeof(uint64_t)];
+    struct log_record record;
+    struct bytes bytes;
+
+    for (struct entry *entry; (entry = store_index_next(&rig->store->index, &cursor));)
+        entry_set_tag(entry, 0);
+    rig->store->checkpoint.outdated = true;
+    rig_stop(rig);
+    rig_end(rig, RIG_KILL);
+    place.segment = checkpoint_file(rig)->id;
+    assert_true(disk_read(&rig->disk, place.segment, place.offset, LOG_RECORD_SIZE + sizeof(object),
+                          &bytes));
+    assert_int_equal(log_decode_record(place, bytes, &record), 0);
+    memcpy(object, record.record.object.data, sizeof(object));
+    bytes_store64(object, UINT64_MAX - 1);
+    record.record.object = bytes_of(object, sizeof(object));
+    log_append_record(&root, place, &record);
+    disk_write(&rig->disk, place.segment, place.offset, buffer_bytes(&root));
+}
+
+static void test_an_older_checkpoint_loads_and_the_scrub_adds_its_tags(void **state)
+{
+    struct rig rig;
+    unsigned keys;
+
+    (void)state;
+    init(&rig);
+    reopen(&rig);
+    keys = (unsigned)rig_status(&rig).keys;
+    assert_in_range(keys, 1, KEYS);
+    assert_int_equal(selected(&rig, "b"), keys);
+    assert_int_equal(selected(&rig, "other"), 0);
+    stop_untagged(&rig);
+    rig_open(&rig);
+    assert_true(rig_status(&rig).from_checkpoint);
+    assert_fine(rig_check(&rig), 0);
+    assert_int_equal(selected(&rig, "b"), keys);
+    assert_int_equal(selected(&rig, "other"), keys);
+    rig_scrub(&rig, SEGMENT);
+    rig_stop(&rig);
+    reopen(&rig);
+    assert_int_equal(selected(&rig, "b"), keys);
+    assert_int_equal(selected(&rig, "other"), 0);
+    rig_fini(&rig);
+}
+
 /* A round that was under way counts for nothing, and the next one for all. */
 static void test_a_failed_sync_spoils_no_checkpoint(void **state)
 {
@@ -505,6 +565,7 @@ int main(void)
         cmocka_unit_test(test_every_flipped_bit_of_a_checkpoint_costs_no_key),
         cmocka_unit_test(test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key),
         cmocka_unit_test(test_only_the_newest_whole_checkpoint_counts),
+        cmocka_unit_test(test_an_older_checkpoint_loads_and_the_scrub_adds_its_tags),
         cmocka_unit_test(test_a_failed_sync_spoils_no_checkpoint),
         cmocka_unit_test(test_a_round_ends_with_a_failed_sync),
         cmocka_unit_test(test_a_checkpoint_counts_once_it_and_its_log_are_synced),

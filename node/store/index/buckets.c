@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/index/buckets.h"
+
+#include "node/store/log/crc32c.h"
+#include "node/store/private.h"
+
+enum {
+    PLAIN_TAGS = 1792, /* from 1 on; those of registers follow */
+    REGISTER_TAGS = 255,
+    SELECT_SLOTS = 32768, /* that one call visits, about */
+};
+
+static_assert(LOG_OBJECT_SIZE_MAX + LOG_HEADER_SIZE_MAX < INDEX_SIZE_MAX, "an entry has any size");
+
+static unsigned tag_of(struct bytes bucket, bool registers)
+{
+    const uint32_t hash = crc32c(0, bucket);
+
+    return registers ? 1 + PLAIN_TAGS + hash % REGISTER_TAGS : 1 + hash % PLAIN_TAGS;
+}
+
+unsigned store_key_tag(const struct store_key *key)
+{
+    struct bytes bucket, name;
+
+    if (key->bucket.size > 0)
+        return tag_of(key->bucket, false);
+    return register_name_split(key->key, &bucket, &name) ? tag_of(bucket, true) : 0;
+}
+
+struct search {
+    unsigned tag_min, tag_max;
+    uint64_t last;
+    struct tree_item *items;
+    unsigned count, max;
+};
+
+/* A visit of the whole shard also clears the bits of entries that are gone or have got a tag. */
+static void search_shard(struct search *search, struct index_shard *shard, uint32_t first_slot)
+{
+    uint16_t tags = 0;
+
+    for (uint32_t slot = first_slot; slot < shard->slots; slot++) {
+        const struct entry *entry = &shard->at[slot];
+        const unsigned tag = entry_tag(entry);
+
+        if (entry->size == 0)
+            continue;
+        if (entry->position > search->last || search->count == search->max)
+            return;
+        tags |= entry_tag_bits(entry);
+        if ((tag == 0 || (tag >= search->tag_min && tag <= search->tag_max)) &&
+            !(entry->flags & ENTRY_HINT))
+            search->items[search->count++] = store_tree_item(entry);
+    }
+    if (first_slot == 0)
+        shard->tags = tags;
+}
+
+unsigned store_select(struct store *store, struct store_selection *selection,
+                      struct tree_item *ret_items, unsigned max)
+{
+    const unsigned shift = 64 - INDEX_SHARD_BITS;
+    struct search search = {.tag_min = selection->registers ? PLAIN_TAGS + 1 : 1,
+                            .tag_max = PLAIN_TAGS + (selection->registers ? REGISTER_TAGS : 0),
+                            .last = selection->last,
+                            .items = ret_items,
+                            .max = max};
+    struct index_cursor cursor = store_index_from(&store->index, selection->first);
+    uint64_t visited = 0;
+    uint16_t bits = 0;
+
+    assert(!store->recovery && selection->first <= selection->last);
+    if (selection->bucket.size > 0) {
+        struct entry wanted = {0};
+
+        search.tag_min = search.tag_max = tag_of(selection->bucket, selection->registers);
+        entry_set_tag(&wanted, search.tag_min);
+        bits = entry_tag_bits(&wanted);
+    }
+    if (selection->first << INDEX_SHARD_BITS == 0)
+        cursor.slot = 0;
+    for (; cursor.shard <= search.last >> shift && search.count < max; cursor.shard++) {
+        struct index_shard *shard = &store->index.shards[cursor.shard];
+
+        if (visited >= SELECT_SLOTS) {
+            selection->last = ((uint64_t)cursor.shard << shift) - 1;
+            break;
+        }
+        if ((shard->tags & bits) == bits) {
+            search_shard(&search, shard, cursor.slot);
+            visited += shard->slots;
+        }
+        cursor.slot = 0;
+    }
+    return search.count;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the records of one bucket without reading the others. The index has no names, but each
+ * entry has a *tag*: eleven bits of a hash of its bucket. Buckets may share a tag, so the caller
+ * still compares the names in the records.
+ *
+ * An entry has no tag if damage has destroyed its name, or if it comes from the checkpoint of an
+ * older version and the scrub has not reached its record yet. Every selection includes those. */
+#pragma once
+
+#include "repair/tree.h"
+
+struct store;
+struct store_key;
+
+/* 0: the key has no name. Checkpoints hold these numbers. */
+unsigned store_key_tag(const struct store_key *key);
+
+struct store_selection {
+    struct bytes bucket; /* empty: any */
+    bool registers;      /* in place of plain keys */
+    uint64_t first, last;
+};
+
+/* The first `max` own records in the range of positions that may be of the bucket, in ring order.
+ * Returns how many. In a large index one call cannot visit the whole range, and lowers `last`. */
+unsigned store_select(struct store *store, struct store_selection *selection,
+                      struct tree_item *ret_items, unsigned max);

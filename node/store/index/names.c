@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/index/names.h"
+
+#include "proto/base/memory.h"
+#include "proto/model/object.h"
+
+enum { LEAF_ROOM = 4080 };
+
+/* The slots grow from the front of the room, and the keys from its end. */
+struct names_leaf {
+    uint16_t count;
+    uint16_t keys_at; /* the lowest byte that a key has taken; removed keys leave holes */
+    uint16_t live;    /* bytes of the slots and their keys */
+    union {
+        struct slot {
+            uint16_t at, size;
+        } slots[LEAF_ROOM / 4];
+        uint8_t room[LEAF_ROOM];
+    };
+};
+
+static_assert(3 * (KEY_SIZE_MAX + sizeof(struct slot)) <= LEAF_ROOM, "a full leaf can be split");
+
+static struct bytes key_at(const struct names_leaf *leaf, unsigned slot)
+{
+    return bytes_of(leaf->room + leaf->slots[slot].at, leaf->slots[slot].size);
+}
+
+static bool leaf_has_room(const struct names_leaf *leaf, struct bytes key)
+{
+    return (leaf->count + 1U) * sizeof(struct slot) + key.size <= leaf->keys_at;
+}
+
+static void leaf_insert(struct names_leaf *leaf, unsigned slot, struct bytes key)
+{
+    assert(leaf_has_room(leaf, key) && slot <= leaf->count);
+    memmove(leaf->slots + slot + 1, leaf->slots + slot, (leaf->count - slot) * sizeof(struct slot));
+    leaf->keys_at = (uint16_t)(leaf->keys_at - key.size);
+    memcpy(leaf->room + leaf->keys_at, key.data, key.size);
+    leaf->slots[slot] = (struct slot){leaf->keys_at, (uint16_t)key.size};
+    leaf->live = (uint16_t)(leaf->live + key.size + sizeof(struct slot));
+    leaf->count++;
+}
+
+static void leaf_append(struct names_leaf *leaf, const struct names_leaf *from, unsigned first,
+                        unsigned end)
+{
+    for (unsigned slot = first; slot < end; slot++)
+        leaf_insert(leaf, leaf->count, key_at(from, slot));
+}
+
+/* Keeps its first keys, and closes the holes. */
+static void leaf_compact(struct names_leaf *leaf, unsigned count)
+{
+    const struct names_leaf before = *leaf;
+
+    leaf->count = leaf->live = 0;
+    leaf->keys_at = LEAF_ROOM;
+    leaf_append(leaf, &before, 0, count);
+}
+
+static struct names_leaf *add_leaf(struct names *names, unsigned index)
+{
+    struct names_leaf *leaf = mem_alloc(sizeof(*leaf));
+
+    if (names->leaf_count == names->capacity) {
+        names->capacity = MAX(4U, 2 * names->capacity);
+        names->leaves = mem_resize(names->leaves, names->capacity, sizeof(struct names_leaf *));
+    }
+    memmove(names->leaves + index + 1, names->leaves + index,
+            (names->leaf_count++ - index) * sizeof(struct names_leaf *));
+    leaf->keys_at = LEAF_ROOM;
+    names->leaves[index] = leaf;
+    return leaf;
+}
+
+static void remove_leaf(struct names *names, unsigned index)
+{
+    mem_free(names->leaves[index]);
+    memmove(names->leaves + index, names->leaves + index + 1,
+            (--names->leaf_count - index) * sizeof(struct names_leaf *));
+}
+
+/* Closes the leaf's holes if they are a third of it. Otherwise it moves half to a new leaf. */
+static void make_room(struct names *names, unsigned index)
+{
+    struct names_leaf *leaf = names->leaves[index];
+    unsigned kept = leaf->count;
+
+    if (leaf->live > LEAF_ROOM * 2 / 3) {
+        kept = leaf->count / 2U;
+        leaf_append(add_leaf(names, index + 1), leaf, kept, leaf->count);
+    }
+    leaf_compact(leaf, kept);
+}
+
+struct names_cursor names_seek(const struct names *names, struct bytes key)
+{
+    const struct names_leaf *leaf;
+    struct names_cursor cursor = {0};
+
+    if (names->leaf_count == 0)
+        return cursor;
+    cursor.leaf = LOWER_BOUND(i, names->leaf_count - 1,
+                              bytes_compare(key_at(names->leaves[i + 1], 0), key) <= 0);
+    leaf = names->leaves[cursor.leaf];
+    cursor.slot = LOWER_BOUND(i, leaf->count, bytes_compare(key_at(leaf, i), key) < 0);
+    return cursor;
+}
+
+struct names_cursor names_end(const struct names *names)
+{
+    return (struct names_cursor){.leaf = names->leaf_count};
+}
+
+static bool is_at(const struct names *names, struct names_cursor cursor, struct bytes key)
+{
+    return names->leaf_count > 0 && cursor.slot < names->leaves[cursor.leaf]->count &&
+           bytes_equal(key_at(names->leaves[cursor.leaf], cursor.slot), key);
+}
+
+void names_add(struct names *names, struct bytes key)
+{
+    struct names_cursor cursor = names_seek(names, key);
+
+    assert(key.size > 0 && key.size <= KEY_SIZE_MAX);
+    if (is_at(names, cursor, key))
+        return;
+    if (names->leaf_count == 0)
+        (void)add_leaf(names, 0);
+    while (!leaf_has_room(names->leaves[cursor.leaf], key)) {
+        make_room(names, cursor.leaf);
+        cursor = names_seek(names, key);
+    }
+    leaf_insert(names->leaves[cursor.leaf], cursor.slot, key);
+    names->count++;
+}
+
+/* Joins a leaf with the next one if both are nearly empty. */
+static void join_sparse(struct names *names, unsigned index)
+{
+    struct names_leaf *leaf = names->leaves[index];
+    const struct names_leaf *next = index + 1 < names->leaf_count ? names->leaves[index + 1] : NULL;
+
+    if (!next || leaf->live + next->live > LEAF_ROOM * 2 / 3)
+        return;
+    leaf_compact(leaf, leaf->count);
+    leaf_append(leaf, next, 0, next->count);
+    remove_leaf(names, index + 1);
+}
+
+void names_remove(struct names *names, struct bytes key)
+{
+    const struct names_cursor cursor = names_seek(names, key);
+    struct names_leaf *leaf;
+
+    if (!is_at(names, cursor, key))
+        return;
+    leaf = names->leaves[cursor.leaf];
+    leaf->count--;
+    leaf->live = (uint16_t)(leaf->live - key.size - sizeof(struct slot));
+    memmove(leaf->slots + cursor.slot, leaf->slots + cursor.slot + 1,
+            (leaf->count - cursor.slot) * sizeof(struct slot));
+    names->count--;
+    if (leaf->count == 0)
+        remove_leaf(names, cursor.leaf);
+    else
+        join_sparse(names, cursor.leaf);
+    if (cursor.leaf > 0)
+        join_sparse(names, cursor.leaf - 1);
+}
+
+bool names_step(const struct names *names, struct names_cursor *cursor, bool reverse,
+                struct bytes *ret_key)
+{
+    if (reverse) {
+        if (cursor->slot == 0 && cursor->leaf == 0)
+            return false;
+        if (cursor->slot == 0)
+            cursor->slot = names->leaves[--cursor->leaf]->count;
+        *ret_key = key_at(names->leaves[cursor->leaf], --cursor->slot);
+        return true;
+    }
+    if (cursor->leaf < names->leaf_count && cursor->slot == names->leaves[cursor->leaf]->count)
+        *cursor = (struct names_cursor){.leaf = cursor->leaf + 1};
+    if (cursor->leaf == names->leaf_count)
+        return false;
+    *ret_key = key_at(names->leaves[cursor->leaf], cursor->slot++);
+    return true;
+}
+
+uint64_t names_memory(const struct names *names)
+{
+    return names->leaf_count * sizeof(struct names_leaf) +
+           names->capacity * sizeof(struct names_leaf *);
+}
+
+void names_fini(struct names *names)
+{
+    for (unsigned i = 0; i < names->leaf_count; i++)
+        mem_free(names->leaves[i]);
+    mem_free(names->leaves);
+    *names = (struct names){0};
+}
