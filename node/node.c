@@ -341,7 +341,8 @@ uint64_t node_wake_ms(const struct node *node)
 bool node_has_work(const struct node *node)
 {
     return node->replica.store &&
-           (node->replica.large.count > 0 || store_has_work(node->replica.store));
+           (node->replica.large.count > 0 || sorted_has_work(&node->replica.sorted) ||
+            store_has_work(node->replica.store));
 }
 
 bool node_refuses(const struct node *node)

@@ -9,8 +9,6 @@
 
 #include <stdio.h>
 
-enum { HEDGE_MS = 100 };
-
 struct gather {
     struct timer timer;
     uint64_t link, call, deadline_ms;
@@ -70,9 +68,9 @@ static void rank_owners(const struct listing *listing, struct gather *gather,
     }
 }
 
-static const char *trouble_of(const struct message *reply)
+const char *gather_trouble(uint32_t outcome)
 {
-    switch (reply->outcome) {
+    switch (outcome) {
     case MESSAGE_DONE:
         return "sent a malformed answer";
     case MESSAGE_ABSENT:
@@ -165,6 +163,15 @@ static void fail_gather_quorum(struct listing *listing, struct gather *gather, e
     fail_gather(listing, gather, &why);
 }
 
+void gather_refuse_oversized(struct rpc_refusal *why, struct bytes key)
+{
+    (void)rpc_refuse(why, RPC_TOO_LARGE,
+                     "the siblings of a key are too many or too large (over 4,096, or 32 MiB); "
+                     "resolve them. The key: %s",
+                     key.size > 0 ? rpc_quote(key).text
+                                  : "ask for one bucket at a time to see its name");
+}
+
 static void send_merged(struct listing *listing, struct gather *gather)
 {
     CLEANUP(buffer_fini) struct buffer slice = {0};
@@ -176,11 +183,7 @@ static void send_merged(struct listing *listing, struct gather *gather)
         return;
     }
     /* Without a bucket, the key may be one that the client's token must not see. */
-    (void)rpc_refuse(&why, RPC_TOO_LARGE,
-                     "the siblings of a key are too many or too large (over 4,096, or 32 MiB); "
-                     "resolve them. The key: %s",
-                     gather->one_bucket ? rpc_quote(oversized.key).text
-                                        : "ask for one bucket at a time to see its name");
+    gather_refuse_oversized(&why, gather->one_bucket ? oversized.key : bytes_of(NULL, 0));
     fail_gather(listing, gather, &why);
 }
 
@@ -239,7 +242,7 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
     assert(call->kind == CALL_SCAN);
     assert(owner->call);
     owner->call = NULL;
-    owner->trouble = reply ? trouble_of(reply) : "is down";
+    owner->trouble = reply ? gather_trouble(reply->outcome) : "is down";
     gather->charged += slice.size;
     listing->env->request_bytes += slice.size;
     merge_answer(&gather->merge, call->target, slice);

@@ -8,6 +8,7 @@ void listing_init(struct listing *listing, struct replica *replica, struct clien
                                 .peers = replica->peers,
                                 .replica = replica,
                                 .clients = clients};
+    TAILQ_INIT(&listing->range_reads);
 }
 
 void listing_fini(struct listing *listing)
@@ -15,13 +16,21 @@ void listing_fini(struct listing *listing)
     pages_fini(listing);
     gathers_fini(listing);
     scans_fini(listing);
+    range_gathers_fini(listing);
+    range_reads_fini(listing);
     object_fini(&listing->object);
 }
 
 void listing_question(struct listing *listing, uint64_t link, const struct message *message)
 {
-    assert(message->kind == MESSAGE_LIST);
-    if (message->flags & MESSAGE_HOP && link & LOCAL_LINK)
+    const bool hop = message->flags & MESSAGE_HOP && link & LOCAL_LINK;
+
+    assert(message->kind == MESSAGE_LIST || message->kind == MESSAGE_SCAN);
+    if (message->kind == MESSAGE_SCAN && hop)
+        range_gather_begin(listing, link, message);
+    else if (message->kind == MESSAGE_SCAN)
+        range_read_begin(listing, link, message);
+    else if (hop)
         gather_begin(listing, link, message);
     else
         scan_begin(listing, link, message);
@@ -34,20 +43,34 @@ void listing_reply(struct listing *listing, const struct call_for *call,
         gather_reply(listing, call, reply);
         return;
     }
+    if (call->kind == CALL_RANGE) {
+        range_gather_reply(listing, call, reply);
+        return;
+    }
     assert(reply); /* links within a node do not break */
-    if (call->kind == CALL_PAGE)
+    if (call->kind == CALL_RANGE_PAGE)
+        range_page_take(listing, call, reply);
+    else if (call->kind == CALL_PAGE)
         page_take_slice(listing, call->owner, reply);
     else
         page_take_delete(listing, call, reply->payload);
 }
 
+static uint64_t next_gather_ms(const struct listing *listing)
+{
+    return MIN(timers_next_ms(&listing->gathers), timers_next_ms(&listing->range_gathers));
+}
+
 uint64_t listing_wake_ms(const struct listing *listing)
 {
-    return MIN(timers_next_ms(&listing->pages), timers_next_ms(&listing->gathers));
+    if (listing->pages.count + listing->gathers.count + listing->range_gathers.count == 0)
+        return UINT64_MAX;
+    return MIN(timers_next_ms(&listing->pages), next_gather_ms(listing));
 }
 
 void listing_wake(struct listing *listing)
 {
     gathers_wake(listing);
+    range_gathers_wake(listing);
     pages_wake(listing);
 }

@@ -185,3 +185,100 @@ void merge_fini(struct merge *merge)
     for (unsigned i = 0; i < merge->owner_count; i++)
         buffer_fini(&merge->slices[i]);
 }
+
+bool merge_part_fits(const struct range_query *query, const struct range_part *part)
+{
+    struct reader reader = slice_records(part->slice);
+    struct slice_record record;
+
+    if (part->partitions.size != query->partitions.size ||
+        (part->last.size > 0 && !range_has(query, part->last)) ||
+        !is_well_formed(&(struct merge){0}, part->slice))
+        return false;
+    for (size_t i = 0; i < part->partitions.size; i++)
+        if (part->partitions.data[i] & ~query->partitions.data[i])
+            return false;
+    while (slice_next(&reader, &record))
+        if (!bytes_equal(record.bucket, query->bucket) || !range_has(query, record.key))
+            return false;
+    return true;
+}
+
+static int compare_forward(const void *left, const void *right)
+{
+    const struct slice_record *a = left, *b = right;
+
+    return bytes_compare(a->key, b->key);
+}
+
+static int compare_reverse(const void *left, const void *right)
+{
+    const struct slice_record *a = left, *b = right;
+
+    return bytes_compare(b->key, a->key);
+}
+
+/* An empty `last` lies behind all keys. */
+static bool is_behind(struct bytes key, struct bytes last, bool reverse)
+{
+    return last.size > 0 && (reverse ? bytes_compare(last, key) : bytes_compare(key, last)) > 0;
+}
+
+/* Fills `ret_records` with the records that count, sorted. Returns the end of the shortest part. */
+static struct bytes collect_parts(struct merge_parts parts, struct buffer *ret_records)
+{
+    const unsigned shift = 64 - (unsigned)__builtin_ctz(parts.partitions);
+    struct slice_record record;
+    struct bytes last = {0};
+
+    for (const struct range_part *part = parts.at; part < parts.at + parts.count; part++)
+        if (part->last.size > 0 && !is_behind(part->last, last, parts.reverse))
+            last = part->last;
+    for (const struct range_part *part = parts.at; part < parts.at + parts.count; part++) {
+        for (struct reader reader = slice_records(part->slice); slice_next(&reader, &record);) {
+            if (!is_behind(record.key, last, parts.reverse) &&
+                (part->partitions.size == 0 ||
+                 partitions_have(part->partitions, (unsigned)(record.position >> shift))))
+                buffer_append(ret_records, &record, sizeof(record));
+        }
+    }
+    if (ret_records->size > 0) {
+        qsort(ret_records->data, ret_records->size / sizeof(record), sizeof(record),
+              parts.reverse ? compare_reverse : compare_forward);
+    }
+    return last;
+}
+
+bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
+                 struct slice_record *ret_oversized)
+{
+    CLEANUP(buffer_fini) struct buffer collected = {0};
+    CLEANUP(buffer_fini) struct buffer scratch = {0};
+    CLEANUP(buffer_fini) struct buffer slice = {0};
+    struct range_part merged = {.last = collect_parts(parts, &collected)};
+    const struct slice_record *all = (const struct slice_record *)collected.data;
+    const size_t count = collected.size / sizeof(*all);
+
+    buffer_append_u64(&slice, UINT64_MAX);
+    for (size_t at = 0, end = 0; at < count; at = end) {
+        struct slice_record record = all[at];
+        bool same = true;
+
+        for (; end < count && bytes_equal(record.key, all[end].key); end++)
+            same &= bytes_equal(record.object, all[end].object);
+        if (!same)
+            record.object = join_copies(&all[at], end - at, &scratch);
+        if (at > 0 && (record.object.size == 0 || slice.size + record.object.size > SLICE_BYTES)) {
+            merged.last = all[at - 1].key;
+            break;
+        }
+        if (record.object.size == 0 || record.object.size > SLICE_SIZE_MAX) {
+            *ret_oversized = all[at];
+            return false;
+        }
+        slice_append(&slice, &record);
+    }
+    merged.slice = buffer_bytes(&slice);
+    range_part_encode(&merged, ret_part);
+    return true;
+}

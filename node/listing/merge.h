@@ -7,7 +7,7 @@
  * that a value could lack the tombstone that another owner has. */
 #pragma once
 
-#include "node/listing/slice.h"
+#include "node/listing/range.h"
 #include "ring/layout.h"
 
 enum merge_owner { MERGE_UNASKED, MERGE_ASKED, MERGE_LATE, MERGE_ANSWERED, MERGE_REFUSED };
@@ -36,3 +36,20 @@ unsigned merge_count(const struct merge *merge, enum merge_owner state);
 MUST_CHECK bool merge_result(const struct merge *merge, struct buffer *ret_slice,
                              struct slice_record *ret_oversized);
 void merge_fini(struct merge *merge);
+
+/* --- the same for the parts of a scan; range_gather.c decides whom to ask --- */
+
+/* Whether the part is a well-formed answer to the query. */
+bool merge_part_fits(const struct range_query *query, const struct range_part *part);
+
+struct merge_parts {
+    const struct range_part *at;
+    unsigned count;
+    unsigned partitions; /* of the ring */
+    bool reverse;
+};
+
+/* Encodes the merged part: each key once, in the order of the scan, and none behind the end of the
+ * shortest part. False: as for merge_result. */
+MUST_CHECK bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
+                            struct slice_record *ret_oversized);

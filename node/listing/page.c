@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * One `list` or `drop` of a client. It walks the ring from the cursor, one merged slice at a time,
- * until the page is full. If it fails after some progress, the client gets that progress. */
-#include "node/listing/private.h"
+ * until the page is full. If it fails after some progress, the client gets that progress. A `scan`
+ * is admitted and answered here too, but range_page.c fills its page. */
+#include "node/listing/page.h"
+
 #include "proto/base/memory.h"
 #include "proto/msgpack/read.h"
 #include "proto/wire/rpc_options.h"
@@ -10,37 +12,14 @@
 #include <inttypes.h>
 
 enum {
-    PAGES_MAX = 32, /* under way in one loop */
+    PAGES_MAX = 32,        /* under way in one loop */
+    RANGE_PAGES_MAX = 256, /* beside those */
+    DELETES_MAX = SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX,
     PAGE_SLICES_MAX = 64,
     PAGE_BYTES = 1 << 20,
     PAGE_VALUES = 4096, /* clients refuse answers with too many parts */
-    SLICE_RECORDS_MIN = 32,
     CURSOR_SIZE = 16,
     RETRY_MS = 200,
-};
-
-struct page {
-    struct timer timer;
-    uint64_t client, half_ms, deadline_ms;
-    struct rpc_request request; /* without its views */
-    struct auth_token token;
-    struct slice_query query; /* all before `first` is done */
-    struct call *call;        /* for the next slice */
-    uint64_t last;            /* of the present slice, as far as it is taken */
-    bool full, ended;         /* the page; the ring */
-    unsigned slices, keys, values;
-    struct buffer entries; /* counted in env->request_bytes */
-    struct rpc_refusal failure;
-
-    /* drop: the deletes for the present slice */
-    unsigned delete_count, deletes_waiting;
-    bool deleted; /* some delete was begun */
-    struct {
-        struct call *call;
-        bool live;
-        uint64_t version; /* of a register, as it was listed */
-    } deletes[SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX];
-    uint8_t names[]; /* for `query` */
 };
 
 /* --- cursors: a ring position, and a checksum that binds it to the cluster and the query --- */
@@ -75,14 +54,18 @@ static void pack_result(const struct listing *listing, const struct page *page,
                         struct buffer *answer)
 {
     rpc_answer_begin(answer, page->request.id);
-    pack_map(answer, 4U + (page->request.method == RPC_DROP));
+    pack_map(answer, 3U + !page->range + (page->request.method == RPC_DROP));
     pack_str(answer, "cursor");
     if (page->ended)
         pack_nil(answer);
+    else if (page->range)
+        pack_bin(answer, range_page_cursor(page));
     else
         cursor_pack(listing, &page->query, answer);
-    pack_entry_uint(answer, "done_ppm",
-                    page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
+    if (!page->range) {
+        pack_entry_uint(answer, "done_ppm",
+                        page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
+    }
     pack_entry_uint(answer, "layout", listing->cluster->layout->digest);
     if (page->request.method == RPC_DROP) {
         pack_entry_uint(answer, "dropped", page->keys);
@@ -113,6 +96,9 @@ static void page_free(struct listing *listing, struct page *page)
     for (unsigned i = 0; i < page->delete_count; i++)
         if (page->deletes[i].call)
             call_abandon(page->deletes[i].call);
+    if (page->range)
+        range_page_free(listing, page);
+    mem_free(page->deletes);
     timers_cancel(&listing->pages, &page->timer);
     assert(listing->env->request_bytes >= page->entries.size);
     listing->env->request_bytes -= page->entries.size;
@@ -120,7 +106,19 @@ static void page_free(struct listing *listing, struct page *page)
     mem_free(page);
 }
 
-static void finish_page(struct listing *listing, struct page *page)
+/* `top` shows the prefix of a scan as its key. */
+static void sample_scan(struct listing *listing, const struct page *page)
+{
+    const struct top_request sample = {.now_ms = listing->env->now_ms,
+                                       .took_us = listing->env->now_us - page->begun_us,
+                                       .bucket = page->query.bucket,
+                                       .key = page->query.prefix};
+
+    if (top_wants(&listing->clients->top, sample.now_ms, sample.took_us))
+        clients_sample(listing->clients, page->client, sample);
+}
+
+void page_finish(struct listing *listing, struct page *page)
 {
     struct client *client = map_get(&listing->clients->connections, page->client);
     const enum rpc_error error = page->slices + page->keys > 0 ? RPC_OK : page->failure.error;
@@ -131,28 +129,30 @@ static void finish_page(struct listing *listing, struct page *page)
     else
         pack_failure(listing, page, &answer);
     listing->env->counters.requests[page->request.method][error]++;
+    if (page->range)
+        sample_scan(listing, page);
     clients_send(listing->clients, page->client, &answer, (struct after){0});
     if (client)
         client_answered(listing->clients, client);
     page_free(listing, page);
 }
 
-static void finish_late(struct listing *listing, struct page *page)
+void page_finish_late(struct listing *listing, struct page *page)
 {
     (void)rpc_refuse(&page->failure, RPC_TIMEOUT,
                      "this node could not finish a page in time (timeout_ms was %u)",
                      (unsigned)page->request.options.timeout_ms);
-    finish_page(listing, page);
+    page_finish(listing, page);
 }
 
 /* --- slices --- */
 
-/* Asks this node's loop for the present partition. That gets less time than is left, so that its
- * error, which names the cause, comes before the page's own timeout. */
-static struct call *hop(struct listing *listing, struct call_for what, struct message *message)
+/* The loop gets less time than is left, so that its error, which names the cause, comes before the
+ * page's own timeout. */
+struct call *page_hop(struct listing *listing, struct call_for what, unsigned partition,
+                      struct message *message)
 {
     struct page *page = what.owner;
-    const unsigned partition = layout_partition(listing->cluster->layout, page->query.first);
     const uint32_t left_ms = (uint32_t)(page->deadline_ms - listing->env->now_ms);
     struct call *call;
 
@@ -168,6 +168,23 @@ static struct call *hop(struct listing *listing, struct call_for what, struct me
     return call;
 }
 
+/* Asks this node's loop for the present partition. */
+static struct call *hop(struct listing *listing, struct call_for what, struct message *message)
+{
+    const struct page *page = what.owner;
+
+    return page_hop(listing, what, layout_partition(listing->cluster->layout, page->query.first),
+                    message);
+}
+
+bool page_goes_on(const struct listing *listing, struct page *page)
+{
+    page->slices++;
+    return !page->ended && !page->full && page->keys < page->request.options.limit &&
+           page->slices < PAGE_SLICES_MAX && listing->env->now_ms < page->half_ms &&
+           map_get(&listing->clients->connections, page->client);
+}
+
 static void ask_slice(struct listing *listing, struct page *page)
 {
     const unsigned room = page->request.options.limit - page->keys;
@@ -179,7 +196,7 @@ static void ask_slice(struct listing *listing, struct page *page)
     message.payload = buffer_bytes(&listing->env->scratch);
     page->call = hop(listing, (struct call_for){CALL_PAGE, page, 0}, &message);
     if (!page->call)
-        finish_page(listing, page);
+        page_finish(listing, page);
 }
 
 /* The cursor passes a slice only if all its deletes have met their quorum. */
@@ -188,18 +205,15 @@ static void end_slice(struct listing *listing, struct page *page)
     assert(page->deletes_waiting == 0);
     page->delete_count = 0;
     if (page->failure.error != RPC_OK) {
-        finish_page(listing, page);
+        page_finish(listing, page);
         return;
     }
-    page->slices++;
     page->ended = page->last == UINT64_MAX;
     page->query.first = page->last + !page->ended;
-    if (page->ended || page->full || page->keys >= page->request.options.limit ||
-        page->slices == PAGE_SLICES_MAX || listing->env->now_ms >= page->half_ms ||
-        !map_get(&listing->clients->connections, page->client))
-        finish_page(listing, page);
-    else
+    if (page_goes_on(listing, page))
         ask_slice(listing, page);
+    else
+        page_finish(listing, page);
 }
 
 static void begin_delete(struct listing *listing, struct page *page, const struct page_entry *entry)
@@ -207,7 +221,7 @@ static void begin_delete(struct listing *listing, struct page *page, const struc
     struct message message = {.kind = MESSAGE_FORWARD, .clock_ms = listing->env->now_ms};
     const unsigned index = page->delete_count++;
 
-    assert(index < ARRAY_SIZE(page->deletes));
+    assert(index < DELETES_MAX);
     buffer_clear(&listing->env->scratch);
     entry_encode_delete(entry, listing->env, &page->request.options, &listing->env->scratch);
     message.payload = buffer_bytes(&listing->env->scratch);
@@ -268,17 +282,17 @@ void page_take_delete(struct listing *listing, const struct call_for *call, stru
         end_slice(listing, page);
 }
 
-static void add_entry(struct listing *listing, struct page *page, const struct page_entry *entry)
+void page_add_entry(struct listing *listing, struct page *page, const struct page_entry *entry)
 {
     const size_t before = page->entries.size;
 
-    assert(page->request.method == RPC_LIST);
+    assert(page->request.method != RPC_DROP);
     page->values += entry_pack(entry, listing->env, page->query.values, &page->entries);
     listing->env->request_bytes += page->entries.size - before;
     page->keys++;
 }
 
-static bool page_has_room(const struct page *page, const struct page_entry *entry)
+bool page_has_room(const struct page *page, const struct page_entry *entry)
 {
     const struct slice_record *record = &entry->record;
     const size_t size = record->bucket.size + record->key.size + record->object.size;
@@ -312,7 +326,7 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
         if (drops)
             begin_delete(listing, page, &entry);
         else
-            add_entry(listing, page, &entry);
+            page_add_entry(listing, page, &entry);
     }
 }
 
@@ -322,7 +336,7 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
     page->call = NULL;
     /* A late slice may have values that were written after the client gave up. */
     if (listing->env->now_ms >= page->deadline_ms) {
-        finish_late(listing, page);
+        page_finish_late(listing, page);
         return;
     }
     if (reply->outcome == MESSAGE_DONE) {
@@ -341,8 +355,9 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
 static uint64_t pages_max(const struct env *env, const struct page *page)
 {
     const uint64_t fitting = MAX(env->limits.inflight / (2 * SLICE_BYTES), UINT64_C(2));
+    const uint64_t max = page->request.method == RPC_SCAN ? RANGE_PAGES_MAX : PAGES_MAX;
 
-    return page->query.values ? MIN(fitting, (uint64_t)PAGES_MAX) : PAGES_MAX;
+    return page->query.values ? MIN(fitting, max) : max;
 }
 
 /* An export takes `refused` for "there are no registers", so a node that only waits to learn of the
@@ -363,6 +378,9 @@ static int admit(const struct listing *listing, struct page *page,
                  const struct rpc_options *options)
 {
     const struct env *env = listing->env;
+    const bool scans = page->request.method == RPC_SCAN;
+    const unsigned alike =
+        scans ? listing->range_pages : listing->pages.count - listing->range_pages;
     struct rpc_refusal *why = &page->failure;
 
     if (listing->cluster->is_out) {
@@ -375,7 +393,7 @@ static int admit(const struct listing *listing, struct page *page,
         return rpc_refuse(why, RPC_NOT_READY, REGION_NOT_SERVING_TEXT);
     if (options->registers && check_feature(listing, why) != 0)
         return RPC_E_REFUSED;
-    if (!cursor_open(listing, options->cursor, &page->query)) {
+    if (!scans && !cursor_open(listing, options->cursor, &page->query)) {
         return rpc_refuse(why, RPC_BAD_REQUEST,
                           "`cursor` is not one that this cluster gave out for this bucket and "
                           "prefix, and for this kind of key");
@@ -385,13 +403,13 @@ static int admit(const struct listing *listing, struct page *page,
         return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
                           listing->cluster->layout->regions[listing->cluster->region].owner_count);
     }
-    if (listing->pages.count >= pages_max(env, page) ||
-        env->request_bytes > env->config.inflight_bytes_max / 2) {
-        return rpc_refuse(why, RPC_OVERLOADED,
-                          "this node has too much under way (a loop lists at most %d pages at "
-                          "once, and only while its requests take at most %" PRIu64
-                          " bytes); try again later or use another",
-                          PAGES_MAX, env->config.inflight_bytes_max / 2);
+    if (alike >= pages_max(env, page) || env->request_bytes > env->config.inflight_bytes_max / 2) {
+        return rpc_refuse(
+            why, RPC_OVERLOADED,
+            "this node has too much under way (a loop %s at most %" PRIu64 " pages at "
+            "once, and only while its requests take at most %" PRIu64
+            " bytes); try again later or use another",
+            scans ? "scans" : "lists", pages_max(env, page), env->config.inflight_bytes_max / 2);
     }
     if (page->deadline_ms <= env->now_ms) {
         return rpc_refuse(why, options->deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
@@ -411,9 +429,10 @@ void listing_begin(struct listing *listing, struct client *client,
     assert(request->method == RPC_LIST || request->bucket.size > 0);
     client_owe_answer(client);
     page->client = client->id;
+    page->begun_us = listing->env->now_us;
     page->request = *request;
     page->request.bucket = page->request.options.prefix = page->request.options.cursor =
-        bytes_of(NULL, 0);
+        page->request.options.after = page->request.options.before = bytes_of(NULL, 0);
     if (token)
         page->token = *token;
     page->query = (struct slice_query){
@@ -426,19 +445,24 @@ void listing_begin(struct listing *listing, struct client *client,
     else if (request->method == RPC_DROP)
         page->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
     if (admit(listing, page, options) != 0) {
-        finish_page(listing, page);
+        page_finish(listing, page);
         return;
     }
     page->half_ms = (listing->env->now_ms + page->deadline_ms) / 2;
     client_check_limits(listing->clients, client);
     timers_set(&listing->pages, &page->timer, page->deadline_ms);
-    ask_slice(listing, page);
+    if (request->method == RPC_DROP)
+        page->deletes = mem_resize(NULL, DELETES_MAX, sizeof(*page->deletes));
+    if (request->method == RPC_SCAN)
+        range_page_begin(listing, page, options);
+    else
+        ask_slice(listing, page);
 }
 
 void pages_wake(struct listing *listing)
 {
     for (struct timer *timer; (timer = timers_pop(&listing->pages, listing->env->now_ms));)
-        finish_late(listing, CONTAINER_OF(timer, struct page, timer));
+        page_finish_late(listing, CONTAINER_OF(timer, struct page, timer));
 }
 
 void pages_fini(struct listing *listing)

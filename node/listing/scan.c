@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads one slice from this loop's store. The index has no names, so every record in the range is
- * read, whichever bucket it belongs to. */
+ * Reads one slice of a `list` or `drop` from this loop's store. */
 #include "node/listing/private.h"
+#include "node/store/index/buckets.h"
 #include "proto/base/memory.h"
 #include "proto/model/typed.h"
 
@@ -22,21 +22,27 @@ struct scan {
 };
 
 /* A slice also says that all other keys are absent, so its partition must vote. */
-static enum message_outcome check_scan(const struct listing *listing, uint64_t position)
+enum message_outcome scan_check(const struct listing *listing, unsigned partition)
 {
     const struct cluster *cluster = listing->cluster;
-    struct store_key key = {.space = STORE_OWN};
+    struct store_key key = {.space = STORE_OWN, .partition = partition};
 
     if (listing->env->phase != NODE_SERVING || cluster->self_member < 0)
         return MESSAGE_NOT_READY;
     if (listing->replica->disk_failed)
         return MESSAGE_DISK_FAILED;
-    key.partition = layout_partition(cluster->layout, position);
     if (other_loop_for(listing->peers, key.partition) ||
         !(layout_owns(cluster->epoch->from, key.partition, (unsigned)cluster->self_member) ||
           layout_owns(cluster->epoch->to, key.partition, (unsigned)cluster->self_member)))
         return MESSAGE_STALE;
     return replica_votes(listing->replica, &key) ? MESSAGE_DONE : MESSAGE_ABSENT;
+}
+
+static enum message_outcome check_scan(const struct listing *listing, uint64_t position)
+{
+    const struct layout *layout = listing->cluster->layout;
+
+    return layout ? scan_check(listing, layout_partition(layout, position)) : MESSAGE_NOT_READY;
 }
 
 static void scan_free(struct listing *listing, struct scan *scan)
@@ -72,7 +78,7 @@ static void scan_end(struct listing *listing, struct scan *scan)
 
 /* Replaces `bytes` with a view into the scratch buffer. False: they are no object. Items keep their
  * names and counters, which decide whether the key exists and what a drop removes. */
-static bool strip_values(struct listing *listing, struct bytes *bytes)
+bool scan_strip_values(struct listing *listing, struct bytes *bytes)
 {
     struct object *object = &listing->object;
 
@@ -128,7 +134,7 @@ static bool add_to_slice(struct listing *listing, struct scan *scan, struct slic
             return false;
         if (record.object.size == 0)
             return true;
-    } else if (!scan->query.values && !strip_values(listing, &record.object)) {
+    } else if (!scan->query.values && !scan_strip_values(listing, &record.object)) {
         return false;
     }
     if (scan->slice.size + record.object.size > SLICE_SIZE_MAX)
@@ -182,23 +188,17 @@ static unsigned count_fitting(const struct tree_item *items, unsigned count, uns
     return fitting;
 }
 
-/* Every export asks for registers first. That reads nothing from a store that never had one. */
-static bool may_have_matches(const struct listing *listing, const struct slice_query *query)
-{
-    return !query->registers || listing->replica->store_features & feature_bit(FEATURE_REGISTERS);
-}
-
 /* Begins the reads; they end in a later step. */
 static struct scan *scan_new(struct listing *listing, const struct slice_query *query)
 {
     const struct layout *layout = listing->cluster->layout;
-    const struct tree_source source = store_tree_source(listing->replica->store);
     const struct tree_range rest = {query->first,
                                     (unsigned)__builtin_ctz(layout->parameters.partitions)};
     struct tree_item items[SLICE_RECORDS_MAX + 1];
-    const unsigned found = may_have_matches(listing, query)
-                               ? source.items(source.context, rest, items, query->records_max + 1)
-                               : 0;
+    struct store_selection selection = {query->bucket, query->registers, query->first,
+                                        tree_last(rest)};
+    const unsigned found =
+        store_select(listing->replica->store, &selection, items, query->records_max + 1);
     const unsigned count = count_fitting(items, found, query->records_max);
     const size_t size = sizeof(struct scan) + count * sizeof(struct scan_read);
     struct scan *scan = mem_alloc(size);
@@ -209,7 +209,7 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
                           .unreadable = count == 0 && found > 0,
                           .waiting = count};
     listing->scans = scan;
-    buffer_append_u64(&scan->slice, tree_last(rest));
+    buffer_append_u64(&scan->slice, selection.last);
     if (count > 0 && count < found) {
         slice_shorten(&scan->slice,
                       slice_end_between(items[count - 1].position, items[count].position));

@@ -58,6 +58,23 @@ void markers_check_partitions(struct replica *replica);
 void damaged_names_tick(struct replica *replica);
 void damaged_names_fini(struct damaged_names *names);
 
+/* sorted.c. Call the first before an own record is stored, and pass its result to the second
+ * afterwards. NULL: no index needs the key. */
+struct sorted_index *sorted_lacking(const struct replica *replica, const struct store_key *key);
+void sorted_add(struct replica *replica, struct sorted_index *index, struct bytes key);
+void sorted_tick(struct replica *replica);
+void sorted_save(struct replica *replica, struct buffer *saved); /* for store/state */
+void sorted_load(struct replica *replica, struct bytes saved);
+void sorted_fini(struct replica *replica);
+
+/* sorted_build.c */
+void sorted_step(struct replica *replica);
+void sorted_begin_pass(struct replica *replica, struct sorted_index *index);
+/* A damage marker without a name was stored. It may stand for a key of any bucket. */
+void sorted_note_nameless(struct replica *replica, unsigned partition);
+/* The reads under way no longer concern this index. */
+void sorted_abandon(struct replica *replica, const struct sorted_index *index);
+
 /* horizon.c */
 void horizon_enter_epoch(struct replica *replica);
 void horizon_forget(struct replica *replica);

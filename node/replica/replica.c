@@ -25,9 +25,10 @@ uint64_t replica_memory(const struct replica *replica)
 {
     const struct env *env = replica->env;
     const struct store *store = replica->store;
-    const uint64_t used = (store ? store_memory(store) : 0) + recent_memory(replica->recent) +
-                          env->request_bytes + env->peer_bytes + env->tls.memory_bytes;
-    const uint64_t lasting = (store ? store_key_memory(store) : 0) + env->tls.memory_bytes;
+    const uint64_t used = (store ? store_memory(store) : 0) + replica->sorted.bytes +
+                          recent_memory(replica->recent) + env->request_bytes + env->peer_bytes +
+                          env->tls.memory_bytes;
+    const uint64_t lasting = replica_key_memory(replica) + env->tls.memory_bytes;
 
     return MAX(used, buffer_limits_key_claim(&env->config, lasting));
 }
@@ -36,7 +37,7 @@ void replica_limit_memory(struct replica *replica)
 {
     struct env *env = replica->env;
 
-    env_limit_buffers(env, store_key_memory(replica->store));
+    env_limit_buffers(env, replica_key_memory(replica));
     store_limit_memory(replica->store, env->limits.store);
     recent_limit_memory(replica->recent, env->limits.ids);
 }
@@ -98,6 +99,7 @@ void replica_fini(struct replica *replica)
     while (replica->starting.first)
         serve_free_ops(replica_list_take(&replica->starting));
     serve_free_ops(TAKE(replica->free_op));
+    sorted_fini(replica);
     map_fini(&replica->reads);
     map_fini(&replica->locks);
     map_fini(&replica->recovering_peers);

@@ -7,6 +7,7 @@
 
 #include "node/peers/peers.h"
 #include "node/replica/recent_requests.h"
+#include "node/replica/sorted.h"
 #include "node/store/store.h"
 #include "proto/model/typed.h"
 #include "repair/handoff.h"
@@ -177,6 +178,7 @@ struct replica {
     uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 
     struct drops drops[REGIONS_MAX]; /* lag.c */
+    struct sorted_indexes sorted;
     struct trust trust;
     struct subscriptions subscriptions;
     struct horizon horizon;
@@ -318,6 +320,12 @@ void replica_note_recovering_peer(struct replica *replica, uint64_t id);
 void replica_give_up_damaged(struct replica *replica);
 
 /* --- limits --- */
+
+/* What stays in memory for the keys: the store's index, the hints, and the sorted indexes. */
+static inline uint64_t replica_key_memory(const struct replica *replica)
+{
+    return (replica->store ? store_key_memory(replica->store) : 0) + replica->sorted.bytes;
+}
 
 uint64_t replica_memory(const struct replica *replica); /* index, ids and buffers, about */
 bool replica_makes_room(const struct object *object);   /* it has no live value */

@@ -17,6 +17,7 @@ void replica_save_state(struct replica *replica, bool clean)
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0}, epoch = {0};
     CLEANUP(buffer_fini) struct buffer peer_starts = {0};
+    CLEANUP(buffer_fini) struct buffer sorted = {0};
     struct store_status status = {.log_end = replica->log_end};
     struct store_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
@@ -38,6 +39,8 @@ void replica_save_state(struct replica *replica, bool clean)
     file.starts = replica->trust.starts;
     peers_save_starts(replica->peers, &peer_starts);
     file.peer_starts = buffer_bytes(&peer_starts);
+    sorted_save(replica, &sorted);
+    file.sorted = buffer_bytes(&sorted);
     if (replica->has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
         epoch_encode(replica->cluster->epoch, &epoch);
@@ -174,6 +177,7 @@ static int load_state(struct replica *replica, char *ret_error)
         !file.clean && strcmp(file.boot_id, replica->env->config.boot_id) != 0;
     replica->crash_unnoted = replica->machine_crashed;
     trust_load(replica, &file);
+    sorted_load(replica, file.sorted);
     return 0;
 }
 

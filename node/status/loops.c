@@ -108,6 +108,8 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->hint_bytes = store.hint_bytes;
     status->space_limit = store_space_limit(node->replica.store);
     status->memory_bytes = replica_memory(&node->replica);
+    status->sorted_indexes = node->replica.sorted.count;
+    status->sorted_bytes = node->replica.sorted.bytes;
     status->doubted = trust_waiting(&node->replica, &doubt);
     status->doubt = doubt;
 }

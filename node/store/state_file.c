@@ -88,6 +88,10 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u64(buffer, file->starts);
     buffer_append_u32(buffer, (uint32_t)file->peer_starts.size);
     buffer_append(buffer, file->peer_starts.data, file->peer_starts.size);
+    if (file->sorted.size > 0) {
+        buffer_append_u32(buffer, (uint32_t)file->sorted.size);
+        buffer_append(buffer, file->sorted.data, file->sorted.size);
+    }
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -130,6 +134,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.starts = reader_u64(&reader);
         file.peer_starts = reader_bytes(&reader, reader_u32(&reader));
     }
+    if (reader.rest.size > 0)
+        file.sorted = reader_bytes(&reader, reader_u32(&reader));
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

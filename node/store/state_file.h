@@ -28,6 +28,7 @@ struct store_file {
     bool trusted;        /* no start since the last comparison may have been a restore */
     uint64_t starts;     /* those in which the loop met a member */
     struct bytes peer_starts; /* as peers_save_starts encodes them */
+    struct bytes sorted; /* the buckets that have a sorted index, as sorted_save encodes them */
     char boot_id[STORE_BOOT_SIZE];
 };
 

@@ -2,6 +2,7 @@
 client_lib = static_library('shoal_client',
   'lib/batches/gather.c',
   'lib/callers.c', 'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c',
+  'lib/scan.c',
   'lib/lock/lease.c', 'lib/lock/locks.c', 'lib/outcome.c',
   'lib/answers/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c',
   'lib/route.c', 'lib/timing.c', 'lib/types/edits.c', 'lib/answers/items.c', 'lib/answers/wanted.c',
@@ -19,7 +20,7 @@ libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib],
   link_with: [tls_lib, proto_lib],
   dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
   install: true)
-install_headers('shoal.h', 'shoal_batch.h', 'shoal_register.h', 'shoal_types.h')
+install_headers('shoal.h', 'shoal_batch.h', 'shoal_register.h', 'shoal_scan.h', 'shoal_types.h')
 meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
@@ -56,6 +57,7 @@ shoal = executable('shoal', commit_c,
   'tool/commands/import.c', 'tool/commands/import_items.c',
   'tool/commands/import_report.c', 'tool/commands/import_types.c',
   'tool/members/region_view.c',
+  'tool/reads/scan.c',
   'tool/commands/list.c', 'tool/commands/load.c',
   'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
   'tool/commands/types.c', 'tool/commands/types_view.c',

@@ -27,7 +27,8 @@
  *
  * The whole of it, with its errors, is proto/client/examples/blocking.c in the source. For
  * conditional writes, exact counters and locks, see shoal_register.h. For counters, sets and maps
- * that the nodes merge, see shoal_types.h. For many keys at once, see shoal_batch.h.
+ * that the nodes merge, see shoal_types.h. For many keys at once, see shoal_batch.h. For keys in
+ * sorted order, see shoal_scan.h.
  *
  * HOW IT WORKS. A handle is told of a few nodes. It connects when there is work, learns the layout
  * from whoever answers (unless `no_routing`), and sends each request to an owner of its key:
@@ -184,7 +185,8 @@ enum shoal_method {
     SHOAL_REGISTER_TOUCH,  /* bucket, key: sets the expiry of a register that exists */
     SHOAL_REGISTER_ADD,    /* bucket, key, amount: adds to decimal digits, or to 0 if absent */
     SHOAL_CHANGE,          /* for struct shoal_change_request only (shoal_types.h) */
-    SHOAL_REGION /* adds, changes or removes a region; `value` is packed, as for SHOAL_ADD */
+    SHOAL_REGION, /* adds, changes or removes a region; `value` is packed, as for SHOAL_ADD */
+    SHOAL_SCAN    /* for struct shoal_scan_request only (shoal_scan.h) */
 };
 
 /* A view of bytes that belong to somebody else. */

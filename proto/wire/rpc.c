@@ -32,7 +32,7 @@ static const struct {
 };
 
 /* Names of future methods and options. Clients could not tell if they meant something else. */
-static const char *const reserved[] = {"scan", "if_absent", "if_match", "auth"};
+static const char *const reserved[] = {"if_absent", "if_match", "auth"};
 
 static const char *const error_texts[] = {[RPC_OK] = "ok",
 #define X(name, text) [RPC_##name] = (text),

@@ -12,7 +12,6 @@ enum {
     TIMEOUT_MS_DEFAULT = 5000,
     TIMEOUT_MS_MAX = 60000,
     RPC_PAGE_KEYS_MAX = 1000,
-    RPC_CURSOR_SIZE_MAX = 64,
     RPC_COPIES_MAX = 255, /* what n, r, w, ... may say at all; the layout allows less */
 };
 #define TTL_MS_MAX   UINT64_C(3155760000000) /* 100 years: sums with the time never overflow */

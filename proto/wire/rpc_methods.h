@@ -70,6 +70,7 @@ enum rpc_trait {
     X(REGISTER_ADD,    "register_add",    WRITE, AMOUNT, RPC_WRITES_REGISTER,   coordinate)        \
     X(CHANGE,  "change",  WRITE, CHANGE,        RPC_WRITES_KEY,                  coordinate)       \
     X(REGION,  "region",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(SCAN,    "scan",    READ,  BUCKET,        RPC_PAGED,                       begin_page)       \
     X(GET_MANY,        "get_many",        READ,  KEYS,   RPC_BATCH,             begin_batch)       \
     X(PUT_MANY,        "put_many",        WRITE, KEYS,   RPC_BATCH,             begin_batch)       \
     X(DELETE_MANY,     "delete_many",     WRITE, KEYS,   RPC_BATCH,             begin_batch)

@@ -60,7 +60,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(TIMEOUT_MS, timeout_ms, COUNT, TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX, PER_BUCKET,            \
       RPC_FOR_ALL)                                                                                 \
     X(RETURN_BODY, return_body, BOOL, false, 0, 1, PER_REQUEST,                                    \
-      RPC_FOR_PLAIN_WRITES | RPC_FOR(LIST))                                                        \
+      RPC_FOR_PLAIN_WRITES | RPC_FOR(LIST) | RPC_FOR(SCAN))                                        \
     X(HEAD, head, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                    \
     X(EXPLAIN, explain, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_QUORUMS)                           \
     X(CONTEXT, context, BYTES, {0}, 1, CONTEXT_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR_QUORUMS)       \
@@ -86,7 +86,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST,                                                  \
       RPC_FOR(REMOVE) | RPC_FOR(REPAIR) | RPC_FOR(REGION))                                         \
     X(PREFIX, prefix, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
-    X(CURSOR, cursor, BYTES, {0}, 0, RPC_CURSOR_SIZE_MAX, PER_REQUEST, RPC_PAGED)                  \
+    X(CURSOR, cursor, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
     X(LIMIT, limit, COUNT, RPC_PAGE_KEYS_MAX, 1, RPC_PAGE_KEYS_MAX, PER_REQUEST, RPC_PAGED)        \
     X(IF_ABSENT, if_absent, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_CREATING)                      \
     X(IF_EXISTS, if_exists, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_CONDITIONAL)                   \
@@ -95,7 +95,8 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(MAX, max, INTEGER, INT64_MAX, 0, 0, PER_REQUEST, RPC_FOR(REGISTER_ADD))                      \
     X(AFTER_VERSION, after_version, TIME, 0, 0, RPC_TIME_MAX / 2, PER_REQUEST,                     \
       RPC_FOR(REGISTER_PUT) | RPC_FOR(REGISTER_DELETE))                                            \
-    X(REGISTERS, registers, BOOL, false, 0, 1, PER_REQUEST, RPC_PAGED | RPC_FOR(LOCATE))           \
+    X(REGISTERS, registers, BOOL, false, 0, 1, PER_REQUEST,                                        \
+      RPC_FOR(LIST) | RPC_FOR(DROP) | RPC_FOR(LOCATE))                                             \
     X(DELETED, deleted, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LIST))                             \
     X(TYPED, typed, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                  \
     /* Unix time, instead of ttl_ms. With 0 nothing expires. */                                    \
@@ -103,7 +104,10 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     /* See proto/WAITING.md. Version 0 stands for a key or register without a value. */            \
     X(WAIT_MS, wait_ms, COUNT, 0, 0, TIMEOUT_MS_MAX, PER_REQUEST, RPC_FOR_WAITING)                 \
     X(VERSION, version, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WAITING)                    \
-    X(REGIONS, regions, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LAYOUT))
+    X(REGIONS, regions, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LAYOUT))                           \
+    X(AFTER, after, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_FOR(SCAN))                       \
+    X(BEFORE, before, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_FOR(SCAN))                     \
+    X(REVERSE, reverse, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(SCAN))
 /* clang-format on */
 
 enum {

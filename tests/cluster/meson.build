@@ -66,6 +66,7 @@ cluster_tests = {
   'repair_view': 'operators see and demand repair',
   'requests': 'requests keep their promises',
   'room': 'members change within the room on their disks',
+  'scan': 'scans give sorted ranges to all clients',
   'encryption': 'what nodes say is sealed and keys are replaced live',
   'store': 'a store survives odd places and limits',
   'surroundings': 'clocks, seeds and peers may be wrong or late',

@@ -10,6 +10,7 @@ fuzzers = {
   'message': proto_dep,
   'noise': proto_dep,
   'object': proto_dep,
+  'range': listing_dep,
   'rows': tool_dep,
   'rpc': proto_dep,
   'scan': proto_dep,

@@ -68,6 +68,28 @@ int shoal_read(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_byte
     return shoal_get(shoal, bucket, key, &typed, ret_reply);
 }
 
+int shoal_scan_submit(struct shoal *shoal, const struct shoal_scan_request *request,
+                      uint64_t *ret_id)
+{
+    uint64_t id = 0;
+    const int r = shoal && request ? client_submit_scan(&shoal->client, request, shoal_now_us(),
+                                                        &shoal->effects, &id)
+                                   : SHOAL_E_ARGUMENT;
+
+    if (r == 0 && ret_id)
+        *ret_id = id;
+    return r;
+}
+
+int shoal_scan_call(struct shoal *shoal, const struct shoal_scan_request *request,
+                    struct shoal_reply *ret_reply)
+{
+    uint64_t id = 0;
+    const int r = ret_reply ? shoal_scan_submit(shoal, request, &id) : SHOAL_E_ARGUMENT;
+
+    return r ? r : await(shoal, id, ret_reply);
+}
+
 int shoal_change_call(struct shoal *shoal, const struct shoal_change_request *request,
                       struct shoal_reply *ret_reply)
 {

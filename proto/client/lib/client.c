@@ -436,6 +436,19 @@ int client_submit_change(struct client *client, const struct shoal_change_reques
     return 0;
 }
 
+int client_submit_scan(struct client *client, const struct shoal_scan_request *request,
+                       uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
+{
+    struct pending *pending;
+    const int r = scan_add_pending(&client->pending, request, now_us, &pending);
+
+    if (r)
+        return r;
+    *ret_id = pending->id;
+    begin(&(struct client_turn){client, effects, now_us}, pending);
+    return 0;
+}
+
 void client_step(struct client *client, const struct client_event *event,
                  struct client_effects *effects)
 {

@@ -18,6 +18,7 @@
 #include "proto/client/lib/endpoint.h"
 #include "proto/client/lib/pending.h"
 #include "proto/client/lib/route.h"
+#include "proto/client/lib/scan.h"
 
 enum {
     CLIENT_DIAL_US = 2000 * 1000,     /* to connect */
@@ -128,6 +129,9 @@ MUST_CHECK int client_submit_hidden(struct client *client,
 MUST_CHECK int client_submit_change(struct client *client,
                                     const struct shoal_change_request *request, uint64_t now_us,
                                     struct client_effects *effects, uint64_t *ret_id);
+MUST_CHECK int client_submit_scan(struct client *client, const struct shoal_scan_request *request,
+                                  uint64_t now_us, struct client_effects *effects,
+                                  uint64_t *ret_id);
 void client_step(struct client *client, const struct client_event *event,
                  struct client_effects *effects);
 uint64_t client_wake_us(const struct client *client); /* UINT64_MAX: nothing will be due */

@@ -31,7 +31,8 @@ static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RP
 static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE &&
                   (int)SHOAL_REGISTER_GET == (int)RPC_REGISTER_GET &&
                   (int)SHOAL_REGISTER_ADD == (int)RPC_REGISTER_ADD &&
-                  (int)SHOAL_CHANGE == (int)RPC_CHANGE && (int)SHOAL_REGION == (int)RPC_REGION,
+                  (int)SHOAL_CHANGE == (int)RPC_CHANGE && (int)SHOAL_REGION == (int)RPC_REGION &&
+                  (int)SHOAL_SCAN == (int)RPC_SCAN,
               "and its methods");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
 static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&

@@ -115,7 +115,7 @@ uint32_t pending_msgid(const struct pending_table *table, const struct pending *
 void pending_take(struct pending_table *table, struct pending *pending,
                   struct shoal_reply *ret_reply);
 
-bool pending_is_page(const struct pending *pending); /* a list or a drop */
+bool pending_is_page(const struct pending *pending); /* a list, a drop or a scan */
 bool pending_writes(const struct pending *pending);  /* one key or register */
 bool pending_on_register(const struct pending *pending);
 /* Empties the reply for the answer to the next attempt. */

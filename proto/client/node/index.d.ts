@@ -119,6 +119,17 @@ export interface ListOptions {
   timeoutMs?: number;
 }
 
+export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
+  /** Only keys above this, also with `reverse`. */
+  after?: Data;
+  /** Only keys below this. */
+  before?: Data;
+  /** The highest key first. */
+  reverse?: boolean;
+  /** Keys in all. Default: no limit. */
+  limit?: number;
+}
+
 export interface Entry<Value = Buffer> {
   bucket: Buffer;
   key: Buffer;
@@ -386,6 +397,7 @@ export interface Bucket<Value = Buffer, Input = Value> {
   changeSet(key: Data, change: SetChange): Promise<number>;
   changeMap(key: Data, change: MapChange<Input>): Promise<ChangedMap>;
   list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
+  scan(options?: ScanOptions): AsyncGenerator<Entry<Value>, void>;
 }
 
 /** Connects when it is first used. An idle client does not keep the process alive. */
@@ -432,6 +444,8 @@ export class Client {
   changeMap(bucket: Data, key: Data, change: MapChange): Promise<ChangedMap>;
   /** Yields the keys of a bucket, or with `null` of all buckets, unsorted. */
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
+  /** Yields keys of a bucket in byte order. */
+  scan(bucket: Data, options?: ScanOptions): AsyncGenerator<Entry, void>;
   /** Resolves if a node of the cluster answers, and rejects otherwise. */
   ping(options?: { timeoutMs?: number }): Promise<true>;
   /** A handle for one bucket, with default options and with values that `codec` converts. */

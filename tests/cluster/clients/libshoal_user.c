@@ -9,6 +9,7 @@
 #include <shoal.h>
 #include <shoal_batch.h>
 #include <shoal_register.h>
+#include <shoal_scan.h>
 #include <shoal_types.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -443,6 +444,29 @@ static void part_locks(const char *node)
     shoal_close(shoal); /* frees the other two */
 }
 
+/* The bucket has the keys "map" and "set". */
+static void check_scan(struct shoal *shoal, struct shoal_bytes bucket)
+{
+    struct shoal_scan_request request = {
+        .bucket = bucket, .after = shoal_text("ma"), .reverse = true, .limit = 1};
+    struct shoal_scan_page page;
+    struct shoal_reply reply;
+    struct shoal_entry entry;
+
+    for (const char *const *key = (const char *const[]){"set", "map", NULL}; *key; key++) {
+        CHECK(shoal_scan_call(shoal, &request, &reply) == 0 && shoal_scan_open(&reply, &page));
+        CHECK(shoal_page_next(&page.keys, &entry) && memcmp(entry.key.data, *key, 3) == 0);
+        request.cursor = shoal_view(page.cursor, page.cursor_size);
+        shoal_reply_fini(&reply);
+    }
+    request.limit = SHOAL_SCAN_LIMIT_MAX + 1;
+    CHECK(shoal_scan_call(shoal, &request, &reply) == SHOAL_E_OPTIONS);
+    request.before = shoal_view(NULL, 1);
+    CHECK(shoal_scan_call(shoal, &request, &reply) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_scan_submit(shoal, NULL, NULL) == SHOAL_E_ARGUMENT &&
+          !shoal_scan_open(NULL, &page));
+}
+
 static void part_types(const char *node)
 {
     const struct shoal_bytes bucket = shoal_text("b"), name = shoal_text("n");
@@ -468,6 +492,7 @@ static void part_types(const char *node)
     CHECK(shoal_typed_open(&reply, &typed) && typed.type == SHOAL_TYPE_MAP &&
           shoal_typed_next(&typed, &item) && item.count == -3);
     shoal_reply_fini(&reply);
+    check_scan(shoal, bucket);
     shoal_close(shoal);
 }
 

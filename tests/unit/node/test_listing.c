@@ -467,6 +467,30 @@ static void test_a_store_without_registers_is_not_read_for_them(void **state)
     assert_int_equal(listed_registers(f, 0, 3), 0);
 }
 
+static void test_the_records_of_other_buckets_are_not_read(void **state)
+{
+    struct fixture *f = filled(state);
+    CLEANUP(buffer_fini) struct buffer query = {0};
+    const struct node *node = f->rig.machines[0].node;
+
+    node_rig_run(&f->rig, 3000);
+    f->rig.machines[0].reads_stall = true;
+    for (unsigned p = 0; p < node->env.config.partitions; p++) {
+        struct message question = {.kind = MESSAGE_LIST, .id = 7 + p};
+
+        slice_query_encode(
+            &(struct slice_query){.first = p * (UINT64_MAX / node->env.config.partitions + 1),
+                                  .records_max = 1,
+                                  .bucket = text("other")},
+            &query);
+        question.payload = buffer_bytes(&query);
+        cluster_stamp(node->cluster.epoch, &question);
+        say(f, 1, 0, &question);
+        assert_int_equal(f->rig.last[MESSAGE_LISTED].id, question.id);
+        assert_int_equal(f->rig.last[MESSAGE_LISTED].outcome, MESSAGE_DONE);
+    }
+}
+
 static void test_registers_are_not_listed_while_a_member_lacks_them(void **state)
 {
     struct fixture *f = filled(state);
@@ -506,6 +530,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_drop_repeats_deletes_that_missed_their_quorum, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_late_drop_deletes_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_the_records_of_other_buckets_are_not_read, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_a_listing_shows_the_newest_state_of_a_register, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_damaged_register_stops_only_listings_of_registers,

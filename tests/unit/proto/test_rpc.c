@@ -265,8 +265,8 @@ static void test_unknown_and_reserved_methods_are_told_apart(void **state)
     begin(draft, "steal", 0);
     assert_refused(draft, RPC_UNKNOWN_METHOD,
                    "there is no method 'steal'; hello lists those that there are");
-    begin(draft, "scan", 0);
-    assert_refused(draft, RPC_UNKNOWN_METHOD, "method 'scan' is reserved for a later version");
+    begin(draft, "auth", 0);
+    assert_refused(draft, RPC_UNKNOWN_METHOD, "method 'auth' is reserved for a later version");
     begin(draft, "if_match", 0);
     assert_refused(draft, RPC_UNKNOWN_METHOD, "method 'if_match' is reserved for a later version");
     begin(draft,
@@ -333,7 +333,7 @@ static void test_wrong_options_are_named_with_what_was_expected(void **state)
 {
     static const struct bad_option bad[] = {
         {"get", "rr", "\x01", "option 'rr' is unknown"},
-        {"put", "scan", "\xc3", "option 'scan' is reserved for a later version"},
+        {"put", "auth", "\xc3", "option 'auth' is reserved for a later version"},
         {"put", "if_absent", "\xc3",
          "option 'if_absent' has no meaning for put; only registers have conditions: use "
          "register_put or register_delete"},

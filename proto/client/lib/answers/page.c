@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the answers to `list` and `drop` in place. */
+ * Reads the answers to `list`, `drop` and `scan` in place. */
 #include "proto/client/lib/answers/items.h"
 #include "proto/client/lib/answers/wanted.h"
+#include "proto/client/shoal_scan.h"
 
 /* Takes one map of `values`. Its bytes are NULL if the value is missing or nil. */
 static bool take_value(struct shoal_entry *entry, struct shoal_value *ret_value)
@@ -95,26 +96,50 @@ static bool is_well_formed(struct shoal_page page)
     return page.rest.size == 0;
 }
 
-bool shoal_page_open(const struct shoal_reply *reply, struct shoal_page *ret_page)
+/* It leaves the page without a cursor. */
+static bool open_page(const struct shoal_reply *reply, struct shoal_page *ret_page,
+                      struct bytes *ret_cursor)
 {
     struct wanted keys[] = {{.name = "cursor", .type = PACKED_BIN},
                             {.name = "done_ppm", .type = PACKED_UINT},
                             {.name = "entries", .type = PACKED_ARRAY},
                             {.name = "dropped", .type = PACKED_UINT}};
     struct shoal_bytes result = reply && !reply->failed ? reply->result : shoal_view(NULL, 0);
-    struct shoal_page page;
 
-    if (!ret_page || !wanted_read(&result, keys, ARRAY_SIZE(keys)) || !keys[0].found ||
+    if (!wanted_read(&result, keys, ARRAY_SIZE(keys)) || !keys[0].found ||
         keys[2].found == keys[3].found)
         return false;
-    page = (struct shoal_page){.cursor_size = keys[0].value.bytes.size,
-                               .done_ppm = keys[1].value.number,
-                               .count = keys[2].value.number + keys[3].value.number,
-                               .rest = wanted_view(&keys[2])};
-    if (page.cursor_size > sizeof(page.cursor) || !is_well_formed(page))
+    *ret_page = (struct shoal_page){.done_ppm = keys[1].value.number,
+                                    .count = keys[2].value.number + keys[3].value.number,
+                                    .rest = wanted_view(&keys[2])};
+    *ret_cursor = keys[0].value.bytes;
+    return is_well_formed(*ret_page);
+}
+
+bool shoal_page_open(const struct shoal_reply *reply, struct shoal_page *ret_page)
+{
+    struct shoal_page page;
+    struct bytes cursor;
+
+    if (!ret_page || !open_page(reply, &page, &cursor) || cursor.size > sizeof(page.cursor))
         return false;
-    if (page.cursor_size > 0)
-        memcpy(page.cursor, keys[0].value.bytes.data, page.cursor_size);
+    page.cursor_size = cursor.size;
+    if (cursor.size > 0)
+        memcpy(page.cursor, cursor.data, cursor.size);
     *ret_page = page;
+    return true;
+}
+
+bool shoal_scan_open(const struct shoal_reply *reply, struct shoal_scan_page *ret_page)
+{
+    struct shoal_page keys;
+    struct bytes cursor;
+
+    if (!ret_page || !open_page(reply, &keys, &cursor) || cursor.size > sizeof(ret_page->cursor))
+        return false;
+    ret_page->keys = keys;
+    ret_page->cursor_size = cursor.size;
+    if (cursor.size > 0)
+        memcpy(ret_page->cursor, cursor.data, cursor.size);
     return true;
 }

@@ -196,6 +196,13 @@ export class Bucket {
     }
   }
 
+  /** @type {Api<any>['scan']} */
+  async* scan(options) {
+    for await (const entry of this.#client.scan(this.#name, this.#options('scan', options))) {
+      yield this.#decodedValue(this.#decoded(entry));
+    }
+  }
+
   /** Adds the defaults that make sense for this call. @param {keyof KNOWN} method @param {Options} [own] */
   #options(method, own) {
     const defaults = defaultsFor(method, this.#defaults);

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Bucket } from './bucket.js';
 import { Cluster } from './cluster.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
-import { ShoalError } from './errors.js';
+import { ShoalError, errorOf } from './errors.js';
 import { Lock } from './lock.js';
 import { many } from './many.js';
 import { exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
@@ -157,6 +157,24 @@ export class Client {
       const page = await this.#request(null, { ...sent, cursor })
         .page('list', name, ({ entries }) => entries.map(entryOf));
       cursor = page.cursor;
+      yield* page.result;
+    }
+  }
+
+  /** @type {Api['scan']} */
+  async* scan(bucket, options) {
+    const name = toBytes('bucket', bucket, 1, 255);
+    const { values = false, limit = Infinity, ...sent } = protocolOptions('scan', options);
+    if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 0)) {
+      throw errorOf('bad_request', `limit is ${limit}; it must be a whole number from 0 on`);
+    }
+    // Without a limit, the caller may stop after a few keys.
+    let pageMax = limit === Infinity ? 100 : 1000;
+    for (let cursor = Buffer.alloc(0), left = limit; cursor !== null && left > 0; pageMax = 1000) {
+      const page = await this.#request(null, { ...sent, return_body: values, limit: Math.min(left, pageMax), cursor })
+        .page('scan', name, ({ entries }) => entries.map(entryOf));
+      cursor = page.cursor;
+      left -= page.result.length;
       yield* page.result;
     }
   }

@@ -19,6 +19,7 @@ export const KNOWN = {
   put: [...WRITE, 'context', 'overwrite', 'ttlMs', 'requestId', 'retry'],
   delete: [...WRITE, 'context', 'requestId', 'retry'],
   list: ['prefix', 'values', 'returnBody', 'r', 'limit', 'timeoutMs'],
+  scan: ['prefix', 'after', 'before', 'reverse', 'limit', 'values', 'r', 'timeoutMs'],
   update: [...WRITE, 'ttlMs'],
   getMany: [...READ, 'notfoundOk', 'head'],
   putMany: [...WRITE, 'overwrite', 'ttlMs'],
@@ -94,7 +95,7 @@ function protocolValue(name, value) {
   case 'context':
     if (!isUint8Array(value)) throw new TypeError("option 'context' must be a Uint8Array");
     return value.length > 0 ? toBytes(name, value, 1, 1 << 19) : null; // nodes refuse no bytes
-  case 'prefix':
+  case 'prefix': case 'after': case 'before':
     return toBytes(name, value, 0, 1024);
   case 'requestId':
     if (isUint8Array(value)) return toBytes(name, value, 16, 16);

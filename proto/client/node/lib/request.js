@@ -160,7 +160,7 @@ export class Request {
     return this.#run(method, () => this.#call(method, this.#options, params).then(resultOf));
   }
 
-  /** @template T @param {'list' | 'drop'} method @param {Buffer?} bucket @param {(page: Answer) => T} resultOf */
+  /** @template T @param {string} method @param {Buffer?} bucket @param {(page: Answer) => T} resultOf */
   page(method, bucket, resultOf) {
     return this.#run(method, async () => {
       const page = await this.#call(method, this.#options, [bucket]);

@@ -12,14 +12,15 @@ from ._engine import closed_error
 from ._lock import AsyncLock
 from ._loop import Driver
 from ._reads import many
+from ._reads.scan import Scan
 from ._registers import AsyncRegisters
 from ._request import Request
 from ._steps import follow_async
 from ._system import new_request_id
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
-                     PutManyOptions, PutOptions, Puts, Read, Typed, TypedReadOptions, UpdateOptions,
-                     WriteOptions, Written)
+                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
+                     UpdateOptions, WriteOptions, Written)
 from ._update import Update
 
 
@@ -135,6 +136,16 @@ class AsyncClient(BaseClient):
             request = self._request('list', options).page(bucket, prefix, values, cursor)
             entries, cursor = await self._run(request)
             for entry in entries:
+                yield entry
+
+    async def scan(self, bucket: Data, *, prefix: Data = b'', after: Data | None = None,
+                   before: Data | None = None, reverse: bool = False, limit: int | None = None,
+                   values: bool = False, **options: Unpack[ScanOptions]) -> AsyncIterator[Entry]:
+        """Yields the keys with after < key < before in byte order, `limit` at most. It fetches a page
+        at a time."""
+        scan = Scan(bucket, prefix, after, before, reverse, limit, values)
+        while not scan.done:
+            for entry in scan.take(await self._run(scan.next_page(self._request('scan', options)))):
                 yield entry
 
     async def ping(self, *, timeout_ms: int | None = None) -> bool:

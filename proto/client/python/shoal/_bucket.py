@@ -12,7 +12,7 @@ from ._reads.many import triples
 from ._register_bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes, Entry, Fields,
                      GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
-                     Typed, TypedReadOptions, UpdateOptions, WriteOptions, Written)
+                     ScanOptions, Typed, TypedReadOptions, UpdateOptions, WriteOptions, Written)
 
 if TYPE_CHECKING:
     from ._async import AsyncClient
@@ -166,6 +166,13 @@ class Bucket(_Handle):
             self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
             **self._options('change', options))
 
+    def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
+             reverse: bool = False, limit: int | None = None, values: bool = False,
+             **options: Unpack[ScanOptions]) -> Iterator[DecodedEntry]:
+        return map(self._entry, self._client.scan(
+            self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit, values=values,
+            **self._options('scan', options)))
+
     def list(self, *, prefix: Data = b'', values: bool = False,
              **options: Unpack[ListOptions]) -> Iterator[DecodedEntry]:
         return map(self._entry, self._client.list(self.name, prefix=prefix, values=values,
@@ -235,6 +242,14 @@ class AsyncBucket(_Handle):
         return await self._client.change_map(
             self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
             **self._options('change', options))
+
+    async def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
+                   reverse: bool = False, limit: int | None = None, values: bool = False,
+                   **options: Unpack[ScanOptions]) -> AsyncIterator[DecodedEntry]:
+        async for entry in self._client.scan(
+                self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit,
+                values=values, **self._options('scan', options)):
+            yield self._entry(entry)
 
     async def list(self, *, prefix: Data = b'', values: bool = False,
                    **options: Unpack[ListOptions]) -> AsyncIterator[DecodedEntry]:

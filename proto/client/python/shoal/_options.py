@@ -9,7 +9,8 @@ from ._errors import error_of
 from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, ExpiryOptions,
                      GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions, PutManyOptions,
                      PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteOptions, RegisterPutOptions,
-                     RegisterTouchOptions, TimeoutOptions, TypedReadOptions, UpdateOptions, WriteOptions)
+                     RegisterTouchOptions, ScanOptions, TimeoutOptions, TypedReadOptions, UpdateOptions,
+                     WriteOptions)
 
 Options = dict[str, Any]
 
@@ -27,7 +28,7 @@ KNOWN = {
     'read': TypedReadOptions.__annotations__.keys(), 'add': AddOptions.__annotations__.keys(),
     'change': ChangeOptions.__annotations__.keys(),
     'get_many': GetManyOptions.__annotations__.keys(), 'put_many': PutManyOptions.__annotations__.keys(),
-    'delete_many': WriteOptions.__annotations__.keys(),
+    'delete_many': WriteOptions.__annotations__.keys(), 'scan': ScanOptions.__annotations__.keys(),
 }
 _KINDS: dict[str, type | tuple[type, ...]] = {
     **dict.fromkeys(['n', 'limit', 'timeout_ms', 'if_match', 'after_version', 'min', 'max', 'wait_ms'], int),

@@ -91,6 +91,11 @@ class Request:
         self.plan = self._page(None if bucket is None else to_bytes('bucket', bucket, 1, 255))
         return self
 
+    def scan(self, bucket: bytes, options: Options) -> 'Request':
+        self._options.update(options)
+        self.plan = self._page(bucket, 'scan')
+        return self
+
     def ping(self) -> 'Request':
         self.plan = self._ping()
         return self
@@ -212,8 +217,8 @@ class Request:
         return Written(len(seen['values' if body else 'sizes']), b'', values=seen.get('values'),
                        explain=seen.get('explain'))
 
-    def _page(self, bucket: bytes | None) -> Plan[Page]:
-        answer = yield 'list', (bucket,), self._options
+    def _page(self, bucket: bytes | None, method: str = 'list') -> Plan[Page]:
+        answer = yield method, (bucket,), self._options
         return [self._entry(each) for each in answer['entries']], answer['cursor']
 
     def _entry(self, entry: Answer) -> object:

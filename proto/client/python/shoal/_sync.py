@@ -10,14 +10,15 @@ from ._cluster import Cluster
 from ._lock import Lock
 from ._pool import Pool
 from ._reads import many
+from ._reads.scan import Scan
 from ._registers import Registers
 from ._request import Request
 from ._steps import follow
 from ._system import new_request_id
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
-                     PutManyOptions, PutOptions, Puts, Read, Typed, TypedReadOptions, UpdateOptions,
-                     WriteOptions, Written)
+                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
+                     UpdateOptions, WriteOptions, Written)
 from ._update import Update
 
 
@@ -107,6 +108,15 @@ class Client(BaseClient):
         while cursor is not None:
             entries, cursor = self._run(self._request('list', options).page(bucket, prefix, values, cursor))
             yield from entries
+
+    def scan(self, bucket: Data, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
+             reverse: bool = False, limit: int | None = None, values: bool = False,
+             **options: Unpack[ScanOptions]) -> Iterator[Entry]:
+        """Yields the keys with after < key < before in byte order, `limit` at most. It fetches a page
+        at a time."""
+        scan = Scan(bucket, prefix, after, before, reverse, limit, values)
+        while not scan.done:
+            yield from scan.take(self._run(scan.next_page(self._request('scan', options))))
 
     def ping(self, *, timeout_ms: int | None = None) -> bool:
         """Returns True if a node of the cluster answers, and raises otherwise."""

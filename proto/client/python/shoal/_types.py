@@ -143,6 +143,10 @@ class LockOptions(ExpiryOptions, total=False):
     holder: str | None
 
 
+class ScanOptions(TimeoutOptions, total=False):
+    r: Quorum | None
+
+
 class ListOptions(TypedDict, total=False):
     r: Quorum | None
     limit: int | None

@@ -8,6 +8,7 @@
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_batch.h"
 #include "proto/client/shoal_register.h"
+#include "proto/client/shoal_scan.h"
 #include "proto/client/shoal_types.h"
 
 enum command {
@@ -27,6 +28,7 @@ enum command {
     COMMAND_TOP,
     COMMAND_LOAD,
     COMMAND_LIST,
+    COMMAND_SCAN,
     COMMAND_DROP,
     COMMAND_EXPORT,
     COMMAND_IMPORT,
@@ -96,6 +98,10 @@ struct arguments {
     const char *prefix; /* list, drop, export */
     bool count, registers;
     uint64_t retry_seconds;
+
+    const char *after, *before; /* scan */
+    bool reverse;
+    uint64_t limit; /* 0: none */
 
     uint64_t seconds, requests; /* bench: bounds; others: how long to wait */
     uint64_t depth;             /* 0: not given */

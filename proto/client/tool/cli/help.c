@@ -17,7 +17,8 @@ enum {
     C_DROP = 1 << COMMAND_DROP,
     C_EXPORT = 1 << COMMAND_EXPORT,
     C_IMPORT = 1 << COMMAND_IMPORT,
-    C_PAGES = C_LIST | C_DROP | C_EXPORT,
+    C_SCAN = 1 << COMMAND_SCAN,
+    C_PAGES = C_LIST | C_SCAN | C_DROP | C_EXPORT,
     C_BENCH = 1 << COMMAND_BENCH,
     C_HEALTH = 1 << COMMAND_HEALTH,
     C_REPAIR = 1 << COMMAND_REPAIR,
@@ -154,8 +155,13 @@ const struct command_text help_commands[] = {
     [COMMAND_LIST] =
         {"list", "BUCKET", 1, 1, "prints the keys of a bucket",
          "One key on each line, unsorted. With --json each line is an object with the key\n"
-         "in base64: use that for keys that may contain line ends. The nodes read the\n"
-         "records of all buckets for this, also with --prefix.\n"},
+         "in base64: use that for keys that may contain line ends. The nodes read all\n"
+         "records of the bucket for this, also with --prefix; scan does not.\n"},
+    [COMMAND_SCAN] =
+        {"scan", "BUCKET", 1, 1, "prints keys of a bucket in byte order",
+         "One key on each line; with --values a tab precedes each of its values. With --json\n"
+         "each line is an object with key and values in base64. The first scan of a bucket\n"
+         "waits until the nodes have built its sorted index, which they keep in memory.\n"},
     [COMMAND_DROP] =
         {"drop", "BUCKET", 1, 1, "deletes all keys of a bucket",
          "Does not ask first. Like del, it removes only the values that it has read:\n"
@@ -355,6 +361,13 @@ const struct flag help_flags[] = {
      "only keys that begin with this"},
     {"registers", FLAG_ON, C_LIST | C_DROP | 1 << COMMAND_LOCATE, ARGUMENT(registers),
      SHOAL_OPTION_REGISTERS, 0, 0, NULL, "work on registers, not on plain keys"},
+    {"after", FLAG_TEXT, C_SCAN, ARGUMENT(after), 0, 0, 0, "KEY", "only keys above this"},
+    {"before", FLAG_TEXT, C_SCAN, ARGUMENT(before), 0, 0, 0, "KEY", "only keys below this"},
+    {"reverse", FLAG_ON, C_SCAN, ARGUMENT(reverse), 0, 0, 0, NULL, "the highest key first"},
+    {"limit", FLAG_NUMBER, C_SCAN, ARGUMENT(limit), 0, 1, UINT64_C(1) << 53, "NUMBER",
+     "stop after this many keys"},
+    {"values", FLAG_ON, C_SCAN, OPTION(return_body), SHOAL_OPTION_RETURN_BODY, 0, 0, NULL,
+     "print the values too"},
     {"count", FLAG_ON, C_LIST, ARGUMENT(count), 0, 0, 0, NULL, "print only the number of keys"},
     {"retry-seconds", FLAG_NUMBER, C_PAGES | C_IMPORT | C_LOAD, ARGUMENT(retry_seconds), 0, 0,
      86400, "NUMBER", "repeat a failed request for so long (30)"},

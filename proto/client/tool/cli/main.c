@@ -72,7 +72,8 @@ static const char *advice(const struct shoal_reply *reply)
         return "try again, or ask for less: --r 1, or shoal get --notfound-ok";
     if (tool_lacks_types(reply))
         code = "unknown_method";
-    if (reply->method == SHOAL_LIST && strcmp(code, "unavailable") == 0)
+    if ((reply->method == SHOAL_LIST || reply->method == SHOAL_SCAN) &&
+        strcmp(code, "unavailable") == 0)
         return "try again when more nodes answer; --r 1 needs fewer, but may miss recent changes";
     if (reply->method == SHOAL_DROP && reply->retry_after_ms >= 0)
         return NULL;
@@ -185,7 +186,7 @@ static const struct {
     [COMMAND_REGISTER] = {tool_register, true}, [COMMAND_LOCK] = {tool_lock, true},
     [COMMAND_COUNTER] = {tool_data_type, true}, [COMMAND_SET] = {tool_data_type, true},
     [COMMAND_MAP] = {tool_data_type, true},     [COMMAND_GET_MANY] = {tool_get_many, true},
-    [COMMAND_REGION] = {tool_change, false},
+    [COMMAND_REGION] = {tool_change, false},    [COMMAND_SCAN] = {tool_scan, true},
 };
 
 /* Replaces the text by its first line that is neither blank nor a comment. */

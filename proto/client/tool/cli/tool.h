@@ -29,6 +29,7 @@ enum exit_code tool_health(struct tool *tool);
 enum exit_code tool_top(struct tool *tool);
 enum exit_code tool_load(struct tool *tool);
 enum exit_code tool_list(struct tool *tool);
+enum exit_code tool_scan(struct tool *tool);
 enum exit_code tool_drop(struct tool *tool);
 enum exit_code tool_export(struct tool *tool);
 enum exit_code tool_import(struct tool *tool);

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/listing/range.h"
+
+enum { QUERY_VALUES = 1, QUERY_REVERSE = 2 };
+
+static void append_sized(struct buffer *buffer, struct bytes bytes)
+{
+    assert(bytes.size <= UINT16_MAX);
+    buffer_append_u16(buffer, (uint16_t)bytes.size);
+    buffer_append(buffer, bytes.data, bytes.size);
+}
+
+static struct bytes read_sized(struct reader *reader)
+{
+    return reader_bytes(reader, reader_u16(reader));
+}
+
+unsigned partitions_next(struct bytes partitions, unsigned from)
+{
+    for (; from / 8 < partitions.size; from = (from | 7) + 1) {
+        const unsigned rest = partitions.data[from / 8] >> from % 8;
+
+        if (rest)
+            return from + (unsigned)__builtin_ctz(rest);
+    }
+    return UINT32_MAX;
+}
+
+bool range_has(const struct range_query *query, struct bytes key)
+{
+    return bytes_compare(key, query->low) >= 0 &&
+           (query->high.size == 0 || bytes_compare(key, query->high) < 0);
+}
+
+void range_query_encode(const struct range_query *query, struct buffer *bytes)
+{
+    assert(query->records_max > 0 && query->records_max <= SLICE_RECORDS_MAX);
+    buffer_clear(bytes);
+    buffer_append_u16(bytes, (uint16_t)query->records_max);
+    buffer_append_u32(bytes, (uint32_t)query->r);
+    buffer_append_u8(bytes,
+                     (query->values ? QUERY_VALUES : 0) | (query->reverse ? QUERY_REVERSE : 0));
+    append_sized(bytes, query->bucket);
+    append_sized(bytes, query->low);
+    append_sized(bytes, query->high);
+    append_sized(bytes, query->partitions);
+}
+
+bool range_query_decode(struct bytes bytes, struct range_query *ret_query)
+{
+    struct reader reader = {.rest = bytes};
+    uint8_t flags;
+
+    ret_query->records_max = reader_u16(&reader);
+    ret_query->records_max = MIN(ret_query->records_max, (unsigned)SLICE_RECORDS_MAX);
+    ret_query->r = (int32_t)reader_u32(&reader);
+    flags = reader_u8(&reader);
+    ret_query->values = flags & QUERY_VALUES;
+    ret_query->reverse = flags & QUERY_REVERSE;
+    ret_query->bucket = read_sized(&reader);
+    ret_query->low = read_sized(&reader);
+    ret_query->high = read_sized(&reader);
+    ret_query->partitions = read_sized(&reader);
+    return !reader.failed && ret_query->records_max > 0 && ret_query->bucket.size > 0 &&
+           ret_query->bucket.size <= BUCKET_SIZE_MAX;
+}
+
+void range_part_encode(const struct range_part *part, struct buffer *bytes)
+{
+    buffer_clear(bytes);
+    append_sized(bytes, part->partitions);
+    buffer_append_u8(bytes, part->trouble);
+    append_sized(bytes, part->last);
+    buffer_append(bytes, part->slice.data, part->slice.size);
+}
+
+bool range_part_decode(struct bytes bytes, struct range_part *ret_part)
+{
+    struct reader reader = {.rest = bytes};
+
+    ret_part->partitions = read_sized(&reader);
+    ret_part->trouble = reader_u8(&reader);
+    ret_part->last = read_sized(&reader);
+    ret_part->slice = reader.rest;
+    return !reader.failed && ret_part->last.size <= KEY_SIZE_MAX;
+}

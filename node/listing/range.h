@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The payloads of a scan between loops (proto/RANGES.md). A query names a range of keys and a set
+ * of partitions. The *part* that answers it has all records of the range's first keys in those
+ * partitions, tombstones included. The sender says where it ends. */
+#pragma once
+
+#include "node/listing/slice.h"
+
+struct range_query {
+    unsigned records_max; /* in all partitions of the ring; an owner sends about its share */
+    int32_t r;            /* a number or an enum rpc_quorum; owners ignore it */
+    bool values, reverse;
+    struct bytes bucket;
+    struct bytes low, high;  /* low <= key < high; an empty `high` is no bound */
+    struct bytes partitions; /* a bit for each; empty between local loops */
+};
+
+struct range_part {
+    struct bytes partitions; /* those that vote, and whose records count; empty: all */
+    uint8_t trouble;         /* an enum message_outcome: why some that were asked for do not */
+    struct bytes last;       /* the key with which the part ends; empty: it ends with the range */
+    struct bytes slice;      /* the records, in any order unless the part is merged */
+};
+
+static inline bool partitions_have(struct bytes partitions, unsigned partition)
+{
+    return partition / 8 < partitions.size && partitions.data[partition / 8] >> partition % 8 & 1;
+}
+
+/* The first of the partitions from this one on. UINT32_MAX: there is none. */
+unsigned partitions_next(struct bytes partitions, unsigned from);
+#define PARTITIONS_FOR_EACH(p, partitions)                                                         \
+    for (unsigned p = partitions_next(partitions, 0); (p) != UINT32_MAX;                           \
+         (p) = partitions_next(partitions, (p) + 1))
+
+bool range_has(const struct range_query *query, struct bytes key);
+
+/* Both replace `bytes`. */
+void range_query_encode(const struct range_query *query, struct buffer *bytes);
+void range_part_encode(const struct range_part *part, struct buffer *bytes);
+MUST_CHECK bool range_query_decode(struct bytes bytes, struct range_query *ret_query);
+/* It does not look at the records; merge_part_fits does. */
+MUST_CHECK bool range_part_decode(struct bytes bytes, struct range_part *ret_part);

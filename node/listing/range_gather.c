@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the next keys of a scan at a quorum, for all partitions of this loop. Each partition needs
+ * `r` owners that vote. An owner gets one question for all the partitions that it is asked about.
+ *
+ * All partitions rank the members in the same order, so that few owners are asked. That order is
+ * drawn anew each time, so that every owner keeps its index. */
+#include "node/listing/merge.h"
+#include "node/listing/private.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { POLL_MS_MIN = 2, TROUBLE_SIZE = 96 };
+
+enum ask_state {
+    ASK_UNSENT,
+    ASK_SENT,
+    ASK_LATE,     /* it is still awaited, but other owners are asked too */
+    ASK_BUILDING, /* likewise; it is sent again after a pause */
+    ASK_ENDED,
+};
+
+struct ask {
+    enum ask_state state;
+    unsigned member;         /* in the gather's layout */
+    const struct peer *peer; /* while it is unsent */
+    struct call *call;
+    struct buffer partitions;
+    struct buffer part;         /* empty: none counts */
+    char trouble[TROUBLE_SIZE]; /* why some of its partitions have no vote from it */
+    bool too_large;             /* that is the reason */
+};
+
+struct tally {
+    uint8_t tried; /* a bit for each owner */
+    uint8_t votes;
+    uint8_t expected, possible; /* the votes with the asks that are not late; with all */
+};
+
+struct range_gather {
+    struct timer timer;
+    uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
+    uint64_t charged;    /* in env->request_bytes */
+    struct epoch *epoch; /* held, so that it cannot end before this work does */
+    const struct layout *layout;
+    unsigned region, needed, first_member;
+    unsigned short_of_votes; /* partitions */
+    struct buffer question;
+    struct range_query query; /* looks into `question` */
+    struct ask *asks;
+    unsigned ask_count;
+    struct tally tallies[]; /* by partition */
+};
+
+/* By id: the members' indexes may have changed since the gather began. NULL: it is not known. */
+static struct peer *peer_of_member(const struct listing *listing, const struct range_gather *gather,
+                                   unsigned member, unsigned partition)
+{
+    const struct layout *layout = listing->cluster->layout;
+    const uint64_t id = gather->layout->members[member].id;
+    const int index = layout == gather->layout ? (int)member : layout_find(layout, id);
+
+    if (id == listing->env->config.node_id)
+        return &listing->peers->local_loops[listing->env->config.loop];
+    return index < 0 ? NULL : peer_for_partition(listing->peers, (unsigned)index, partition);
+}
+
+/* An owner that was slow still owes that answer, so the next scans do not wait for it again. */
+static unsigned rank_of(const struct listing *listing, const struct peer *peer)
+{
+    const struct call *oldest;
+
+    if (!peer_usable(peer) || !peer_serves(peer, MESSAGE_SCAN))
+        return 4;
+    if (peer->local)
+        return range_reads_are_slow(listing) ? 3 : 0;
+    oldest = TAILQ_FIRST(&peer->interactive.calls);
+    if (oldest && listing->env->now_us >= oldest->sent_us + HEDGE_MS * UINT64_C(1000))
+        return 3;
+    return peer->behind ? 2 : 1;
+}
+
+static struct ask *unsent_ask(struct range_gather *gather, unsigned member, const struct peer *peer)
+{
+    const size_t size = gather->layout->parameters.partitions / 8;
+    struct ask *ask;
+
+    for (unsigned i = gather->ask_count; i-- > 0 && gather->asks[i].state == ASK_UNSENT;)
+        if (gather->asks[i].member == member && gather->asks[i].peer == peer)
+            return &gather->asks[i];
+    gather->asks = mem_resize(gather->asks, gather->ask_count + 1, sizeof(*ask));
+    ask = &gather->asks[gather->ask_count++];
+    *ask = (struct ask){.member = member, .peer = peer};
+    buffer_reserve(&ask->partitions, size);
+    memset(ask->partitions.data, 0, size);
+    ask->partitions.size = size;
+    return ask;
+}
+
+/* Adds the partition to the asks of its best untried owners, as far as it needs them. */
+static void choose_owners(const struct listing *listing, struct range_gather *gather,
+                          unsigned partition)
+{
+    const struct layout *layout = gather->layout;
+    const uint16_t *row = layout_region_owners(layout, gather->region, partition);
+    const unsigned owner_count = layout->regions[gather->region].owner_count;
+    struct tally *tally = &gather->tallies[partition];
+    const struct peer *peers[LAYOUT_OWNERS_MAX];
+    unsigned costs[LAYOUT_OWNERS_MAX];
+
+    for (unsigned i = 0; i < owner_count; i++) {
+        peers[i] = peer_of_member(listing, gather, row[i], partition);
+        costs[i] = rank_of(listing, peers[i]) << 16 | (uint16_t)(row[i] - gather->first_member);
+    }
+    while (tally->expected < gather->needed) {
+        int best = -1;
+
+        for (unsigned i = 0; i < owner_count; i++)
+            if (!(tally->tried >> i & 1) && (best < 0 || costs[i] < costs[best]))
+                best = (int)i;
+        if (best < 0)
+            return;
+        unsent_ask(gather, row[best], peers[best])->partitions.data[partition / 8] |=
+            (uint8_t)(1U << partition % 8);
+        tally->tried |= (uint8_t)(1U << best);
+        tally->expected++;
+        tally->possible++;
+    }
+}
+
+/* Moves an ask on to a later state. With ASK_ENDED, `votes` are the partitions that it has given.
+ */
+static void settle_ask(struct range_gather *gather, struct ask *ask, enum ask_state state,
+                       struct bytes votes)
+{
+    const bool was_expected = ask->state <= ASK_SENT;
+
+    assert(ask->state != ASK_ENDED && state > ASK_SENT);
+    ask->state = state;
+    PARTITIONS_FOR_EACH(p, buffer_bytes(&ask->partitions))
+    {
+        struct tally *tally = &gather->tallies[p];
+        const bool voted = partitions_have(votes, p);
+
+        tally->expected = (uint8_t)(tally->expected - was_expected + voted);
+        tally->possible = (uint8_t)(tally->possible - (state == ASK_ENDED) + voted);
+        if (voted && ++tally->votes == gather->needed)
+            gather->short_of_votes--;
+    }
+}
+
+static void note_trouble(struct ask *ask, const char *trouble)
+{
+    (void)snprintf(ask->trouble, sizeof(ask->trouble), "%s", trouble);
+}
+
+static void refuse_ask(struct range_gather *gather, struct ask *ask, const char *trouble)
+{
+    note_trouble(ask, trouble);
+    settle_ask(gather, ask, ASK_ENDED, bytes_of(NULL, 0));
+}
+
+/* False: it has ended at once. */
+static bool send_ask(struct listing *listing, struct range_gather *gather, unsigned number)
+{
+    struct ask *ask = &gather->asks[number];
+    struct range_query query = gather->query;
+    struct message message = {.kind = MESSAGE_SCAN};
+    struct peer *peer;
+
+    query.partitions = buffer_bytes(&ask->partitions);
+    peer = peer_of_member(listing, gather, ask->member, partitions_next(query.partitions, 0));
+    if (!peer_usable(peer) || !peer_serves(peer, MESSAGE_SCAN)) {
+        refuse_ask(gather, ask,
+                   peer_usable(peer) ? "runs a version that cannot scan (upgrade it)" : "is down");
+        return false;
+    }
+    range_query_encode(&query, &listing->env->scratch);
+    message.payload = buffer_bytes(&listing->env->scratch);
+    cluster_stamp(gather->epoch, &message);
+    ask->call = peers_call(listing->peers, peer, (struct call_for){CALL_RANGE, gather, number},
+                           &message, (struct after){0});
+    if (!ask->call)
+        refuse_ask(gather, ask, "is overloaded");
+    else if (ask->state == ASK_UNSENT)
+        ask->state = ASK_SENT;
+    return ask->call != NULL;
+}
+
+static void ask_owners(struct listing *listing, struct range_gather *gather)
+{
+    const struct node_config *config = &listing->env->config;
+
+    for (bool again = true; again;) {
+        const unsigned first = gather->ask_count;
+
+        again = false;
+        for (unsigned p = config->loop; p < config->partitions; p += config->loops)
+            if (gather->tallies[p].expected < gather->needed)
+                choose_owners(listing, gather, p);
+        for (unsigned i = first; i < gather->ask_count; i++)
+            again |= !send_ask(listing, gather, i);
+    }
+}
+
+static void gather_free(struct listing *listing, struct range_gather *gather)
+{
+    for (struct ask *ask = gather->asks; ask && ask < gather->asks + gather->ask_count; ask++) {
+        if (ask->call)
+            call_abandon(ask->call);
+        buffer_fini(&ask->partitions);
+        buffer_fini(&ask->part);
+    }
+    assert(listing->env->request_bytes >= gather->charged);
+    listing->env->request_bytes -= gather->charged;
+    timers_cancel(&listing->range_gathers, &gather->timer);
+    epoch_free(gather->epoch);
+    buffer_fini(&gather->question);
+    mem_free(gather->asks);
+    mem_free(gather);
+}
+
+static void finish_gather(struct listing *listing, struct range_gather *gather,
+                          enum message_outcome outcome, struct bytes payload)
+{
+    const struct message reply = {
+        .kind = MESSAGE_SCANNED, .id = gather->call, .outcome = outcome, .payload = payload};
+
+    assert(gather->link & LOCAL_LINK);
+    peers_send(listing->peers, gather->link, &reply, (struct after){0});
+    gather_free(listing, gather);
+}
+
+static void fail_gather(struct listing *listing, struct range_gather *gather,
+                        const struct rpc_refusal *why)
+{
+    assert(why->error != RPC_OK);
+    finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(why, sizeof(*why)));
+}
+
+static bool has_voted(const struct ask *ask, unsigned partition)
+{
+    struct range_part part;
+
+    return range_part_decode(buffer_bytes(&ask->part), &part) &&
+           partitions_have(part.partitions, partition);
+}
+
+/* `late`: the time is over. Otherwise too many owners have refused. */
+static void fail_quorum(struct listing *listing, struct range_gather *gather, unsigned partition,
+                        bool late)
+{
+    struct rpc_refusal why = {0};
+    char separator = ':';
+
+    (void)rpc_refuse(&why, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, "r=%u is not met in partition %u",
+                     gather->needed, partition);
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        const struct ask *ask = &gather->asks[i];
+        const size_t size = strlen(why.message);
+
+        if (!partitions_have(buffer_bytes(&ask->partitions), partition) ||
+            has_voted(ask, partition) || (!late && ask->state != ASK_ENDED))
+            continue;
+        (void)snprintf(why.message + size, sizeof(why.message) - size, "%c %s %s", separator,
+                       gather->layout->members[ask->member].name,
+                       ask->trouble[0] ? ask->trouble : "has not answered");
+        separator = ',';
+        if (ask->state == ASK_BUILDING)
+            why.error = RPC_NOT_READY;
+        else if (ask->too_large && !late)
+            why.error = RPC_MEMORY_FULL;
+    }
+    text_make_readable(why.message, strlen(why.message)); /* a name may be cut off */
+    fail_gather(listing, gather, &why);
+}
+
+static void send_merged(struct listing *listing, struct range_gather *gather)
+{
+    CLEANUP(mem_freep) struct range_part *parts = mem_alloc(gather->ask_count * sizeof(*parts));
+    CLEANUP(buffer_fini) struct buffer merged = {0};
+    struct merge_parts all = {parts, 0, listing->env->config.partitions, gather->query.reverse};
+    struct slice_record oversized;
+    struct rpc_refusal why = {0};
+
+    for (unsigned i = 0; i < gather->ask_count; i++)
+        all.count += range_part_decode(buffer_bytes(&gather->asks[i].part), &parts[all.count]);
+    if (merge_parts(all, &merged, &oversized)) {
+        finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&merged));
+        return;
+    }
+    gather_refuse_oversized(&why, oversized.key);
+    fail_gather(listing, gather, &why);
+}
+
+/* An owner that builds its index is asked again soon, and then less and less often. */
+static uint64_t next_wake_ms(const struct listing *listing, const struct range_gather *gather)
+{
+    uint64_t wake_ms = MIN(gather->deadline_ms, gather->hedge_ms);
+
+    for (unsigned i = 0; i < gather->ask_count; i++)
+        if (gather->asks[i].state == ASK_BUILDING && !gather->asks[i].call)
+            wake_ms = MIN(wake_ms, listing->env->now_ms + gather->poll_ms);
+    return wake_ms;
+}
+
+static void advance_gather(struct listing *listing, struct range_gather *gather)
+{
+    const struct node_config *config = &listing->env->config;
+    const bool late = listing->env->now_ms >= gather->deadline_ms;
+
+    if (gather->short_of_votes == 0) {
+        send_merged(listing, gather);
+        return;
+    }
+    if (!late)
+        ask_owners(listing, gather);
+    for (unsigned p = config->loop; p < config->partitions; p += config->loops) {
+        if ((late ? gather->tallies[p].votes : gather->tallies[p].possible) < gather->needed) {
+            fail_quorum(listing, gather, p, late);
+            return;
+        }
+    }
+    timers_set(&listing->range_gathers, &gather->timer, next_wake_ms(listing, gather));
+}
+
+void range_gather_begin(struct listing *listing, uint64_t link, const struct message *message)
+{
+    struct env *env = listing->env;
+    const struct layout *layout = listing->cluster->layout;
+    struct range_gather *gather =
+        mem_alloc(sizeof(*gather) + env->config.partitions * sizeof(struct tally));
+    unsigned owner_count;
+    bool decoded;
+
+    gather->link = link;
+    gather->call = message->id;
+    if (env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
+        fail_gather(listing, gather,
+                    &(struct rpc_refusal){RPC_NOT_READY, "this node is not serving; use another"});
+        return;
+    }
+    buffer_append(&gather->question, message->payload.data, message->payload.size);
+    decoded = range_query_decode(buffer_bytes(&gather->question), &gather->query);
+    assert(decoded); /* range_page.c has made it */
+    gather->deadline_ms = env->now_ms + message->timeout_ms;
+    gather->hedge_ms = env->now_ms + HEDGE_MS;
+    gather->poll_ms = POLL_MS_MIN;
+    gather->epoch = epoch_ref(listing->cluster->epoch);
+    gather->layout = layout;
+    gather->region = listing->cluster->region;
+    owner_count = layout->regions[gather->region].owner_count;
+    gather->needed = MIN((unsigned)rpc_quorum_of(gather->query.r, owner_count), owner_count);
+    assert(gather->needed > 0);
+    gather->first_member = (unsigned)prng_below(&env->prng, layout->member_count);
+    gather->short_of_votes =
+        (env->config.partitions - env->config.loop + env->config.loops - 1) / env->config.loops;
+    advance_gather(listing, gather);
+}
+
+static void take_part(struct listing *listing, struct range_gather *gather, struct ask *ask,
+                      struct bytes payload)
+{
+    struct range_query query = gather->query;
+    struct range_part part;
+
+    query.partitions = buffer_bytes(&ask->partitions);
+    if (!range_part_decode(payload, &part) || !merge_part_fits(&query, &part)) {
+        refuse_ask(gather, ask, gather_trouble(MESSAGE_DONE));
+        return;
+    }
+    if (part.trouble != MESSAGE_DONE)
+        note_trouble(ask, gather_trouble(part.trouble));
+    buffer_append(&ask->part, payload.data, payload.size);
+    gather->charged += payload.size;
+    listing->env->request_bytes += payload.size;
+    settle_ask(gather, ask, ASK_ENDED, part.partitions);
+}
+
+void range_gather_reply(struct listing *listing, const struct call_for *call,
+                        const struct message *reply)
+{
+    struct range_gather *gather = call->owner;
+    struct ask *ask = &gather->asks[call->target];
+    const uint64_t number = reply ? reader_u64(&(struct reader){.rest = reply->payload}) : 0;
+
+    assert(call->kind == CALL_RANGE && ask->call);
+    ask->call = NULL;
+    if (!reply) {
+        refuse_ask(gather, ask, "is down");
+    } else if (reply->outcome == MESSAGE_DONE) {
+        take_part(listing, gather, ask, reply->payload);
+    } else if (reply->outcome == MESSAGE_ABSENT) {
+        (void)snprintf(ask->trouble, sizeof(ask->trouble),
+                       "is building the bucket's sorted index (%" PRIu64 " %% done)", number);
+        settle_ask(gather, ask, ASK_BUILDING, bytes_of(NULL, 0));
+    } else if (reply->outcome == MESSAGE_MEMORY_FULL) {
+        (void)snprintf(ask->trouble, sizeof(ask->trouble),
+                       "has no room in memory_max for a sorted index of %" PRIu64 " KiB",
+                       number / 1024 + 1);
+        ask->too_large = true;
+        settle_ask(gather, ask, ASK_ENDED, bytes_of(NULL, 0));
+    } else {
+        refuse_ask(gather, ask, gather_trouble(reply->outcome));
+    }
+    advance_gather(listing, gather);
+}
+
+static void wake_gather(struct listing *listing, struct range_gather *gather)
+{
+    const bool hedges = listing->env->now_ms >= gather->hedge_ms;
+
+    if (hedges)
+        gather->hedge_ms = listing->env->now_ms + HEDGE_MS;
+    gather->poll_ms = MIN(2 * gather->poll_ms, (uint64_t)HEDGE_MS);
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        struct ask *ask = &gather->asks[i];
+
+        if (ask->state == ASK_SENT && hedges)
+            settle_ask(gather, ask, ASK_LATE, bytes_of(NULL, 0));
+        else if (ask->state == ASK_BUILDING && !ask->call)
+            (void)send_ask(listing, gather, i);
+    }
+    advance_gather(listing, gather);
+}
+
+void range_gathers_wake(struct listing *listing)
+{
+    for (struct timer *timer; (timer = timers_pop(&listing->range_gathers, listing->env->now_ms));)
+        wake_gather(listing, CONTAINER_OF(timer, struct range_gather, timer));
+}
+
+void range_gathers_fini(struct listing *listing)
+{
+    for (struct timer *timer; (timer = timers_pop(&listing->range_gathers, UINT64_MAX));)
+        gather_free(listing, CONTAINER_OF(timer, struct range_gather, timer));
+    timers_fini(&listing->range_gathers);
+}

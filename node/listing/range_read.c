@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads one part of a scan: takes the next keys from the bucket's sorted index, and their records
+ * from the store. A partition with a record that cannot be read does not vote in this part, so the
+ * asker turns to another owner for it. */
+#include "node/listing/private.h"
+#include "node/listing/range.h"
+#include "proto/base/memory.h"
+
+enum { KEYS_VISITED_MAX = 4096 }; /* for one part, with those of other partitions */
+
+struct range_read {
+    TAILQ_ENTRY(range_read) in_listing;
+    struct epoch *epoch; /* held, so that it cannot end before this work does */
+    uint64_t link, call, begun_ms;
+    uint64_t charged; /* in env->peer_bytes */
+    bool values;
+    struct buffer partitions, last, slice; /* of the part */
+    uint8_t trouble;
+    unsigned waiting;
+    struct range_op {
+        struct replica_op op;
+        struct range_read *read;
+    } ops[];
+};
+
+static void leave_out(struct range_read *read, unsigned partition, enum message_outcome why)
+{
+    read->partitions.data[partition / 8] &= (uint8_t) ~(1U << partition % 8);
+    read->trouble = (uint8_t)why;
+}
+
+/* `index` NULL: it was looked at before. Returns how many partitions are left. */
+static unsigned check_partitions(const struct listing *listing, struct range_read *read,
+                                 const struct sorted_index *index)
+{
+    unsigned count = 0;
+
+    PARTITIONS_FOR_EACH(p, buffer_bytes(&read->partitions))
+    {
+        enum message_outcome outcome = scan_check(listing, p);
+
+        if (outcome == MESSAGE_DONE && index && !index->complete[p])
+            outcome = MESSAGE_UNREADABLE;
+        if (outcome == MESSAGE_DONE)
+            count++;
+        else
+            leave_out(read, p, outcome);
+    }
+    return count;
+}
+
+static void read_free(struct listing *listing, struct range_read *read)
+{
+    TAILQ_REMOVE(&listing->range_reads, read, in_listing);
+    assert(listing->env->peer_bytes >= read->charged);
+    listing->env->peer_bytes -= read->charged;
+    epoch_free(read->epoch);
+    buffer_fini(&read->partitions);
+    buffer_fini(&read->last);
+    buffer_fini(&read->slice);
+    mem_free(read);
+}
+
+/* Partitions may have lost their votes, or moved, while the disk was reading. */
+static void read_end(struct listing *listing, struct range_read *read)
+{
+    struct message reply = {.kind = MESSAGE_SCANNED, .id = read->call};
+    CLEANUP(buffer_fini) struct buffer part = {0};
+
+    assert(read->waiting == 0);
+    (void)check_partitions(listing, read, NULL);
+    range_part_encode(&(struct range_part){buffer_bytes(&read->partitions), read->trouble,
+                                           buffer_bytes(&read->last), buffer_bytes(&read->slice)},
+                      &part);
+    reply.payload = buffer_bytes(&part);
+    peers_send(listing->peers, read->link, &reply, replica_after(listing->replica, false));
+    read_free(listing, read);
+}
+
+/* False: the record cannot be sent. */
+static bool add_record(struct listing *listing, struct range_read *read,
+                       const struct store_record *found)
+{
+    struct slice_record record = {found->key.position, false, found->key.bucket, found->key.key,
+                                  found->object};
+
+    if ((!read->values && !scan_strip_values(listing, &record.object)) ||
+        read->slice.size + record.object.size > SLICE_SIZE_MAX)
+        return false;
+    slice_append(&read->slice, &record);
+    return true;
+}
+
+static void take_record(void *owner, struct replica_op *op, int outcome,
+                        const struct store_record *found)
+{
+    struct range_read *read = CONTAINER_OF(op, struct range_op, op)->read;
+
+    if (found ? !add_record(owner, read, found) : outcome != STORE_E_ABSENT)
+        leave_out(read, op->key.partition, MESSAGE_UNREADABLE);
+    assert(read->waiting > 0);
+    if (--read->waiting == 0)
+        read_end(owner, read);
+}
+
+/* The share of `records_max` that lies in so many partitions, and about three standard deviations
+ * more. So the shortest of the owners' parts rarely ends before the page is full. */
+static unsigned records_wanted(const struct range_query *query, unsigned count, unsigned all)
+{
+    const unsigned expected = (query->records_max * count + all - 1) / all;
+    unsigned deviation = 1;
+
+    while (deviation * deviation < expected)
+        deviation++;
+    return MIN(expected + 3 * deviation, query->records_max);
+}
+
+static void begin_op(struct listing *listing, struct range_read *read, const struct store_key *key)
+{
+    struct range_op *op = &read->ops[read->waiting++];
+
+    *op = (struct range_op){{.run = take_record, .owner = listing}, read};
+    op->op.key = (struct store_key){.partition = key->partition,
+                                    .position = key->position,
+                                    .fingerprint = key->fingerprint,
+                                    .nameless = true};
+    replica_begin(listing->replica, &op->op);
+}
+
+static struct names_cursor first_place(const struct names *names, const struct range_query *query)
+{
+    if (!query->reverse)
+        return names_seek(names, query->low);
+    return query->high.size > 0 ? names_seek(names, query->high) : names_end(names);
+}
+
+/* Begins the reads, which end in a later step, and sets the end of the part. */
+static void begin_ops(struct listing *listing, struct range_read *read, struct sorted_index *index,
+                      const struct range_query *query)
+{
+    struct replica *replica = listing->replica;
+    const unsigned count = check_partitions(listing, read, index);
+    const unsigned all = listing->env->config.partitions;
+    const unsigned wanted = records_wanted(query, count, all);
+    const uint64_t bytes_max = MIN(2 * (uint64_t)count, (uint64_t)all) * SLICE_BYTES / all;
+    struct names_cursor cursor = first_place(&index->names, query);
+    uint64_t bytes = 0;
+    struct bytes name;
+
+    for (unsigned visited = 0;
+         count > 0 && names_step(&index->names, &cursor, query->reverse, &name) &&
+         range_has(query, name);
+         visited++) {
+        struct store_key key = sorted_key(replica, index, name);
+        const bool asked = partitions_have(buffer_bytes(&read->partitions), key.partition);
+        uint64_t size = 0;
+
+        if (asked) {
+            store_expect(replica->store, &key);
+            size = store_size(replica->store, &key);
+        }
+        if (visited == KEYS_VISITED_MAX ||
+            (asked && read->waiting > 0 && (read->waiting == wanted || bytes + size > bytes_max)))
+            return;
+        buffer_clear(&read->last);
+        buffer_append(&read->last, name.data, name.size);
+        if (size > 0)
+            begin_op(listing, read, &key);
+        else if (asked)
+            cursor = sorted_forget(replica, index, buffer_bytes(&read->last));
+        bytes += size;
+        read->charged += size;
+    }
+    buffer_clear(&read->last);
+}
+
+static enum message_outcome check_question(const struct listing *listing,
+                                           const struct message *message,
+                                           struct range_query *ret_query)
+{
+    const struct env *env = listing->env;
+
+    if (env->peer_bytes > env->config.inflight_bytes_max / 4)
+        return MESSAGE_OVERLOADED; /* puts and gets come first */
+    if (env->phase != NODE_SERVING || !range_query_decode(message->payload, ret_query) ||
+        ret_query->partitions.size != env->config.partitions / 8)
+        return MESSAGE_NOT_READY;
+    if (listing->replica->disk_failed)
+        return MESSAGE_DISK_FAILED;
+    return cluster_epoch_for(listing->cluster, message) ? MESSAGE_DONE : MESSAGE_STALE;
+}
+
+/* The payload says how far the index is built, or how much memory it needs. */
+static void send_without_index(struct listing *listing, uint64_t link, struct message reply,
+                               const struct sorted_index *index)
+{
+    const bool builds = index->state == SORTED_BUILDING;
+    uint8_t number[sizeof(uint64_t)];
+
+    bytes_store64(number, builds ? sorted_percent(index) : index->needed_bytes);
+    reply.outcome = builds ? MESSAGE_ABSENT : MESSAGE_MEMORY_FULL;
+    reply.payload = bytes_of(number, sizeof(number));
+    peers_send(listing->peers, link, &reply, (struct after){0});
+}
+
+void range_read_begin(struct listing *listing, uint64_t link, const struct message *message)
+{
+    struct message reply = {.kind = MESSAGE_SCANNED, .id = message->id};
+    struct range_query query = {0};
+    struct sorted_index *index;
+    struct range_read *read;
+    size_t size;
+
+    reply.outcome = check_question(listing, message, &query);
+    if (reply.outcome != MESSAGE_DONE) {
+        peers_send(listing->peers, link, &reply, (struct after){0});
+        return;
+    }
+    index = sorted_use(listing->replica, query.bucket);
+    if (index->state != SORTED_READY) {
+        send_without_index(listing, link, reply, index);
+        return;
+    }
+    size = sizeof(*read) + query.records_max * sizeof(struct range_op);
+    read = mem_alloc(size);
+    *read = (struct range_read){.epoch = epoch_ref(listing->cluster->epoch),
+                                .link = link,
+                                .call = message->id,
+                                .begun_ms = listing->env->now_ms,
+                                .charged = size,
+                                .values = query.values};
+    TAILQ_INSERT_TAIL(&listing->range_reads, read, in_listing);
+    buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
+    buffer_append_u64(&read->slice, UINT64_MAX);
+    begin_ops(listing, read, index, &query);
+    listing->env->peer_bytes += read->charged;
+    if (read->waiting == 0)
+        read_end(listing, read);
+}
+
+bool range_reads_are_slow(const struct listing *listing)
+{
+    const struct range_read *oldest = TAILQ_FIRST(&listing->range_reads);
+
+    return oldest && listing->env->now_ms >= oldest->begun_ms + HEDGE_MS;
+}
+
+void range_reads_fini(struct listing *listing)
+{
+    for (struct range_read *read = TAILQ_FIRST(&listing->range_reads), *next; read; read = next) {
+        next = TAILQ_NEXT(read, in_listing);
+        read_free(listing, read);
+    }
+}

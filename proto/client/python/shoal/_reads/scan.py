@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Takes a scan from page to page, for the blocking and the asyncio client."""
+from .._errors import error_of
+from .._options import Options, to_bytes
+from .._request import Request
+from .._types import Data, Entry
+
+_PAGE_MAX = 1000
+_FIRST_PAGE_MAX = 100  # without a limit, the caller may stop after a few keys
+
+
+class Scan:
+    def __init__(self, bucket: Data, prefix: Data, after: Data | None, before: Data | None, reverse: bool,
+                 limit: int | None, values: bool) -> None:
+        if limit is not None and not isinstance(limit, int):
+            raise TypeError(f'limit must be int, not {type(limit).__name__}')
+        if limit is not None and limit < 0:
+            raise error_of('bad_request', f'limit is {limit}; it must not be negative')
+        self._bucket = to_bytes('bucket', bucket, 1, 255)
+        self._left = limit
+        self._page_max = _FIRST_PAGE_MAX if limit is None else _PAGE_MAX
+        self._options: Options = {'reverse': bool(reverse), 'return_body': bool(values)}
+        for name, key in ('prefix', prefix), ('after', after), ('before', before):
+            if key is not None:
+                self._options[name] = to_bytes(name, key, 0, 1024)
+        self.done = limit == 0
+
+    def next_page(self, request: Request) -> Request:
+        limit = min(self._left or _PAGE_MAX, self._page_max)
+        return request.scan(self._bucket, {**self._options, 'limit': limit})
+
+    def take(self, page: tuple[list[Entry], bytes | None]) -> list[Entry]:
+        entries, self._options['cursor'] = page
+        self._page_max = _PAGE_MAX
+        if self._left is not None:
+            self._left = max(self._left - len(entries), 0)
+        self.done = self._options['cursor'] is None or self._left == 0
+        return entries

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The payloads of a scan between nodes: a query, and behind it an owner's part. A part that fits
+ * its query merges into keys that are in the range, and in order. */
+#include "node/listing/merge.h"
+
+#include <stdlib.h>
+
+static void must(bool holds)
+{
+    if (!holds)
+        abort();
+}
+
+static void check_merged(const struct range_query *query, struct bytes merged)
+{
+    struct bytes former = {0};
+    struct slice_record record;
+    struct range_part part;
+
+    must(range_part_decode(merged, &part));
+    for (struct reader reader = slice_records(part.slice); slice_next(&reader, &record);) {
+        const int order = bytes_compare(former, record.key);
+
+        must(range_has(query, record.key));
+        must(former.size == 0 || (query->reverse ? order > 0 : order < 0));
+        former = record.key;
+    }
+}
+
+/* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+    struct slice_record oversized;
+    struct range_query query;
+    struct range_part part;
+
+    if (!range_query_decode(bytes_of(data, size), &query))
+        return 0;
+    range_query_encode(&query, &encoded);
+    must(encoded.size <= size);
+    if (range_part_decode(bytes_of(data + encoded.size, size - encoded.size), &part) &&
+        merge_part_fits(&query, &part) &&
+        merge_parts((struct merge_parts){&part, 1, LAYOUT_PARTITIONS_MIN, query.reverse}, &encoded,
+                    &oversized))
+        check_merged(&query, buffer_bytes(&encoded));
+    return 0;
+}

@@ -1,0 +1,346 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `scan` among whole nodes, and their sorted indexes. */
+#include "node/machine.h"
+#include "node/replica/private.h"
+#include "proto/msgpack/tree.h"
+#include "tests/unit/support/node_fixture.h"
+
+static const char *await(struct fixture *f, uint32_t request)
+{
+    for (unsigned ms = 0; ms <= TIMEOUT_MS_DEFAULT && !node_rig_code(&f->rig, request); ms++)
+        node_rig_run(&f->rig, 1);
+    return code(f, request);
+}
+
+/* Each letter is a key. `value` NULL: deletes them. */
+static void write_keys(struct fixture *f, unsigned machine, const char *letters, const char *value)
+{
+    for (; *letters; letters++) {
+        const char key[] = {*letters, 0};
+        const uint32_t request = value
+                                     ? node_rig_put(&f->rig, machine, key, text(value), &f->options)
+                                     : node_rig_delete(&f->rig, machine, key, &f->options);
+
+        assert_string_equal(await(f, request), "");
+    }
+}
+
+static struct fixture *filled(void **state, unsigned nodes)
+{
+    form_without_exchange(*state, nodes, 3);
+    write_keys(*state, 0, "hcfadgbe", "v");
+    return *state;
+}
+
+/* The keys of all pages, one behind the other; or the code of an error. */
+static const char *scan_with(struct fixture *f, unsigned machine, struct rpc_options options)
+{
+    static char keys[256];
+    size_t size = 0;
+
+    options.set |= RPC_OPTION_CURSOR | RPC_OPTION_LIMIT | RPC_OPTION_REVERSE;
+    options.limit = options.limit ? options.limit : 3;
+    for (bool more = true; more;) {
+        const uint32_t request = node_rig_ask(&f->rig, machine, RPC_SCAN, &options);
+        CLEANUP(unpacked_fini) struct unpacked page = {0};
+        const msgpack_object *entries;
+        struct rpc_response response;
+        struct bytes key;
+
+        if (await(f, request)[0])
+            return code(f, request);
+        assert_false(rpc_response_decode(buffer_bytes(&f->rig.answers[request].bytes), &response));
+        assert_true(unpack_part(&page, response.result));
+        entries = unpack_find(&page.root, "entries");
+        assert_in_range(entries->via.array.size, 0, options.limit);
+        for (unsigned i = 0; i < entries->via.array.size; i++) {
+            assert_true(unpack_bytes(unpack_find(&entries->via.array.ptr[i], "key"), &key));
+            assert_in_range(size + key.size, 0, sizeof(keys) - 1);
+            memcpy(keys + size, key.data, key.size);
+            size += key.size;
+        }
+        more = unpack_bytes(unpack_find(&page.root, "cursor"), &options.cursor);
+    }
+    keys[size] = 0;
+    return keys;
+}
+
+static const char *scan(struct fixture *f, unsigned machine)
+{
+    return scan_with(f, machine, (struct rpc_options){0});
+}
+
+static void assert_scan_fails(struct fixture *f, const char *error, const char *words)
+{
+    const struct buffer *answer;
+
+    assert_string_equal(scan(f, 0), error);
+    answer = &f->rig.answers[f->rig.requests].bytes;
+    assert_non_null(memmem(answer->data, answer->size, words, strlen(words)));
+}
+
+static void kill_node(struct fixture *f, unsigned machine)
+{
+    node_rig_kill(&f->rig, machine);
+    node_rig_run(&f->rig, 100);
+}
+
+static void start_node(struct fixture *f, unsigned machine)
+{
+    node_rig_start(&f->rig, machine);
+    node_rig_run(&f->rig, 3000);
+}
+
+static struct replica *replica_of(struct fixture *f, unsigned machine)
+{
+    return &f->rig.machines[machine].node->replica;
+}
+
+static void test_bounds_and_order(void **state)
+{
+    static const struct {
+        const char *prefix, *after, *before, *forward, *backward;
+    } cases[] = {{"", "", "", "abcdefgh\xff",
+                  "\xff"
+                  "hgfedcba"},
+                 {"", "b", "g", "cdef", "fedc"},
+                 {"", "bb", "ff", "cdef", "fedc"},
+                 {"c", "", "", "c", "c"},
+                 {"c", "c", "", "", ""},
+                 {"c", "a", "h", "c", "c"},
+                 {"\xff", "", "", "\xff", "\xff"},
+                 {"", "g", "b", "", ""}};
+    struct fixture *f = filled(state, 4);
+
+    write_keys(f, 0, "\xff", "v");
+    for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct rpc_options options = {.set =
+                                          RPC_OPTION_PREFIX | RPC_OPTION_AFTER | RPC_OPTION_BEFORE,
+                                      .prefix = text(cases[i].prefix),
+                                      .after = text(cases[i].after),
+                                      .before = text(cases[i].before)};
+
+        assert_string_equal(scan_with(f, i % 4, options), cases[i].forward);
+        options.reverse = true;
+        assert_string_equal(scan_with(f, i % 4, options), cases[i].backward);
+    }
+}
+
+static void test_the_index_follows_writes(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    assert_int_equal(replica_of(f, 0)->sorted.bytes, 0);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    write_keys(f, 1, "zA", "v");
+    write_keys(f, 2, "bcdef", NULL);
+    assert_string_equal(scan(f, 0), "Aaghz");
+}
+
+/* The owners' parts end at different keys, because each lacks what the other has. */
+static void test_a_stale_owner_neither_hides_nor_revives_keys(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    kill_node(f, 2);
+    write_keys(f, 0, "123456", "v");
+    write_keys(f, 0, "ace", NULL);
+    start_node(f, 2);
+    assert_string_equal(scan(f, 2), "123456bdfgh");
+    assert_string_equal(scan_with(f, 2, (struct rpc_options){.reverse = true}), "hgfdb654321");
+    write_keys(f, 0, "2345", NULL);
+    assert_string_equal(scan(f, 2), "16bdfgh");
+}
+
+static void test_an_owner_without_a_vote_does_not_count(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    kill_node(f, 1);
+    disk_wipe(&f->rig.machines[1].disk);
+    f->rig.machines[1].wipes++;
+    start_node(f, 1);
+    assert_string_equal(scan(f, 1), "abcdefgh");
+    kill_node(f, 2);
+    assert_scan_fails(f, "unavailable", "is catching up");
+}
+
+static void test_a_damaged_record_is_not_taken_for_absent(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    write_keys(f, 0, "x", "the victim");
+    node_rig_run(&f->rig, 1000);
+    damage(f, 0, "the victim");
+    assert_string_equal(scan(f, 0), "abcdefghx");
+    kill_node(f, 2);
+    assert_scan_fails(f, "unavailable", "cannot read a record");
+}
+
+static void test_a_marker_without_a_name_takes_the_vote_until_it_is_gone(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    struct tree_item marker;
+    uint64_t position = 0;
+
+    kill_node(f, 2);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_int_equal(replica_mark(replica_of(f, 0), &(struct store_key){.position = 12345}), 0);
+    assert_scan_fails(f, "unavailable", "cannot read a record");
+    node_rig_run(&f->rig, 1000);
+    assert_scan_fails(f, "unavailable", "cannot read a record");
+    assert_true(store_next_damaged(replica_of(f, 0)->store, &position, UINT32_MAX, false, &marker));
+    assert_int_equal(replica_erase(replica_of(f, 0), &marker, 1), 0);
+    node_rig_run(&f->rig, 3000);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+}
+
+static void test_slow_disks_cost_one_hedge_or_a_timeout(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    uint64_t begun_ms;
+
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    node_rig_run(&f->rig, 1000);
+    begun_ms = f->rig.now_ms;
+    f->rig.machines[0].reads_stall = true;
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_in_range(f->rig.now_ms - begun_ms, 100, 199);
+    f->rig.machines[1].reads_stall = true;
+    assert_scan_fails(f, "timeout", "has not answered");
+}
+
+static void test_a_scan_waits_for_the_build_and_says_so(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    node_rig_run(&f->rig, 1000);
+    f->rig.machines[0].reads_stall = f->rig.machines[1].reads_stall = true;
+    assert_scan_fails(f, "not_ready", "is building the bucket's sorted index");
+    f->rig.machines[1].reads_stall = false;
+    node_rig_release(&f->rig);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+}
+
+static void test_older_members_are_not_asked(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    peer_of(&f->rig.machines[0].node->peers, node_rig_id(1))->features = 0;
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    kill_node(f, 2);
+    assert_scan_fails(f, "unavailable", "upgrade it");
+}
+
+static void test_a_restarted_node_builds_the_index_unasked_and_drops_it_after_a_day(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    struct sorted_indexes *sorted;
+
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    node_rig_run(&f->rig, 1000);
+    kill_node(f, 0);
+    start_node(f, 0);
+    sorted = &replica_of(f, 0)->sorted;
+    assert_int_equal(sorted->count, 1);
+    assert_int_equal(sorted->at[0]->state, SORTED_READY);
+    assert_int_equal(sorted->at[0]->names.count, 8);
+    sorted->at[0]->used_wall_ms = node_rig_wall_ms(&f->rig) - 24 * UINT64_C(3600000) + 2000;
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(sorted->count, 1);
+    node_rig_run(&f->rig, 2000);
+    assert_int_equal(sorted->count + sorted->bytes, 0);
+}
+
+static void test_purged_keys_leave_the_index_without_a_scan(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    struct replica *replica = replica_of(f, 0);
+    struct tree_item items[6];
+
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_int_equal(store_tree_source(replica->store)
+                         .items(replica->store, (struct tree_range){0}, items, ARRAY_SIZE(items)),
+                     ARRAY_SIZE(items));
+    assert_int_equal(replica_erase(replica, items, ARRAY_SIZE(items)), 0);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(replica->sorted.at[0]->names.count, 2);
+}
+
+/* Of a small `memory_max`, keys may take two fifths. */
+static void leave_room_for_indexes(struct fixture *f, unsigned machine, uint64_t bytes)
+{
+    struct replica *replica = replica_of(f, machine);
+
+    replica->env->config.memory_max = (store_key_memory(replica->store) + bytes) * 16 / 15 * 5 / 2;
+    node_rig_run(&f->rig, 500);
+}
+
+static void test_an_index_gives_way_to_keys_and_the_error_has_its_size(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    kill_node(f, 2);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_true(replica_key_memory(replica_of(f, 1)) >
+                store_key_memory(replica_of(f, 1)->store) + 4000);
+    leave_room_for_indexes(f, 1, 2000);
+    assert_scan_fails(f, "memory_full", "for a sorted index of 5 KiB");
+    write_keys(f, 1, "z", "v");
+    leave_room_for_indexes(f, 1, 20000);
+    assert_string_equal(scan(f, 0), "abcdefghz");
+}
+
+static void test_scans_are_whole_while_owners_change(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer weights = {0};
+    struct fixture *f = *state;
+    struct store_status left = {.keys = 1};
+
+    form(f, 4, 3);
+    write_keys(f, 0, "abcdefghijklmnop", "v");
+    write_keys(f, 0, "acegikmo", NULL);
+    pack_map(&weights, 1);
+    pack_str(&weights, f->rig.machines[3].node->env.config.name);
+    pack_uint(&weights, 0);
+    (void)node_rig_command(&f->rig, 0, RPC_WEIGHT, buffer_bytes(&weights), NULL);
+    for (unsigned turn = 0; left.keys > 0; turn++) {
+        assert_string_equal(scan_with(f, turn % 4, (struct rpc_options){.limit = 9}), "bdfhjlnp");
+        node_rig_run(&f->rig, 20);
+        store_status(replica_of(f, 3)->store, &left);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_bounds_and_order, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_the_index_follows_writes, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_stale_owner_neither_hides_nor_revives_keys, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_an_owner_without_a_vote_does_not_count, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_damaged_record_is_not_taken_for_absent, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(
+            test_a_marker_without_a_name_takes_the_vote_until_it_is_gone, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_slow_disks_cost_one_hedge_or_a_timeout, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_scan_waits_for_the_build_and_says_so, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_older_members_are_not_asked, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_a_restarted_node_builds_the_index_unasked_and_drops_it_after_a_day, setup,
+            teardown),
+        cmocka_unit_test_setup_teardown(test_purged_keys_leave_the_index_without_a_scan, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_an_index_gives_way_to_keys_and_the_error_has_its_size,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_scans_are_whole_while_owners_change, setup, teardown),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

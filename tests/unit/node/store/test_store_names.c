@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The sorted set of keys, against an array of flags. */
+#include "node/store/index/names.h"
+#include "proto/base/prng.h"
+#include "proto/model/object.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { KEYS = 5000 };
+
+/* Keys ascend with their numbers. Every 50th has the greatest size. */
+static struct bytes key_of(unsigned number, uint8_t room[static KEY_SIZE_MAX])
+{
+    const size_t size = number % 50 == 0 ? KEY_SIZE_MAX : 8 + number % 9;
+
+    memset(room, 'x', size);
+    bytes_store_big64(room, number);
+    return bytes_of(room, size);
+}
+
+static void assert_steps(const struct names *names, const bool *has, unsigned from, bool reverse)
+{
+    uint8_t room[KEY_SIZE_MAX];
+    struct names_cursor cursor =
+        from == KEYS ? names_end(names) : names_seek(names, key_of(from, room));
+    struct bytes key;
+
+    for (unsigned i = from - reverse; i < KEYS; i += reverse ? -1U : 1U) {
+        if (has[i]) {
+            assert_true(names_step(names, &cursor, reverse, &key));
+            assert_true(bytes_equal(key, key_of(i, room)));
+        }
+    }
+    assert_false(names_step(names, &cursor, reverse, &key));
+}
+
+static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state)
+{
+    static const uint32_t adds_per_million[] = {1000000, 800000, 500000, 50000, 0, 0, 700000};
+    struct prng prng = {.state = 1};
+    struct names names = {0};
+    bool has[KEYS] = {0};
+    uint8_t room[KEY_SIZE_MAX];
+    uint64_t bytes = 0;
+
+    (void)state;
+    for (unsigned round = 0; round < ARRAY_SIZE(adds_per_million); round++) {
+        for (unsigned i = 0; i < 2 * KEYS; i++) {
+            const unsigned number = (unsigned)prng_below(&prng, KEYS);
+            const struct bytes key = key_of(number, room);
+
+            bytes -= has[number] * (key.size + 4);
+            has[number] = prng_chance(&prng, adds_per_million[round]);
+            bytes += has[number] * (key.size + 4);
+            (has[number] ? names_add : names_remove)(&names, key);
+        }
+        assert_steps(&names, has, 0, false);
+        assert_steps(&names, has, KEYS, true);
+        assert_steps(&names, has, (unsigned)prng_below(&prng, KEYS), false);
+        assert_steps(&names, has, (unsigned)prng_below(&prng, KEYS), true);
+        assert_in_range(names_memory(&names), bytes, 3 * bytes + 8192);
+    }
+    names_fini(&names);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_keys_stay_in_order_while_the_set_grows_and_shrinks),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
