@@ -5,7 +5,7 @@
 
 /* Values that are shown: of this key, once each, none that surely was not put, none that another
  * one's writer had seen. */
-static bool check_shown(struct checker *checker, const struct op *op)
+bool checker_shown(struct checker *checker, const struct op *op)
 {
     const struct ledger *ledger = &checker->ledger;
 
@@ -210,7 +210,7 @@ static void check_success(struct checker *checker, struct op *op)
     struct op own = *op;
 
     checker->answers_checked++;
-    if (!check_shown(checker, op))
+    if (!checker_shown(checker, op))
         return;
     if (op->kind == OP_GET)
         check_read(checker, op);
@@ -231,7 +231,7 @@ void checker_answered(struct checker *checker, unsigned index)
 {
     struct op *op = &checker->ledger.ops[index];
 
-    if (op->state == OP_DONE)
+    if (op->state == OP_DONE && !op->scans)
         check_success(checker, op);
     ledger_end(&checker->ledger, index);
 }

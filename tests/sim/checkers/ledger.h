@@ -52,6 +52,7 @@ struct op {
     struct request_id id;
     bool blind; /* replaces what it finds: overwrite, lww, a delete without context */
     bool lww, notfound_ok, head;
+    bool scans;     /* a get that stands for a scan of its key's bucket (scans.h) */
     bool expires;   /* a put with ttl_ms */
     bool pinned;    /* its client fixes what it replaces before the first attempt */
     bool forwarded; /* perhaps: then a node may have made more attempts */

@@ -10,6 +10,9 @@ static inline unsigned checker_ever_owners(const struct checker *checker, unsign
     return checker->owners[key] | checker->other_owners[key];
 }
 
+/* False: the values that the read shows break a promise. */
+bool checker_shown(struct checker *checker, const struct op *op);
+
 /* Whether the clock covers this write, or what replaced it. */
 bool checker_covers_write(const struct checker *checker, const struct version_vector *clock,
                           const struct op *write);

@@ -4,6 +4,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/lib/reply.h"
 #include "proto/model/context_token.h"
+#include "tests/sim/checkers/scans.h"
 
 #include <stdio.h>
 
@@ -217,11 +218,13 @@ static void describe(const struct workload *workload, const struct workload_orde
     const struct rpc_options *options = &order->request.options;
     const unsigned copies = workload->checker->n_max - workload->checker->copies_lacking;
     const unsigned n = options->n > 0 ? MIN((unsigned)options->n, copies) : copies;
-    enum rpc_method method = order->request.method;
+    const bool scans = order->request.method == RPC_SCAN;
+    enum rpc_method method = scans ? RPC_GET : order->request.method;
 
     *op = (struct op){.client = order->client,
                       .key = order->key,
                       .begin_us = workload->heap->now_us,
+                      .scans = scans,
                       .head = options->head,
                       .notfound_ok = options->notfound_ok};
     op->kind = method == RPC_GET ? OP_GET : method == RPC_PUT ? OP_PUT : OP_DELETE;
@@ -375,6 +378,11 @@ static void take_reply(struct workload *workload, struct workload_client *client
     workload->slowest_us = MAX(workload->slowest_us, workload->heap->now_us - client->sent_us);
     if (reply->failed) {
         on_failure(workload, client, reply);
+        return;
+    }
+    if (op->scans) {
+        checker_scanned(workload->checker, op, &client->request, reply);
+        finish(workload, client, OP_DONE);
         return;
     }
     op->owners = reply->counts.owners;

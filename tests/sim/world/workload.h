@@ -35,6 +35,7 @@ struct workload_style {
     uint32_t timeout_ms_max;
     unsigned library_clients;   /* the last ones share one handle of libshoal */
     uint32_t ttl_per_million;   /* of puts to loose keys */
+    uint32_t scan_per_million;  /* of the gets of clients with their own connection */
     uint32_t mixed_per_million; /* requests with last-write-wins to loose keys */
     bool batches;               /* most requests are keys of get_many, put_many and delete_many */
 };

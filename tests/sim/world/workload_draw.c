@@ -118,6 +118,29 @@ static void forget_write_options(struct workload_order *order)
     order->retries = false;
 }
 
+/* Turns a get into a scan of its bucket. */
+static void draw_scan(struct prng *prng, struct workload_order *order)
+{
+    static const char *const bounds[] = {"", "", "", "", "a", "b", "c", "cc", "e"};
+    static const int32_t quorums[] = {RPC_QUORUM_ONE, RPC_QUORUM_MAJORITY, RPC_QUORUM_MAJORITY,
+                                      RPC_QUORUM_MAJORITY, RPC_QUORUM_ALL};
+    struct rpc_options *options = &order->request.options;
+
+    order->request.method = RPC_SCAN;
+    order->context = NULL;
+    rpc_options_default(options);
+    options->set = RPC_OPTION_R | RPC_OPTION_PREFIX | RPC_OPTION_AFTER | RPC_OPTION_BEFORE |
+                   RPC_OPTION_REVERSE | RPC_OPTION_LIMIT | RPC_OPTION_RETURN_BODY;
+    options->r = quorums[prng_below(prng, ARRAY_SIZE(quorums))];
+    options->prefix =
+        prng_chance(prng, 100000) ? ledger_key_bytes(order->key) : bytes_of_string("");
+    options->after = bytes_of_string(bounds[prng_below(prng, ARRAY_SIZE(bounds) - 2)]);
+    options->before = bytes_of_string(bounds[prng_below(prng, ARRAY_SIZE(bounds))]);
+    options->reverse = prng_chance(prng, 500000);
+    options->limit = 1 + (uint32_t)prng_below(prng, 6);
+    options->return_body = prng_chance(prng, 800000);
+}
+
 void workload_draw(struct workload *workload, struct workload_client *client,
                    struct workload_order *ret_order)
 {
@@ -153,6 +176,9 @@ void workload_draw(struct workload *workload, struct workload_client *client,
     if (prng_chance(prng, workload->style.odd_per_million))
         draw_counts(workload, options, ret_order->request.method == RPC_GET);
     limit_counts(options, options->n > 0 ? options->n : (int32_t)workload->checker->n_max);
+    if (ret_order->request.method == RPC_GET && !client->shares &&
+        workload->style.scan_per_million && prng_chance(prng, workload->style.scan_per_million))
+        draw_scan(prng, ret_order);
     options->timeout_ms = timeouts_ms[prng_below(prng, ARRAY_SIZE(timeouts_ms))];
     options->timeout_ms = MIN(options->timeout_ms, workload->style.timeout_ms_max);
     options->set |= RPC_OPTION_TIMEOUT_MS;
