@@ -228,6 +228,16 @@ static void lose_all_power(struct faults *faults)
     }
 }
 
+/* If all owners of a key go back to old backups together, its purged values may return. */
+static bool restore_may_hit_last_copy(const struct driver *driver)
+{
+    unsigned harmed = 0;
+
+    for (unsigned i = 0; i < driver->nodes; i++)
+        harmed += !driver_running(driver, i) && driver->machines[i].store_harmed;
+    return harmed > 0 && harmed + 1 >= driver->config.n_max;
+}
+
 static void hurt_process(struct faults *faults, uint32_t fault, unsigned index)
 {
     struct driver *driver = faults->driver;
@@ -390,7 +400,7 @@ static void relent(struct faults *faults, uint32_t fault, unsigned index)
         network_set_all(faults->driver->network, &network_lan);
     else if (fault == FAULT_JUMP)
         faults->driver->machines[index].skew_ms = 0;
-    else if (fault == FAULT_RESTORE)
+    else if (fault == FAULT_RESTORE && !restore_may_hit_last_copy(faults->driver))
         hurt_process(faults, fault, index);
     else if (fault & (FAULT_SLOW_DISK | FAULT_BAD_DISK | FAULT_REPLACE))
         faults->driver->machines[index].knobs = healthy;
