@@ -12,6 +12,7 @@ endif
 # Real processes on loopback: Python programs that start nodes.
 cluster_tests = {
   'refusals': 'what does not fit is refused in clear words', # the longest
+  'region_cut': 'regions are cut off, added and removed',
   'admin': 'the admin port tells what is',
   'alerts': 'each alert fires when it should',
   'auth': 'clients do what their tokens allow',

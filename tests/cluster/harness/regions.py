@@ -42,7 +42,7 @@ class Wan:
                                 advertise_node=f'127.0.0.1:{port}', **settings)
 
     def form(self, *names: str, **settings: Any) -> list[list[Node]]:
-        """Starts regions of three nodes, called eu1 and so on, and waits until all have links."""
+        """Starts regions of three nodes, called eu1 and so on, and waits until all vote."""
         regions = [[self.add(name, f'{name}{number}', **settings) for number in (1, 2, 3)] for name in names]
         nodes = [node for region in regions for node in region]
         for node in nodes:
@@ -50,6 +50,8 @@ class Wan:
                                  seed=[region[0].settings['advertise_node'] for region in regions])
             node.start()
         wait_whole(nodes)
+        wait_until('all vote', lambda: not any(status['catching_up'] or status['register_partitions_waiting']
+                                               for status in map(Node.status, nodes)))
         return regions
 
 
@@ -71,3 +73,7 @@ def delaying(cluster: Cluster, delay_ms: int) -> Iterator[Wan]:
 
 def routed_around(node: Node) -> set[str]:
     return {member['name'] for member in node.status()['members'] if member['routed_around']}
+
+
+def lag_ms(node: Node) -> dict[str, int]:
+    return {region['name']: region['lag_ms'] for region in node.status()['regions']}
