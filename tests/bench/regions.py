@@ -1,0 +1,181 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""What three regions cost, behind the delaying relay: run by `tests/bench/run regions`.
+
+Traffic within a region passes the relay too, without a delay. So does that of the single region in
+the first row. Prints each figure beside its bounds. Exits with 1 if one misses the required bound."""
+import argparse
+import contextlib
+import itertools
+import signal
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+
+from steady_load import Load  # first, because it adds the folder of the harness to the path
+from harness.changes import repeating
+from harness.cluster import Cluster, Node, wait_until, wait_whole
+from harness.regions import Wan, delaying, lag_ms, routed_around
+from repair import PATIENCE_S, figure
+
+ROUND_TRIP_S = 0.15
+KEY_SIZE, VALUE_SIZE = 16, 1000  # `shoal bench` makes keys of that size
+LIGHT_LOAD = '--bucket light --keys 1000 --rate 500'
+
+
+@contextlib.contextmanager
+def formed(*names: str) -> Iterator[tuple[Wan, list[list[Node]]]]:
+    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
+        cluster = Cluster(directory)
+        with delaying(cluster, round(ROUND_TRIP_S * 500)) as wan:
+            try:
+                yield wan, wan.form(*names)
+            finally:
+                faults = cluster.end()
+        assert not faults, faults
+
+
+class Bench:
+    """Each row starts and ends with all regions connected, and none lagging."""
+
+    def __init__(self, wan: Wan, regions: list[list[Node]], arguments: argparse.Namespace) -> None:
+        self.wan, self.arguments, self.nodes = wan, arguments, wan.cluster.nodes
+        self.eu, self.us, self.ap = (region[0] for region in regions)
+        self.buckets = (f'b{number}' for number in itertools.count(100))
+
+    def wait_lag_below(self, ms: int) -> None:
+        def caught_up() -> bool:
+            time.sleep(0.1)  # a status costs the nodes some time
+            return all(max(lag_ms(node).values()) < ms for node in self.nodes)
+        wait_until(f'every lag is below {ms} ms', caught_up, PATIENCE_S)
+
+    def settle(self) -> None:
+        wait_whole(self.nodes)
+        self.wait_lag_below(1)
+
+    def insert(self, load: Load, count: int) -> None:
+        result = load.run(f'--mode insert --bucket {next(self.buckets)} --keys {count} --requests {count}')
+        assert not result['errors'], result
+
+    def writer(self, node: Node) -> contextlib.closing[Load]:
+        return contextlib.closing(Load(node, f'--value-size {VALUE_SIZE} --rate {self.arguments.rate}'))
+
+    def row_local(self) -> Iterator[bool]:
+        def compare(name: str) -> bool:
+            pairs = [[load.run('--seconds 1')['p50_us'] for load in (many, one)]
+                     for _ in range(self.arguments.pairs)]
+            assert not many.errors.keys() - {'not_found'}, many.errors
+            return figure(name, statistics.median(a / b for a, b in pairs), 'times', 1.3, 1.1,
+                          f'{statistics.median(b for _, b in pairs):.0f} us alone')
+
+        with formed('eu') as (_, (alone,)), contextlib.closing(Load(alone[0], LIGHT_LOAD)) as one, \
+                contextlib.closing(Load(self.eu, LIGHT_LOAD)) as many:
+            for load in one, many:
+                load.run('--mode insert --requests 1000')
+            yield compare('p50 of local_quorum over one region alone')
+            self.wan.tell('cut', 'eu')
+            yield compare('the same during a cut')
+            self.wan.tell('heal')
+
+    def row_each(self) -> Iterator[bool]:
+        def put_s(number: int) -> float:
+            begun = time.monotonic()
+            self.eu.call('put', 'each', str(number), bytes(VALUE_SIZE), {'w': 'each_quorum'})
+            return time.monotonic() - begun
+
+        yield figure('p50 of an each_quorum put, in round trips',
+                     statistics.median(map(put_s, range(30))) / ROUND_TRIP_S, '', 1.2, 1.05)
+
+    def row_visible(self) -> Iterator[bool]:
+        def visible_s(number: int) -> float:
+            begun = time.monotonic()
+            self.eu.call('put', 'visible', str(number), bytes(VALUE_SIZE))
+            for node in self.us, self.ap:
+                while not node.call('get', 'visible', str(number))['values']:
+                    assert time.monotonic() - begun < PATIENCE_S
+                    time.sleep(0.002)
+            return time.monotonic() - begun
+
+        with contextlib.closing(Load(self.eu, LIGHT_LOAD)) as load, load.running('--seconds 1'):
+            times = [visible_s(number) for number in range(200)]
+        yield figure('p99 until a write is readable everywhere',
+                     statistics.quantiles(times, n=100, method='inclusive')[-1], 's', 1, 0.15)
+
+    def row_bytes(self) -> Iterator[bool]:
+        """In both directions, with gossip and at least one comparison of all partitions."""
+        def crossed() -> int:
+            return self.wan.bytes_between('eu', 'us') + self.wan.bytes_between('us', 'eu')
+
+        before, count = crossed(), self.arguments.rate * self.arguments.write_seconds
+        with self.writer(self.eu) as load:
+            self.insert(load, count)
+        self.settle()
+        yield figure('bytes between two regions over bytes written',
+                     (crossed() - before) / (count * (KEY_SIZE + VALUE_SIZE)), 'times', 1.4, 1.15)
+
+    def row_converge(self) -> Iterator[bool]:
+        """Both sides write all the time. The cut is over when no lag is above a second."""
+        before, batch = max(node.status()['keys'] for node in self.nodes), self.arguments.rate // 2
+        with self.writer(self.eu) as one, self.writer(self.ap) as other:
+            with repeating(lambda: self.insert(one, batch), lambda: self.insert(other, batch), pace_s=0):
+                self.wan.tell('cut', 'ap')
+                time.sleep(self.arguments.cut_seconds)
+                assert len(routed_around(self.ap)) == 6
+                self.wan.tell('heal')
+                healed = time.monotonic()
+                self.wait_lag_below(1000)
+                took_s = time.monotonic() - healed
+        wait_until('every node has every key, as the lag said', lambda: all(
+            node.status()['keys'] == before + one.requests + other.requests for node in self.nodes), 5)
+        yield figure('time to converge over the length of the cut', took_s / self.arguments.cut_seconds,
+                     'times', 1.0, 0.3, f'{took_s:.1f} s')
+
+    def row_quiet(self) -> Iterator[bool]:
+        def alarms() -> int:
+            return sum(node.log().count(word) for node in self.nodes
+                       for word in ('state=suspect', 'peer-silent'))
+
+        before, seconds = alarms(), self.arguments.quiet_seconds
+        loads = [Load(node, LIGHT_LOAD) for node in (self.eu, self.us, self.ap)]
+        with contextlib.ExitStack() as stack:
+            for load in loads:
+                stack.enter_context(contextlib.closing(load))
+                stack.enter_context(load.running('--seconds 1'))
+            end = time.monotonic() + seconds
+            while time.monotonic() < end:  # an error of these ends the benchmark
+                self.us.call('put', 'quiet', str(time.monotonic()), 'v', {'w': 'each_quorum'})
+        failed = sum(load.errors.total() - load.errors['not_found'] for load in loads)
+        yield figure(f'requests that fail in {seconds} s', failed, '', 0, 0)
+        yield figure(f'members suspected or silent in {seconds} s', alarms() - before, '', 0, 0)
+
+
+ROWS = [name.removeprefix('row_') for name in vars(Bench) if name.startswith('row_')]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog='tests/bench/run regions', description=__doc__)
+    parser.add_argument('rows', nargs='*', metavar='ROW', help=f'of {", ".join(ROWS)} (all)')
+    parser.add_argument('--pairs', type=int, default=7, help='local: pairs of runs (%(default)s)')
+    parser.add_argument('--rate', type=int, default=1000,
+                        help='bytes, converge: puts a second in a region (%(default)s)')
+    parser.add_argument('--write-seconds', type=int, default=25, help='bytes (%(default)s)')
+    parser.add_argument('--cut-seconds', type=int, default=30, help='converge (%(default)s)')
+    parser.add_argument('--quiet-seconds', type=int, default=40,
+                        help='quiet (%(default)s); the published figure takes 600')
+    arguments = parser.parse_args()
+    for name in set(arguments.rows) - set(ROWS):
+        parser.error(f'there is no row "{name}"; choose from {", ".join(ROWS)}')
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
+    met: list[bool] = []
+    with formed('eu', 'us', 'ap') as (wan, regions):
+        bench = Bench(wan, regions, arguments)
+        for name in arguments.rows or ROWS:
+            bench.settle()
+            met += getattr(bench, f'row_{name}')()
+    sys.exit(0 if all(met) else 1)
+
+
+if __name__ == '__main__':
+    main()
