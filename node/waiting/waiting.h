@@ -31,7 +31,7 @@ struct waiting {
     uint64_t bytes;
     unsigned reads;          /* under way */
     uint64_t expected_bytes; /* of the answer to the next read */
-    uint64_t poll_ms;        /* the longest time between two reads of a watch */
+    uint64_t poll_ms;        /* the longest time between two reads of a watch; 0: not known */
     uint64_t renew_ms;       /* when to make all watches subscribe again; 0: they need not */
     uint64_t wake_ms;        /* waiting_wake has work from this time on */
 };

@@ -176,6 +176,10 @@ void waiting_notice(struct waiting *waiting, uint64_t position)
 
 void waiting_renew(struct waiting *waiting)
 {
+    if (waiting->count == 0) {
+        waiting->poll_ms = 0;
+        return;
+    }
     if (waiting->renew_ms == 0)
         waiting->renew_ms = waiting->env->now_ms + RENEW_AFTER_MS;
     waiting->wake_ms = MIN(waiting->wake_ms, waiting->renew_ms);
