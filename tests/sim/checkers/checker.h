@@ -23,6 +23,7 @@
  *  17 a full node gets partitions or copies them, or a full cluster cannot grow
  *  18 a register breaks one of the promises in register_checker.h
  *  19 a counter, a set or a map breaks one of those in types/checker.h
+ *  20 a request that waits for a change breaks one of those in waiting/waiters.h
  *
  * "Covers" is decided by dots: contexts are opened with the cluster's key. */
 #pragma once

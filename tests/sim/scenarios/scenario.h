@@ -20,7 +20,7 @@ struct scenario {
 
 extern const struct scenario scenarios_basic[], scenarios_expiry[], scenarios_library[],
     scenarios_members[], scenarios_operations[], scenarios_purge[], scenarios_registers[],
-    scenarios_repair[], scenarios_types[];
+    scenarios_repair[], scenarios_types[], scenarios_waiting[];
 
 bool script_run(struct sim_cluster *cluster, const char *script);
 

@@ -5,8 +5,7 @@ enum {
     SECOND_US = 1000000,
     BEAT_US_MIN = 12000,
     BEAT_US_MAX = 60000,
-    ADDS_KEPT = 400,    /* for the run's end */
-    FIXED_SEEDS = 1000, /* mutants rely on their runs, so these get data types only by --types */
+    ADDS_KEPT = 400, /* for the run's end */
 };
 
 static uint32_t one_of(struct prng *prng, uint32_t a, uint32_t b, uint32_t c)

@@ -21,6 +21,8 @@ static bool on_frame(void *context, unsigned from, unsigned to, network_stream s
     if (from >= DRIVER_NODES)
         return true;
     checker_frame(&cluster->checker, content, from != to);
+    if (from != to && waiters_lose(&cluster->waiters, content))
+        return false;
     return from == to || !registers_delay(cluster, from, to, stream, content);
 }
 
@@ -254,7 +256,8 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     uint32_t enabled;
 
     *cluster = (struct sim_cluster){.options = *options, .prng = {.state = options->seed}};
-    network_init(&cluster->network, &cluster->heap, TYPES_ENDPOINT + 1, prng_next(&cluster->prng));
+    network_init(&cluster->network, &cluster->heap, WAITERS_ENDPOINT + 1,
+                 prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     draw_driver(cluster, &config);
     cluster->partitions = config.partitions;
@@ -282,6 +285,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
                 prng_next(&cluster->prng));
     registers_init(cluster);
     types_init(cluster);
+    waiters_init(cluster);
 }
 
 void sim_cluster_fini(struct sim_cluster *cluster)
@@ -299,6 +303,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     checker_fini(&cluster->checker);
     register_checker_fini(&cluster->register_checker);
     types_fini(&cluster->types);
+    waiters_fini(&cluster->waiters);
     types_checker_fini(&cluster->types_checker);
     heap_fini(&cluster->heap);
 }
@@ -322,6 +327,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
             registers_network(cluster, &arrived);
         else if (arrived.at == TYPES_ENDPOINT)
             types_network(cluster, &arrived);
+        else if (arrived.at == WAITERS_ENDPOINT)
+            waiters_network(cluster, &arrived);
         else
             workload_network(&cluster->workload, &arrived);
     } else if (event->kind < DRIVER_KIND_END) {
@@ -338,6 +345,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         registers_event(cluster, event);
     } else if (event->kind >= CLUSTER_TYPES_KIND) {
         types_event(cluster, event);
+    } else if (event->kind >= CLUSTER_WAITERS_KIND) {
+        waiters_event(cluster, event);
     } else {
         faults_event(&cluster->faults, event);
     }

@@ -8,6 +8,7 @@
 #include "node/store/log/log.h"
 #include "tests/sim/checkers/membership.h"
 #include "tests/sim/types/clients.h"
+#include "tests/sim/waiting/waiters.h"
 #include "tests/sim/world/faults.h"
 #include "tests/sim/world/operator.h"
 #include "tests/sim/world/registers.h"
@@ -16,9 +17,13 @@
 enum {
     CLUSTER_FAULT_KIND = WORKLOAD_KIND_END,
     CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2,
-    CLUSTER_TYPES_KIND,
+    CLUSTER_WAITERS_KIND,
+    CLUSTER_TYPES_KIND = CLUSTER_WAITERS_KIND + WAITERS_EVENTS,
     CLUSTER_REGISTERS_KIND = CLUSTER_TYPES_KIND + TYPES_EVENTS
 };
+
+/* Mutants rely on the runs of the seeds below this, so these get newer clients only by a flag. */
+enum { FIXED_SEEDS = 1000 };
 
 struct cluster_options {
     uint64_t seed;
@@ -30,6 +35,7 @@ struct cluster_options {
     bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
     bool registers;   /* the run has registers; otherwise the seed decides */
     bool types;       /* the same for counters, sets and maps */
+    bool waiters;     /* the same for requests that wait for a change */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
     bool log;    /* print what the nodes log and store */
 };
@@ -45,6 +51,7 @@ struct sim_cluster {
     struct register_checker register_checker;
     struct types_clients types;
     struct types_checker types_checker;
+    struct waiters waiters;
     struct faults faults;
     struct membership membership;
     struct operator_state admin;
