@@ -3,7 +3,7 @@ client_lib = static_library('shoal_client',
   'lib/batches/gather.c',
   'lib/callers.c', 'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c',
   'lib/scan.c',
-  'lib/lock/lease.c', 'lib/lock/locks.c', 'lib/outcome.c',
+  'lib/lock/lease.c', 'lib/lock/locks.c', 'lib/watch/waits.c', 'lib/outcome.c',
   'lib/answers/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c',
   'lib/route.c', 'lib/timing.c', 'lib/types/edits.c', 'lib/answers/items.c', 'lib/answers/wanted.c',
   include_directories: root, dependencies: [proto_dep, dep_msgpack],
@@ -12,6 +12,7 @@ client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
 client_io_lib = static_library('shoal_client_io',
   'io/call.c', 'io/call_many.c', 'io/lock.c', 'io/secure.c', 'io/shoal.c', 'io/socket.c',
+  'io/watch.c',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
 client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: [client_dep, tls_dep])
 
@@ -20,7 +21,8 @@ libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib],
   link_with: [tls_lib, proto_lib],
   dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
   install: true)
-install_headers('shoal.h', 'shoal_batch.h', 'shoal_register.h', 'shoal_scan.h', 'shoal_types.h')
+install_headers('shoal.h', 'shoal_batch.h', 'shoal_register.h', 'shoal_scan.h', 'shoal_types.h',
+  'shoal_watch.h')
 meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
@@ -61,6 +63,7 @@ shoal = executable('shoal', commit_c,
   'tool/commands/list.c', 'tool/commands/load.c',
   'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
   'tool/commands/types.c', 'tool/commands/types_view.c',
+  'tool/reads/watch.c',
   dependencies: tool_dep, install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.

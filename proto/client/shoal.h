@@ -28,7 +28,7 @@
  * The whole of it, with its errors, is proto/client/examples/blocking.c in the source. For
  * conditional writes, exact counters and locks, see shoal_register.h. For counters, sets and maps
  * that the nodes merge, see shoal_types.h. For many keys at once, see shoal_batch.h. For keys in
- * sorted order, see shoal_scan.h.
+ * sorted order, see shoal_scan.h. For waiting until a key changes, see shoal_watch.h.
  *
  * HOW IT WORKS. A handle is told of a few nodes. It connects when there is work, learns the layout
  * from whoever answers (unless `no_routing`), and sends each request to an owner of its key:

@@ -81,6 +81,7 @@ cluster_tests = {
   'verdict': 'the dashboard is healthy only when nothing is stuck',
   'waiting': 'a wait ends with the change',
   'wan': 'the relay between regions delays, limits and cuts',
+  'watch': 'the libraries and the tool follow a key',
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.

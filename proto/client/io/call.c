@@ -4,7 +4,7 @@
 #include "proto/client/io/handle.h"
 
 /* Ends: every request gets a reply by its deadline. */
-static int await(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply)
+int handle_await(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply)
 {
     int r = 0;
 
@@ -22,7 +22,7 @@ int shoal_call(struct shoal *shoal, const struct shoal_request *request,
     if (!ret_reply)
         return SHOAL_E_ARGUMENT;
     r = shoal_submit(shoal, request, &id);
-    return r ? r : await(shoal, id, ret_reply);
+    return r ? r : handle_await(shoal, id, ret_reply);
 }
 
 static int call(struct shoal *shoal, struct shoal_request *request,
@@ -87,7 +87,7 @@ int shoal_scan_call(struct shoal *shoal, const struct shoal_scan_request *reques
     uint64_t id = 0;
     const int r = ret_reply ? shoal_scan_submit(shoal, request, &id) : SHOAL_E_ARGUMENT;
 
-    return r ? r : await(shoal, id, ret_reply);
+    return r ? r : handle_await(shoal, id, ret_reply);
 }
 
 int shoal_change_call(struct shoal *shoal, const struct shoal_change_request *request,
@@ -102,7 +102,7 @@ int shoal_change_call(struct shoal *shoal, const struct shoal_change_request *re
     r = shoal_step(shoal, 0);
     if (r == 0)
         r = shoal_change_submit(shoal, request, &id);
-    return r ? r : await(shoal, id, ret_reply);
+    return r ? r : handle_await(shoal, id, ret_reply);
 }
 
 static int call_change(struct shoal *shoal, struct shoal_change_request *request,
@@ -157,7 +157,7 @@ int shoal_register_call(struct shoal *shoal, const struct shoal_register_request
     if (!ret_reply)
         return SHOAL_E_ARGUMENT;
     r = shoal_register_submit(shoal, request, &id);
-    return r ? r : await(shoal, id, ret_reply);
+    return r ? r : handle_await(shoal, id, ret_reply);
 }
 
 static int call_register(struct shoal *shoal, struct shoal_register_request *request,
@@ -250,7 +250,7 @@ static int modify_once(struct shoal *shoal, struct shoal_register_request write,
     return shoal_register_call(shoal, &write, ret_reply);
 }
 
-static int step_until(struct shoal *shoal, uint64_t end_us)
+int handle_step_until(struct shoal *shoal, uint64_t end_us)
 {
     int r = 0;
 
@@ -285,7 +285,7 @@ int shoal_register_modify(struct shoal *shoal, struct shoal_bytes bucket, struct
         if (again_us >= end_us)
             return 0;
         shoal_reply_fini(ret_reply);
-        r = step_until(shoal, again_us);
+        r = handle_step_until(shoal, again_us);
         if (r)
             return r;
     }

@@ -2,6 +2,7 @@
  *
  * The calls for locks. proto/client/lib/lock/lease.h has their decisions. */
 #include "proto/client/io/handle.h"
+#include "proto/client/lib/watch/waits.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -69,8 +70,10 @@ const struct shoal_reply *shoal_lock_failure(const struct shoal_lock *lock)
 
 void shoal_lock_release(struct shoal_lock *lock)
 {
-    if (lock)
-        lease_release(&lock->lease, shoal_now_us());
+    if (!lock)
+        return;
+    lease_release(&lock->lease, shoal_now_us());
+    waits_abandon(&lock->shoal->client, lock->request);
 }
 
 void shoal_lock_close(struct shoal_lock *lock)

@@ -9,6 +9,7 @@
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/timing.h"
 #include "proto/client/lib/types/edits.h"
+#include "proto/client/lib/watch/waits.h"
 #include "proto/wire/auth.h"
 
 /* An answer of so many bytes is taken only if there is memory: for the buffer that holds it, which
@@ -199,6 +200,7 @@ static void received(struct client_turn *turn, unsigned index, struct link *link
 static void probe(struct client_turn *turn, struct link *link)
 {
     link->probe_us = turn->now_us;
+    link->routine_probe = link->waits > 0 && link->waits == link->under_way;
     dispatch_ask(turn, link, RPC_PING);
 }
 
@@ -242,7 +244,8 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
             return UINT64_MAX;
         if (!link->probe_us && turn->now_us >= link->heard_us + CLIENT_SILENCE_US) {
             probe(turn, link);
-            probe_idle_links(turn);
+            if (!link->routine_probe)
+                probe_idle_links(turn);
         }
         due_us =
             link->probe_us ? link->probe_us + CLIENT_PROBE_US : link->heard_us + CLIENT_SILENCE_US;
@@ -276,8 +279,7 @@ static uint64_t divert(struct client_turn *turn, struct pending *pending)
     /* Asked first, because it dials another node if need be. */
     if (!pick_expects_another(turn, pending) || turn->now_us < due_us)
         return turn->now_us < due_us ? due_us : UINT64_MAX;
-    link->under_way--;
-    link->under_way_bytes -= pending->size;
+    link_take_off(link, pending->size, pending->waits);
     dispatch_lost(turn, pending, index, "fell silent");
     return UINT64_MAX;
 }
@@ -294,13 +296,11 @@ static uint64_t check_pending(struct client_turn *turn, struct pending *pending)
     if (turn->now_us >= over_us) {
         link = sent ? endpoints_link(&turn->client->endpoints, pending->link, &index) : NULL;
         dispatch_expired(turn, pending);
-        if (link) {
-            link->under_way--;
-            link->under_way_bytes -= pending->size;
-        }
+        if (link)
+            link_take_off(link, pending->size, pending->waits);
         return UINT64_MAX;
     }
-    if (sent && pending_on_register(pending)) {
+    if (sent && pending_on_register(pending) && !pending->waits) {
         const uint64_t due_us = divert(turn, pending);
 
         return MIN(due_us, pending->state == PENDING_SENT ? over_us : pending->deadline_us);
@@ -445,6 +445,21 @@ int client_submit_scan(struct client *client, const struct shoal_scan_request *r
     if (r)
         return r;
     *ret_id = pending->id;
+    begin(&(struct client_turn){client, effects, now_us}, pending);
+    return 0;
+}
+
+int client_submit_wait(struct client *client, const struct shoal_watch_request *request,
+                       bool hidden, uint64_t now_us, struct client_effects *effects,
+                       uint64_t *ret_id)
+{
+    struct pending *pending;
+    const int r = waits_add_pending(&client->pending, request, now_us, &pending);
+
+    if (r)
+        return r;
+    *ret_id = pending->id;
+    pending->hidden = hidden;
     begin(&(struct client_turn){client, effects, now_us}, pending);
     return 0;
 }

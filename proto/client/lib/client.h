@@ -19,6 +19,7 @@
 #include "proto/client/lib/pending.h"
 #include "proto/client/lib/route.h"
 #include "proto/client/lib/scan.h"
+#include "proto/client/shoal_watch.h"
 
 enum {
     CLIENT_DIAL_US = 2000 * 1000,     /* to connect */
@@ -131,6 +132,9 @@ MUST_CHECK int client_submit_change(struct client *client,
                                     struct client_effects *effects, uint64_t *ret_id);
 MUST_CHECK int client_submit_scan(struct client *client, const struct shoal_scan_request *request,
                                   uint64_t now_us, struct client_effects *effects,
+                                  uint64_t *ret_id);
+MUST_CHECK int client_submit_wait(struct client *client, const struct shoal_watch_request *request,
+                                  bool hidden, uint64_t now_us, struct client_effects *effects,
                                   uint64_t *ret_id);
 void client_step(struct client *client, const struct client_event *event,
                  struct client_effects *effects);

@@ -8,6 +8,7 @@
 #include "proto/client/lib/read_first.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/timing.h"
+#include "proto/client/lib/watch/waits.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -115,6 +116,8 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     pending_clear_reply(pending);
     options->timeout_ms = (uint32_t)((left_us + 999) / 1000);
     options->set |= RPC_OPTION_TIMEOUT_MS;
+    if (pending->waits)
+        waits_set_options(pending, link, turn->now_us);
     pending->generation++;
     pending->request.id = pending_msgid(&turn->client->pending, pending);
     pending->attempts++;
@@ -128,12 +131,13 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     } else {
         write_attempt(turn, pending, link, &pending->request);
     }
-    if (link->under_way == 0) {
+    if (link->under_way == (pending->waits ? 0 : link->waits)) {
         link->heard_us = turn->now_us;
         dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
     }
     link->under_way++;
-    link->under_way_bytes += pending->size;
+    link->waits += pending->waits;
+    link->under_way_bytes += pending->waits ? 0 : pending->size;
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
 }
 
@@ -448,9 +452,7 @@ struct pending *dispatch_answered(struct client_turn *turn, struct link *link, u
 
     if (!pending || pending->link != link->id)
         return NULL;
-    assert(link->under_way > 0);
-    link->under_way--;
-    link->under_way_bytes -= pending->size;
+    link_take_off(link, pending->size, pending->waits);
     return pending;
 }
 

@@ -119,7 +119,8 @@ struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsi
 /* A link that owes an answer to a probe is not given more to lose. */
 bool link_is_ready(const struct link *link)
 {
-    return link->state == LINK_UP && !link->probe_us && link->under_way < ENDPOINT_PIPELINE_MAX &&
+    return link->state == LINK_UP && (!link->probe_us || link->routine_probe) &&
+           link->under_way - link->waits < ENDPOINT_PIPELINE_MAX &&
            link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
 }
 
@@ -200,6 +201,14 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
                                 (index * (uint64_t)endpoints->lanes + lane),
                           .state = LINK_DIALLING,
                           .since_us = now_us};
+}
+
+void link_take_off(struct link *link, uint64_t size, bool waits)
+{
+    assert(link->under_way > 0);
+    link->under_way--;
+    link->waits -= waits;
+    link->under_way_bytes -= waits ? 0 : size;
 }
 
 void link_reset(struct link *link)

@@ -52,6 +52,9 @@ struct link {
     uint64_t probe_us; /* when it was asked whether it lives; 0: no question is open */
     unsigned under_way;
     uint64_t under_way_bytes;
+    unsigned waits; /* of those under way: they wait for a change, and their bytes do not count */
+    bool routine_probe; /* it owed only such answers when it was asked */
+    bool knows_waits;
     bool layout_asked;
     struct remote_clock clock;
     uint64_t clock_asked_us; /* 0: no question is open */
@@ -130,7 +133,8 @@ static inline unsigned link_place(uint64_t id)
 }
 
 void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, uint64_t now_us);
-void link_reset(struct link *link); /* to LINK_NONE */
+void link_reset(struct link *link);                               /* to LINK_NONE */
+void link_take_off(struct link *link, uint64_t size, bool waits); /* a request under way */
 
 /* Notes a failure: the node is left alone for a while, longer each time, once each of its
  * addresses was tried. */

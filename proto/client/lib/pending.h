@@ -53,6 +53,8 @@ struct pending {
     bool batched;       /* its attempts may share a batch with others */
     unsigned attempts;
     unsigned clock_waits; /* for the clock of `link`, since the last attempt (timing.h) */
+    bool waits;           /* for a change, until `wait_until_us` (watch/waits.h) */
+    uint64_t wait_until_us;
 
     struct caller caller; /* of a register's write, from its first attempt to its end */
     uint16_t gate;        /* of a register's write: its index in `gates`; else 0 */

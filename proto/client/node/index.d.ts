@@ -231,6 +231,15 @@ export interface TimeoutOptions {
   timeoutMs?: number;
 }
 
+export interface RegisterWatchOptions extends TimeoutOptions {
+  /** The iterator ends when nothing has changed for this long. Default: never. */
+  waitMs?: number;
+  /** Ends the waiting: the iterator throws the signal's reason. */
+  signal?: AbortSignal;
+}
+
+export type WatchOptions = Omit<GetOptions, 'context' | 'head'> & RegisterWatchOptions;
+
 /** A write takes at most one condition. If that does not hold, the write rejects with a Conflict. */
 export interface RegisterWriteOptions extends TimeoutOptions, RepeatOptions {
   /** The register has a value. */
@@ -299,6 +308,8 @@ export type Change<Value, Input> = (value: Value | null) => Input | null | Promi
 /** Keys with one value and a version. All calls but `list` and `drop` are linearizable. */
 export interface Registers {
   get(bucket: Data, key: Data, options?: TimeoutOptions): Promise<Register>;
+  /** Yields the register now, and again after each change. */
+  watch(bucket: Data, key: Data, options?: RegisterWatchOptions): AsyncGenerator<Register, void>;
   put(bucket: Data, key: Data, value: Data, options?: RegisterPutOptions): Promise<Versioned>;
   delete(bucket: Data, key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
   /** Changes only the expiry. An absent register is a Conflict. */
@@ -318,6 +329,7 @@ export interface Registers {
 /** Has the methods of Registers, without their first argument. */
 export interface BucketRegisters<Value = Buffer, Input = Value> {
   get(key: Data, options?: TimeoutOptions): Promise<Register<Value>>;
+  watch(key: Data, options?: RegisterWatchOptions): AsyncGenerator<Register<Value>, void>;
   put(key: Data, value: Input, options?: RegisterPutOptions): Promise<Versioned>;
   delete(key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
   touch(key: Data, options?: Partial<RegisterTouchOptions>): Promise<Versioned>;
@@ -392,6 +404,8 @@ export interface Bucket<Value = Buffer, Input = Value> {
   update(key: Data, merge: (values: Value[]) => Input | Promise<Input>,
     options?: UpdateOptions): Promise<Written<Value>>;
   read(key: Data, options?: TypedReadOptions): Promise<Typed<Value>>;
+  watch(key: Data, options?: WatchOptions): AsyncGenerator<Read<Value>, void>;
+  watchTyped(key: Data, options?: WatchOptions): AsyncGenerator<Typed<Value>, void>;
   add(key: Data, amount: bigint, options?: AddOptions): Promise<bigint>;
   add(key: Data, amount?: number | bigint, options?: AddOptions): Promise<number | bigint>;
   changeSet(key: Data, change: SetChange): Promise<number>;
@@ -432,6 +446,10 @@ export class Client {
     options?: UpdateOptions): Promise<Written>;
   /** Reads a counter, a set, a map, or the values of a plain key. An empty set or map is absent. */
   read(bucket: Data, key: Data, options?: TypedReadOptions): Promise<Typed>;
+  /** Yields the key's values now, and again after each change. It outlasts temporary errors. */
+  watch(bucket: Data, key: Data, options?: WatchOptions): AsyncGenerator<Read, void>;
+  /** The same for a counter, a set or a map: it yields what `read` returns. */
+  watchTyped(bucket: Data, key: Data, options?: WatchOptions): AsyncGenerator<Typed, void>;
   /**
    * Adds `amount`, by default 1, to a counter. Returns its value, which may lack concurrent increments:
    * a BigInt if `amount` is one, and from 2^53 on. After an error with `mayApply` it may have counted.

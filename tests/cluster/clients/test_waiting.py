@@ -5,6 +5,7 @@ import socket
 import time
 import urllib.request
 
+from clients import test_auth
 from harness import changes
 from harness.cluster import Refused, free_port, located, refused, run, wait_until, wait_whole
 from operations import test_loops
@@ -135,6 +136,23 @@ def test_a_wait_ends_with_the_change(cluster):
     second.stop()
     with stopped:
         assert stopped.receive()[1].code == 'not_ready'
+
+
+def test_waiters_get_large_values_and_lose_revoked_rights(cluster):
+    (node,), tokens = test_auth.start(cluster, 'a')
+    with tokens.connect(node, 'reader') as client:
+        for _ in range(100):
+            client.send('get', 'b', 'large', {'wait_ms': LONG})
+        client.send('get', 'b', 'secret', {'wait_ms': LONG})
+        client.call('ping')
+        node.call('put', 'b', 'large', bytes(1 << 20))
+        assert all(len(client.receive()[1]['values'][0]) == 1 << 20 for _ in range(100))
+        del tokens.lines['reader']
+        tokens.write()
+        node.call('reload')
+        refused('unauthorized', 'token', client.call, 'ping')
+        node.call('put', 'b', 'secret', 'v')
+        assert client.receive()[1].code == 'unauthorized'
 
 
 if __name__ == '__main__':

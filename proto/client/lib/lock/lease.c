@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/lock/lease.h"
 
-enum { PAUSE_US_FIRST = 2000, DOUBLINGS_MAX = 7 };
+enum { PAUSE_US_FIRST = 2000, DOUBLINGS_MAX = 7, WAIT_US_MAX = 30000 * 1000 };
 
 uint64_t lease_pause_us(struct prng *prng, unsigned earlier)
 {
@@ -53,7 +53,7 @@ uint64_t lease_wake_us(const struct lease *lease)
 
 static enum shoal_method next_method(const struct lease *lease)
 {
-    if (lease->must_read)
+    if (lease->must_read || lease->rival)
         return SHOAL_REGISTER_GET;
     if (lease->state == SHOAL_LOCK_RELEASING)
         return SHOAL_REGISTER_DELETE;
@@ -67,6 +67,11 @@ bool lease_ask(struct lease *lease, uint64_t now_us, struct shoal_register_reque
     lease_check(lease, now_us);
     if (ended(lease) || lease->asked || now_us < lease->due_us)
         return false;
+    if (now_us >= lease->wait_until_us)
+        lease->rival = 0; /* a last put decides */
+    if (lease->rival)
+        lease->wait_ms =
+            (uint32_t)((MIN(lease->wait_until_us - now_us, (uint64_t)WAIT_US_MAX) + 999) / 1000);
     request->method = lease->asked = next_method(lease);
     lease->asked_us = now_us;
     if (request->method == SHOAL_REGISTER_GET)
@@ -112,19 +117,40 @@ static void succeeded(struct lease *lease, enum shoal_method method, uint64_t ve
         lease->due_us = lease->since_us + lease->ttl_us / 3;
 }
 
+static void await_release(struct lease *lease, uint64_t rival, uint64_t now_us)
+{
+    lease->rival = rival;
+    lease->due_us = now_us;
+    if (!rival)
+        pause_briefly(lease, now_us);
+}
+
 /* The register does not name this holder. */
-static void found_gone(struct lease *lease, enum lease_outcome outcome, uint64_t now_us)
+static void found_gone(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
 {
     lease->version = 0;
     lease->must_read = lease->in_doubt = false;
     if (lease->state == SHOAL_LOCK_WAITING && now_us < lease->wait_until_us)
-        pause_briefly(lease, now_us);
+        await_release(lease, answer->version, now_us);
     else if (lease->state == SHOAL_LOCK_WAITING)
-        lease->state = outcome == LEASE_ABSENT ? SHOAL_LOCK_FAILED : SHOAL_LOCK_BUSY;
+        lease->state = answer->outcome == LEASE_ABSENT ? SHOAL_LOCK_FAILED : SHOAL_LOCK_BUSY;
     else if (lease->state == SHOAL_LOCK_RELEASING && (!lease->granted || now_us >= end_us(lease)))
         lease->state = SHOAL_LOCK_RELEASED; /* it may have expired after the holder's work */
     else
         lease->state = SHOAL_LOCK_LOST;
+}
+
+/* Takes the answer to a get that has waited. An older node answers at once, and is polled. After a
+ * failure, the next put tells whether waiting can help. */
+static void watched(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
+{
+    const uint64_t before = lease->rival;
+
+    lease->rival = answer->outcome == LEASE_CONFLICT ? answer->version : 0;
+    lease->due_us = now_us;
+    if (answer->outcome >= LEASE_TROUBLE ||
+        (lease->rival == before && now_us < lease->asked_us + lease->wait_ms * UINT64_C(1000)))
+        pause_briefly(lease, now_us);
 }
 
 static void failed(struct lease *lease, enum shoal_method method, const struct lease_answer *answer,
@@ -164,13 +190,17 @@ void lease_answer(struct lease *lease, const struct lease_answer *answer, uint64
         return;
     lease->reached |= answer->outcome < LEASE_TROUBLE;
     if (answer->outcome == LEASE_DONE)
+        lease->rival = 0;
+    if (lease->rival)
+        watched(lease, answer, now_us);
+    else if (answer->outcome == LEASE_DONE)
         succeeded(lease, method, answer->version, now_us);
     else if (answer->outcome >= LEASE_TROUBLE)
         failed(lease, method, answer, now_us);
     else if (lease->in_doubt && method != SHOAL_REGISTER_GET)
         lease->must_read = true; /* the conflict may be with its own late write */
     else
-        found_gone(lease, answer->outcome, now_us);
+        found_gone(lease, answer, now_us);
     skip_needless_release(lease);
 }
 
@@ -179,6 +209,9 @@ void lease_release(struct lease *lease, uint64_t now_us)
     lease_check(lease, now_us);
     if (ended(lease))
         return;
+    if (lease->rival) /* its answer is not needed */
+        lease->asked = 0;
+    lease->rival = 0;
     lease->state = SHOAL_LOCK_RELEASING;
     lease->due_us = now_us;
     skip_needless_release(lease);

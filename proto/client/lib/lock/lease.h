@@ -20,7 +20,7 @@ enum lease_outcome {
 
 struct lease_answer {
     enum lease_outcome outcome;
-    uint64_t version; /* LEASE_DONE */
+    uint64_t version; /* LEASE_DONE; of another holder with LEASE_CONFLICT, if it is known */
     bool may_apply;   /* a write that failed */
 };
 
@@ -37,6 +37,8 @@ struct lease {
     bool reached;      /* a node has answered */
     bool must_read;    /* the next request is a get */
     bool in_doubt;     /* a write with an unknown outcome may still change the version */
+    uint64_t rival;    /* not 0: its get waits until the register leaves this version */
+    uint32_t wait_ms;  /* of that get */
 
     enum shoal_method asked; /* the request under way; 0: none */
     uint64_t asked_us;

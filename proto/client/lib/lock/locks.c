@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/lib/reply.h"
+#include "proto/client/lib/watch/waits.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -47,6 +48,7 @@ void locks_remove(struct locks *locks, struct shoal_lock *lock)
     while (*at != lock)
         at = &(*at)->next;
     *at = lock->next;
+    waits_abandon(locks->client, lock->request);
     buffer_fini(&lock->bucket);
     buffer_fini(&lock->key);
     buffer_fini(&lock->value);
@@ -92,7 +94,7 @@ static void take_replies(struct locks *locks, uint64_t now_us)
         pending_take(table, pending, &reply);
         while (lock && lock->request != reply.id)
             lock = lock->next;
-        if (!lock) { /* it was closed meanwhile */
+        if (!lock || !lock->lease.asked) { /* it was closed or released meanwhile */
             shoal_reply_fini(&reply);
             continue;
         }
@@ -107,6 +109,21 @@ static struct shoal_bytes view_of(const struct buffer *buffer)
     return shoal_view(buffer->data, buffer->size);
 }
 
+static int submit_wait(struct locks *locks, struct shoal_lock *lock, uint64_t now_us)
+{
+    const struct shoal_watch_request request = {
+        .bucket = view_of(&lock->bucket),
+        .key = view_of(&lock->key),
+        .options = {.set =
+                        SHOAL_OPTION_REGISTERS | (lock->timeout_ms ? SHOAL_OPTION_TIMEOUT_MS : 0),
+                    .timeout_ms = lock->timeout_ms},
+        .version = lock->lease.rival,
+        .wait_ms = lock->lease.wait_ms};
+
+    return client_submit_wait(locks->client, &request, true, now_us, locks->effects,
+                              &lock->request);
+}
+
 static void ask(struct locks *locks, struct shoal_lock *lock, uint64_t now_us)
 {
     struct shoal_register_request request = {.bucket = view_of(&lock->bucket),
@@ -118,7 +135,9 @@ static void ask(struct locks *locks, struct shoal_lock *lock, uint64_t now_us)
         return;
     if (request.method == SHOAL_REGISTER_PUT)
         request.value = view_of(&lock->value);
-    r = client_submit_hidden(locks->client, &request, now_us, locks->effects, &lock->request);
+    r = lock->lease.rival
+            ? submit_wait(locks, lock, now_us)
+            : client_submit_hidden(locks->client, &request, now_us, locks->effects, &lock->request);
     if (r == 0)
         return;
     shoal_reply_fini(&lock->last);

@@ -54,6 +54,13 @@ class BucketRegisters {
     return this.#decoded(await this.#registers.get(this.#name, key, this.#options('register_get', options)));
   }
 
+  /** @type {RegistersApi<any>['watch']} */
+  async* watch(key, options) {
+    for await (const seen of this.#registers.watch(this.#name, key, this.#options('register_watch', options))) {
+      yield this.#decoded(seen);
+    }
+  }
+
   /** @type {RegistersApi<any>['put']} */
   async put(key, value, options) {
     return this.#registers.put(this.#name, key, this.#codec.encode(value), this.#options('register_put', options));
@@ -176,6 +183,20 @@ export class Bucket {
   /** @param {Data} key @param {any} [amount] @param {Options} [options] @returns {Promise<any>} */
   async add(key, amount, options) {
     return this.#client.add(this.#name, key, amount, this.#options('add', options));
+  }
+
+  /** @type {Api<any>['watch']} */
+  async* watch(key, options) {
+    for await (const read of this.#client.watch(this.#name, key, this.#options('watch', options))) {
+      yield this.#decoded(read);
+    }
+  }
+
+  /** @type {Api<any>['watchTyped']} */
+  async* watchTyped(key, options) {
+    for await (const seen of this.#client.watchTyped(this.#name, key, this.#options('watch', options))) {
+      yield this.#decodedValue(seen);
+    }
   }
 
   /** @type {Api<any>['changeSet']} */

@@ -9,9 +9,10 @@ import { Lock } from './lock.js';
 import { many } from './many.js';
 import { exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
-import { Request } from './request.js';
+import { Request, readOf } from './request.js';
 import { asksForTls, defaultNodes, defaultToken, parseNodes, parseUrl } from './settings.js';
 import { Tls } from './tls.js';
+import { changes } from './watch.js';
 
 export {
   BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge,
@@ -36,6 +37,7 @@ export class Client {
   #cluster;
   #timeoutMs;
   #onRequest;
+  #registers;
 
   /** @param {string | readonly string[] | null} [nodes] @param {ClientOptions} [options] */
   constructor(nodes, options) {
@@ -58,7 +60,7 @@ export class Client {
     this.#timeoutMs = checked.timeout_ms ?? 5000;
     this.#onRequest = checked.on_request;
     /** @type {Api['registers']} */
-    this.registers = new Registers((names, sent) => this.#request(names, sent), this.#timeoutMs);
+    this.registers = this.#registers = new Registers((names, sent) => this.#request(names, sent), this.#timeoutMs);
     if (warning) this.#cluster.log('warn', warning);
   }
 
@@ -179,6 +181,17 @@ export class Client {
     }
   }
 
+  /** @type {Api['watch']} */
+  async* watch(bucket, key, options) {
+    yield* changes((sent) => this.#request([bucket, key], sent), 'get', protocolOptions('watch', options), readOf);
+  }
+
+  /** @type {Api['watchTyped']} */
+  async* watchTyped(bucket, key, options) {
+    yield* changes((sent) => this.#request([bucket, key], sent), 'get',
+      { ...protocolOptions('watch', options), typed: true }, typedOf);
+  }
+
   /** @type {Api['ping']} */
   async ping(options) {
     return this.#request(null, protocolOptions('ping', options)).ping();
@@ -191,7 +204,7 @@ export class Client {
 
   /** @type {Api['lock']} */
   lock(bucket, key, options) {
-    return Lock.acquire(this.registers, [bucket, key], options, this.#timeoutMs);
+    return Lock.acquire(this.#registers, [bucket, key], options, this.#timeoutMs);
   }
 
   close() {

@@ -29,6 +29,8 @@ const debug = debuglog('shoal');
 export class Cluster {
   timestampUs = 0; // that the next lww write must exceed
   schedule = new Schedule();
+  /** Gets that wait for a change. Nodes do not count them toward the limit of a connection. */
+  waits = new Schedule(Infinity);
   #seeds;
   #token;
   /** @type {Map<string, Host>} */
@@ -157,7 +159,7 @@ export class Cluster {
 
   /** Whether the client has had no work for this long. @param {number} ms */
   idleFor(ms) {
-    return this.schedule.idle && now() - this.#pickedAt > ms;
+    return this.schedule.idle && this.waits.idle && now() - this.#pickedAt > ms;
   }
 
   #noNode() {

@@ -39,6 +39,10 @@ export class Connection {
   onLost;
   /** @type {Set<string>} */
   lwwBuckets = new Set();
+  /** The node knows `wait_ms`. */
+  waits = false;
+  /** So long it may owe answers on purpose. */
+  waitsUntil = 0;
   /** @type {Slots<Caller>} */
   #calls = new Slots();
   #output = new Output();
@@ -103,6 +107,7 @@ export class Connection {
     const { buckets } = hello.defaults;
     this.lwwBuckets = new Set(Object.keys(buckets).filter((name) => buckets[name].lww));
     if (hello.methods?.includes('get_many')) this.#gatherer ??= new Gatherer((...call) => this.send(...call));
+    this.waits = Boolean(hello.limits?.wait_ms);
     return hello;
   }
 
@@ -173,6 +178,8 @@ export class Connection {
       this.node.close('is not needed'); // until it is connected, it keeps the process alive
     } else if (++this.#silentTicks > (this.onLost ? SILENT_TICKS_MAX : GREETING_TICKS_MAX)) {
       this.close('did not answer');
+    } else if (this.#silentTicks === 1 && now() < this.waitsUntil) {
+      this.call('ping', []).catch(() => {}); // so that a wait never looks like silence
     } else if (this.#silentTicks === PING_TICKS && this.onLost) {
       this.call('ping', []).catch(() => {}); // any answer will do
     } else if (this.#silentTicks === DOUBT_TICKS && this.onLost) {

@@ -50,3 +50,6 @@ export function asShoalError(cause) {
   if (cause instanceof ShoalError) return cause;
   return Object.assign(errorOf('malformed', 'the answer is not what the protocol says'), { cause });
 }
+
+/** The codes of errors that may pass. */
+export const TEMPORARY = ['unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'];

@@ -4,19 +4,19 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
-import { Conflict, errorOf } from './errors.js';
+import { Conflict, TEMPORARY, errorOf } from './errors.js';
 import { checkTimeout, protocolOptions, toBytes } from './options.js';
-import { backoffMs } from './registers.js';
+import { backoffMs } from './schedule.js';
 
-/** @import { Data, Lock as Api, LockOptions, Registers, Versioned } from '../index.js' */
+/** @import { Data, Lock as Api, LockOptions, Versioned } from '../index.js' */
 /** @import { ShoalError } from './errors.js' */
+/** @import { Registers } from './registers.js' */
 
 const TTL_MS = 10_000;
 const TTL_MS_MIN = 100;
 const TRUSTED_SHARE = 0.9; // of the ttl; the rest is for late timers and the nodes' clocks
 const WATCH_MS = 250; // timers stop while the machine is suspended
 const RETRY_MS_MAX = 600; // long enough for an idle client to let the process end
-const TEMPORARY = ['unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'];
 
 /** @implements {Api} */
 export class Lock {
@@ -58,6 +58,8 @@ export class Lock {
           if (lock.#inDoubt) await lock.#delete().catch(() => {}); // the holder may be an attempt that failed
           [foundHeld, lock.#inDoubt] = [true, false];
           if (now() >= until) throw errorOf('conflict', `the lock ${lock.#names.join('/')} is held`, error.details);
+          const options = { timeout_ms: lock.#timeoutMs };
+          if (error.version && await registers.awaitAbsence(lock.#names, error.version, options, until, signal)) continue;
         } else {
           if (!(foundHeld && TEMPORARY.includes(error.code)) || now() >= until) throw error;
           lock.#inDoubt = true;

@@ -31,6 +31,8 @@ export const KNOWN = {
   changeSet: CHANGE,
   changeMap: [...CHANGE, 'set'],
   register_get: ['timeoutMs'],
+  watch: [...READ, 'notfoundOk', 'waitMs', 'signal'],
+  register_watch: ['timeoutMs', 'waitMs', 'signal'],
   register_put: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'afterVersion'],
   register_delete: CONDITIONAL,
   register_touch: [...CONDITIONAL, 'ttlMs'],

@@ -7,18 +7,13 @@ import { Lanes } from './lanes.js';
 import { registerName } from './layout.js';
 import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { Callers, RegisterWrite } from './register_write.js';
+import { PAUSE_MS_MAX, backoffMs } from './schedule.js';
+import { Watch, changes } from './watch.js';
 
 /** @import { Data, Register, Registers as Api } from '../index.js' */
 /** @import { Answer } from './connection.js' */
 /** @import { KNOWN, Options } from './options.js' */
 /** @import { Request } from './request.js' */
-
-const PAUSE_MS_MAX = 250;
-
-/** A random pause that grows with each round, so that writers fall out of step. @param {number} round */
-export function backoffMs(round) {
-  return Math.random() * Math.min(2 ** round, PAUSE_MS_MAX);
-}
 
 /** @param {Answer} answer */
 function versionOf({ version }) {
@@ -68,6 +63,27 @@ export class Registers {
   async get(bucket, key, options) {
     return this.#request([bucket, key], protocolOptions('register_get', options))
       .register('register_get', [], registerOf);
+  }
+
+  /** @type {Api['watch']} */
+  async* watch(bucket, key, options) {
+    yield* changes((sent) => this.#request([bucket, key], sent), 'register_get',
+      protocolOptions('register_watch', options), registerOf);
+  }
+
+  /**
+   * For locks: returns when the register is absent or the time is over. False: it cannot be watched.
+   * @param {[Data, Data]} names @param {number} version @param {Options} options
+   * @param {number} until @param {AbortSignal} [signal]
+   */
+  async awaitAbsence(names, version, options, until, signal) {
+    const watch = new Watch(() => this.#request(names, options), 'register_get', BigInt(version));
+    try {
+      while (now() < until && (await watch.next(until, signal))?.value);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   /** @type {Api['put']} */

@@ -40,7 +40,7 @@ function explained(result, { explain }) {
 }
 
 /** @param {Answer} answer @returns {Read} */
-function readOf(answer) {
+export function readOf(answer) {
   const context = answer.context ?? Buffer.alloc(0);
   return explained(answer.sizes
     ? { values: [], context, siblings: answer.sizes.length, sizes: answer.sizes.map(Number) }
@@ -73,6 +73,8 @@ export class Request {
   #afterUs;
   #mayApply;
   #method = '';
+  /** Of a get that waits for a change. @type {{until: number, version: bigint} | undefined} */
+  #wait;
   /** That was asked last. @type {Node | undefined} */
   #node;
   /** Of the first attempt of a get. @type {Connection | undefined} */
@@ -169,6 +171,24 @@ export class Request {
     });
   }
 
+  /**
+   * A get that waits for a change. The timeout begins after the wait. Returns nothing after an abort.
+   * @param {'get' | 'register_get'} method @param {number} waitMs @param {bigint | undefined} version
+   * @param {AbortSignal} [signal] @returns {Promise<Answer | undefined>}
+   */
+  async wait(method, waitMs, version, signal) {
+    const abort = () => this.#end(undefined);
+    if (method === 'register_get' && this.#key) this.#place = registerName(this.#key);
+    this.#wait = { until: this.submitted + waitMs, version: version ?? 0n };
+    this.deadline += waitMs;
+    signal?.addEventListener('abort', abort);
+    try {
+      return await this.#run('watch', () => this.#call(method, this.#options, []));
+    } finally {
+      signal?.removeEventListener('abort', abort);
+    }
+  }
+
   /** @returns {Promise<true>} */
   ping() {
     return this.#run('ping', () => this.#call('ping', this.#options, []).then(() => true));
@@ -221,8 +241,12 @@ export class Request {
     return new Promise((resolve, reject) => {
       this.#task = { work, resolve, reject };
       if (this.#registerWrite) this.#registerWrite.begin(this, this.#place, this.#cluster.schedule);
-      else this.#cluster.schedule.add(this);
+      else this.#schedule.add(this);
     });
+  }
+
+  get #schedule() {
+    return this.#wait ? this.#cluster.waits : this.#cluster.schedule;
   }
 
   /** @param {Promise<unknown>} work */
@@ -237,7 +261,7 @@ export class Request {
     if (error) this.#task?.reject(Object.assign(error, { mayApply: this.#mayApply }));
     else this.#task?.resolve(result);
     this.#task = undefined;
-    this.#cluster.schedule.remove(this);
+    this.#schedule.remove(this);
     this.#registerWrite?.end();
     if (this.#onRequest) this.#report(error?.code ?? 'ok');
   }
@@ -328,6 +352,7 @@ export class Request {
         }
         sent.timeout_ms = Math.ceil((this.deadline - now()) * share);
         if (sent.timeout_ms <= 0 || this.done) throw this.#timeout();
+        if (this.#wait) this.#addWait(sent, connection, this.#wait);
         this.#registerWrite?.identify(sent, retry);
         this.#mayApply ||= writes;
         this.#node = connection.node;
@@ -349,6 +374,14 @@ export class Request {
         else await this.#beforeRepeat(connection, error, attempt, refusals ??= new Map());
       }
     }
+  }
+
+  /** @param {Options} sent @param {Connection} connection @param {{until: number, version: bigint}} wait */
+  #addWait(sent, connection, { until, version }) {
+    sent.timeout_ms = Math.min(sent.timeout_ms, Math.ceil(this.#timeoutMs));
+    if (!connection.waits) return;
+    connection.waitsUntil = Math.max(connection.waitsUntil, until);
+    Object.assign(sent, { wait_ms: Math.max(Math.ceil(until - now()), 0), version });
   }
 
   /**

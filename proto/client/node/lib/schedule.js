@@ -11,6 +11,12 @@ const GRACE_MS = 500; // after the deadline, for the node's own answer
 const SLEEP_MS_MAX = 250; // timers stop while the machine is suspended
 const EXPIRY_BATCH = 128;
 const EXPIRY_PAUSE_MS = 2;
+export const PAUSE_MS_MAX = 250;
+
+/** A random pause that grows with each round, so that writers fall out of step. @param {number} round */
+export function backoffMs(round) {
+  return Math.random() * Math.min(2 ** round, PAUSE_MS_MAX);
+}
 
 export class Schedule {
   /** @type {Slots<Request>} */

@@ -13,6 +13,7 @@ from ._lock import AsyncLock
 from ._loop import Driver
 from ._reads import many
 from ._reads.scan import Scan
+from ._reads.watch import Changes
 from ._registers import AsyncRegisters
 from ._request import Request
 from ._steps import follow_async
@@ -20,7 +21,7 @@ from ._system import new_request_id
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
-                     UpdateOptions, WriteOptions, Written)
+                     UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._update import Update
 
 
@@ -147,6 +148,15 @@ class AsyncClient(BaseClient):
         while not scan.done:
             for entry in scan.take(await self._run(scan.next_page(self._request('scan', options)))):
                 yield entry
+
+    def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Read]:
+        """Yields the key's values now, and again after each change. It outlasts temporary errors, and
+        ends when nothing has changed for `wait_ms`; by default never."""
+        return Changes(self, 'watch', bucket, key, options).follow_async(self._run)
+
+    def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Typed]:
+        """The same for a counter, a set or a map: it yields what `read` returns."""
+        return Changes(self, 'watch', bucket, key, options, typed=True).follow_async(self._run)
 
     async def ping(self, *, timeout_ms: int | None = None) -> bool:
         """Returns True if a node of the cluster answers, and raises otherwise."""

@@ -79,8 +79,9 @@ class BaseClient:
         assert self._on_request
         outcome = request.outcome
         code = outcome.code if isinstance(outcome, ShoalError) else 'ok' if outcome else 'cancelled'
+        method = request.method if request.wait_until is None else 'watch'  # a wait is no latency
         try:
-            self._on_request(Report(request.method, request.node.address if request.node else None,
+            self._on_request(Report(method, request.node.address if request.node else None,
                                     (now() - request.submitted) * 1000, code))
         except Exception:
             log.exception('on_request failed')

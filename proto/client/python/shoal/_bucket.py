@@ -12,7 +12,7 @@ from ._reads.many import triples
 from ._register_bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes, Entry, Fields,
                      GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
-                     ScanOptions, Typed, TypedReadOptions, UpdateOptions, WriteOptions, Written)
+                     ScanOptions, Typed, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions, Written)
 
 if TYPE_CHECKING:
     from ._async import AsyncClient
@@ -152,6 +152,12 @@ class Bucket(_Handle):
     def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
         return self._typed(self._client.read(self.name, key, **self._options('read', options)))
 
+    def watch(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[DecodedRead]:
+        return map(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
+
+    def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Typed]:
+        return map(self._typed, self._client.watch_typed(self.name, key, **self._options('watch', options)))
+
     def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
         return self._client.add(self.name, key, amount, **self._options('add', options))
 
@@ -228,6 +234,14 @@ class AsyncBucket(_Handle):
 
     async def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
         return self._typed(await self._client.read(self.name, key, **self._options('read', options)))
+
+    async def watch(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedRead]:
+        async for read in self._client.watch(self.name, key, **self._options('watch', options)):
+            yield self._read(read)
+
+    async def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Typed]:
+        async for seen in self._client.watch_typed(self.name, key, **self._options('watch', options)):
+            yield self._typed(seen)
 
     async def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
         return await self._client.add(self.name, key, amount, **self._options('add', options))

@@ -56,6 +56,7 @@ class Engine:
         self.finished: list[Request] = []
         self._cluster = cluster
         self._active: set[Request] = set()
+        self._active_max = _REQUESTS_MAX  # and one more for each get that waits for a change
         self._waiting: list[Request] = []  # active, but for a link or the end of a pause
         self._queue: deque[Request] = deque()  # not active yet
         self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queued and held ones
@@ -69,9 +70,13 @@ class Engine:
 
     def submit(self, request: Request, now: float) -> None:
         self.router.now = now
-        if request.changes and (turns := self._take_turn(request, request.changes)):
+        if request.wait_until is not None:
+            self._active_max += 1
+            self._activate(request)
+            self._settle()
+        elif request.changes and (turns := self._take_turn(request, request.changes)):
             self._postpone(request, turns.held)
-        elif len(self._active) < _REQUESTS_MAX:
+        elif len(self._active) < self._active_max:
             self._activate(request)
             self._settle()
         else:
@@ -187,7 +192,7 @@ class Engine:
             router.news = False
             if self._waiting:
                 self._resume_waiting()
-        while self._queue and len(self._active) < _REQUESTS_MAX:
+        while self._queue and len(self._active) < self._active_max:
             if request := next_in_line(self._queue, router.now):
                 self._activate(request)
             if not self._queue and not self._turns:
@@ -211,6 +216,8 @@ class Engine:
             self.finished.append(request)
             if request.changes:
                 self._pass_turn(request, request.changes)
+            elif request.wait_until is not None:
+                self._active_max -= 1
             for part in request.parts or ():
                 self._finish(part, None)
 

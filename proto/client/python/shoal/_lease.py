@@ -7,17 +7,18 @@ import socket
 from collections.abc import Callable
 
 from ._cluster import log
-from ._errors import Conflict, ShoalError, error_of
+from ._errors import TEMPORARY, Conflict, ShoalError, error_of
 from ._options import Options
+from ._reads.watch import Watch
 from ._registers import RegisterCalls
 from ._request import Name, Request
 from ._router import TICK_S
 from ._steps import Returned, Steps, pauses
 from ._system import now
+from ._types import Register
 
 _RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9  # of the ttl, from when the last put or touch was sent
 _UNDO_S = 0.25
-_TEMPORARY = 'unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'
 
 
 class Lease:
@@ -45,19 +46,21 @@ class Lease:
         limit, waits = now() + self._options.get('wait_ms', math.inf) / 1000, pauses()
         found_held = in_doubt = False
         while True:
+            held = 0
             try:
                 return (yield from self._try())
             except Conflict as conflict:
                 if in_doubt:  # the holder may be an attempt that failed
                     yield from self._undo()
-                found_held, in_doubt = True, False
+                found_held, in_doubt, held = True, False, conflict.version
                 if now() >= limit:
                     raise error_of('conflict', f'{self._title()} is held', conflict.details) from None
             except ShoalError as error:
-                if not (found_held and error.code in _TEMPORARY) or now() >= limit:
+                if not (found_held and error.code in TEMPORARY) or now() >= limit:
                     raise
                 in_doubt = True
-            yield max(min(next(waits), limit - now()), 0)
+            if not (held and (yield from self._await_release(held, limit))):
+                yield max(min(next(waits), limit - now()), 0)
 
     def renew(self, on_lost: Callable[[], object]) -> Steps[None]:
         """Until the release or the loss. With gevent, a forked process inherits it."""
@@ -115,6 +118,17 @@ class Lease:
                 yield from self._undo()
             raise
         self.token = token
+
+    def _await_release(self, version: int, limit: float) -> Steps[bool]:
+        """Returns when the lock is free or the time is over. False: it cannot be watched."""
+        watch = Watch(lambda _: self._calls.get(*self._name, self._timeout(math.inf)), version)
+        try:
+            while now() < limit and isinstance(seen := (yield from watch.next(limit)), Register):
+                if seen.value is None:
+                    break
+        except ShoalError:
+            return False
+        return True
 
     def _touch(self, until: float) -> Steps[None]:
         self._sent = yield from self._write('register_touch', {'ttl_ms': self._options['ttl_ms']}, until)

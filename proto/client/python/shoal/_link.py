@@ -40,6 +40,8 @@ class Link:
         self.verified = False  # the node belongs to the cluster, and has accepted the token
         self.lost = False
         self.methods: frozenset[str] = frozenset()  # that the node has
+        self.waits = False  # the node knows `wait_ms`
+        self.waits_until = 0.0  # so long it may owe answers on purpose
         self.silent_ticks = 0
         self.output = bytearray()
         self.calls: dict[int, Callback] = {}

@@ -9,8 +9,8 @@ from ._errors import error_of
 from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, ExpiryOptions,
                      GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions, PutManyOptions,
                      PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteOptions, RegisterPutOptions,
-                     RegisterTouchOptions, ScanOptions, TimeoutOptions, TypedReadOptions, UpdateOptions,
-                     WriteOptions)
+                     RegisterTouchOptions, RegisterWatchOptions, ScanOptions, TimeoutOptions,
+                     TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions)
 
 Options = dict[str, Any]
 
@@ -29,6 +29,8 @@ KNOWN = {
     'change': ChangeOptions.__annotations__.keys(),
     'get_many': GetManyOptions.__annotations__.keys(), 'put_many': PutManyOptions.__annotations__.keys(),
     'delete_many': WriteOptions.__annotations__.keys(), 'scan': ScanOptions.__annotations__.keys(),
+    'watch': WatchOptions.__annotations__.keys(),
+    'register_watch': RegisterWatchOptions.__annotations__.keys(),
 }
 _KINDS: dict[str, type | tuple[type, ...]] = {
     **dict.fromkeys(['n', 'limit', 'timeout_ms', 'if_match', 'after_version', 'min', 'max', 'wait_ms'], int),

@@ -14,6 +14,7 @@ from ._router import TICK_S
 from ._system import Sockets, new_poller, now
 
 _WORKERS_MAX = 128
+_WAITS_MAX = 128  # gets that wait for a change have workers of their own; further ones do not wait
 _TICK_MS = TICK_S * 1000
 _GETS = 'get', 'register_get'
 
@@ -33,7 +34,8 @@ class _Worker:
 
     def run(self, request: Request, pool: 'Pool') -> None:
         engine, sockets, time = self._engine, self._sockets, now()
-        if request.method in _GETS and (shortcut := engine.shortcut(request, time)):
+        if request.method in _GETS and request.wait_until is None and (
+                shortcut := engine.shortcut(request, time)):
             link, message = shortcut
             engine.end_shortcut(request, link, sockets.exchange(link, message, self._poller, _TICK_MS), now())
             if request.done and not engine.finished:
@@ -77,6 +79,7 @@ class Pool:
         # Weak, so that a worker which an exception has dropped makes room for another.
         self._workers: weakref.WeakSet[_Worker] = weakref.WeakSet()
         self._queue: deque[Request] = deque()
+        self._waits: weakref.WeakSet[Request] = weakref.WeakSet()
 
     def __reduce__(self) -> tuple[object, ...]:
         return Pool, (self.cluster,)
@@ -87,6 +90,10 @@ class Pool:
 
     def run(self, request: Request) -> None:
         """Returns when the request is done."""
+        if request.wait_until is not None and len(self._waits) < _WAITS_MAX:
+            self._waits.add(request)
+        elif request.wait_until is not None:
+            request.wait_until = request.submitted
         worker = None if self._queue or self.closed else self._take()
         try:
             if worker := worker or self._wait(request):
@@ -97,6 +104,9 @@ class Pool:
                 worker.close()
             self._hand_over()
             raise
+        finally:
+            if request.wait_until is not None:
+                self._waits.discard(request)
         if worker:
             self._idle.append(worker)
         if self._queue:
@@ -122,7 +132,7 @@ class Pool:
         try:
             return self._idle.pop()
         except IndexError:
-            if len(self._workers) >= _WORKERS_MAX:
+            if len(self._workers) >= _WORKERS_MAX + len(self._waits):
                 return None
         self._workers.add(worker := _Worker(self.cluster))
         return worker

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 from ._options import KNOWN, Options, check_options
 from ._registers import AsyncRegisters, Given, Registers
 from ._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
-                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, Sum, TimeoutOptions, Versioned)
+                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
+                     TimeoutOptions, Versioned)
 
 if TYPE_CHECKING:
     from ._bucket import Codec
@@ -54,6 +55,10 @@ class BucketRegisters(_Handle[Registers]):
     def get(self, key: Data, **options: Unpack[TimeoutOptions]) -> DecodedRegister:
         return self._register(self._registers.get(self._name, key, **self._options('register_get', options)))
 
+    def watch(self, key: Data, **options: Unpack[RegisterWatchOptions]) -> Iterator[DecodedRegister]:
+        return map(self._register,
+                   self._registers.watch(self._name, key, **self._options('register_watch', options)))
+
     def put(self, key: Data, value: Any, **options: Unpack[RegisterPutOptions]) -> Versioned:
         return self._registers.put(self._name, key, self._encode(value),
                                    **self._options('register_put', options))
@@ -88,6 +93,11 @@ class AsyncBucketRegisters(_Handle[AsyncRegisters]):
     async def get(self, key: Data, **options: Unpack[TimeoutOptions]) -> DecodedRegister:
         return self._register(
             await self._registers.get(self._name, key, **self._options('register_get', options)))
+
+    async def watch(self, key: Data,
+                    **options: Unpack[RegisterWatchOptions]) -> AsyncIterator[DecodedRegister]:
+        async for seen in self._registers.watch(self._name, key, **self._options('register_watch', options)):
+            yield self._register(seen)
 
     async def put(self, key: Data, value: Any, **options: Unpack[RegisterPutOptions]) -> Versioned:
         return await self._registers.put(self._name, key, self._encode(value),

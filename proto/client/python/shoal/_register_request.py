@@ -66,6 +66,8 @@ class RegisterRequest(Request):
                 options['deadline_ms'] = times['deadline_ms']
             if self.changes:
                 options['retry'] = self._retry
+        elif self.wait_until is not None:
+            self._add_wait(options, link, now)
         return method, (*params, options)
 
     def refused(self, error: ShoalError) -> None:

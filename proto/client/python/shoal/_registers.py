@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING, Unpack, cast
 from ._base import BaseClient
 from ._errors import Conflict, ShoalError, error_of
 from ._options import check_options, to_amount, to_bytes
+from ._reads.watch import Changes
 from ._request import Request
 from ._steps import Returned, Steps, follow, follow_async, pauses
 from ._system import new_request_id, now
 from ._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
-                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, Sum, TimeoutOptions, Versioned)
+                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
+                     TimeoutOptions, Versioned)
 
 if TYPE_CHECKING:
     from ._async import AsyncClient
@@ -28,10 +30,13 @@ class RegisterCalls:
     """Makes the requests and steps that a client then runs."""
 
     def __init__(self, client: BaseClient) -> None:
-        self._request = client._register_request
+        self._client, self._request = client, client._register_request
 
     def get(self, bucket: Data, key: Data, options: Given) -> Request:
         return self._request('register_get', options).get(bucket, key)
+
+    def watch(self, bucket: Data, key: Data, options: Given) -> Changes:
+        return Changes(self._client, 'register_watch', bucket, key, options)
 
     def write(self, method: str, bucket: Data, key: Data, options: Given, *params: bytes | int) -> Request:
         return self._request(method, options).write(bucket, key, params, new_request_id())
@@ -104,6 +109,10 @@ class Registers:
     def get(self, bucket: Data, key: Data, **options: Unpack[TimeoutOptions]) -> Register:
         return cast(Register, self._run(self._calls.get(bucket, key, options)))
 
+    def watch(self, bucket: Data, key: Data, **options: Unpack[RegisterWatchOptions]) -> Iterator[Register]:
+        """Yields the register now, and again after each change. See Client.watch."""
+        return self._calls.watch(bucket, key, options).follow(self._run)
+
     def put(self, bucket: Data, key: Data, value: Data, **options: Unpack[RegisterPutOptions]) -> Versioned:
         return cast(Versioned, self._run(self._calls.put(bucket, key, value, options)))
 
@@ -145,6 +154,10 @@ class AsyncRegisters:
 
     async def get(self, bucket: Data, key: Data, **options: Unpack[TimeoutOptions]) -> Register:
         return cast(Register, await self._run(self._calls.get(bucket, key, options)))
+
+    def watch(self, bucket: Data, key: Data,
+              **options: Unpack[RegisterWatchOptions]) -> AsyncIterator[Register]:
+        return self._calls.watch(bucket, key, options).follow_async(self._run)
 
     async def put(self, bucket: Data, key: Data, value: Data,
                   **options: Unpack[RegisterPutOptions]) -> Versioned:

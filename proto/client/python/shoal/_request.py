@@ -42,6 +42,8 @@ class Request:
     parts: 'list[Request] | None' = None  # if its plan sets them and yields None, it waits for them
     parts_left = 0
     whole: 'Request | None' = None  # that this is a part of
+    wait_until: float | None = None  # a get that waits for a change
+    version: int | None = None  # that such a get has, and then that of its answer; None: not known
     # About the present call:
     writes = False
     attempts = 0
@@ -71,6 +73,13 @@ class Request:
     def get(self, bucket: Data, key: Data) -> 'Request':
         self.call = 'get', self._set_key(bucket, key), self._options
         self.plan = self._get(self.call)
+        return self
+
+    def waiting(self, seconds: float, version: int | None) -> 'Request':
+        """Makes a get wait for a change. The timeout begins after the wait."""
+        self.wait_until, self.version = self.submitted + seconds, version
+        self.deadline += seconds
+        self.ends_at += seconds
         return self
 
     def put(self, bucket: Data, key: Data, value: Data, request_id: bytes) -> 'Request':
@@ -127,6 +136,8 @@ class Request:
             self._retry, self.may_apply = self.may_apply, True
             options.update(link.time_options(self.submitted, self.deadline, self._after_us))
             options['retry'] = self._retry
+        elif self.wait_until is not None:
+            self._add_wait(options, link, now)
         return method, (*params, options)
 
     def refused(self, error: ShoalError) -> None:
@@ -178,7 +189,17 @@ class Request:
         return self._key
 
     def _get(self, call: Call) -> Plan[object]:
-        return self.read((yield call))
+        answer = yield call
+        self.version = answer.get('version')
+        return self.read(answer)
+
+    def _add_wait(self, options: Options, link: Link, now: float) -> None:
+        assert self.wait_until is not None
+        options['timeout_ms'] = min(options['timeout_ms'], self._timeout_ms)
+        if link.waits:
+            link.waits_until = max(link.waits_until, self.wait_until)
+            options.update(wait_ms=max(math.ceil((self.wait_until - now) * 1000), 0),
+                           version=self.version or 0)
 
     def _put(self, key: tuple[bytes, bytes], value: bytes) -> Plan[Written]:
         if self._options.get('overwrite') and not (yield from self._is_lww(key)):

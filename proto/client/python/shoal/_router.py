@@ -116,6 +116,8 @@ class Router:
             link.silent_ticks += 1
             if link.silent_ticks > (_SILENT_TICKS_MAX if link.verified else _GREETING_TICKS_MAX):
                 self.fail(link, 'did not answer')
+            elif link.silent_ticks == 1 and self.now < link.waits_until:
+                self.call(link, 'ping', (), lambda _: None)  # so that a wait never looks like silence
             elif link.verified and link.silent_ticks == _PING_TICKS:
                 self.call(link, 'ping', (), lambda _: None)
             elif link.verified and link.silent_ticks == _DOUBT_TICKS:
@@ -214,6 +216,7 @@ class Router:
             hello = yield 'hello', {'token': cluster.token}
         link.note_clock(hello, asked)
         link.methods = frozenset(hello.get('methods', ()))
+        link.waits = 'wait_ms' in hello.get('limits', ())
         lww = {name.encode() for name, each in hello['defaults']['buckets'].items() if each.get('lww')}
         if 'cluster_id' not in first or not cluster.layout:
             layout = Layout((yield 'layout', {}))

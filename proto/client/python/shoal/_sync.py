@@ -11,6 +11,7 @@ from ._lock import Lock
 from ._pool import Pool
 from ._reads import many
 from ._reads.scan import Scan
+from ._reads.watch import Changes
 from ._registers import Registers
 from ._request import Request
 from ._steps import follow
@@ -18,7 +19,7 @@ from ._system import new_request_id
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
-                     UpdateOptions, WriteOptions, Written)
+                     UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._update import Update
 
 
@@ -117,6 +118,15 @@ class Client(BaseClient):
         scan = Scan(bucket, prefix, after, before, reverse, limit, values)
         while not scan.done:
             yield from scan.take(self._run(scan.next_page(self._request('scan', options))))
+
+    def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Read]:
+        """Yields the key's values now, and again after each change. It outlasts temporary errors, and
+        ends when nothing has changed for `wait_ms`; by default never."""
+        return Changes(self, 'watch', bucket, key, options).follow(self._run)
+
+    def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Typed]:
+        """The same for a counter, a set or a map: it yields what `read` returns."""
+        return Changes(self, 'watch', bucket, key, options, typed=True).follow(self._run)
 
     def ping(self, *, timeout_ms: int | None = None) -> bool:
         """Returns True if a node of the cluster answers, and raises otherwise."""

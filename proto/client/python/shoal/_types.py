@@ -147,6 +147,15 @@ class ScanOptions(TimeoutOptions, total=False):
     r: Quorum | None
 
 
+class RegisterWatchOptions(TimeoutOptions, total=False):
+    wait_ms: int | None
+
+
+class WatchOptions(ReadOptions, total=False):
+    notfound_ok: bool | None
+    wait_ms: int | None
+
+
 class ListOptions(TypedDict, total=False):
     r: Quorum | None
     limit: int | None

@@ -10,6 +10,7 @@
 #include "proto/client/shoal_register.h"
 #include "proto/client/shoal_scan.h"
 #include "proto/client/shoal_types.h"
+#include "proto/client/shoal_watch.h"
 
 enum command {
     COMMAND_NONE,
@@ -22,6 +23,7 @@ enum command {
     COMMAND_MAP,
     COMMAND_REGISTER,
     COMMAND_LOCK,
+    COMMAND_WATCH,
     COMMAND_STATUS,
     COMMAND_LOCATE,
     COMMAND_HEALTH,
@@ -33,7 +35,6 @@ enum command {
     COMMAND_EXPORT,
     COMMAND_IMPORT,
     COMMAND_BENCH,
-    COMMAND_KEY,
     COMMAND_REPAIR,
     COMMAND_ADD,
     COMMAND_REMOVE,
@@ -43,7 +44,9 @@ enum command {
     COMMAND_CANCEL,
     COMMAND_HOLD,
     COMMAND_REGION,
+    COMMAND_KEY, /* the last bit of a flag's `commands`, which no constant of help.c can have */
 };
+static_assert(COMMAND_KEY < 32, "each command has a bit");
 
 enum exit_code {
     TOOL_OK = 0,
@@ -88,7 +91,7 @@ struct arguments {
     bool if_absent, if_exists; /* register */
     struct integer_flag if_match, min, max;
 
-    struct integer_flag wait_ms; /* lock */
+    struct integer_flag wait_ms; /* lock, watch */
     const char *holder;
     char *const *program; /* and its arguments, with NULL at the end */
 

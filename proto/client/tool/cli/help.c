@@ -12,6 +12,7 @@ enum {
     C_TYPES = 1 << COMMAND_COUNTER | 1 << COMMAND_SET | C_MAP,
     C_REGISTER = 1 << COMMAND_REGISTER,
     C_LOCK = 1 << COMMAND_LOCK,
+    C_WATCH = 1 << COMMAND_WATCH,
     C_LOAD = 1 << COMMAND_LOAD,
     C_LIST = 1 << COMMAND_LIST,
     C_DROP = 1 << COMMAND_DROP,
@@ -118,6 +119,12 @@ const struct command_text help_commands[] = {
          "Put the flags before the --. --ttl-ms is 100 to 86400000, by default 10000.\n"
          "The exit code is that of COMMAND, or 123: another holder has the lock; 124: it was\n"
          "lost; 125: error; 126: COMMAND cannot be run; 127: it was not found.\n"},
+    [COMMAND_WATCH] =
+        {"watch", "BUCKET KEY", 2, 2, "prints a key now, and again after each change",
+         "Each line has the key's values in quotes, or 'not found'. A counter, set or map\n"
+         "is shown as by shoal get. Scripts use --json, which prints one object a line.\n"
+         "Quick changes may show as one. The command goes on when nodes fail.\n"
+         "Exit code 0: nothing has changed for --wait-ms; 2: error.\n"},
     [COMMAND_STATUS] =
         {"status", "", 0, 0, "shows one node and the members it knows",
          "Asks the first node that answers, and another if that one was removed.\n"
@@ -288,7 +295,7 @@ const struct flag help_flags[] = {
 
     {"n", FLAG_NUMBER32, C_KEY | C_TYPES, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
      "how many copies quorum and all refer to"},
-    {"r", FLAG_QUORUM, C_KEY | C_PAGES | C_IMPORT | C_TYPES, OPTION(r), SHOAL_OPTION_R, 1,
+    {"r", FLAG_QUORUM, C_KEY | C_WATCH | C_PAGES | C_IMPORT | C_TYPES, OPTION(r), SHOAL_OPTION_R, 1,
      COPIES_MAX, "QUORUM", "answers to wait for when reading"},
     {"w", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT | C_TYPES, OPTION(w), SHOAL_OPTION_W, 1,
      COPIES_MAX, "QUORUM", "acks to wait for when writing"},
@@ -302,7 +309,7 @@ const struct flag help_flags[] = {
      SHOAL_TIMEOUT_MS_MAX, "MS", "time for the request (5000; for health 1000)"},
     {"no-sloppy", FLAG_OFF, C_KEY | C_TYPES, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
      "owners only: no node stands in for one that is down"},
-    {"lww", FLAG_ON, C_KEY, OPTION(lww), SHOAL_OPTION_LWW, 0, 0, NULL,
+    {"lww", FLAG_ON, C_KEY | C_WATCH, OPTION(lww), SHOAL_OPTION_LWW, 0, 0, NULL,
      "last write wins; loses one of two concurrent writes"},
     {"context", FLAG_CONTEXT, C_ONE | C_TYPES, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
      "replace or remove what was read with it; get: nothing older"},
@@ -342,8 +349,8 @@ const struct flag help_flags[] = {
      "add: a lower sum is a conflict"},
     {"max", FLAG_INTEGER, C_REGISTER, ARGUMENT(max), 0, 0, 0, "NUMBER",
      "add: a higher sum is a conflict"},
-    {"wait-ms", FLAG_INTEGER, C_LOCK, ARGUMENT(wait_ms), 0, 0, UINT64_C(3155760000000), "MS",
-     "wait at most so long for the lock; 0: try once (no limit)"},
+    {"wait-ms", FLAG_INTEGER, C_LOCK | C_WATCH, ARGUMENT(wait_ms), 0, 0, UINT64_C(3155760000000),
+     "MS", "wait at most so long for the lock or a change (no limit)"},
     {"holder", FLAG_TEXT, C_LOCK, ARGUMENT(holder), 0, 0, 0, "NAME",
      "names this holder in the register (host and process id)"},
 
@@ -359,7 +366,7 @@ const struct flag help_flags[] = {
      "leave out the row of column names, and titles above it"},
     {"prefix", FLAG_TEXT, C_PAGES, ARGUMENT(prefix), 0, 0, 0, "TEXT",
      "only keys that begin with this"},
-    {"registers", FLAG_ON, C_LIST | C_DROP | 1 << COMMAND_LOCATE, ARGUMENT(registers),
+    {"registers", FLAG_ON, C_WATCH | C_LIST | C_DROP | 1 << COMMAND_LOCATE, ARGUMENT(registers),
      SHOAL_OPTION_REGISTERS, 0, 0, NULL, "work on registers, not on plain keys"},
     {"after", FLAG_TEXT, C_SCAN, ARGUMENT(after), 0, 0, 0, "KEY", "only keys above this"},
     {"before", FLAG_TEXT, C_SCAN, ARGUMENT(before), 0, 0, 0, "KEY", "only keys below this"},

@@ -187,6 +187,7 @@ static const struct {
     [COMMAND_COUNTER] = {tool_data_type, true}, [COMMAND_SET] = {tool_data_type, true},
     [COMMAND_MAP] = {tool_data_type, true},     [COMMAND_GET_MANY] = {tool_get_many, true},
     [COMMAND_REGION] = {tool_change, false},    [COMMAND_SCAN] = {tool_scan, true},
+    [COMMAND_WATCH] = {tool_watch, true},
 };
 
 /* Replaces the text by its first line that is neither blank nor a comment. */

@@ -23,6 +23,7 @@ enum exit_code tool_del(struct tool *tool);
 enum exit_code tool_data_type(struct tool *tool); /* counter, set, map */
 enum exit_code tool_register(struct tool *tool);
 enum exit_code tool_lock(struct tool *tool);
+enum exit_code tool_watch(struct tool *tool);
 enum exit_code tool_locate(struct tool *tool);
 enum exit_code tool_status(struct tool *tool);
 enum exit_code tool_health(struct tool *tool);

@@ -361,9 +361,34 @@ static void test_refuses_addresses_that_are_none(void **state)
     assert_true(endpoint_address_valid("db.example:65535"));
 }
 
+static void test_waits_leave_a_link_ready(void **state)
+{
+    const struct shoal_watch_request request = {
+        .bucket = {"b", 1}, .key = {"k", 1}, .wait_ms = 9000};
+    struct fixture f;
+    const uint64_t link = start_with_one(&f);
+    uint64_t id;
+
+    (void)state;
+    endpoints_link(&f.client.endpoints, link, &(unsigned){0})->knows_waits = true;
+    for (unsigned i = 0; i < ENDPOINT_PIPELINE_MAX + 1; i++) {
+        assert_int_equal(client_submit_wait(&f.client, &request, false, f.now_us, &f.effects, &id),
+                         0);
+        assert_non_null(hear(&f));
+        assert_int_equal(f.heard.request.options.wait_ms, 9000);
+        assert_int_equal(f.heard.request.options.timeout_ms, SHOAL_TIMEOUT_MS_DEFAULT);
+    }
+    wait_us(&f, CLIENT_SILENCE_US);
+    assert_int_equal(hear(&f)->method, RPC_PING);
+    (void)submit(&f, SHOAL_GET, "other");
+    assert_non_null(hear(&f));
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_waits_leave_a_link_ready),
         cmocka_unit_test(test_greets_a_node_before_it_trusts_it_with_a_request),
         cmocka_unit_test(test_sends_writes_to_the_best_owner),
         cmocka_unit_test(test_sends_reads_to_the_owners_in_turn),

@@ -225,9 +225,32 @@ static void test_a_lock_keeps_its_replies_and_tells_its_value_from_others(void *
     finish(&f);
 }
 
+static void test_waits_for_the_holder_by_gets(void **state)
+{
+    const struct lease_answer held = {.outcome = LEASE_CONFLICT, .version = 7};
+    struct rig rig = waiting(-1);
+
+    (void)state;
+    expect(&rig, SHOAL_REGISTER_PUT, 0);
+    tell(&rig, held);
+    expect(&rig, SHOAL_REGISTER_GET, 0);
+    assert_true(rig.lease.rival == 7 && rig.lease.wait_ms > 0);
+    tell(&rig, held); /* at once, as an older node does */
+    assert_true(lease_wake_us(&rig.lease) > rig.now_us);
+    expect(&rig, SHOAL_REGISTER_GET, 0);
+    tell(&rig, (struct lease_answer){.outcome = LEASE_ABSENT});
+    assert_int_equal(lease_wake_us(&rig.lease), rig.now_us);
+    expect(&rig, SHOAL_REGISTER_PUT, 0);
+    tell(&rig, held);
+    expect(&rig, SHOAL_REGISTER_GET, 0);
+    lease_release(&rig.lease, rig.now_us);
+    assert_int_equal(rig.lease.state, SHOAL_LOCK_RELEASED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_waits_for_the_holder_by_gets),
         cmocka_unit_test(test_renews_at_a_third_and_keeps_its_token),
         cmocka_unit_test(test_is_lost_before_the_ttl_from_the_last_sending_is_over),
         cmocka_unit_test(test_a_conflict_is_a_loss),

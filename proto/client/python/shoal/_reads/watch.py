@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Follows a key or a register by gets that wait for a change, for both clients. Where a get does not
+wait, as on an older node, it polls."""
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from copy import copy
+from typing import Any
+
+from .._base import BaseClient
+from .._cluster import log
+from .._errors import TEMPORARY, ShoalError, error_of
+from .._options import Options, check_options, to_bytes
+from .._request import Request
+from .._steps import Steps, follow, follow_async, pauses
+from .._system import now
+from .._types import Data, Read, Register, Typed
+
+State = Read | Typed | Register
+
+_WAIT_S = 30
+_OUTDATED = 'stale', 'context_expired'
+
+
+def _content(state: State) -> object:
+    """A copy, because the caller may change what it was given."""
+    if isinstance(state, Register):
+        return state.version
+    return (state.type, copy(state.value)) if isinstance(state, Typed) else tuple(state.values)
+
+
+class Watch:
+    def __init__(self, get: Callable[[Options], Request], version: int | None = None) -> None:
+        """`version` is that of a register, if the caller knows it."""
+        self._get = get
+        self._version = version
+        self._content: object = version  # None: nothing was read yet
+        self._context = b''
+
+    def next(self, until: float) -> Steps[State | None]:
+        """Returns the first state that differs from the last one, or None if `until` comes first."""
+        waits = pauses()
+        while True:
+            seconds = 0 if self._version is None else min(max(until - now(), 0), _WAIT_S)
+            request = self._get({'context': self._context} if self._context else {})
+            try:
+                state: State = yield request.waiting(seconds, self._version)
+            except ShoalError as error:
+                if self._context and error.code in _OUTDATED:
+                    self._context = b''
+                    continue
+                if self._content is None or error.code not in TEMPORARY or now() >= until:
+                    raise
+                log.debug('a watch goes on after an error: %s', error)
+                pause = next(waits) + error.details.get('retry_after_ms', 0) / 1000
+            else:
+                if self._differs(state, request):
+                    return state
+                if now() >= until:
+                    return None
+                pause = 0 if seconds and now() >= request.submitted + seconds else next(waits)
+            yield max(min(pause, until - now()), 0)
+
+    def _differs(self, state: State, request: Request) -> bool:
+        content = _content(state)
+        if not isinstance(state, Register):
+            self._context = state.context
+        if self._version is None or request.version is None:
+            differs = content != self._content
+        else:
+            differs = request.version != self._version
+        self._version, self._content = request.version, content
+        return differs
+
+
+class Changes:
+    """The arguments of `watch`, checked at once."""
+
+    def __init__(self, client: BaseClient, method: str, bucket: Data, key: Data,
+                 given: Mapping[str, object], typed: bool = False) -> None:
+        name = to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
+        options = check_options(method, given)
+        self._wait_s = options.pop('wait_ms', math.inf) / 1000
+        if typed:
+            options.pop('lww', None)
+        if self._wait_s < 0:
+            raise error_of('bad_request', 'wait_ms must not be negative')
+
+        def get(more: Options) -> Request:
+            if method == 'register_watch':
+                return client._register_request('register_get', options).get(*name)
+            if typed:
+                return client._typed_request('read', options | more).get(*name)
+            return client._request('get', options | more).get(*name)
+
+        self._watch = Watch(get)
+
+    def follow(self, run: Callable[[Request], Any]) -> Iterator[Any]:
+        while state := follow(self._watch.next(now() + self._wait_s), run):
+            yield state
+
+    async def follow_async(self, run: Callable[[Request], Awaitable[Any]]) -> AsyncIterator[Any]:
+        while state := await follow_async(self._watch.next(now() + self._wait_s), run):
+            yield state

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * libshoal's waiting for a change of a key or a register. shoal.h explains handles, replies and
+ * options.
+ *
+ *     #include <shoal.h>
+ *     #include <shoal_watch.h>
+ *
+ *     const struct shoal_watch_request request = {.bucket = bucket, .key = key};
+ *     if (shoal_watch_open(shoal, &request, &watch))
+ *         ...
+ *     while (shoal_watch_next(watch, -1, &reply, &changed) == 0 && !reply.failed) {
+ *         use(reply.values, reply.value_count);
+ *         shoal_reply_fini(&reply);
+ *     }
+ *     shoal_reply_fini(&reply);
+ *     shoal_watch_close(watch);
+ *
+ * A watch compares states: several quick changes may show as one, and one that is undone as none.
+ */
+#pragma once
+
+#ifndef SHOAL_MUST_CHECK
+#error "include <shoal.h> before <shoal_watch.h>"
+#endif
+
+#if defined(__GNUC__)
+#pragma GCC visibility push(default)
+#endif
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+enum { SHOAL_WAIT_MS_MAX = 60000 };
+
+struct shoal_watch_request {
+    struct shoal_bytes bucket, key;
+    /* Those of a get. With SHOAL_OPTION_TYPED the replies are for shoal_typed_open. With
+     * SHOAL_OPTION_REGISTERS they are for shoal_register_of, and only `timeout_ms` may be added. */
+    struct shoal_options options;
+    /* The others are for shoal_watch_submit. */
+    uint64_t version; /* that the caller has; 0: the key has no value */
+    uint32_t wait_ms; /* up to SHOAL_WAIT_MS_MAX; the timeout begins after it */
+    uint64_t tag;
+};
+
+struct shoal_watch;
+
+/* Copies the request, and sends nothing yet. Close the watch before its handle. */
+SHOAL_MUST_CHECK int shoal_watch_open(struct shoal *shoal,
+                                      const struct shoal_watch_request *request,
+                                      struct shoal_watch **ret_watch);
+/* The first call reads the key. Each further one waits until the key differs from the last reply
+ * (`*ret_changed`), but at most `wait_ms`; negative: without limit. It outlasts temporary failures,
+ * so its reply is a failure only if waiting cannot help, or if the time is over. The watch stays
+ * usable after a failure. Older nodes are polled. */
+SHOAL_MUST_CHECK int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms,
+                                      struct shoal_reply *ret_reply, bool *ret_changed);
+void shoal_watch_close(struct shoal_watch *watch); /* `watch` may be NULL */
+
+/* For event loops: submits one get, which is answered when the key's version differs from
+ * `version`, or else after `wait_ms`. It delays no other request. */
+SHOAL_MUST_CHECK int shoal_watch_submit(struct shoal *shoal,
+                                        const struct shoal_watch_request *request,
+                                        uint64_t *ret_id);
+/* The version in the reply to such a get. False: the reply is a failure, or comes from an older
+ * node, which answers at once. Pause before you ask again. */
+SHOAL_MUST_CHECK bool shoal_watch_version(const struct shoal_reply *reply, uint64_t *ret_version);
+
+#ifdef __cplusplus
+}
+#endif
+#if defined(__GNUC__)
+#pragma GCC visibility pop
+#endif

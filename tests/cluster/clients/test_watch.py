@@ -1,0 +1,138 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The libraries and the tool follow a key, and their locks wait without polling."""
+import asyncio
+import contextlib
+import json
+import pathlib
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from clients.test_python_client import shoal
+from clients.test_waiting import metric, wait_for_waiters
+from harness.client_rules import execute, fails
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, wait_until
+from harness.cluster import shoal as tool
+from harness.proxy import Proxy
+
+PATIENT = {'timeout_ms': 30000}
+SCENARIO = pathlib.Path(__file__).with_name('node_watch.mjs')
+
+
+@contextlib.contextmanager
+def watching(address, *words):
+    """Gives a function that reads the tool's next line."""
+    with subprocess.Popen([SHOAL, 'watch', *words, '--node', address], stdout=subprocess.PIPE, text=True,
+                          env=environment()) as process:
+        limit = threading.Timer(SLOW_S, process.kill)
+        limit.start()
+        try:
+            yield lambda: process.stdout.readline().rstrip('\n')
+        finally:
+            limit.cancel()
+            process.kill()
+
+
+def check_tool(node, address, name):
+    with watching(address, name, 'k') as line, watching(address, name, 'k', '--registers', '--json') as other:
+        assert line() == 'not found' and json.loads(other())['version'] == 0
+        node.call('put', name, 'k', 'one\n"')
+        assert line() == r'"one\x0a\x22"'
+        node.call('delete', name, 'k')
+        assert line() == 'not found'
+        node.call('change', name, 'k', 'counter', {'add': 3})
+        assert line() == 'counter: 3'
+        version = node.call('register_put', name, 'k', 'ann')['version']
+        assert json.loads(other())['version'] == version
+    done = tool('watch', name, 'k', '--registers', '--wait-ms', 50, '--node', address)
+    assert (done.returncode, done.stdout) == (0, '"ann"\n'), done
+    busy = tool('lock', name, 'k', '--wait-ms', 300, '--node', address, '--', 'true')
+    assert busy.returncode == 123, busy
+    node.call('register_touch', name, 'k', {'ttl_ms': 200})
+    assert tool('lock', name, 'k', '--node', address, '--', 'true').returncode == 0
+
+
+def check_python(address, name):
+    with shoal.Client(address, **PATIENT) as db:
+        docs = db.bucket(name, codec=json)
+        watch, counter = docs.watch('k'), docs.watch_typed('n')
+        assert next(watch).values == [] and next(counter).type is None
+        docs.put('k', {'a': 1}, ttl_ms=1000)
+        assert [next(watch).values, next(watch).values] == [[{'a': 1}], []]
+        docs.add('n', 5)
+        assert next(counter).value == 5
+        assert [seen.version for seen in docs.registers.watch('r', wait_ms=50)] == [0]
+        with db.lock(name, 'lock', ttl_ms=60000):
+            fails('Conflict', 'is held', db.lock(name, 'lock', wait_ms=300).acquire)
+        db.registers.put(name, 'lock', 'gone', ttl_ms=200)
+        db.lock(name, 'lock').acquire().release()
+
+
+def check_all(node, proxy, name, crowd):
+    check_tool(node, proxy.address, f'{name}-tool')
+    check_python(proxy.address, f'{name}-python')
+    execute('.', 'node', SCENARIO, proxy.address, f'{name}-js', crowd)
+
+
+def check_crowds(node):
+    """More requests wait than a client has under way, and others still get through."""
+    async def tasks():
+        async with shoal.AsyncClient(node.address, **PATIENT) as db:
+            watches = [db.watch('b', 'crowd') for _ in range(600)]
+            await asyncio.gather(*map(anext, watches))
+            woken = asyncio.gather(*map(anext, watches))
+            await asyncio.to_thread(wait_for_waiters, node, 600)
+            await db.put('b', 'crowd', 'v')
+            assert all(read.values == [b'v'] for read in await woken)
+
+    wait_for_waiters(node, 0)
+    asyncio.run(tasks())
+    with shoal.Client(node.address, **PATIENT) as db, ThreadPoolExecutor(140) as pool:
+        watches = [db.watch('b', 'threads', wait_ms=int(SLOW_S * 1000)) for _ in range(140)]
+        assert not any(next(watch).values for watch in watches)
+        woken = pool.map(next, watches)
+        wait_for_waiters(node, 128)
+        db.put('b', 'threads', 'v', timeout_ms=10000)
+        assert all(read.values == [b'v'] for read in woken)
+
+
+def test_watches_and_locks_wait_at_new_nodes_and_poll_old_ones(cluster):
+    port = free_port()
+    node, = cluster.start('a', advertise_client=f'127.0.0.1:{port}', listen_admin=f'127.0.0.1:{free_port()}')
+    proxy = Proxy(node, port=port)
+    check_all(node, proxy, 'new', '600')
+    for name in b'new-tool', b'new-python', b'new-js':
+        asked = [params for method, params in proxy.requests if method.startswith('register_')
+                 and params[0] == name and params[1] in (b'k', b'lock')]
+        assert len(asked) < 20, f'{name} polls'
+    check_crowds(node)
+
+    proxy.hidden, waits = ['limits'], metric(node, 'shoal_waits_total')
+    check_all(node, proxy, 'old', '3')
+    assert metric(node, 'shoal_waits_total') == waits
+
+
+def test_a_watch_outlasts_its_nodes(cluster):
+    nodes = cluster.start('abc')
+    addresses = ','.join(node.address for node in nodes)
+    with shoal.Client(addresses, **PATIENT) as db, ThreadPoolExecutor(1) as pool, \
+            watching(nodes[0].address, 'b', 'k') as line:
+        watch = db.watch('b', 'k', wait_ms=int(SLOW_S * 1000))
+        assert next(watch).values == [] and line() == 'not found'
+        woken = pool.submit(next, watch)
+        for node in nodes:
+            node.kill()
+        for node in nodes[:2]:
+            node.start()
+        wait_until('a put succeeds', lambda: nodes[1].call('put', 'b', 'k', 'v', {'overwrite': True}))
+        assert woken.result().values == [b'v'] and line() == '"v"'
+        woken = pool.submit(next, watch)
+        nodes[2].start()
+        wait_until('a put reaches all', lambda: nodes[1].call('put', 'b', 'other', 'v', {'pw': 3, 'w': 3}))
+        nodes[0].pause()
+        nodes[1].call('delete', 'b', 'k')
+        assert woken.result().values == [] and line() == 'not found'
+
+
+if __name__ == '__main__':
+    run(globals())
