@@ -68,10 +68,10 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not refilled its store in an hour: shoal status says whom it waits for"
-      # The best view of any serving node counts: one that is cut off sees no good copy at all.
+      # The best view of any serving node of a region counts: one that is cut off sees no good copy at all.
       # shoal_keys_below_quorum counts all keys of these partitions, deleted ones too.
       - alert: ShoalPartitionsBelowQuorum
-        expr: min(shoal_partitions_below_quorum and shoal_partitions_owned > 0) > 0
+        expr: min by (region) ((shoal_partitions_below_quorum and shoal_partitions_owned > 0) * ignoring (region) group_left (region) (shoal_region_own == 1) or (shoal_partitions_below_quorum and shoal_partitions_owned > 0 unless ignoring (region) shoal_region_own)) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -123,6 +123,25 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has keys that have waited six hours to be purged: look for a forgotten hold in `shoal status`"
+      - alert: ShoalMemoryRunsOut
+        expr: shoal_purge_memory_left_seconds > 0 < 86400
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "While purging waits, {{ $labels.instance }} will refuse new keys in {{ $value | humanizeDuration }}: `shoal status` names the missing member"
+      # The best view from another region counts.
+      - alert: ShoalRegionAway
+        expr: max by (region) (shoal_region_members_up and shoal_region_own == 0 and ignoring (region) shoal_node_ready == 1) == 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "The other regions reach no member of {{ $labels.region }}: each_quorum fails, and purging waits"
+      - alert: ShoalRegionLags
+        expr: max by (region) (shoal_region_lag_seconds and shoal_region_serving == 1) > 60
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.region }} may lack writes of the last {{ $value | humanizeDuration }}: check the network and wan_rate"
       - alert: ShoalNodeWithoutTokens
         expr: shoal_members_differing{setting="client_auth_file"} > 0
         for: 1m

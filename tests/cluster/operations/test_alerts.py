@@ -30,6 +30,7 @@ def of(metric, more='', **instances):
 
 
 PEER, JOB = ',peer="b"', ',job="shoal"'
+EU, US = ',region="eu"', ',region="us"'
 STALLED = 'a has data to move and makes no progress; `shoal status` says why'
 DAMAGE = 'a has unreadable records: look at its disk'
 CASES = [
@@ -67,6 +68,27 @@ CASES = [
          '3 partitions have good copies on less than a quorum of owners: see shoal status',
          {**of('shoal_partitions_below_quorum', a='0x4 3x9', b='256x99', z=NO),
           **of('shoal_partitions_owned', a=YES, b=YES, z=NO)}),
+    # A healthy region must not hide another one's trouble.
+    case('ShoalPartitionsBelowQuorum', 'page', 7, {'region': 'eu'},
+         '3 partitions have good copies on less than a quorum of owners: see shoal status',
+         {**of('shoal_partitions_below_quorum', a='0x4 3x9', z=NO),
+          **of('shoal_partitions_owned', a=YES, z=YES),
+          **of('shoal_region_own', EU, a=YES, z=NO), **of('shoal_region_own', US, a=NO, z=YES)}),
+    case('ShoalMemoryRunsOut', 'page', 16, A,
+         'While purging waits, a will refuse new keys in 23h 0m 0s: `shoal status` names the missing member',
+         of('shoal_purge_memory_left_seconds', a='0 82800x99', y=NO, z='86400x99')),
+    # Nodes a and b are in eu, and z is in us. Only b loses its links first, and y is not ready.
+    case('ShoalRegionAway', 'page', 7, {'region': 'us'},
+         'The other regions reach no member of us: each_quorum fails, and purging waits',
+         {**of('shoal_region_members_up', US, a='3x4 0x9', b=NO, z=YES),
+          **of('shoal_region_own', US, a=NO, b=NO, z=YES),
+          **of('shoal_region_members_up', EU, y=NO), **of('shoal_region_own', EU, y=NO),
+          **of('shoal_node_ready', a=YES, b=YES, y=NO, z=YES)}),
+    case('ShoalRegionLags', 'ticket', 7, {'region': 'us'},
+         'us may lack writes of the last 7m 0s: check the network and wan_rate',
+         {**of('shoal_region_lag_seconds', US, a='0+60x99', b=NO),
+          **of('shoal_region_serving', US, a=YES, b=YES),
+          **of('shoal_region_lag_seconds', EU, z='0+60x99'), **of('shoal_region_serving', EU, z=NO)}),
     case('ShoalComparisonOld', 'ticket', 61, A,
          'a has not compared a partition for an hour: shoal repair --wait says why',
          {**of('shoal_repair_oldest_comparison_seconds', a='0+60x99', z='0+60x99'),

@@ -70,13 +70,15 @@ def use_the_keyboard(page):
 
 
 def check_changed_answers(page):
-    """Member b sends no figures, like an older version. Node a has hints, and refills at a known rate."""
+    """Member b sends no figures, like an older version. Node a has hints, and refills at a known rate.
+    There is a second region."""
     page.execute_script('''window.realJson = Response.prototype.json;
         Response.prototype.json = async function () {
           const answer = await realJson.call(this);
           const { id } = answer.status.members.find(({ name }) => name === 'b');
           answer.cluster.figures = answer.cluster.figures.filter((figures) => figures.id !== id);
           answer.status.hints_pending = 7;
+          answer.status.regions.push({ ...answer.status.regions[0], name: '<img/src>', lag_ms: 80 });
           Object.assign(answer.status.members.find(({ name }) => name === 'a').repair,
             { behind: 1, left_ms: 79000 });
           Object.assign(answer.cluster.figures.find((figures) => figures.id === answer.status.id),
@@ -87,6 +89,8 @@ def check_changed_answers(page):
     page.wait_for('#coverage', '2 of 3 nodes, without b')
     page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
     page.wait_for('#movement', 'All owners answer')
+    page.wait_for('#regions', f'{MARKUP}\n80\xa0ms lag\nserving · 3 copies · 3 of 3 nodes up')
+    page.check('regions')
     page.execute_script('Response.prototype.json = realJson')
 
 

@@ -11,6 +11,7 @@ SOURCE = ROOT / 'node/io/admin/dashboard'
 ARRIVES = 4
 AWAY = "member.state = 'dead'"
 CHANGE = 'status.epoch.changing = true; status.epoch.waits_for = [{name: "b", advice: "do so", %s}]'
+REGION = 'status.regions.push({...status.regions[0], name: "u;s", %s})'
 # A change to a healthy answer of node a, in which `member` and `has` are of node b; the title; some words.
 CASES = [
     ('', 'Healthy', 'nothing is stuck'),
@@ -37,6 +38,12 @@ CASES = [
     ('has.registers_waiting = 5; member.repair.waits_for = "c"', 'Stuck', 'in 5 partitions until'),
     ('member.repair.uncopied = member.repair.failed = 1', 'Stuck', 'b cannot store'),
     ('member.repair.uncopied = 1; member.repair.waits_for = "c"', 'Stuck', 'without c'),
+    (REGION % 'lag_ms: 59e3', 'Healthy', ''),
+    (REGION % 'lag_ms: 61e3', 'Needs attention', 'writes of the last 1\xa0min 1\xa0s'),
+    (REGION % 'members_up: 0', 'Alarm', "shoal region remove 'u;s' --lost"),
+    (REGION % 'copies: 5', 'Needs attention', 'too few nodes for 5 copies'),
+    ('status.purge.memory_left_ms = 9e7', 'Healthy', ''),
+    ('status.purge.memory_left_ms = 72e5', 'Alarm', 'memory lasts about 2\xa0h'),
     (CHANGE % 'reason: "copy", for_ms: 1e7', 'Healthy', 'in progress'),
     (CHANGE % 'reason: "copy", full: true', 'Stuck', 'waits for b: do so'),
     (CHANGE % 'reason: "agree", for_ms: 61e3', 'Stuck', 'waits for b: do so'),

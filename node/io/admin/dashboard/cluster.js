@@ -2,14 +2,17 @@
 // The verdict: what is wrong in the cluster, and the next command for each problem.
 
 const STILL_MS = 60_000; // work that makes no progress for so long is stuck
-const CERTIFICATE_DAYS = 14; // these three are as in deploy/alerts.yml
+const CERTIFICATE_DAYS = 14; // these five are as in deploy/alerts.yml
 const PURGE_BLOCKED_MS = 900_000;
 const PURGE_STALLED_MS = 21_600_000;
+const LAG_MS = 60_000;
+const MEMORY_LEFT_MS = 86_400_000;
 
 /** Leaves out former members. Gossip remembers a replaced node as a dead stray. @param {Status} status */
 const membersOf = (status) => status.members
   .filter(({ state, stray }) => state !== 'removed' && (!stray || state === 'alive'))
-  .sort((a, b) => `${a.zone} ${a.name}`.localeCompare(`${b.zone} ${b.name}`, 'en', { numeric: true }));
+  .sort((a, b) => `${a.region} ${a.zone} ${a.name}`
+    .localeCompare(`${b.region} ${b.zone} ${b.name}`, 'en', { numeric: true }));
 
 /** @param {Member} member */
 const isAway = (member) => !member.stray && (member.state !== 'alive' || member.routed_around);
@@ -65,7 +68,13 @@ const alarms = (answer, self) => [
     [answer.status.partitions_below_quorum, 'Less than a quorum of the copies is good in '
       + `${counted(answer.status.partitions_below_quorum, 'partition')}. Bring their owners back, then:`,
     command('repair --wait', self)],
+    [answer.status.purge.memory_left_ms && answer.status.purge.memory_left_ms < MEMORY_LEFT_MS,
+      `While purging waits, this node's memory lasts about ${elapsed(answer.status.purge.memory_left_ms)}. `
+      + 'Bring the missing members back, give them up, or raise memory_max. See which:', command('status', self)],
   ]),
+  ...answer.status.regions.flatMap(({ name, members_up: up }) => applying([[!up,
+    `No member of the region ${name} answers. It catches up when it returns. Only if it is lost for good, run:`,
+    command(`region remove ${shellWord(name)} --lost`, self)]])),
   ...membersOf(answer.status).flatMap((member) => {
     const [{ name }, has] = [member, gaugesOf(answer, member)];
     return applying([
@@ -129,10 +138,12 @@ function stuckMember(answer, member, self) {
 /** @param {Answer} answer @param {Member} member @param {Member} [self] */
 function memberWarnings(answer, member, self) {
   const [{ name }, [tone, state]] = [member, stateOf(member)];
+  const regionAnswers = answer.status.regions.find((region) => region.name === member.region)?.members_up;
   return applying([
     [member.stray, `${name} runs, but has not been added. Stop it, or add it:`,
       command(`add ${shellWord(name)} --wait`, self)],
-    [isAway(member), `${name} is ${state}. Start it, or check its network. If it is lost, start a new node and run:`,
+    [isAway(member) && regionAnswers,
+      `${name} is ${state}. Start it, or check its network. If it is lost, start a new node and run:`,
       command(`replace ${shellWord(name)} NEW`, self)],
     [tone !== 'good' && !member.stray && !isAway(member), `${name} is ${state}. To follow its repair:`,
       command('repair --wait', self)],
@@ -144,8 +155,18 @@ function memberWarnings(answer, member, self) {
   ]);
 }
 
+/** @param {Region} region @param {Member} [self] @param {boolean} [several] the cluster has other regions */
+const regionWarnings = ({ name, state, copies, owner_count: owners, members_up: up, lag_ms: lag }, self, several) => (
+  applying([
+    [up && lag > LAG_MS, `The region ${name} may lack this node's writes of the last ${elapsed(lag)}. `
+      + 'Check the network and wan_rate, and follow its repair:', command('repair --wait', self)],
+    [several && state === 'serving' && owners < copies, `The region ${name} has too few nodes for ${copies} copies.`,
+      command('add NEW --wait', self)],
+  ]));
+
 /** @param {Answer} answer @param {Member} [self] */
 const warnings = (answer, self) => [
+  ...answer.status.regions.flatMap((region) => regionWarnings(region, self, answer.status.regions.length > 1)),
   ...membersOf(answer.status).flatMap((member) => memberWarnings(answer, member, self)),
   ...applying([
     [answer.status.partitions_degraded,

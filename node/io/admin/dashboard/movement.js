@@ -69,7 +69,8 @@ function showMovement(answer) {
     ...membersOf(answer.status).flatMap((member) => recovery(answer, member)),
     hints(answer),
     purge.waiting && task(`${node} has ${counted(purge.waiting, 'deleted or expired key')} to purge`,
-      facts(`${exact(purge.purged)} purged since its start`, purge.waits_for && `waits for ${purge.waits_for}`)),
+      facts(`${exact(purge.purged)} purged since its start`, purge.waits_for && `waits for ${purge.waits_for}`,
+        purge.memory_left_ms && `its memory lasts about ${elapsed(purge.memory_left_ms)}`)),
   ].flatMap((each) => each || []);
   show('movement', ...(tasks.length > 0 ? tasks : [element('li.quiet', 'Nothing is in progress.')]));
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The figures of the whole cluster, and the table of its nodes.
+// The figures of the whole cluster, its regions, and the table of its nodes.
 
 /** @param {Figures} figures */
 const diskUsed = ({ disk_bytes: size, disk_free_bytes: free }) => (size ? 1 - free / size : 0);
@@ -56,6 +56,19 @@ function showCluster(answer) {
       diskUsed(fullest) > 0.8 ? 'warn' : ''));
 }
 
+/** @param {Answer} answer */
+function showRegions({ status }) {
+  byId('regions-section').hidden = status.regions.length < 2;
+  show('regions', ...status.regions.map((region) => {
+    const { name, state, copies, members, members_up: up, lag_ms: lag } = region;
+    const behind = lag < LAG_MS ? duration(1000 * lag) : elapsed(lag);
+    const tone = up < members || lag > LAG_MS ? 'warn' : '';
+    return tile(name, name === status.region ? 'this region' : `${behind} lag`,
+      facts(state, `${copies} ${copies === 1 ? 'copy' : 'copies'}`, `${up} of ${counted(members, 'node')} up`),
+      up ? tone : 'bad');
+  }));
+}
+
 /**
  * The URL of a member's dashboard, or ''. A loopback port of another machine gets no link.
  * @param {Answer} answer @param {Member} member
@@ -90,14 +103,15 @@ function nodeRow(answer, member) {
     element('td', href ? Object.assign(element('a', member.name), { href }) : element('b', member.name), ' ',
       element('small', facts(member.address, member.id === status.id && 'this node',
         member.version && member.version !== status.version && `version ${member.version}`))),
-    element(`td.${tone}`, element('span.state', state)), element('td', member.zone || '–'),
+    element(`td.${tone}`, element('span.state', state)),
+    element('td', facts(status.regions.length > 1 && member.region, member.zone) || '–'),
     element('td', isAway(member) ? '–' : timeOrDash(member.latency_us)), ...cells);
 }
 
 /** @param {Answer} answer */
 function showNodes(answer) {
-  const headings = ['node', 'state', 'zone', 'answers in', 'req/s', 'errors/s', 'get p99', 'write p99', 'keys',
-    'disk used', 'memory'];
+  const headings = ['node', 'state', answer.status.regions.length > 1 ? 'region · zone' : 'zone', 'answers in',
+    'req/s', 'errors/s', 'get p99', 'write p99', 'keys', 'disk used', 'memory'];
   show('viewpoint', `as ${answer.status.node} sees them`);
   show('nodes', element('table', element('thead', element('tr', ...headings.map((text) => element('th', text)))),
     element('tbody', ...membersOf(answer.status).map((member) => nodeRow(answer, member)))));

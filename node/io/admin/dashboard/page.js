@@ -78,6 +78,7 @@ function showAnswer(answer) {
   showVerdict(...verdictOf(answer));
   showCluster(answer);
   for (const chart of clusterCharts) chart.update(answer.cluster.history);
+  showRegions(answer);
   showNodes(answer);
   showRing(answer);
   showMovement(answer);

@@ -6,7 +6,7 @@ type Numbers<Names extends string> = Record<Names, number>;
 type Texts<Names extends string> = Record<Names, string>;
 type Flags<Names extends string> = Record<Names, boolean>;
 
-type Member = Texts<'name' | 'zone' | 'address' | 'state' | 'version' | 'refusal' | 'node_address'>
+type Member = Texts<'name' | 'region' | 'zone' | 'address' | 'state' | 'version' | 'refusal' | 'node_address'>
   & Numbers<'partitions' | 'latency_us'>
   & Flags<'stray' | 'routed_around' | 'catching_up' | 'clock_differs' | 'repair_unsupported'>
   & {
@@ -17,12 +17,14 @@ type Member = Texts<'name' | 'zone' | 'address' | 'state' | 'version' | 'refusal
       | 'incoming' | 'handover_keys' | 'left_ms'>;
   };
 
+type Region = Texts<'name' | 'state'> & Numbers<'copies' | 'owner_count' | 'members' | 'members_up' | 'lag_ms'>;
+
 type Epoch = Texts<'stage'>
   & Numbers<'number' | 'copies' | 'copied' | 'handover_keys' | 'held_ms'>
   & Flags<'changing' | 'needs_force'>
   & { goals: unknown[]; waits_for: (Texts<'name' | 'reason' | 'advice'> & Numbers<'for_ms'> & Flags<'full'>)[] };
 
-type Status = Texts<'node' | 'cluster' | 'state' | 'version' | 'commit'>
+type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commit'>
   & Numbers<'uptime_ms' | 'keys' | 'bytes' | 'log_bytes' | 'memory_bytes' | 'memory_max' | 'hints_pending'>
   & Numbers<'unreadable_keys' | 'corrupt_bytes' | 'partitions_degraded' | 'partitions_below_quorum'>
   & Numbers<'register_partitions_waiting'>
@@ -33,7 +35,8 @@ type Status = Texts<'node' | 'cluster' | 'state' | 'version' | 'commit'>
     layout: null | Numbers<'partitions'> & Flags<'zones_shared'>;
     tls: Numbers<'expires_ms' | 'days_left'> & { error: string | null };
     epoch: Epoch | null;
-    purge: Numbers<'waiting' | 'purged'> & { waits_for: string | null };
+    purge: Numbers<'waiting' | 'purged' | 'memory_left_ms'> & { waits_for: string | null };
+    regions: Region[];
     members: Member[];
   };
 
