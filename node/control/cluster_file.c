@@ -180,7 +180,7 @@ static struct epoch *read_epoch(struct bytes epoch, struct bytes layout, const s
     return layout_decode(layout, &first) == 0 ? epoch_first(first) : NULL;
 }
 
-static int check_region(const struct control *control, char *ret_error)
+int control_check_region(const struct control *control, char *ret_error)
 {
     const struct layout *layout = control->epoch->from;
     const unsigned region = layout->members[layout_find(layout, control->config.node_id)].region;
@@ -205,7 +205,7 @@ static int check_layout(const struct control *control, char *ret_error)
                        "out: it is of another cluster; move it away");
     }
     if (formed->partitions == control->config.partitions && formed->n_max == control->config.n_max)
-        return check_region(control, ret_error);
+        return control_check_region(control, ret_error);
     return node_refuse(ret_error,
                        "the cluster was formed with partitions=%u and n_max=%u; the configuration "
                        "says partitions=%u and n_max=%u: these cannot be changed",

@@ -103,12 +103,25 @@ void control_take_agreed(struct control *control)
     changes_join(&control->wanted, &control->agreement.wanted);
 }
 
+/* A member of an older version adds every node to the default region. Or this node has lost its
+ * file `cluster`, and its setting has changed. */
+static void log_other_region(struct control *control)
+{
+    char why[NODE_ERROR_SIZE];
+
+    if (control_check_region(control, why) != 0) {
+        effects_log(control->effects, LOG_ERROR, "region-differs reason=\"%s\"",
+                    effects_quote(why).text);
+    }
+}
+
 void control_begin_epochs(struct control *control)
 {
     assert(!control->epoch);
     control_take_agreed(control);
     control->first_store_id = control->loops[0].store_id;
     log_epoch(control);
+    log_other_region(control);
     (void)control_gain_features(control);
     control_persist(control);
     control_tell_first_epoch(control);

@@ -134,6 +134,8 @@ void control_end_probation(struct control *control); /* when that is due */
 
 /* cluster_file.c */
 int control_load(struct control *control, const struct bytes *states, char *ret_error);
+/* For a member. NODE_E_CONFIG: its setting `region` differs from its entry. */
+int control_check_region(const struct control *control, char *ret_error);
 void control_persist(struct control *control);
 
 /* epochs.c */

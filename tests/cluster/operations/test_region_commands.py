@@ -50,7 +50,8 @@ def check_mistakes(first):
             ('region rename default eu', 'usage: shoal region add|copies|remove')):
         assert message in command(first, words, code=2), words
     for parameter in (7, {}, {'action': 'copies', 'name': 'default'}, {'action': 'add', 'name': 'us'},
-                      {'action': 'copies', 'name': 'default', 'copies': 0}, {'action': 'remove', 'nme': 'us'}):
+                      {'action': 'copies', 'name': 'default', 'copies': 0},
+                      {'action': 'remove', 'nme': 'us'}):
         refused('bad_request', '', first.call, 'region', parameter)
 
 
@@ -80,8 +81,8 @@ def test_a_released_cluster_gets_a_region_under_load_and_moves_there(cluster):
     check_values(far[2], {'r': 'all'}, FIRST_WITH_EXPORT)
 
 
-def formed(cluster, settings):
-    """Node names begin with their region's."""
+def formed(cluster, **settings):
+    """Two nodes in eu and one in us, with one copy in each region."""
     nodes = cluster.add_group(['e1', 'e2', 'u1'], n_max=1, partitions=16, **settings)
     for node in nodes:
         node.admin_port = free_port()
@@ -93,7 +94,7 @@ def formed(cluster, settings):
 
 
 def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
-    first, _, lost = formed(cluster, {'memory_max': '64 MiB'})
+    first, _, lost = formed(cluster, memory_max='64 MiB')
     astray, = newcomers(cluster, first, ['x'], n_max=1, region='uss', join='true')
     newcomers(cluster, first, ['e3'], n_max=1, region='eu', join='true')
     wait_until('e3 has joined', lambda: regions(first)['eu']['members'] == 3)
@@ -133,15 +134,15 @@ def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
     wait_until('it knows that it was removed', lambda: lost.status()['state'] == 'removed')
 
 
-def test_a_region_that_still_copies_is_not_ready(cluster):
-    first, away, _ = formed(cluster, {})
+def test_a_copying_region_is_not_ready_and_a_member_keeps_its_region(cluster):
+    first, second, _ = formed(cluster)
     port = free_port()
     new, = newcomers(cluster, first, ['a1'], n_max=1, region='ap', listen_admin=f'127.0.0.1:{port}',
                      wan_rate='1 KiB', repair_bytes_per_second='1 KiB')
     new.admin_port = port
     for key in range(64):
         first.call('put', 'b', str(key), bytes(100000))
-    command(away, 'region add ap a1')
+    command(second, 'region add ap a1')
     wait_until('it copies', new.serves)
     assert ask(new, '/readyz')[0] == 503 and 'region is being added' in new.status()['waiting_for']
     assert regions(new)['ap']['state'] == 'joining'
@@ -150,6 +151,14 @@ def test_a_region_that_still_copies_is_not_ready(cluster):
     assert set(first.call('layout', {'regions': True})['regions']) == {'us'}
     assert 'cancelled' in command(first, 'cancel --wait')
     assert list(regions(first)) == ['eu', 'us']
+
+    second.stop()
+    second.wipe()
+    (second.data / 'cluster').unlink()
+    second.settings['region'] = 'us'
+    second.start()
+    wait_until('it names its region',
+               lambda: 'region-differs reason="this node is a member of the region eu' in second.log())
 
 
 if __name__ == '__main__':
