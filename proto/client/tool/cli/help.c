@@ -143,7 +143,8 @@ const struct command_text help_commands[] = {
                         "started; 2: not all.\n"},
     [COMMAND_TOP] =
         {"top", "", 0, 0, "shows the busiest keys and the slowest clients",
-         "The numbers are estimates from samples of the last ten seconds on all members.\n"
+         "The numbers are estimates from samples of the last ten seconds on all members\n"
+         "of one region.\n"
          "With --no-route it asks only the ports that you name. A token shows only its\n"
          "own buckets, and only an admin token shows clients. To follow: watch shoal top\n"
          "Exit code 0: some node answered (the others are named); 2: none did.\n"},
