@@ -42,10 +42,11 @@ int rpc_batch_decode(struct reader *reader, struct rpc_request *request,
     if (keys.type != PACKED_ARRAY)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the keys must be an array; got %s",
                           packed_type_text(keys.type));
-    if (keys.number > RPC_BATCH_KEYS_MAX)
+    if (keys.number > RPC_BATCH_KEYS_MAX) {
         return rpc_refuse(ret_refusal, RPC_TOO_LARGE,
                           "a batch may have %d keys; got %llu: send several batches",
                           RPC_BATCH_KEYS_MAX, (unsigned long long)keys.number);
+    }
     return packed_take(reader, &scan_batch, &request->value) ? 0 : RPC_E_GARBAGE;
 }
 

@@ -8,7 +8,6 @@ way, but at least 100. The last row is the time that a Python program waits for 
 takes turns, and a row shows the medians of its rounds."""
 import argparse
 import os
-import statistics
 import subprocess
 import tempfile
 import time
@@ -20,48 +19,48 @@ import speed
 from clients import KEYS, VALUE, shoal
 from harness.cluster import SHOAL, Cluster, free_port
 from redis_peer import PROGRAM
+from rounds import print_medians
 
 BATCH = 100
 
 
-def show(name, ours, theirs, unit):
-    ours, theirs = statistics.median(ours), statistics.median(theirs)
-    print(f'| {name} | {ours:.1f} {unit} | {theirs:.1f} {unit} | {ours / theirs:.2f} |', flush=True)
-
-
 def compare_cpu(nodes, connections, arguments):
+    def measure():
+        return {f'{name} {way}': system.run(f'--mode {mode} {flag} {timed}')['cpu']
+                for name, mode in (('get', 'get'), ('put', 'update'))
+                for way, flag in (('in batches', f'--batch {BATCH}'), ('alone', ''))}
+
     system = speed.System([node.pid for node in nodes], SHOAL, [node.client_port for node in nodes],
-                          [f'--connections={connections}', f'--bucket=bench{connections}'])
+                          [f'--connections={connections}'])
     common = f'--keys {arguments.keys} --value-size {len(VALUE)} --bucket bench{connections} --depth 16'
+    timed = f'{common} --seconds {arguments.seconds}'
     try:
         system.run(f'--mode insert --requests {arguments.keys} --batch {BATCH} {common}')
-        for name, mode in ('get', 'get'), ('put', 'update'):
-            line = f'--mode {mode} --seconds {arguments.seconds} {common}'
-            rounds = [(system.run(f'{line} --batch {BATCH}')['cpu'], system.run(line)['cpu'])
-                      for _ in range(arguments.rounds)]
-            show(f'CPU a {name}, beside single ones on {3 * connections} connections', *zip(*rounds), 'us')
+        print_medians(f'CPU us a key, on {3 * connections} connections', measure, arguments.rounds,
+                      [(f'{name} in batches', f'{name} alone') for name in ('get', 'put')])
     finally:
         system.end()
 
 
 def compare_python(node, port, rounds):
-    def ours(keys):
+    def get_many(keys):
         assert [read.values[0] for read in db.get_many('b', keys)] == [VALUE] * BATCH
 
-    def theirs(keys):
+    def mget(keys):
         assert peer.mget(keys) == [VALUE] * BATCH
 
-    def measure(fetch):
+    def wait_us(fetch):
         begun = time.perf_counter()
         for first in range(0, len(KEYS), BATCH):
             fetch(KEYS[first:first + BATCH])
         return (time.perf_counter() - begun) * BATCH / len(KEYS) * 1e6
 
     clients.fill(node, port)
-    with shoal.Client(node.address) as db, redis.Redis('127.0.0.1', port) as peer:
-        times = [(measure(ours), measure(theirs)) for _ in range(3 * rounds + 1)][1:]
     parser = 'with' if redis.utils.HIREDIS_AVAILABLE else 'without'
-    show(f'{BATCH} keys from Python, beside MGET {parser} hiredis', *zip(*times), 'us')
+    with shoal.Client(node.address) as db, redis.Redis('127.0.0.1', port) as peer:
+        print_medians(f'us for {BATCH} keys from Python; redis-py {parser} hiredis',
+                      lambda: {'get_many': wait_us(get_many), 'MGET': wait_us(mget)}, 3 * rounds,
+                      [('get_many', 'MGET')])
 
 
 def main():
@@ -76,7 +75,6 @@ def main():
         cluster = Cluster(directory)
         try:
             nodes = cluster.start('abc', loops=1, segment_bytes='64 MiB')
-            print('| | batches | beside | ratio |\n|---|---|---|---|')
             for connections in speed.CONNECTIONS, 1:
                 compare_cpu(nodes, connections, arguments)
             compare_python(nodes[0], port, arguments.rounds)

@@ -7,7 +7,7 @@ import types
 from clients import test_auth, test_node_client
 from clients.test_python_client import shoal as python
 from clients.test_python_registers import Awaiting
-from harness.client_rules import behind_proxies, fails
+from harness.client_rules import CLIENTS, behind_proxies, execute, fails
 from harness.cluster import free_port, refused, run, shoal, wait_whole
 from harness.proxy import WITHHOLD
 from operations.test_admin import metrics
@@ -16,6 +16,18 @@ from operations.test_loops import started
 KEYS = [f'k{number}' for number in range(1000)]
 MIB = 1 << 20
 PATIENT = {'timeout_ms': 30000}
+NODE_ONLY = """
+import assert from 'node:assert';
+import { Client } from './lib/client.js';
+
+const db = new Client(process.argv[1], { timeoutMs: 30000 });
+const people = db.bucket('people', { codec: JSON, overwrite: true, r: 2 });
+await people.putMany(new Map([['ann', { age: 4 }], ['cid', 'new']]));
+await people.deleteMany(['bob']);
+assert.deepEqual((await people.getMany(['ann', 'bob'])).map(({ values }) => values), [[{ age: 4 }], []]);
+assert((await db.getMany('large', Array(17).fill('k'))).every(({ values }) => values[0].length === 1 << 20));
+db.close();
+"""
 
 
 def results(client, method, *params):
@@ -224,6 +236,7 @@ def test_libraries_split_and_repeat_batches(cluster):
     check_library(lambda nodes: python.Client(nodes, **PATIENT), 'python', proxies)
     check_library(lambda nodes: test_node_client.Client(nodes, **PATIENT), 'node', proxies)
     check_python_only(proxies)
+    execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_ONLY, proxies[0].address)
 
 
 def test_the_tool_uses_batches(cluster):

@@ -190,11 +190,12 @@ void library_submit(struct library *library, const struct rpc_request *from, uin
                                                           now_us(library), &library->effects, &id);
     assert(r == 0);
     (void)r;
-    if (batched)
+    if (batched) {
         heap_push_at(library->driver->heap, library->driver->heap->now_us + GATHER_US,
                      library->wake_kind, library->endpoint, 0);
-    else
+    } else {
         carry_out(library);
+    }
     arm(library);
 }
 
