@@ -83,12 +83,11 @@ def test_each_key_gets_the_usual_answer_on_any_node_and_loop(cluster):
     with nodes[0].connect() as one, nodes[1].connect() as other:
         check_answers(one, other)
         check_limits(one)
+    with nodes[0].connect() as fresh:  # a new client may begin only a few requests at a time
         for node in nodes[1:]:
             node.pause()
-        begun = one.call('ping', {'clock': True})['clock_ms']
-    with nodes[0].connect() as fresh:  # a new client may begin only a few requests at a time
         seen = results(fresh, 'get_many', 'b', KEYS, {'timeout_ms': 200, 'r': 'all'})
-        assert 'ok' not in codes(seen) and fresh.call('ping', {'clock': True})['clock_ms'] < begun + 5000
+        assert 'ok' not in codes(seen) and 'timeout of this read had passed' in seen[-1]['error'][1]
 
 
 def test_a_peer_gets_one_send_for_a_batch(cluster):
