@@ -7,11 +7,28 @@ const char *regions_own_name(const struct node *node)
 {
     const struct layout *layout = node->cluster.layout;
 
-    return layout ? layout->regions[node->cluster.region].name
-                  : region_name(node->env.config.region);
+    /* A node that is no member must not draw its clients into another region. */
+    if (!layout || (node->cluster.self_member < 0 && node->env.config.region[0]))
+        return region_name(node->env.config.region);
+    return layout->regions[node->cluster.region].name;
 }
 
 /* For a region that does not serve. */
+void regions_pack_serving(const struct node *node, struct buffer *buffer)
+{
+    const struct epoch *epoch = node->cluster.epoch;
+    const unsigned count = epoch ? epoch->to->region_count : 0;
+    unsigned serving = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        serving += epoch_region_serves(epoch, i);
+    pack_entry_array(buffer, "regions", serving);
+    for (unsigned i = 0; i < count; i++) {
+        if (epoch_region_serves(epoch, i))
+            pack_text(buffer, epoch->to->regions[i].name);
+    }
+}
+
 static bool is_joining(const struct epoch *epoch, unsigned region)
 {
     return epoch->to->regions[region].owner_count > 0;

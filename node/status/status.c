@@ -147,6 +147,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
     pack_entry_uint(buffer, "protocol_max", RPC_PROTOCOL_VERSION);
     pack_entry_str(buffer, "node", node->env.config.name);
     pack_entry_str(buffer, "region", regions_own_name(node));
+    regions_pack_serving(node, buffer);
     pack_entry_str(buffer, "zone", own_zone(node));
     pack_cluster(node, buffer);
     pack_entry_uint(buffer, "id", node->env.config.node_id);

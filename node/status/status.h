@@ -142,6 +142,7 @@ void status_pack_locate(const struct node *node, struct bytes bucket, struct byt
                         bool of_register, struct buffer *buffer);
 
 /* regions.c */
+void regions_pack_serving(const struct node *node, struct buffer *buffer); /* names, for hello */
 const char *regions_own_name(const struct node *node);
 /* What a member waits for while its region takes no requests. NULL: it takes them. */
 const char *regions_why_idle(const struct node *node);
