@@ -10,7 +10,8 @@ from ._errors import ShoalError
 from ._options import check_options
 from ._register_request import RegisterRequest
 from ._request import Request
-from ._settings import File, Tls, clean_token, default_nodes, default_token, parse_nodes, parse_url
+from ._settings import (File, Tls, clean_token, default_nodes, default_token, parse_nodes, parse_regions,
+                        parse_url)
 from ._system import now
 from ._types import Hook, Report
 
@@ -20,20 +21,23 @@ class BaseClient:
                  cluster_id: str | None = None, timeout_ms: int | None = 5000,
                  on_request: Hook | None = None, tls: bool = False, ca_file: File | None = None,
                  certificate_file: File | None = None, key_file: File | None = None,
-                 server_name: str | None = None) -> None:
+                 server_name: str | None = None, region: str | None = None,
+                 failover: str | Iterable[str] | None = None) -> None:
         seeds, named_tls = default_nodes() if nodes is None else parse_nodes(nodes)
         token = default_token(required=nodes is None) if token is None else clean_token(token)
         self._timeout_ms = 5000 if timeout_ms is None else timeout_ms
         self._on_request = on_request
         settings = ca_file, certificate_file, key_file, server_name
         secure = tls or named_tls or any(setting is not None for setting in settings)
-        self._start(Cluster(seeds, token, cluster_id, Tls(*settings) if secure else None))
+        self._start(Cluster(seeds, token, cluster_id, Tls(*settings) if secure else None,
+                            parse_regions(region, failover)))
 
     @classmethod
     def from_url(cls, url: str, *, token: str | None = None, cluster_id: str | None = None,
                  timeout_ms: int | None = None, on_request: Hook | None = None, tls: bool = False,
                  ca_file: File | None = None, certificate_file: File | None = None,
-                 key_file: File | None = None, server_name: str | None = None) -> Self:
+                 key_file: File | None = None, server_name: str | None = None, region: str | None = None,
+                 failover: str | Iterable[str] | None = None) -> Self:
         """Takes 'shoal://token@host1,host2:7401?timeout_ms=500', or 'shoals://...' for TLS. The
         arguments win over the URL, but cannot switch its TLS off."""
         nodes, given = parse_url(url)
@@ -41,12 +45,19 @@ class BaseClient:
                    cluster_id=cluster_id or given.get('cluster_id'), on_request=on_request,
                    timeout_ms=given.get('timeout_ms') if timeout_ms is None else timeout_ms,
                    tls=tls or 'tls' in given, ca_file=ca_file, certificate_file=certificate_file,
-                   key_file=key_file, server_name=server_name)
+                   key_file=key_file, server_name=server_name,
+                   region=given.get('region') if region is None else region,
+                   failover=given.get('failover') if failover is None else failover)
 
     @property
     def cluster_id(self) -> str | None:
         """None until a node has told it."""
         return self._cluster.id
+
+    @property
+    def region(self) -> str | None:
+        """The region in use; None until it is known."""
+        return self._cluster.regions.active or None
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.__dict__.update(state)

@@ -56,6 +56,8 @@ class _Handle:
             defaults.pop('ttl_ms', None)
         if method == 'list':
             defaults.pop('return_body', None)
+        if 'limit' in KNOWN[method] and defaults.get('r') in ('global_quorum', 'each_quorum'):
+            defaults['r'] = 'quorum'  # a listing reads only its own region
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
         puts = method in ('put', 'put_many')
         if (puts and not overwrites) or (method == 'delete' and 'context' in checked):
@@ -70,10 +72,11 @@ class _Handle:
         return [self._codec.loads(value) for value in values] if self._codec else values
 
     def _read(self, read: Read) -> DecodedRead:
-        return DecodedRead(self._decode(read.values), read.context, sizes=read.sizes, explain=read.explain)
+        return DecodedRead(self._decode(read.values), read.context, sizes=read.sizes, explain=read.explain,
+                           regions=read.regions)
 
     def _written(self, done: Written) -> DecodedWritten:
-        return DecodedWritten(done.siblings, done.context, explain=done.explain,
+        return DecodedWritten(done.siblings, done.context, explain=done.explain, regions=done.regions,
                               values=done.values and self._decode(done.values))
 
     def _encode_items(self, items: Puts[Any]) -> list[tuple[Data, Data, bytes | None]]:

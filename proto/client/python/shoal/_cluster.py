@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from ._callers import Callers
 from ._errors import ShoalError, error_of
 from ._layout import Layout, split_address
+from ._types import Answer
 
 if TYPE_CHECKING:
     from ._settings import Tls
@@ -24,6 +25,11 @@ log.addHandler(logging.NullHandler())
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
 _REFRESH_S, _REFRESH_SOON_S = 30, 0.25
+_LEAVE_S = 2  # without a node of the region, before the next is used
+_RETURN_S = 30  # of answers from the home region, before it is used again
+_PROBE_S = 2  # between two greetings of the home region
+_CHOOSE_S = 1  # for the first listed node, once a later one has answered
+_GAP_S, _SECOND_LOOK_S = 1, 0.3  # after a gap without requests, a region may show that it is back
 
 
 class Node:
@@ -33,6 +39,7 @@ class Node:
         self.address = address
         self.name = name  # of the host that led here; its certificate must have it
         self.label = label  # for messages: with the name that led here
+        self.region = ''  # as it told last
         self.failures = 0  # since it last answered
         self.failed_at = self.retry_at = -math.inf
         self.shunned_until = [0.0, 0.0]  # for reads, for writes
@@ -53,9 +60,100 @@ class Host:
             self.looked_up_at = -math.inf
 
 
+class Regions:
+    """The regions that a client may use, and which of them it uses now (proto/client/README.md,
+    "Regions"). `home` and `active` are empty until they are known."""
+
+    def __init__(self, home: str, failover: list[str]) -> None:
+        self.home = self.active = home
+        self.failover = failover
+        self.problem = ''  # names the known regions, if an allowed one is not among them
+        self.addresses: dict[str, list[str]] = {}  # of the allowed regions that serve
+        self.leave_at = self.probe_at = self._choose_at = self._home_since = math.inf
+        self._missed_at = 0.0
+        self._probes = 0
+        self._home_answered = False
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return Regions, (self.home, self.failover)
+
+    def gives_hope(self) -> bool:
+        """Whether a request may still find a node, although all known ones have failed."""
+        return bool(self._next()) if self.home else self._choose_at < math.inf
+
+    def home_addresses(self) -> list[str]:
+        """To keep beside those of the layout."""
+        return [] if self.active == self.home else self.addresses.get(self.home, [])
+
+    def greeted(self, region: str, serving: list[str], seeds: list[Host], now: float) -> None:
+        """Takes what a node has told in its hello."""
+        self._choose_at = min(self._choose_at, now if serving == [region] else now + _CHOOSE_S)
+        self.choose(seeds, now)
+        unknown = next((name for name in self._allowed() if name and name not in serving), '')
+        self.problem = unknown and (f"region '{unknown}' is unknown or does not serve; "
+                                    f"known: {', '.join(serving)}")
+        if region in serving and region == self.home != self.active:
+            self._home_answered, self._home_since = True, min(self._home_since, now)
+            if now >= self._home_since + _RETURN_S:
+                self._enter(region, now)
+        if region in serving and region == self.active:
+            self.leave_at = math.inf
+
+    def choose(self, seeds: list[Host], now: float) -> None:
+        """The home region is that of the first listed node that answers."""
+        for host in () if self.home else seeds:
+            if region := next((node.region for node in host.nodes if node.region), ''):
+                self.home = self.active = region
+                return
+            if now < self._choose_at and (host.looked_up_at == -math.inf
+                                          or not all(node.failures for node in host.nodes)):
+                return
+
+    def learn(self, layout: Answer) -> None:
+        """Takes an answer to `layout` with the option `regions`."""
+        own = [member['address'] for member in layout['members'] if member['address']]
+        told = {**layout['regions'], layout['region']: own}
+        # An empty list leaves the former addresses in use.
+        self.addresses = {name: list(told[name]) or self.addresses.get(name, [])
+                          for name in self._allowed() if name in told}
+
+    def missed(self, now: float) -> None:
+        """No node of the active region could take a request."""
+        if self.leave_at == math.inf:
+            self.leave_at = now + _LEAVE_S
+        elif now > self._missed_at + _GAP_S:
+            self.leave_at = max(self.leave_at, now + _SECOND_LOOK_S)
+        self._missed_at = now
+        if now >= self.leave_at and (region := self._next()):
+            self._enter(region, now)
+
+    def next_probe(self, now: float) -> str:
+        """The address at home to greet now; empty if none is known."""
+        if not self._home_answered:
+            self._home_since, self._probes = math.inf, self._probes + 1
+        self._home_answered, self.probe_at = False, now + _PROBE_S
+        addresses = self.home_addresses()
+        return addresses[self._probes % len(addresses)] if addresses else ''
+
+    def _allowed(self) -> list[str]:
+        return list(dict.fromkeys([self.home, *self.failover]))
+
+    def _next(self) -> str:
+        allowed = self._allowed()
+        at = allowed.index(self.active) if self.active in allowed else 0
+        return next((name for name in allowed[at + 1:] + allowed[:at] if self.addresses.get(name)), '')
+
+    def _enter(self, region: str, now: float) -> None:
+        self.leave_at = self._home_since = math.inf
+        self.active, self.probe_at = region, math.inf if region == self.home else now + _PROBE_S
+
+
 class Cluster:
     def __init__(self, seeds: list[str], token: str | None, cluster_id: str | None,
-                 tls: 'Tls | None' = None) -> None:
+                 tls: 'Tls | None' = None, regions: Regions | None = None) -> None:
+        self.regions = regions or Regions('', [])
+        self.layout_region = ''  # all regions have the same digest, but other nodes
+        self._entered = self.regions.active  # the region that `hosts` are for
         self.seeds, self.token, self.tls = seeds, token, tls
         self._ids = {'id': cluster_id} if cluster_id else {}  # so that setdefault picks one winner
         self.layout: Layout | None = None
@@ -72,7 +170,7 @@ class Cluster:
         self.hosts = {address: self._new_host(address) for address in seeds}
 
     def __reduce__(self) -> tuple[object, ...]:
-        return Cluster, (self.seeds, self.token, self.id, self.tls)
+        return Cluster, (self.seeds, self.token, self.id, self.tls, self.regions)
 
     @property
     def id(self) -> str | None:
@@ -80,7 +178,9 @@ class Cluster:
 
     def for_child(self) -> 'Cluster':
         """For a forked process, in which the parent's lookups never end."""
-        cluster = Cluster(self.seeds, self.token, self.id, self.tls)
+        cluster = Cluster(self.seeds, self.token, self.id, self.tls, Regions('', []))
+        vars(cluster.regions).update(vars(self.regions))
+        cluster._entered = self._entered
         cluster.timestamp_us = self.timestamp_us
         for address, host in self.hosts.items():
             cluster.hosts[address] = cluster._new_host(address)
@@ -97,20 +197,53 @@ class Cluster:
             raise error_of('unreachable', f'{node.label} belongs to another cluster: '
                                           f'{cluster_id}, not {self.id}')
 
+    def admits(self, node: Node, hello: Answer, now: float) -> bool:
+        """Whether the node is in the active region, and that serves. An older node is in 'default'."""
+        regions, known_problem = self.regions, self.regions.problem
+        node.region = str(hello.get('region', 'default'))
+        serving = list(hello.get('regions') or [node.region])
+        regions.greeted(node.region, serving, self._seed_hosts(), now)
+        if regions.problem and regions.problem != known_problem:
+            log.warning('%s', regions.problem)
+        self._follow_region()
+        return node.region == regions.active and node.region in serving
+
+    def not_admitted(self, node: Node) -> ShoalError:
+        active = self.regions.active
+        reason = ('which is being added or removed' if node.region == active else
+                  f'but this client uses region {active}' if active else
+                  'and the first listed node has not told its own')
+        return error_of('unreachable', f'{node.label} is in region {node.region}, {reason}')
+
+    def learn_regions(self, layout: Answer) -> None:
+        self.regions.learn(layout)
+        if layout['region'] != self.regions.active:
+            self._set_hosts(dict(self.hosts), self.regions.addresses.get(self.regions.active, []))
+
+    def missed(self, now: float) -> None:
+        """No node of the active region could take a request."""
+        self.regions.choose(self._seed_hosts(), now)
+        self.regions.missed(now)
+        self._follow_region()
+
     def connected(self, node: Node) -> None:
         failures, node.failures, node.retry_at = node.failures, 0, -math.inf
         log.log(logging.INFO if failures else logging.DEBUG, 'connected to %s', node.label)
 
-    def failed(self, node: Node, error: ShoalError, now: float) -> None:
+    def failed(self, node: Node, error: ShoalError, now: float, foreign: bool = False) -> None:
+        """A `foreign` node works, but is in another region."""
         node.failed_at = now
         node.retry_at = now + _BACKOFF_S[min(node.failures, len(_BACKOFF_S) - 1)]
         node.failures += 1
         self.failure = error
-        self.doubt_layout()  # the node may have a new address
-        log.log(logging.WARNING if node.failures == 1 else logging.DEBUG, '%s', error.message)
+        if not foreign:
+            self.doubt_layout()  # the node may have a new address
+        log.log(logging.WARNING if node.failures == 1 and not foreign else logging.DEBUG, '%s', error.message)
 
     def failing_since(self) -> float:
         """Every node has failed twice and every name was looked up, the last time not before this."""
+        if self.regions.gives_hope():
+            return -math.inf
         return min([*(node.failed_at if node.failures > 1 else -math.inf for node in self.nodes()),
                     *(host.looked_up_at if host.lookup_begun is None else -math.inf
                       for host in self.hosts.values())])
@@ -121,7 +254,8 @@ class Cluster:
         slow = [host.name for host in self.hosts.values()
                 if host.lookup_begun is not None and not host.nodes]
         reason = f'the lookup of {slow[0]} has not ended' if slow else self.failure.message
-        return error_of(code, f'no node can be used: {reason}')
+        problem = self.regions.problem
+        return error_of(code, f'no node can be used: {reason}{problem and "; "}{problem}')
 
     def shun(self, node: Node, reads_too: bool, now: float) -> None:
         """For a while, requests prefer other nodes."""
@@ -149,22 +283,49 @@ class Cluster:
         self._refreshed_at = now
         self.doubt_layout()  # until the answer has come
 
-    def adopt(self, layout: Layout, now: float) -> None:
-        if self.layout and layout.version < self.layout.version:
+    def adopt(self, answer: Answer, node: Node, now: float) -> None:
+        """Takes a node's answer to `layout`."""
+        if 'regions' in answer:
+            self.learn_regions(answer)
+        layout, region = Layout(answer), answer.get('region', node.region)
+        if region != self.regions.active or (
+                self.layout and self.layout_region == region and layout.version < self.layout.version):
             return
         complete = '' not in layout.addresses
         # A node that has just started knows few addresses: keep the others until they fail.
         hosts = {address: host for address, host in self.hosts.items()
                  if address in layout.addresses or address in self.seeds
                  or not (complete or all(node.failures for node in host.nodes))}
-        for address in layout.addresses - hosts.keys() - {''}:
-            try:
-                hosts[address] = self._new_host(address)
-            except ValueError as error:
-                log.debug('the layout has an unusable address: %s', error)
-        self.hosts, self.layout, self.version = hosts, layout, object()
+        self._set_hosts(hosts, layout.addresses)
+        self.layout, self.layout_region = layout, region
         self._refreshed_at = now
         self.refresh_at = now + (_REFRESH_S if complete else _REFRESH_SOON_S)
+
+    def _seed_hosts(self) -> list[Host]:
+        return [self.hosts[address] for address in self.seeds]
+
+    def _set_hosts(self, hosts: dict[str, Host], more: Iterable[str]) -> None:
+        for address in {*more, *self.regions.home_addresses()} - hosts.keys() - {''}:
+            try:
+                hosts[address] = self.hosts.get(address) or self._new_host(address)
+            except ValueError as error:
+                log.debug('the layout has an unusable address: %s', error)
+        self.hosts, self.version = hosts, object()
+
+    def _follow_region(self) -> None:
+        """Turns to the nodes of the active region, if that has changed."""
+        former, region = self._entered, self.regions.active
+        if former == region:
+            return
+        self._entered, addresses = region, self.regions.addresses.get(region, [])
+        if former:
+            log.warning('now using region %s instead of %s', region, former)
+            self._set_hosts(dict(zip(self.seeds, self._seed_hosts())), addresses)
+            self.refresh_at = -math.inf
+        for address, host in self.hosts.items():
+            for node in host.nodes:
+                if node.region == region or address in addresses:
+                    node.failures, node.retry_at = 0, -math.inf
 
     def _new_host(self, address: str) -> Host:
         host = Host(address)

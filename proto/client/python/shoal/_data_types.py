@@ -103,7 +103,8 @@ class TypedRequest(Request):
     def read(self, answer: Answer) -> Typed:
         return Typed(answer['type'], value_of(answer), answer['context'] or b'',
                      expires_ms=answer.get('expires_ms'), expiry=dict(answer.get('expiry', ())),
-                     others=list(answer['others']), explain=answer.get('explain'))
+                     others=list(answer['others']), explain=answer.get('explain'),
+                     regions=answer.get('regions'))
 
     def _change(self, key: tuple[bytes, bytes], kind: str, parts: dict[str, Any]) -> Plan[object]:
         read, self._options = split_options(self._options)

@@ -20,6 +20,8 @@ from ._types import Answer
 _REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,024
 # Under way for one register. It keeps the outcomes of 128 callers, and other clients need some too.
 _REGISTER_WRITES_MAX = 64
+_NO_NODE = 'not_ready', 'unreachable'
+_UNREADY_ATTEMPTS_MAX = 3
 _EXPIRY_BATCH, _EXPIRY_PAUSE_S = 128, 0.002
 
 
@@ -100,6 +102,7 @@ class Engine:
             answer = link.sole_result(data, now)
             if self._cluster.layout and answer['layout'] == self._cluster.layout.digest:
                 request.outcome, request.done = request.read(answer), True
+                self._cluster.regions.leave_at = math.inf
                 return
         except MALFORMED:
             pass
@@ -318,6 +321,9 @@ class Engine:
     def _answered(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
         if request.done:
             return
+        # A region that is being removed still answers pings.
+        if request.method != 'ping' and not (isinstance(answer, ShoalError) and answer.code in _NO_NODE):
+            self._cluster.regions.leave_at = math.inf
         if isinstance(answer, ShoalError):
             request.refused(answer)
             self._failed(request, link, answer)
@@ -330,6 +336,10 @@ class Engine:
     def _failed(self, request: Request, link: Link, error: ShoalError) -> None:
         if error.code == 'not_ready':  # perhaps its clock has jumped past the deadline
             link.doubt_clock()
+            if self._cluster.regions.gives_hope():  # the request must last until the failover
+                request.attempts = min(request.attempts, _UNREADY_ATTEMPTS_MAX)
+            if link.node.region == self._cluster.regions.active:
+                self._cluster.missed(self.router.now)
         if request.repeats(link.node, error, self.router.now):
             log.debug('repeating a %s that failed at %s: %s', request.method, link.node.label, error)
             self._dispatch(request)

@@ -14,6 +14,11 @@ class ShoalError(Exception):
         self.details = details or {}
         self.may_apply = False
 
+    @property
+    def region(self) -> str | None:
+        """The region that has caused the failure, if one has."""
+        return self.details.get('region')
+
     def __str__(self) -> str:
         return f'{self.code}: {self.message}'
 

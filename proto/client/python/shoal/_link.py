@@ -15,6 +15,7 @@ Callback = Callable[[Answer | ShoalError], None]
 
 _CLOCK_AGE_MAX_S = 10
 _CLOCK_ERROR_MAX_S = 0.25
+_NEAR_S, _ROUND_TRIP_MAX_S = 0.01, 0.5
 _ANSWER_BYTES_MAX = 64 << 20
 _ANSWER_VALUES_MAX = 1 << 19
 _RECORD_BYTES = 1 << 14
@@ -42,6 +43,10 @@ class Link:
         self.methods: frozenset[str] = frozenset()  # that the node has
         self.waits = False  # the node knows `wait_ms`
         self.waits_until = 0.0  # so long it may owe answers on purpose
+        self.foreign = False  # it was not verified because of the node's region
+        self.tells_region = False  # so the node knows the option `regions`
+        self.may_be_far = False  # the cluster has several regions; in one, a slow answer means load
+        self._round_trip = _ROUND_TRIP_MAX_S  # the shortest so far
         self.silent_ticks = 0
         self.output = bytearray()
         self.calls: dict[int, Callback] = {}
@@ -112,6 +117,11 @@ class Link:
     def note_clock(self, answer: Answer, asked: float) -> None:
         if isinstance(clock_ms := answer.get('clock_ms'), int):
             self._clock_ms, self._asked, self._answered = clock_ms, asked, self.heard_at
+            self._round_trip = min(self._round_trip, self.heard_at - asked)
+
+    def far_s(self) -> float:
+        """What waits for the node allow for its distance: two round trips."""
+        return 2 * self._round_trip if self.may_be_far and self._round_trip >= _NEAR_S else 0
 
     def doubt_clock(self) -> None:
         self._asked -= _CLOCK_AGE_MAX_S

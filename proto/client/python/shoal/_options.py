@@ -38,6 +38,7 @@ _KINDS: dict[str, type | tuple[type, ...]] = {
     'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
     'holder': str, 'expires_ms': int,
 }  # all others are bool
+_OLDER_WORDS: dict[object, str] = {'local_one': 'one', 'local_quorum': 'quorum'}  # older nodes know these
 _CONDITIONS = 'if_absent', 'if_exists', 'if_match', 'min', 'max'
 _PLAIN_WRITES = 'put', 'delete', 'update', 'add', 'change', 'put_many', 'delete_many'
 _FOR_THE_READ = ReadOptions.__annotations__.keys() - {'explain'}
@@ -84,6 +85,8 @@ def check_options(method: str, options: Mapping[str, object]) -> Options:
             name, value = 'ttl_ms', _milliseconds(value)
         elif isinstance(value, UUID):
             value = value.bytes
+        elif name in ('r', 'w'):
+            value = _OLDER_WORDS.get(value, value)
         if name in checked:
             raise TypeError('ttl and ttl_ms exclude each other')
         checked[name] = value

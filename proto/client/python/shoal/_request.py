@@ -170,10 +170,10 @@ class Request:
         return None
 
     def read(self, answer: Answer) -> object:
-        context, explain = answer['context'] or b'', answer.get('explain')
+        context, explain, regions = answer['context'] or b'', answer.get('explain'), answer.get('regions')
         if self._options.get('head'):
-            return Read([], context, sizes=list(answer['sizes']), explain=explain)
-        return Read(list(answer['values']), context, explain=explain)
+            return Read([], context, sizes=list(answer['sizes']), explain=explain, regions=regions)
+        return Read(list(answer['values']), context, explain=explain, regions=regions)
 
     def timeout(self) -> ShoalError:
         return error_of('timeout', f'no answer within {self._timeout_ms} ms')
@@ -272,4 +272,4 @@ class Request:
         if stamp and (stamp > known or known == self._after_us):
             self._cluster.timestamp_us = stamp
         return Written(answer['siblings'], answer['context'] or b'', values=answer.get('values'),
-                       explain=answer.get('explain'))
+                       explain=answer.get('explain'), regions=answer.get('regions'))

@@ -41,6 +41,8 @@ class Router:
         cluster, now = self._cluster, self.now
         if self._version is not cluster.version:
             self._close_strays()
+        if now >= cluster.regions.probe_at:
+            self._probe()
         if owners and not writes:
             self._reads += 1
             first = self._reads // _READS_IN_A_ROW % len(owners)
@@ -65,6 +67,8 @@ class Router:
     def search(self) -> float:
         """Dials and looks up more while requests wait for a link. Returns when to call it again."""
         now, links = self.now, self._links
+        if not any(link.verified and self._is_local(node) for node, link in links.items()):
+            self._cluster.missed(now)
         nodes = [node for node in self._cluster.nodes() if not (node in links and links[node].verified)]
         nodes.sort(key=lambda node: (node not in links, node.retry_at))
         for node in nodes[:self._dials_max]:
@@ -89,10 +93,11 @@ class Router:
     def refresh(self, link: Link) -> None:
         def answered(answer: Answer | ShoalError) -> None:
             if not isinstance(answer, ShoalError):
-                self._cluster.adopt(Layout(answer), self.now)
+                self._cluster.adopt(answer, link.node, self.now)
 
         self._cluster.asks_for_layout(self.now)
-        self.call(link, 'layout', (), answered)
+        options = self._layout_options(link)
+        self.call(link, 'layout', (options,) if options else (), answered)
 
     def ask_clock(self, link: Link, callback: Callback) -> None:
         """All writes that wait for a node's clock share one question."""
@@ -114,13 +119,14 @@ class Router:
         self._dials_max = self._dials_max + _DIALS_MAX if searching else _DIALS_MAX
         for link in owing:
             link.silent_ticks += 1
-            if link.silent_ticks > (_SILENT_TICKS_MAX if link.verified else _GREETING_TICKS_MAX):
+            far = math.ceil(link.far_s() / TICK_S)
+            if link.silent_ticks - far > (_SILENT_TICKS_MAX if link.verified else _GREETING_TICKS_MAX):
                 self.fail(link, 'did not answer')
             elif link.silent_ticks == 1 and self.now < link.waits_until:
                 self.call(link, 'ping', (), lambda _: None)  # so that a wait never looks like silence
             elif link.verified and link.silent_ticks == _PING_TICKS:
                 self.call(link, 'ping', (), lambda _: None)
-            elif link.verified and link.silent_ticks == _DOUBT_TICKS:
+            elif link.verified and link.silent_ticks - far == _DOUBT_TICKS:
                 self._cluster.silent_since = self.now - _PING_TICKS * TICK_S
                 for callback in link.abandon_impatient():
                     callback(error_of('unreachable', f'{link.node.label} did not answer'))
@@ -135,7 +141,10 @@ class Router:
 
     def _ready(self, node: Node, dial: bool) -> Link | None:
         link = self._links.get(node)
-        if link and link.verified and link.silent_ticks < _PING_TICKS:
+        if link and link.verified and node.region != self._cluster.regions.active:
+            if not link.calls:  # an increment that is under way could not be repeated
+                self._close(link)
+        elif link and link.verified and link.silent_ticks < _PING_TICKS:
             if link.calls or link.heard_at > self._cluster.silent_since:
                 return link
             # What has silently dropped one idle connection may have dropped them all.
@@ -143,6 +152,21 @@ class Router:
         if dial and len(self._cluster.links) < _LINKS_ENOUGH:
             self._dial(node)
         return None
+
+    def _is_local(self, node: Node) -> bool:
+        return node.region == self._cluster.regions.active
+
+    def _layout_options(self, link: Link) -> Answer:
+        return {'regions': True} if link.tells_region and self._cluster.regions.failover else {}
+
+    def _probe(self) -> None:
+        """Greets a node of the home region, while another region is active."""
+        if host := self._cluster.hosts.get(self._cluster.regions.next_probe(self.now)):
+            self._renew(host)
+            for node in host.nodes:
+                node.retry_at = -math.inf
+                self._ready(node, dial=False)
+                self._dial(node)
 
     def _renew(self, host: Host) -> None:
         if self.now - host.looked_up_at > _NAME_AGE_MAX_S or all(n.failures for n in host.nodes):
@@ -153,9 +177,10 @@ class Router:
             self.lookups.append(host)
 
     def _close_strays(self) -> None:
-        """Closes idle links to addresses that the layout and the names no longer have."""
+        """Closes idle links to addresses that the layout and the names no longer have, and to
+        other regions."""
         self._version = self._cluster.version
-        for node in self._links.keys() - self._cluster.nodes():
+        for node in self._links.keys() - filter(self._is_local, self._cluster.nodes()):
             if not self._links[node].calls:
                 self._close(self._links[node])
 
@@ -173,7 +198,7 @@ class Router:
         abandoned = not link.verified and self.now - link.opened_at > _GREETING_ABANDONED_S
         # The links of many threads fail together, and count as one failure.
         if link.opened_at >= link.node.failed_at and not abandoned:
-            self._cluster.failed(link.node, error, self.now)
+            self._cluster.failed(link.node, error, self.now, link.foreign)
         calls, link.calls = link.calls, {}
         for callback in calls.values():
             callback(error_of('unreachable', error.message))
@@ -218,8 +243,25 @@ class Router:
         link.methods = frozenset(hello.get('methods', ()))
         link.waits = 'wait_ms' in hello.get('limits', ())
         lww = {name.encode() for name, each in hello['defaults']['buckets'].items() if each.get('lww')}
-        if 'cluster_id' not in first or not cluster.layout:
-            layout = Layout((yield 'layout', {}))
-            cluster.verify(link.node, first.get('cluster_id', f'{layout.digest:016x}'))
-            cluster.adopt(layout, self.now)
+        layout = None
+        if 'cluster_id' not in first:
+            layout = yield 'layout', {}
+            cluster.verify(link.node, f'{Layout(layout).digest:016x}')
+        yield from self._check_region(link, hello)
+        if layout or cluster.layout_region != link.node.region:
+            cluster.adopt(layout or (yield 'layout', self._layout_options(link)), link.node, self.now)
         cluster.lww_buckets = lww
+
+    def _check_region(self, link: Link, hello: Answer) -> Greeting:
+        """A node of another region tells the addresses of all regions, and then counts as failed."""
+        cluster, node = self._cluster, link.node
+        link.tells_region, link.may_be_far = 'region' in hello, len(hello.get('regions', ())) > 1
+        if cluster.admits(node, hello, self.now):
+            return
+        probed = node.region == cluster.regions.home != cluster.regions.active
+        if link.tells_region and cluster.regions.home and not probed:
+            cluster.learn_regions((yield 'layout', {'regions': True}))
+            if cluster.admits(node, hello, self.now):  # the client may have failed over meanwhile
+                return
+        link.foreign = True
+        raise cluster.not_admitted(node)

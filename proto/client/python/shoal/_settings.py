@@ -8,12 +8,14 @@ from collections.abc import Iterable
 from typing import Any, NoReturn
 from urllib.parse import parse_qsl, unquote
 
-from ._cluster import log
+from ._cluster import Regions, log
 from ._layout import split_address
 
 File = str | os.PathLike[str]
 
 _PORT = 7401
+_URL_SETTINGS = 'cluster_id', 'failover', 'region', 'timeout_ms'
+_REGIONS_MAX, _REGION_BYTES_MAX = 5, 31
 _FILE_BYTES_MAX = 1 << 20
 _TOKEN_FILE_BYTES_MAX = 1 << 16
 _URL = re.compile(r'shoals?://(?:([^/?#]*)@)?([^/?#@]+)/?(?:\?([^#@]*))?', re.IGNORECASE)
@@ -56,8 +58,8 @@ def parse_url(url: str) -> tuple[list[str], dict[str, Any]]:
     if _asks_for_tls([match[0]]):
         given['tls'] = True
     for name, value in parse_qsl(match[3] or '', keep_blank_values=True):
-        if name not in ('cluster_id', 'timeout_ms'):
-            raise ValueError(f'the URL has an unknown setting {name!r}; known: cluster_id, timeout_ms')
+        if name not in _URL_SETTINGS:
+            raise ValueError(f'the URL has an unknown setting {name!r}; known: {", ".join(_URL_SETTINGS)}')
         if name == 'timeout_ms' and not value.isdecimal():
             raise ValueError(f'timeout_ms in the URL must be a number, not {value!r}')
         given[name] = int(value) if name == 'timeout_ms' else value
@@ -70,6 +72,17 @@ def default_nodes() -> tuple[list[str], bool]:
         return _with_ports(nodes), _asks_for_tls(_listed(nodes))
     except ValueError as error:
         raise ValueError(f'SHOAL_NODES: {error}') from None
+
+
+def parse_regions(region: str | None, failover: str | Iterable[str] | None) -> Regions:
+    """A setting that is None comes from its variable."""
+    home = _listed(os.environ.get('SHOAL_REGION', '') if region is None else region)
+    others = _listed(os.environ.get('SHOAL_FAILOVER', '') if failover is None else failover)
+    if len(home) > 1 or len(others) > _REGIONS_MAX or not all(
+            name.isprintable() and len(name.encode()) <= _REGION_BYTES_MAX for name in home + others):
+        raise ValueError(f'a client has one region and at most {_REGIONS_MAX} for failover, each with a '
+                         f'name of 1 to {_REGION_BYTES_MAX} bytes')
+    return Regions(''.join(home), others)
 
 
 def clean_token(token: str) -> str:

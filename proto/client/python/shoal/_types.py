@@ -9,6 +9,8 @@ from uuid import UUID
 
 Data = bytes | bytearray | memoryview | str
 Quorum = int | Literal['one', 'quorum', 'all']
+RegionQuorum = Quorum | Literal['local_one', 'local_quorum', 'global_quorum', 'each_quorum']
+RegionCounts = dict[str, dict[str, int]]  # with a global or each quorum: of the other regions
 Answer = dict[str, Any]
 Explanation = list[dict[str, Any]]
 DataType = Literal['counter', 'set', 'map']
@@ -22,7 +24,7 @@ Deletes = Iterable[Data | tuple[Data, bytes]]  # keys, perhaps with a context
 
 class ReadOptions(TypedDict, total=False):
     n: int | None
-    r: Quorum | None
+    r: RegionQuorum | None
     pr: Quorum | None
     sloppy: bool | None
     lww: bool | None
@@ -31,7 +33,7 @@ class ReadOptions(TypedDict, total=False):
 
 
 class WriteOptions(ReadOptions, total=False):
-    w: Quorum | None
+    w: RegionQuorum | None
     pw: Quorum | None
     dw: Quorum | None
     return_body: bool | None
@@ -87,7 +89,7 @@ class ExpiryOptions(TimeoutOptions, total=False):
 
 class TypedReadOptions(TimeoutOptions, total=False):
     n: int | None
-    r: Quorum | None
+    r: RegionQuorum | None
     pr: Quorum | None
     sloppy: bool | None
     explain: bool | None
@@ -97,7 +99,7 @@ class TypedReadOptions(TimeoutOptions, total=False):
 
 class AddOptions(ExpiryOptions, total=False):
     n: int | None
-    w: Quorum | None
+    w: RegionQuorum | None
     pw: Quorum | None
     dw: Quorum | None
     sloppy: bool | None
@@ -105,7 +107,7 @@ class AddOptions(ExpiryOptions, total=False):
 
 
 class ChangeOptions(AddOptions, RepeatOptions, total=False):
-    r: Quorum | None
+    r: RegionQuorum | None
     pr: Quorum | None
     context: bytes | None
 
@@ -157,7 +159,7 @@ class WatchOptions(ReadOptions, total=False):
 
 
 class ListOptions(TypedDict, total=False):
-    r: Quorum | None
+    r: RegionQuorum | None
     limit: int | None
     return_body: bool | None
     timeout_ms: int | None
@@ -186,6 +188,7 @@ class Read:
     # With `head`, in place of the values.
     sizes: list[int] | None = field(default=None, kw_only=True, repr=False)
     explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+    regions: RegionCounts | None = field(default=None, kw_only=True, repr=False)
 
     @property
     def siblings(self) -> int:
@@ -201,6 +204,7 @@ class Written:
     # With `return_body`.
     values: list[bytes] | None = field(default=None, kw_only=True, repr=False)
     explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+    regions: RegionCounts | None = field(default=None, kw_only=True, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,6 +218,7 @@ class Typed:
     expiry: dict[bytes, int]  # Unix times of the elements or fields that expire
     others: list[str]  # further types, after concurrent first writes of different types
     explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+    regions: RegionCounts | None = field(default=None, kw_only=True, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from django.core.exceptions import ImproperlyConfigured
 from .. import BucketRegisters, Client, ShoalError
 
 CACHE_BUCKET, SESSIONS_BUCKET = 'django-cache', 'django-sessions'
-_CLIENT_OPTIONS = 'cluster_id', 'timeout_ms', 'token'
+_CLIENT_OPTIONS = 'cluster_id', 'failover', 'region', 'timeout_ms', 'token'
 _IGNORED_OPTIONS = 'CULL_FREQUENCY', 'MAX_ENTRIES'  # Django allows them for every backend
 _TTL_MAX_MS = 3_155_760_000_000
 
@@ -25,7 +25,7 @@ def connect(location: str | Iterable[str] | None, options: Mapping[str, Any], bu
             f'Shoal has no option {name!r}; known: bucket, {", ".join(_CLIENT_OPTIONS)}')
     where = location if isinstance(location, str) else ','.join(location or ())
     arguments: dict[str, Any] = {name: options.get(name) for name in _CLIENT_OPTIONS}
-    key = where, *arguments.values()
+    key = where, *map(repr, arguments.values())  # `failover` may be a list
     try:
         if key not in _clients:
             _clients.setdefault(key, Client.from_url(where, **arguments) if '://' in where
