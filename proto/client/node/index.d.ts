@@ -4,6 +4,9 @@
 /** A string is stored as UTF-8. */
 export type Data = string | Uint8Array;
 export type Quorum = number | 'one' | 'quorum' | 'all';
+export type RegionQuorum = Quorum | 'local_one' | 'local_quorum' | 'global_quorum' | 'each_quorum';
+/** With a global or each quorum: the other regions that had answered. Only writes have `durable`. */
+export type RegionCounts = Record<string, { owners: number; fallbacks: number; durable?: number }>;
 
 /** A request that has ended. */
 export interface Report {
@@ -41,11 +44,15 @@ export interface ClientOptions {
   keyFile?: string;
   /** Verify this name for all nodes, not their hosts. Default: SHOAL_SERVER_NAME. */
   serverName?: string;
+  /** Use only this region. Default: SHOAL_REGION, or that of the first listed node that answers. */
+  region?: string;
+  /** Regions to use, in this order, while no node of that one answers. Default: SHOAL_FAILOVER, or none. */
+  failover?: string | readonly string[];
 }
 
 export interface ReadOptions {
   n?: number;
-  r?: Quorum;
+  r?: RegionQuorum;
   pr?: Quorum;
   sloppy?: boolean;
   lww?: boolean;
@@ -54,7 +61,7 @@ export interface ReadOptions {
 }
 
 export interface WriteOptions extends ReadOptions {
-  w?: Quorum;
+  w?: RegionQuorum;
   pw?: Quorum;
   dw?: Quorum;
   returnBody?: boolean;
@@ -112,7 +119,7 @@ export interface ListOptions {
   values?: boolean;
   /** The protocol's name for `values`. */
   returnBody?: boolean;
-  r?: Quorum;
+  r?: RegionQuorum;
   /** Keys in a page. Default and maximum: 1000. */
   limit?: number;
   /** For each page. */
@@ -158,6 +165,7 @@ export interface Read<Value = Buffer> {
   siblings?: number;
   sizes?: number[];
   explain?: Explanation[];
+  regions?: RegionCounts;
 }
 
 export interface Written<Value = Buffer> {
@@ -168,6 +176,7 @@ export interface Written<Value = Buffer> {
   /** With `returnBody`. */
   values?: Value[];
   explain?: Explanation[];
+  regions?: RegionCounts;
 }
 
 export type DataType = 'counter' | 'set' | 'map';
@@ -220,6 +229,7 @@ export type Typed<Value = Buffer> = {
   /** Further types, after concurrent first writes of different types. */
   others: (DataType | 'plain')[];
   explain?: Explanation[];
+  regions?: RegionCounts;
 } & (
   | { type: 'counter', value: number | bigint }
   | { type: 'set', value: Set<Name> }
@@ -422,6 +432,8 @@ export class Client {
   static fromUrl(url: string | URL, options?: ClientOptions): Client;
   /** Undefined until a node has told it. */
   readonly clusterId: string | undefined;
+  /** The region in use; undefined until it is known. */
+  readonly region: string | undefined;
   readonly registers: Registers;
   /** Reads all values of a key. */
   get(bucket: Data, key: Data, options?: GetOptions): Promise<Read>;
@@ -483,6 +495,8 @@ export class ShoalError extends Error {
   /** Of a call for many keys: the result or the error of each. */
   readonly results?: (Read<unknown> | Written<unknown> | ShoalError)[];
   readonly details: Record<string, unknown>;
+  /** The region that has caused the failure, if one has. */
+  readonly region: string | undefined;
 }
 
 /** The request is wrong; the message says how. */

@@ -231,6 +231,8 @@ export class Bucket {
     if (expiresMs !== undefined) delete defaults.ttlMs;
     if (context) delete defaults.overwrite;
     if (method === 'list') delete defaults.returnBody;
+    // A listing reads only its own region.
+    if (KNOWN[method].includes('limit') && ['global_quorum', 'each_quorum'].includes(defaults.r)) defaults.r = 'quorum';
     if (((method === 'put' || method === 'putMany') && !overwrite) || (method === 'delete' && context)) {
       delete defaults.r; // a node refuses them where nothing is read
       delete defaults.pr;

@@ -10,7 +10,7 @@ import { many } from './many.js';
 import { exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';
-import { asksForTls, defaultNodes, defaultToken, parseNodes, parseUrl } from './settings.js';
+import { asksForTls, defaultNodes, defaultToken, parseNodes, parseRegions, parseUrl } from './settings.js';
 import { Tls } from './tls.js';
 import { changes } from './watch.js';
 
@@ -56,7 +56,8 @@ export class Client {
     const secure = checked.tls || asksForTls(nodes ?? undefined) ||
       ['ca_file', 'certificate_file', 'key_file', 'server_name'].some((name) => name in checked);
     const tls = secure ? new Tls(checked) : undefined;
-    this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger, tls);
+    this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger, tls,
+      parseRegions(checked.region, checked.failover));
     this.#timeoutMs = checked.timeout_ms ?? 5000;
     this.#onRequest = checked.on_request;
     /** @type {Api['registers']} */
@@ -68,6 +69,10 @@ export class Client {
   static fromUrl(url, options) {
     const parsed = parseUrl(url);
     return new this(parsed.nodes, { ...parsed.options, ...given(options), ...parsed.tls && { tls: true } });
+  }
+
+  get region() {
+    return this.#cluster.regions.active || undefined;
   }
 
   get clusterId() {

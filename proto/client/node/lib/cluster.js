@@ -6,6 +6,7 @@ import { Connection } from './connection.js';
 import { ShoalError, Unauthorized, errorOf } from './errors.js';
 import { Host, Node } from './hosts.js';
 import { Layout } from './layout.js';
+import { Regions } from './regions.js';
 import { Schedule } from './schedule.js';
 
 const DIALS_MAX = 3; // while no node is ready; as many more every SEARCH_MS, as some may be silent
@@ -21,6 +22,7 @@ const NAME_FAILING_AGE_MAX_MS = 1500;
 const debug = debuglog('shoal');
 
 /** @import { Logger } from '../index.js' */
+/** @import { Answer } from './connection.js' */
 /** @import { Tls } from './tls.js' */
 /** @typedef {'read' | 'write'} Use */
 /** @typedef {{has(node: Node): boolean, size: number} | undefined} Refusers */
@@ -39,6 +41,10 @@ export class Cluster {
   #nodes = new Map();
   /** @type {Layout | undefined} */
   #layout;
+  /** All regions have the same digest, but other nodes. */
+  #layoutRegion = '';
+  /** Connections to a former region, until their requests are answered. @type {Set<Connection>} */
+  #retired = new Set();
   #refreshedAt = 0;
   #layoutDoubted = false;
   #failure = errorOf('unreachable', 'none has answered');
@@ -50,9 +56,10 @@ export class Cluster {
 
   /**
    * @param {string[]} seeds @param {string} [token] @param {string} [id] @param {Logger} [logger]
-   * @param {Tls} [tls]
+   * @param {Tls} [tls] @param {{home: string, failover: string[]}} [regions]
    */
-  constructor(seeds, token, id, logger, tls) {
+  constructor(seeds, token, id, logger, tls, { home, failover } = { home: '', failover: [] }) {
+    this.regions = new Regions(home, failover, () => this.#followRegion());
     this.tls = tls;
     this.id = id;
     this.logger = logger;
@@ -64,6 +71,7 @@ export class Cluster {
   close() {
     this.#closed = true;
     for (const node of this.#nodes.values()) node.close('was disconnected: the client is closed');
+    for (const connection of this.#retired) connection.close('was disconnected: the client is closed');
     this.#notify();
   }
 
@@ -85,6 +93,8 @@ export class Cluster {
     if (this.#closed) return undefined;
     this.#pickedAt = time;
     this.#refreshIfDue(time);
+    if (time >= this.regions.probeAt) this.#probe(time);
+    if (this.#retired.size > 0) this.#closeRetired();
     const turn = use === 'read' ? Math.floor(this.#reads++ / READS_IN_A_TURN) : undefined;
     const shunned = [];
     for (const address of this.#layout?.owners(key, turn) ?? []) {
@@ -117,10 +127,11 @@ export class Cluster {
     for (let time = begun; !this.#closed; time = now()) {
       const connection = this.ready(key, use, refusedBy, time);
       if (connection) return connection;
+      if (![...this.#nodes.values()].some((node) => node.connection)) this.#missed(time);
       const nodes = [...this.#nodes.values()].filter((node) => !refusedBy?.has(node));
       const hosts = [...this.#hosts.values()];
       const hopeless = refusedBy?.size ? nodes.every(({ failures }) => failures > 0)
-        : nodes.every(({ failures, failedAt }) => failures > 1 && failedAt > begun) &&
+        : !this.regions.givesHope && nodes.every(({ failures, failedAt }) => failures > 1 && failedAt > begun) &&
           hosts.every(({ lookingUp, lookedUpAt }) => !lookingUp && lookedUpAt > begun);
       if (hopeless || time >= until) throw this.#noNode();
       const count = DIALS_MAX * Math.floor(1 + (time - begun) / SEARCH_MS);
@@ -139,6 +150,11 @@ export class Cluster {
   shun(node, uses) {
     this.#layoutDoubted = true; // the node may have been removed
     for (const use of uses) node.shunnedUntil[use] = now() + SHUN_MS;
+  }
+
+  /** @param {Node} node */
+  sawNotReady(node) {
+    if (node.region === this.regions.active) this.#missed(now());
   }
 
   /** @param {bigint | number | undefined} digest */
@@ -166,7 +182,7 @@ export class Cluster {
     const slow = [...this.#hosts.values()].find((host) => host.lookingUp && host.nodes.length === 0);
     const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#failure.message;
     return errorOf(this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable',
-      `no node can be used: ${reason}`);
+      `no node can be used: ${reason}${this.regions.problem && '; '}${this.regions.problem}`);
   }
 
   /** Waits until a dial or a lookup has ended. @param {number} ms @returns {Promise<void>} */
@@ -184,6 +200,67 @@ export class Cluster {
 
   #notify() {
     for (const wake of this.#waiters) wake();
+  }
+
+  #seedHosts() {
+    return [...this.#seeds].flatMap((address) => this.#hosts.get(address) ?? []);
+  }
+
+  /** No node of the active region could take a request. @param {number} time */
+  #missed(time) {
+    this.regions.choose(this.#seedHosts(), time);
+    this.regions.missed(time);
+  }
+
+  /** Turns to the nodes of the active region. Requests that are under way keep their connections. */
+  #followRegion() {
+    const { active, addresses } = this.regions;
+    const wanted = addresses.get(active) ?? [];
+    if (wanted.length > 0) this.log('warn', `now using region ${active}`);
+    for (const node of this.#nodes.values()) {
+      if (node.connection && node.region !== active) this.#retired.add(node.connection);
+      if (node.region !== active) node.connection = undefined;
+    }
+    for (const address of this.#hosts.keys()) {
+      if (!this.#seeds.has(address) && !wanted.includes(address)) this.#hosts.delete(address);
+    }
+    this.#addHosts(wanted);
+    for (const { address, nodes } of this.#hosts.values()) {
+      for (const node of nodes) {
+        if (node.region === active || wanted.includes(address)) node.failures = node.retryAt = 0;
+      }
+    }
+    this.#dropStrays();
+    this.#layoutDoubted = true;
+  }
+
+  #closeRetired() {
+    for (const connection of this.#retired) {
+      if (!connection.idleSince(Infinity)) continue;
+      connection.close('is in a former region');
+      this.#retired.delete(connection);
+    }
+  }
+
+  /** Greets a node of the home region, while another region is active. @param {number} time */
+  #probe(time) {
+    const host = this.#hosts.get(this.regions.nextProbe(time) ?? '');
+    if (host && !host.numeric) this.#renew(host, time);
+    for (const node of host?.nodes ?? []) {
+      node.retryAt = 0;
+      this.#dial(node);
+    }
+  }
+
+  /** Adds those of the home region too. @param {Iterable<string>} addresses */
+  #addHosts(addresses) {
+    for (const address of [...addresses, ...this.regions.homeAddresses]) {
+      try {
+        if (address && !this.#hosts.has(address)) this.#addHost(address);
+      } catch (error) {
+        debug('the layout has an unusable address: %s', error);
+      }
+    }
   }
 
   /** @param {string} address */
@@ -242,9 +319,13 @@ export class Cluster {
     if (node.connection || node.dialling || now() < node.retryAt) return;
     /** @type {Connection | undefined} */
     let connection;
+    let foreign = false;
     try {
       connection = node.dialling = new Connection(node, this);
-      await this.#greet(connection);
+      if (!await this.#greet(connection) || node.region !== this.regions.active) {
+        foreign = true;
+        throw this.#notAdmitted(node);
+      }
       if (!connection.responsive) throw errorOf('unreachable', `${node.label} broke off`);
       connection.onLost = (error) => node.connection === connection && this.#failed(node, error);
       if (node.failures > 0) this.log('info', `connected to ${node.label}`);
@@ -252,38 +333,74 @@ export class Cluster {
     } catch (error) {
       if (node.dialling === connection) { // else the client itself has closed it
         this.#failed(node, error instanceof ShoalError
-          ? error : errorOf('unreachable', `${node.label} is no node of Shoal`));
+          ? error : errorOf('unreachable', `${node.label} is no node of Shoal`), foreign);
       }
     }
     this.#notify();
   }
 
-  /** @param {Node} node @param {ShoalError} error */
-  #failed(node, error) {
+  /** A `foreign` node works, but is in another region. @param {Node} node @param {ShoalError} error */
+  #failed(node, error, foreign = false) {
     node.close('was not accepted');
     node.failedAt = now();
     node.retryAt = node.failedAt + BACKOFF_MS[Math.min(node.failures++, BACKOFF_MS.length - 1)];
     this.#failure = error;
+    if (foreign) return;
     this.#layoutDoubted = true; // the node may have a new address
     if (node.failures === 1) this.log('warn', error.message);
   }
 
   /**
-   * Verifies the cluster before it shows the token (proto/CLIENT_PROTOCOL.md).
+   * Verifies the cluster before it shows the token (proto/CLIENT_PROTOCOL.md). False: the node is
+   * in another region. It has then told the addresses of all regions.
    * @param {Connection} connection
    */
   async #greet(connection) {
-    const { cluster_id: id } = await connection.hello({}).catch((error) => {
+    const first = await connection.hello({}).catch((error) => {
       if (error.code === 'unauthorized' && this.#token) return error.details;
       throw error;
     });
-    if (id !== undefined) this.#verify(connection.node, id);
-    if (this.#token) await connection.hello({ token: this.#token });
-    if (id === undefined || !this.#layout) {
-      const layout = new Layout(await connection.call('layout', []));
-      this.#verify(connection.node, id ?? layout.digest.toString(16).padStart(16, '0'));
-      this.#adopt(layout);
+    const [{ node }, id] = [connection, first.cluster_id];
+    if (id !== undefined) this.#verify(node, id);
+    const hello = this.#token ? await connection.hello({ token: this.#token }) : first;
+    const layout = id === undefined && await connection.call('layout', []);
+    if (layout) this.#verify(node, new Layout(layout).digest.toString(16).padStart(16, '0'));
+    if (!this.#admits(node, hello)) {
+      if (!connection.tellsRegion || !this.regions.active || this.regions.isProbed(node.region)) return false;
+      this.#learnRegions(await connection.call('layout', [{ regions: true }]));
+      if (!this.#admits(node, hello)) return false; // the client may have failed over meanwhile
     }
+    if (layout || this.#layoutRegion !== node.region) this.#adopt(layout || await this.#askLayout(connection), node);
+    return true;
+  }
+
+  /** An older node is in the region 'default'. @param {Node} node @param {Answer} hello */
+  #admits(node, { region = 'default', regions }) {
+    const [serving, known] = [regions?.length > 0 ? regions : [region], this.regions.problem];
+    node.region = String(region);
+    this.regions.greeted(node.region, serving, this.#seedHosts(), now());
+    if (this.regions.problem && this.regions.problem !== known) this.log('warn', this.regions.problem);
+    return region === this.regions.active && serving.includes(region);
+  }
+
+  /** @param {Node} node */
+  #notAdmitted({ label, region }) {
+    const { active } = this.regions;
+    const reason = active ? `but this client uses region ${active}` : 'and the first listed node has not told its own';
+    return errorOf('unreachable',
+      `${label} is in region ${region}, ${region === active ? 'which is being added or removed' : reason}`);
+  }
+
+  /** @param {Answer} layout */
+  #learnRegions(layout) {
+    const { regions } = this;
+    regions.learn(layout);
+    if (layout.region !== regions.active) this.#addHosts(regions.addresses.get(regions.active) ?? []);
+  }
+
+  /** @param {Connection} connection */
+  #askLayout(connection) {
+    return connection.call('layout', connection.tellsRegion && this.regions.hasFailover ? [{ regions: true }] : []);
   }
 
   /** @param {Node} node @param {string | null} id */
@@ -301,29 +418,28 @@ export class Cluster {
     const connections = [...this.#nodes.values()].flatMap((node) => node.connection ?? []);
     if (connections.length === 0) return;
     this.#refreshedAt = time;
-    connections[Math.floor(Math.random() * connections.length)].call('layout', [])
-      .then((answer) => this.#adopt(new Layout(answer)))
+    const connection = connections[Math.floor(Math.random() * connections.length)];
+    this.#askLayout(connection).then((answer) => this.#adopt(answer, connection.node))
       .catch(() => { this.#layoutDoubted = true; });
   }
 
-  /** @param {Layout} layout */
-  #adopt(layout) {
-    if (this.#layout && layout.version < this.#layout.version) return;
+  /** Takes a node's answer to `layout`. @param {Answer} answer @param {Node} node */
+  #adopt(answer, node) {
+    if (answer.regions) this.#learnRegions(answer);
+    const [layout, region] = [new Layout(answer), answer.region ?? node.region];
+    if (region !== this.regions.active) return;
+    if (this.#layout && this.#layoutRegion === region && layout.version < this.#layout.version) return;
     const complete = !layout.addresses.has('');
     for (const [address, host] of this.#hosts) {
       if (layout.addresses.has(address) || this.#seeds.has(address)) continue;
+      if (this.regions.homeAddresses.includes(address)) continue;
       // A node that has just started knows few addresses: keep the others until they fail.
       if (complete || host.nodes.every((node) => node.failures > 0)) this.#hosts.delete(address);
     }
-    for (const address of layout.addresses) {
-      try {
-        if (address && !this.#hosts.has(address)) this.#addHost(address);
-      } catch (error) {
-        debug('the layout has an unusable address: %s', error);
-      }
-    }
+    this.#addHosts(layout.addresses);
     this.#dropStrays();
     this.#layout = layout;
+    this.#layoutRegion = region;
     this.#layoutDoubted = !complete;
     this.#refreshedAt = now();
   }

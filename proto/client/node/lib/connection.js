@@ -24,6 +24,8 @@ const DOUBT_TICKS = 3;
 const SILENT_TICKS_MAX = 5;
 const GREETING_TICKS_MAX = 12;
 const CLOCK_AGE_MAX_MS = 10_000;
+const NEAR_MS = 10;
+const ROUND_TRIP_MS_MAX = 500;
 const WRITE_BYTES = 64 << 10;
 
 /** JSON.stringify would refuse an error that holds a BigInt. @param {Answer} [details] */
@@ -56,6 +58,9 @@ export class Connection {
   #lost = '';
   #silentTicks = 0;
   #heardAt = 0;
+  #roundTripMs = ROUND_TRIP_MS_MAX; // the shortest so far
+  #mayBeFar = false; // the cluster has several regions; in one, a slow answer means load
+  tellsRegion = false; // so the node knows the option `regions`
   /**
    * The node's clock showed `ms` at some moment between `asked` and `answered`.
    * @type {{ms: number, asked: number, answered: number} | undefined}
@@ -105,6 +110,7 @@ export class Connection {
   async hello(options) {
     const hello = await this.#sampleClock('hello', options);
     const { buckets } = hello.defaults;
+    [this.tellsRegion, this.#mayBeFar] = ['region' in hello, hello.regions?.length > 1];
     this.lwwBuckets = new Set(Object.keys(buckets).filter((name) => buckets[name].lww));
     if (hello.methods?.includes('get_many')) this.#gatherer ??= new Gatherer((...call) => this.send(...call));
     this.waits = Boolean(hello.limits?.wait_ms);
@@ -153,6 +159,7 @@ export class Connection {
   async #sampleClock(method, options) {
     const asked = now();
     const answer = await this.call(method, [options]);
+    this.#roundTripMs = Math.min(this.#roundTripMs, now() - asked);
     if ('clock_ms' in answer) {
       this.#clock = { ms: Number(answer.clock_ms), asked, answered: now() };
     }
@@ -174,15 +181,16 @@ export class Connection {
   /** Pings a node that owes answers and is silent; gives it up a second later. */
   #tick() {
     if (this.#calls.size === 0) return;
+    const far = this.#mayBeFar && this.#roundTripMs >= NEAR_MS ? Math.ceil(2 * this.#roundTripMs / TICK_MS) : 0;
     if (this.#socket.connecting && this.#cluster.idleFor(TICK_MS)) {
       this.node.close('is not needed'); // until it is connected, it keeps the process alive
-    } else if (++this.#silentTicks > (this.onLost ? SILENT_TICKS_MAX : GREETING_TICKS_MAX)) {
+    } else if (++this.#silentTicks - far > (this.onLost ? SILENT_TICKS_MAX : GREETING_TICKS_MAX)) {
       this.close('did not answer');
     } else if (this.#silentTicks === 1 && now() < this.waitsUntil) {
       this.call('ping', []).catch(() => {}); // so that a wait never looks like silence
     } else if (this.#silentTicks === PING_TICKS && this.onLost) {
       this.call('ping', []).catch(() => {}); // any answer will do
-    } else if (this.#silentTicks === DOUBT_TICKS && this.onLost) {
+    } else if (this.#silentTicks - far === DOUBT_TICKS && this.onLost) {
       this.#cluster.sawSilence(now() - PING_TICKS * TICK_MS);
     }
   }

@@ -118,6 +118,7 @@ export function typedOf(answer) {
     expiry: mapOf(answer.expiry ?? []),
     ...answer.expires_ms && { expiresMs: Number(answer.expires_ms) },
     ...answer.explain && { explain: answer.explain },
+    ...answer.regions && { regions: answer.regions },
   };
 }
 

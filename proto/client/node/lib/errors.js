@@ -10,6 +10,10 @@ export class ShoalError extends Error {
     this.mayApply = false;
     this.details = details ?? {};
   }
+
+  get region() {
+    return /** @type {string | undefined} */ (this.details.region);
+  }
 }
 
 export class BadRequest extends ShoalError {}

@@ -12,6 +12,7 @@ export class Node {
   connection;
   /** A connection that is not verified yet. @type {Connection | undefined} */
   dialling;
+  region = ''; // as it told last
   failures = 0; // since it last answered
   failedAt = 0;
   retryAt = 0;

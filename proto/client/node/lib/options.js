@@ -12,9 +12,10 @@ const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId'
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
 const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap', 'putMany', 'deleteMany'];
+const OLDER_WORDS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]); // older nodes know these
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger', 'tls', 'caFile', 'certificateFile',
-    'keyFile', 'serverName'],
+    'keyFile', 'serverName', 'region', 'failover'],
   get: [...READ, 'context', 'notfoundOk', 'head'],
   put: [...WRITE, 'context', 'overwrite', 'ttlMs', 'requestId', 'retry'],
   delete: [...WRITE, 'context', 'requestId', 'retry'],
@@ -109,6 +110,12 @@ function protocolValue(name, value) {
     return toInt64(name, value);
   case 'add': case 'remove': case 'set':
     return value; // a Change checks them
+  case 'r': case 'w':
+    if (['string', 'number', 'boolean'].includes(typeof value)) return OLDER_WORDS.get(value) ?? value;
+    break;
+  case 'region': case 'failover':
+    if ([value].flat().every((each) => typeof each === 'string')) return value;
+    throw new TypeError(`option '${name}' takes names as strings`);
   case 'bucket':
     return toBytes(name, value, 1, 255);
   case 'signal':

@@ -35,8 +35,8 @@ function arrayOf(values) {
 }
 
 /** Adds what only some options ask for. @template T @param {T} result @param {Answer} answer */
-function explained(result, { explain }) {
-  return explain ? { ...result, explain } : result;
+function explained(result, { explain, regions }) {
+  return explain || regions ? { ...result, ...explain && { explain }, ...regions && { regions } } : result;
 }
 
 /** @param {Answer} answer @returns {Read} */
@@ -212,6 +212,7 @@ export class Request {
   resolve(answer) {
     try {
       this.#cluster.sawLayout(answer.layout);
+      this.#cluster.regions.served();
       this.#end(readOf(answer));
     } catch (error) {
       this.#end(null, asShoalError(error));
@@ -359,9 +360,12 @@ export class Request {
         const answer = await connection.call(method,
           this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this.batched);
         this.#cluster.sawLayout(answer.layout);
+        if (method !== 'ping') this.#cluster.regions.served(); // a region that is being removed answers pings
         return answer;
       } catch (cause) {
         const error = asShoalError(cause);
+        // The request must last until the failover.
+        if (error.code === 'not_ready' && this.#cluster.regions.givesHope) attempt = Math.min(attempt, 4);
         if (error.details.may_apply === false && error.code !== 'unknown') this.#mayApply = retry;
         if (this.#change && error.code === 'unknown_method') this.#mayApply = retry;
         if (error.code === 'conflict') this.#mayApply = false; // it is the outcome of all attempts
@@ -390,6 +394,8 @@ export class Request {
    * @param {Map<Node, ShoalError>} refusals
    */
   async #beforeRepeat(connection, error, attempt, refusals) {
+    if (error.code === 'not_ready') this.#cluster.sawNotReady(connection.node);
+    else if (error.code !== 'unreachable') this.#cluster.regions.served();
     if (!REPEATABLE.includes(error.code)) throw error;
     if ((this.#change || this.#place !== this.#key) && TOO_OLD.includes(error.code)) throw error;
     if (this.#registerWrite && 'after_ms' in error.details) throw error; // no node has the receipt

@@ -4,6 +4,8 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { splitAddress } from './layout.js';
 
 const PORT = 7401;
+const REGIONS_MAX = 5;
+const REGION_BYTES_MAX = 31;
 const TOKEN_FILE_BYTES_MAX = 1 << 16;
 const URL_FORM = /^shoals?:\/\/(?:([^/?#]*)@)?([^/?#@]+)\/?(?:\?([^#@]*))?$/i;
 const SECURE = /^\s*shoals:\/\//i;
@@ -43,8 +45,10 @@ export function parseUrl(url) {
   for (const [name, value] of new URLSearchParams(match[3])) {
     if (name === 'cluster_id') {
       options.clusterId = value;
+    } else if (name === 'region' || name === 'failover') {
+      options[name] = value;
     } else if (name !== 'timeout_ms') {
-      throw new TypeError(`the URL has an unknown setting '${name}'; known: cluster_id, timeout_ms`);
+      throw new TypeError(`the URL has an unknown setting '${name}'; known: cluster_id, failover, region, timeout_ms`);
     } else if (/^\d+$/.test(value)) {
       options.timeoutMs = Number(value);
     } else {
@@ -60,6 +64,18 @@ export function defaultNodes() {
   } catch (error) {
     throw new TypeError(`SHOAL_NODES: ${/** @type {Error} */ (error).message}`);
   }
+}
+
+/** @param {string | string[]} region @param {string | string[]} failover */
+export function parseRegions(region = process.env.SHOAL_REGION ?? '', failover = process.env.SHOAL_FAILOVER ?? '') {
+  const [home, others] = [region, failover]
+    .map((names) => String(names).split(',').map((name) => name.trim()).filter(Boolean));
+  if (home.length > 1 || others.length > REGIONS_MAX ||
+      [...home, ...others].some((name) => Buffer.byteLength(name) > REGION_BYTES_MAX || /\p{Cc}/u.test(name))) {
+    throw new TypeError(`a client has one region and at most ${REGIONS_MAX} for failover, each with a name of ` +
+      `1 to ${REGION_BYTES_MAX} bytes`);
+  }
+  return { home: home[0] ?? '', failover: others };
 }
 
 /** @param {string} path */
