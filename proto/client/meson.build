@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 client_lib = static_library('shoal_client',
   'lib/batches/gather.c',
+  'lib/answers/regions.c', 'lib/regions/regions.c',
   'lib/callers.c', 'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c',
   'lib/scan.c',
   'lib/lock/lease.c', 'lib/lock/locks.c', 'lib/watch/waits.c', 'lib/outcome.c',
@@ -12,7 +13,7 @@ client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
 client_io_lib = static_library('shoal_client_io',
   'io/call.c', 'io/call_many.c', 'io/lock.c', 'io/secure.c', 'io/shoal.c', 'io/socket.c',
-  'io/watch.c',
+  'io/region.c', 'io/watch.c',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
 client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: [client_dep, tls_dep])
 
@@ -74,6 +75,7 @@ executable('shoal-demo',
   'tool/demo/storm.c',
   dependencies: [tool_dep, dep_msgpack])
 
+unit_tests += {'proto/client/client_regions': client_dep}
 unit_tests += {
   'proto/client/client': client_dep, 'proto/client/client_cluster': client_dep,
   'proto/client/client_repeat': client_dep, 'proto/client/client_reply': client_dep,

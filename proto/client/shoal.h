@@ -42,6 +42,9 @@
  * got the token.) A cluster that is formed anew is another cluster: open a new handle for it. While
  * in use, the handle asks for the members' addresses every 30 s and after a connection has failed.
  *
+ * REGIONS. A handle uses the nodes of one region: that of the first listed node that answers, or
+ * the one named with shoal_set_region. It fails over to other regions only if that call allows it.
+ *
  * TWO WAYS TO USE IT, which mix. Call and wait: shoal_get, shoal_put, shoal_delete, shoal_call. Or
  * pipelined: shoal_submit as many as you like, let shoal_step do the work, take what is answered
  * with shoal_next, in whatever order it comes; `tag` is yours to tell them apart. There are no
@@ -142,7 +145,9 @@ enum {
     SHOAL_REQUEST_ID_SIZE = 16,
     SHOAL_CODE_SIZE = 24,
     SHOAL_ERROR_SIZE = 512,
-    SHOAL_NODE_SIZE = 272 /* "host:port" */
+    SHOAL_REGIONS_MAX = 5,
+    SHOAL_REGION_SIZE = 32, /* of a name, with its terminator */
+    SHOAL_NODE_SIZE = 272   /* "host:port" */
 };
 
 /* Why a call did nothing. */
@@ -152,7 +157,8 @@ enum shoal_outcome {
     SHOAL_E_SIZE,      /* bucket, key, value or context are too large, or bucket or key empty */
     SHOAL_E_OPTIONS,   /* an option is out of its range; context, ttl_ms or lww not in `set` */
     SHOAL_E_ARGUMENT,  /* a pointer is NULL that may not be, or there is no such method */
-    SHOAL_E_TLS        /* a file for TLS cannot be used: shoal_open_tls says why */
+    SHOAL_E_TLS,       /* a file for TLS cannot be used: shoal_open_tls says why */
+    SHOAL_E_REGION     /* see shoal_set_region */
 };
 
 enum shoal_method {
@@ -215,7 +221,17 @@ static inline struct shoal_bytes shoal_text(const char *string)
 }
 
 /* In place of a number in n, r, w, pr, pw, dw. "Quorum" is more than half of n. */
-enum shoal_quorum { SHOAL_ONE = -1, SHOAL_QUORUM = -2, SHOAL_ALL = -3 };
+enum shoal_quorum {
+    SHOAL_ONE = -1,
+    SHOAL_QUORUM = -2,
+    SHOAL_ALL = -3,
+    /* Numbers and the words above count only the handle's region, so these are synonyms. */
+    SHOAL_LOCAL_ONE = SHOAL_ONE,
+    SHOAL_LOCAL_QUORUM = SHOAL_QUORUM,
+    /* Only for r and w: a quorum in most regions, and in every region (proto/REGIONS.md). */
+    SHOAL_GLOBAL_QUORUM = -4,
+    SHOAL_EACH_QUORUM = -5
+};
 
 /* The options of a request, in two parts: a bit in `set` says that it is given, the member of the
  * same name what it is. What `set` does not name is left to the bucket's or the cluster's default;
@@ -513,6 +529,34 @@ const char *shoal_cluster_id(const struct shoal *shoal);
 /* Accepts only nodes of this cluster; "": the first that answers. SHOAL_E_OPTIONS: that is no
  * cluster id, or a request was submitted already. */
 SHOAL_MUST_CHECK int shoal_expect_cluster(struct shoal *shoal, const char *cluster_id);
+
+/* Names the handle's home region, and those that it may fail over to, in order and with commas
+ * between them: "us,asia". NULL or "" is the default of each. The handle fails over after 2 s
+ * without any node of its region, never for an error answer, and returns after 30 s of answers from
+ * home. With `no_routing` it uses all named nodes unless `region` is given, and has no failover.
+ * SHOAL_E_REGION: a name or the list is too long, there is `failover` with `no_routing`, or a
+ * request was submitted already. */
+SHOAL_MUST_CHECK int shoal_set_region(struct shoal *shoal, const char *region,
+                                      const char *failover);
+/* The region in use; "" until it is known. Valid until the next call with this handle. */
+const char *shoal_region(const struct shoal *shoal);
+/* A sentence with the known regions, if one given to shoal_set_region is not among them; else "".
+ * It is known once a node has answered, and valid until the next call with this handle. */
+const char *shoal_region_problem(const struct shoal *shoal);
+
+struct shoal_region_counts {
+    char name[SHOAL_REGION_SIZE];
+    struct shoal_counts counts;
+};
+
+struct shoal_regions {
+    /* With a global or each quorum: the other regions that had answered. */
+    unsigned count;
+    struct shoal_region_counts at[SHOAL_REGIONS_MAX];
+    char cause[SHOAL_REGION_SIZE]; /* the region that has caused a failure; "": none has */
+};
+
+struct shoal_regions shoal_regions_of(const struct shoal_reply *reply);
 
 /* An `lww` write gets a higher timestamp than all that the handle had been answered when it was
  * submitted. To keep that order across handles or processes, pass shoal_timestamp_us of one (Unix

@@ -7,6 +7,7 @@
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/refresh.h"
+#include "proto/client/lib/regions/regions.h"
 #include "proto/client/lib/timing.h"
 #include "proto/client/lib/types/edits.h"
 #include "proto/client/lib/watch/waits.h"
@@ -31,6 +32,7 @@ int client_init(struct client *client, const struct client_config *config)
     *client = (struct client){.routing = config->routing,
                               .layout_wanted = config->routing,
                               .epoch_us = config->epoch_us,
+                              .regions = {.count = config->routing, .probed = -1},
                               .wake_us = UINT64_MAX};
     memcpy(client->entropy, config->entropy, sizeof(client->entropy));
     client->token = config->token ? mem_string(config->token) : NULL;
@@ -54,6 +56,7 @@ void client_fini(struct client *client)
     pending_fini(&client->pending);
     callers_fini(&client->callers);
     route_fini(&client->route);
+    regions_fini(&client->regions);
     mem_free(client->token);
 }
 
@@ -86,7 +89,8 @@ static void break_link(struct client_turn *turn, unsigned index, struct link *li
                        const char *reason)
 {
     endpoint_failed(&turn->client->endpoints.at[index], reason, turn->now_us);
-    turn->client->refresh_us = 0; /* it may have a new address */
+    if (!link->foreign)
+        turn->client->refresh_us = 0; /* it may have a new address */
     close_link(turn, index, link, reason);
 }
 
@@ -104,7 +108,8 @@ static void forget_nodes(struct client_turn *turn)
     for (unsigned i = 0; i < endpoints->count; i++) {
         struct endpoint *endpoint = &endpoints->at[i];
 
-        if (endpoint->address[0] == '\0' || endpoint->seed || endpoint->member)
+        if (endpoint->address[0] == '\0' || endpoint->seed || endpoint->member ||
+            (int)i == turn->client->regions.probed)
             continue;
         for (unsigned lane = 0; lane < endpoints->lanes; lane++) {
             if (endpoint->links[lane].state == LINK_NONE)
@@ -122,8 +127,7 @@ static void greeted(struct client_turn *turn, unsigned index, struct link *link)
 
     link->state = LINK_UP;
     link->since_us = turn->now_us;
-    endpoint->failures = 0;
-    endpoint->retry_us = 0;
+    endpoint_forgive(endpoint);
 }
 
 static void take_response(struct client_turn *turn, unsigned index, struct link *link,
@@ -225,6 +229,8 @@ static void probe_idle_links(struct client_turn *turn)
 static uint64_t check_link(struct client_turn *turn, unsigned index, struct link *link)
 {
     const struct endpoint *endpoint = &turn->client->endpoints.at[index];
+    const uint64_t far_us = endpoint_far_us(endpoint);
+    const uint64_t silent_us = link->heard_us + CLIENT_SILENCE_US + far_us;
     uint64_t due_us = UINT64_MAX;
     const char *reason = "";
 
@@ -236,19 +242,18 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
         reason = "did not accept the connection within 2 seconds";
         break;
     case LINK_GREETING:
-        due_us = link->since_us + CLIENT_GREET_US;
+        due_us = link->since_us + CLIENT_GREET_US + far_us;
         reason = "accepted the connection but did not answer for a second";
         break;
     case LINK_UP:
         if (link->under_way == 0 && !link->probe_us)
             return UINT64_MAX;
-        if (!link->probe_us && turn->now_us >= link->heard_us + CLIENT_SILENCE_US) {
+        if (!link->probe_us && turn->now_us >= silent_us) {
             probe(turn, link);
             if (!link->routine_probe)
                 probe_idle_links(turn);
         }
-        due_us =
-            link->probe_us ? link->probe_us + CLIENT_PROBE_US : link->heard_us + CLIENT_SILENCE_US;
+        due_us = link->probe_us ? link->probe_us + CLIENT_PROBE_US + far_us : silent_us;
         reason = "fell silent and did not answer a ping for a second";
         break;
     }
@@ -274,7 +279,7 @@ static uint64_t divert(struct client_turn *turn, struct pending *pending)
 
     if (!link || !link->probe_us || !dispatch_may_repeat(turn, pending))
         return UINT64_MAX;
-    due_us = link->probe_us + CLIENT_DIVERT_US;
+    due_us = link->probe_us + CLIENT_DIVERT_US + endpoint_far_us(&endpoints->at[index]);
     pending->avoid = (int)index;
     /* Asked first, because it dials another node if need be. */
     if (!pick_expects_another(turn, pending) || turn->now_us < due_us)
@@ -338,6 +343,8 @@ static void begin(struct client_turn *turn, const struct pending *pending)
 
     client->layout_wanted |= turn->now_us >= client->refresh_us;
     dispatch_wake(client, pending->deadline_us);
+    if (client->regions.active != 0)
+        regions_probe(turn);
     refresh_ask(turn);
     dispatch_waiting(turn);
 }
@@ -489,7 +496,9 @@ void client_step(struct client *client, const struct client_event *event,
         tick(&turn);
         break;
     }
-    if (client->route.partitions)
+    if (client->regions.draining)
+        regions_drain(&turn);
+    if (client->route.partitions && !client->regions.draining)
         forget_nodes(&turn);
     refresh_ask(&turn);
     dispatch_waiting(&turn);
@@ -585,10 +594,4 @@ bool client_take_since(struct client *client, uint64_t id, struct shoal_reply *r
 unsigned client_under_way(const struct client *client)
 {
     return client->pending.used - client->pending.done.count;
-}
-
-void client_effects_fini(struct client_effects *effects)
-{
-    mem_free(effects->at);
-    *effects = (struct client_effects){0};
 }

@@ -17,6 +17,7 @@
 
 #include "proto/client/lib/endpoint.h"
 #include "proto/client/lib/pending.h"
+#include "proto/client/lib/regions/state.h"
 #include "proto/client/lib/route.h"
 #include "proto/client/lib/scan.h"
 #include "proto/client/shoal_watch.h"
@@ -94,6 +95,7 @@ struct client {
     struct endpoints endpoints;
     struct pending_table pending;
     struct route route;
+    struct regions regions;
     uint8_t entropy[REQUEST_ID_SIZE];
     uint64_t epoch_us;
     uint64_t request_serial;

@@ -6,6 +6,7 @@
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/read_first.h"
+#include "proto/client/lib/regions/regions.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/timing.h"
 #include "proto/client/lib/watch/waits.h"
@@ -31,6 +32,12 @@ void dispatch_emit(struct client_turn *turn, enum client_effect_kind kind, uint6
     }
     effects->at[effects->count++] =
         (struct client_effect){.kind = kind, .link = link, .attempt = attempt};
+}
+
+void client_effects_fini(struct client_effects *effects)
+{
+    mem_free(effects->at);
+    *effects = (struct client_effects){0};
 }
 
 void dispatch_write(struct client_turn *turn, struct link *link, const struct rpc_request *request)
@@ -199,6 +206,12 @@ __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
     va_start(arguments, format);
     (void)vsnprintf(sentence, sizeof(sentence), format, arguments);
     va_end(arguments);
+    if (index < 0 && turn->client->regions.problem[0]) { /* perhaps the reason for having no node */
+        const size_t size = strlen(sentence);
+
+        (void)snprintf(sentence + size, sizeof(sentence) - size, "; %s",
+                       turn->client->regions.problem);
+    }
     pending_clear_reply(pending);
     reply_fail(&pending->reply, code, node, sentence);
     if (pending_writes(pending))
@@ -235,7 +248,7 @@ static void fail_hopeless(struct client_turn *turn)
     int index;
     const uint64_t since_us = hopeless_since(turn, &index);
 
-    if (since_us == 0)
+    if (since_us == 0 || regions_give_hope(&turn->client->regions))
         return;
     for (pending = pending_at(table, table->waiting.first); pending; pending = next) {
         const struct endpoint *last = &turn->client->endpoints.at[index];
@@ -303,6 +316,7 @@ void dispatch_waiting(struct client_turn *turn)
     }
     if (!pending)
         return;
+    regions_await(turn);
     pick_dial_some(turn);
     fail_hopeless(turn);
 }
@@ -463,6 +477,8 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     struct client *client = turn->client;
     struct reply_notes notes;
 
+    if (client->regions.count > 1)
+        regions_note_answer(turn, pending, link, response);
     if (!room_for(&client->pending, response->result.size)) {
         pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "no_room",
@@ -493,6 +509,7 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason)
 {
+    regions_note_loss(turn);
     if (pending->request.method == RPC_DROP) { /* the node may still begin it, until its deadline */
         pending->avoid = (int)index;
         dispatch_pause(turn, pending,

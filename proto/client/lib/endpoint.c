@@ -134,6 +134,8 @@ struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
 
         if (!link_is_ready(link))
             continue;
+        if (link->retired)
+            continue;
         if (!best || link->under_way < best->under_way)
             best = link;
     }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/base/round_trip.h"
 #include "proto/client/shoal.h"
 #include "proto/wire/remote_clock.h"
 #include "proto/wire/rpc_methods.h"
@@ -30,7 +31,7 @@ enum link_state {
 };
 
 /* The answer that a link in LINK_GREETING waits for (greeting.h). */
-enum greeting_step { GREETING_CLUSTER, GREETING_TOKEN, GREETING_LAYOUT };
+enum greeting_step { GREETING_CLUSTER, GREETING_TOKEN, GREETING_LAYOUT, GREETING_REGIONS };
 
 /* The batch that was begun last in a link's output (batches/gather.h). */
 struct link_batch {
@@ -66,6 +67,10 @@ struct link {
     struct buffer lww_buckets;          /* packed names */
     char refusal[ENDPOINT_REASON_SIZE]; /* why the greeting failed; "": it did not */
     bool unauthorized;                  /* because of the token */
+    bool foreign;                       /* because of its region */
+    bool tells_region;                  /* its `hello` has the key `region` */
+    bool region_serves;                 /* its region is not being added or removed */
+    bool retired;                       /* the handle has left its region: it gets no requests */
 
     bool takes_batches; /* its `hello` names the methods */
     struct link_batch batch;
@@ -88,7 +93,9 @@ struct endpoint {
     bool unauthorized;      /* it failed by refusing this client */
     uint64_t shunned_us[2]; /* until then reads [0] and writes [1] prefer other nodes */
     char reason[ENDPOINT_REASON_SIZE];
-    struct link *links; /* [lanes] */
+    char region[SHOAL_REGION_SIZE]; /* as it told last; "": not known */
+    struct round_trip round_trip;   /* sampled only in a cluster of several regions */
+    struct link *links;             /* [lanes] */
 };
 
 struct endpoints {
@@ -135,6 +142,19 @@ static inline unsigned link_place(uint64_t id)
 void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, uint64_t now_us);
 void link_reset(struct link *link);                               /* to LINK_NONE */
 void link_take_off(struct link *link, uint64_t size, bool waits); /* a request under way */
+
+/* What waits for a node allow for its distance: two round trips. */
+static inline uint64_t endpoint_far_us(const struct endpoint *endpoint)
+{
+    return 2 * (uint64_t)round_trip_far_ms(&endpoint->round_trip) * 1000;
+}
+
+/* Forgets its failures, so that it may be dialled at once. */
+static inline void endpoint_forgive(struct endpoint *endpoint)
+{
+    endpoint->failures = 0;
+    endpoint->retry_us = 0;
+}
 
 /* Notes a failure: the node is left alone for a while, longer each time, once each of its
  * addresses was tried. */

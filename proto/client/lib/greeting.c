@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/greeting.h"
 
+#include "proto/client/lib/regions/regions.h"
 #include "proto/msgpack/tree.h"
 
 #include <inttypes.h>
@@ -27,7 +28,7 @@ static bool refuse_as_told(struct link *link, const struct rpc_response *respons
 
 static enum rpc_method method_of(enum greeting_step step)
 {
-    return step == GREETING_LAYOUT ? RPC_LAYOUT : RPC_HELLO;
+    return step == GREETING_LAYOUT || step == GREETING_REGIONS ? RPC_LAYOUT : RPC_HELLO;
 }
 
 static void ask(struct client_turn *turn, struct link *link, enum greeting_step step)
@@ -38,6 +39,9 @@ static void ask(struct client_turn *turn, struct link *link, enum greeting_step 
     if (step == GREETING_TOKEN) {
         request.options.token = bytes_of_string(turn->client->token);
         request.options.set = RPC_OPTION_TOKEN;
+    } else if (step == GREETING_REGIONS) {
+        request.options.regions = true;
+        request.options.set = RPC_OPTION_REGIONS;
     }
     link->state = LINK_GREETING;
     link->step = step;
@@ -181,6 +185,19 @@ static void note_hello(const struct client_turn *turn, struct link *link,
         remote_clock_sample(&link->clock, clock_ms, link->since_us / 1000, turn->now_us / 1000);
 }
 
+/* The last step for a node of the handle's cluster. One of another region is asked for addresses
+ * first, if `may_ask`. */
+static bool check_region(struct client_turn *turn, struct link *link, bool may_ask)
+{
+    if (regions_admit(turn->client, link))
+        return true;
+    if (may_ask && regions_want_addresses(turn->client, link))
+        ask(turn, link, GREETING_REGIONS);
+    else
+        regions_refuse(turn->client, link);
+    return false;
+}
+
 static bool take_hello(struct client_turn *turn, struct link *link,
                        const struct rpc_response *response, const msgpack_object *hello)
 {
@@ -195,8 +212,11 @@ static bool take_hello(struct client_turn *turn, struct link *link,
     if (response->failed)
         return refuse_as_told(link, response);
     note_hello(turn, link, hello);
-    if (link->verified || !turn->client->cluster_id[0])
+    if (link->tells_cluster && !link->verified) /* it has not joined, so its region says nothing */
         return true;
+    regions_note_hello(turn, link, hello);
+    if (link->verified || !turn->client->cluster_id[0])
+        return check_region(turn, link, true);
     ask(turn, link, GREETING_LAYOUT);
     return false;
 }
@@ -210,7 +230,7 @@ static bool take_layout(struct client_turn *turn, struct link *link,
         return refuse_as_told(link, response);
     if (!unpack_uint(unpack_find(layout, "digest"), UINT64_MAX, &digest))
         return refuse(link, "told a malformed layout");
-    return verify_digest(turn, link, digest);
+    return verify_digest(turn, link, digest) && check_region(turn, link, false);
 }
 
 bool greeting_answer(struct client_turn *turn, struct link *link,
@@ -222,6 +242,11 @@ bool greeting_answer(struct client_turn *turn, struct link *link,
         return refuse(link, "answered the greeting with something malformed");
     if (response->id != (DISPATCH_OWN_MSGID | method_of(link->step)))
         return false;
+    if (link->step == GREETING_REGIONS) {
+        if (!response->failed)
+            (void)regions_note_layout(turn->client, link, response->result);
+        return check_region(turn, link, false);
+    }
     if (link->step == GREETING_LAYOUT)
         return take_layout(turn, link, response, &unpacked.root);
     return take_hello(turn, link, response, &unpacked.root);

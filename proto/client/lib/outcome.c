@@ -17,6 +17,8 @@ const char *shoal_outcome_text(int outcome)
                             "not named in `set`",
         [SHOAL_E_ARGUMENT] = "an argument is missing, or there is no such method",
         [SHOAL_E_TLS] = "a certificate, a key or a CA file cannot be used",
+        [SHOAL_E_REGION] = "a client has one region and at most 5 for failover, each with a name "
+                           "of 1 to 31 bytes; failover needs routing",
     };
 
     if (outcome < 0)

@@ -26,7 +26,9 @@ static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
                   (int)SHOAL_OPTION_CONTEXT == (int)RPC_OPTION_CONTEXT,
               "the library's option bits are the protocol's");
 static_assert(!((int)OPTIONS_SHARED & (int)OPTIONS_OWN), "except these");
-static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL,
+static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL &&
+                  (int)SHOAL_GLOBAL_QUORUM == (int)RPC_QUORUM_GLOBAL &&
+                  (int)SHOAL_EACH_QUORUM == (int)RPC_QUORUM_EACH,
               "its quorum words are the protocol's");
 static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE &&
                   (int)SHOAL_REGISTER_GET == (int)RPC_REGISTER_GET &&
@@ -184,7 +186,9 @@ int pending_check(const struct shoal_request *request)
     if ((options->set & ~(uint32_t)(OPTIONS_SHARED | OPTIONS_OWN)) || forgotten(options))
         return SHOAL_E_OPTIONS;
     for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
-        if (counts[i] < SHOAL_ALL || counts[i] > RPC_COPIES_MAX)
+        const int32_t least = i == 1 || i == 2 ? SHOAL_EACH_QUORUM : SHOAL_ALL; /* r and w */
+
+        if (counts[i] < least || counts[i] > RPC_COPIES_MAX)
             return SHOAL_E_OPTIONS;
     }
     if (options->n < 0 || options->timeout_ms > SHOAL_TIMEOUT_MS_MAX)

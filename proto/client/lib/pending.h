@@ -62,7 +62,7 @@ struct pending {
     unsigned stale_ids;   /* attempts under earlier ids; they are not in `attempts` */
 
     enum pending_read read;
-    unsigned read_repeats;
+    unsigned read_repeats; /* and attempts that only waited for a failover; not in `attempts` */
     struct buffer context; /* that was read */
 
     int refused_by[PENDING_REFUSALS_MAX]; /* endpoints */

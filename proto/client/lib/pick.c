@@ -19,6 +19,11 @@ static bool dial(struct client_turn *turn, unsigned index)
     return true;
 }
 
+void pick_dial(struct client_turn *turn, unsigned index)
+{
+    (void)dial(turn, index);
+}
+
 /* A link that is ready now. One that is busy makes a further one be dialled beside it. */
 static struct link *use(struct client_turn *turn, unsigned index)
 {

@@ -2,6 +2,19 @@
 #include "proto/client/lib/refresh.h"
 
 #include "proto/client/lib/greeting.h"
+#include "proto/client/lib/regions/regions.h"
+
+/* Failover needs the addresses of the other regions. Older nodes refuse that option. */
+static void ask(struct client_turn *turn, struct link *link)
+{
+    const bool others = turn->client->regions.count > 1 && link->tells_region;
+    const struct rpc_request request = {
+        .id = DISPATCH_OWN_MSGID | RPC_LAYOUT,
+        .method = RPC_LAYOUT,
+        .options = {.set = others ? RPC_OPTION_REGIONS : 0, .regions = others}};
+
+    dispatch_write(turn, link, &request);
+}
 
 void refresh_ask(struct client_turn *turn)
 {
@@ -18,7 +31,7 @@ void refresh_ask(struct client_turn *turn)
             continue;
         link->layout_asked = true;
         client->layout_us = turn->now_us + CLIENT_LAYOUT_US;
-        dispatch_ask(turn, link, RPC_LAYOUT);
+        ask(turn, link);
     }
     if (turn->now_us < client->layout_us)
         dispatch_wake(client, client->layout_us);
@@ -69,7 +82,7 @@ void refresh_answer(struct client_turn *turn, struct link *link,
     if (!asked || response->failed || route_decode(&route, response->result))
         return;
     greeting_saw_layout(turn, link, route.digest);
-    if (!link->verified)
+    if (!link->verified || !regions_note_layout(client, link, response->result))
         return;
     client->layout_wanted = false;
     /* A node that lags behind tells an older one. */

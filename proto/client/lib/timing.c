@@ -37,11 +37,17 @@ void timing_answer(struct client_turn *turn, struct link *link, const struct rpc
     CLEANUP(unpacked_fini) struct unpacked unpacked;
     const msgpack_object *told =
         unpack_part(&unpacked, response->result) ? unpack_find(&unpacked.root, "clock_ms") : NULL;
+    const struct endpoints *endpoints = &turn->client->endpoints;
     uint64_t clock_ms;
+    unsigned index;
 
     if (link->clock_asked_us && unpack_uint(told, RPC_TIME_MAX, &clock_ms))
         remote_clock_sample(&link->clock, clock_ms, link->clock_asked_us / 1000,
                             turn->now_us / 1000);
+    if (link->clock_asked_us && endpoints_link(endpoints, link->id, &index) &&
+        endpoints->at[index].round_trip.samples > 0)
+        round_trip_add(&endpoints->at[index].round_trip,
+                       (turn->now_us - link->clock_asked_us) / 1000);
     link->clock_asked_us = 0;
     resume_writes(&turn->client->pending, link);
 }

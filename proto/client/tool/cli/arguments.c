@@ -28,6 +28,18 @@ __attribute__((format(printf, 1, 2))) static bool complain(const char *format, .
     return false;
 }
 
+static bool spans_regions(const struct flag *flag)
+{
+    return flag->option == SHOAL_OPTION_R || flag->option == SHOAL_OPTION_W;
+}
+
+static const char *words_of(const struct flag *flag)
+{
+    if (spans_regions(flag))
+        return " or one, quorum, all, local_one, local_quorum, global_quorum, each_quorum";
+    return flag->type == FLAG_QUORUM ? " or one, quorum, all" : "";
+}
+
 static bool parse_number(const struct flag *flag, const char *text, uint64_t *ret_number)
 {
     char *end = NULL;
@@ -38,8 +50,8 @@ static bool parse_number(const struct flag *flag, const char *text, uint64_t *re
         *ret_number <= flag->max)
         return true;
     return complain("--%s takes a number from %llu to %llu%s, not '%s'", flag->name,
-                    (unsigned long long)flag->min, (unsigned long long)flag->max,
-                    flag->type == FLAG_QUORUM ? " or one, quorum, all" : "", text);
+                    (unsigned long long)flag->min, (unsigned long long)flag->max, words_of(flag),
+                    text);
 }
 
 bool arguments_integer(const char *text, int64_t *ret_number)
@@ -71,7 +83,8 @@ static bool parse_quorum(const struct flag *flag, const char *text, int32_t *ret
 {
     uint64_t number;
 
-    if (rpc_quorum_parse(bytes_of_string(text), ret_quorum))
+    if (rpc_quorum_parse(bytes_of_string(text), ret_quorum) &&
+        (!rpc_quorum_is_wide(*ret_quorum) || spans_regions(flag)))
         return true;
     if (!parse_number(flag, text, &number))
         return false;

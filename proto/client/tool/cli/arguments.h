@@ -77,6 +77,7 @@ struct arguments {
     unsigned node_count;
     char *nodes_text; /* what SHOAL_NODES held, cut up; `nodes` looks into it */
     bool json, verbose, no_route, help, version;
+    const char *region, *failover; /* NULL: not given */
     bool tls;
     struct shoal_tls tls_settings;
 

@@ -277,6 +277,10 @@ const struct flag help_flags[] = {
     {"verbose", FLAG_ON, C_ALL, ARGUMENT(verbose), 0, 0, 0, NULL, "also say who answered, and how"},
     {"no-route", FLAG_ON, C_ALL, ARGUMENT(no_route), 0, 0, 0, NULL,
      "ask the named nodes themselves, not the owners of the key"},
+    {"region", FLAG_TEXT, C_ALL, ARGUMENT(region), 0, 0, 0, "NAME",
+     "use only this region (SHOAL_REGION; that of the first node)"},
+    {"failover", FLAG_TEXT, C_ALL, ARGUMENT(failover), 0, 0, 0, "NAME,...",
+     "regions to use if no node of that one answers (SHOAL_FAILOVER)"},
     {"token-file", FLAG_TEXT, C_ALL, ARGUMENT(token_file), 0, 0, 0, "FILE",
      "holds the token that nodes ask for (SHOAL_TOKEN_FILE)"},
     {"tls", FLAG_ON, C_ALL, ARGUMENT(tls), 0, 0, 0, NULL,
@@ -459,7 +463,8 @@ void arguments_help(enum command command)
         if (help_flags[i].commands == (uint32_t)C_ALL)
             print_flag(&help_flags[i]);
     }
-    puts("\nQUORUM is a number, or one, quorum or all.\n"
+    puts("\nQUORUM is a number, or one, quorum or all. --r and --w also take local_one,\n"
+         "local_quorum, global_quorum and each_quorum.\n"
          "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
          "4 conflict (register). shoal lock has its own.\n"
          "Without --node, the tool uses SHOAL_NODES: [shoals://]HOST:PORT,HOST:PORT,...");

@@ -56,6 +56,10 @@ static const char *advice(const struct shoal_reply *reply)
         return "see --ca-file, --server-name and --certificate-file in shoal help";
     if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "TLS"))
         return NULL;
+    if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "region "))
+        return "see --region and --failover in shoal help";
+    if (shoal_regions_of(reply).cause[0] && reply->may_apply != 1)
+        return "try again when that region answers; local_quorum does not wait for it";
     if (strstr(reply->message, "damaged") &&
         (strcmp(code, "incomplete") == 0 || strcmp(code, "unavailable") == 0)) {
         return "shoal status names damaged keys; put or delete each, or give all up with shoal "
@@ -228,6 +232,17 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
         "%s holds no token, as 'shoald --make-token NAME' prints it on standard error", path);
 }
 
+/* The variables are for commands that route. The others ask the named nodes, in any region. */
+static int set_region(const struct tool *tool, bool routes)
+{
+    const char *region = tool->arguments.region, *failover = tool->arguments.failover;
+
+    if (!routes)
+        return shoal_set_region(tool->shoal, region, NULL);
+    return shoal_set_region(tool->shoal, region ? region : getenv("SHOAL_REGION"),
+                            failover ? failover : getenv("SHOAL_FAILOVER"));
+}
+
 static enum exit_code open_and_run(struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
@@ -248,7 +263,11 @@ static enum exit_code open_and_run(struct tool *tool)
     if (r)
         return tool_refused(r);
     r = shoal_write_after(tool->shoal, arguments->after_us);
+    if (r == 0)
+        r = set_region(tool, routes);
     code = r ? tool_refused(r) : commands[arguments->command].run(tool);
+    if (code != TOOL_ERROR && *shoal_region_problem(tool->shoal))
+        tool_complain("warning: %s", shoal_region_problem(tool->shoal));
     shoal_close(tool->shoal);
     return code;
 }

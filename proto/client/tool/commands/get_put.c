@@ -42,6 +42,19 @@ static void print_count(const char *name, int count)
         (void)fprintf(stderr, ", %s %d", name, count);
 }
 
+static void print_regions(const struct shoal_reply *reply)
+{
+    const struct shoal_regions regions = shoal_regions_of(reply);
+
+    for (unsigned i = 0; i < regions.count; i++) {
+        (void)fprintf(stderr, "region %s", regions.at[i].name);
+        print_count("owners", regions.at[i].counts.owners);
+        print_count("fallbacks", regions.at[i].counts.fallbacks);
+        print_count("durable", regions.at[i].counts.durable);
+        (void)fputc('\n', stderr);
+    }
+}
+
 void tool_print_details(const struct tool *tool, const struct shoal_reply *reply)
 {
     if (tool->arguments.verbose) {
@@ -55,6 +68,7 @@ void tool_print_details(const struct tool *tool, const struct shoal_reply *reply
             (void)fprintf(stderr, ", timestamp_us %llu",
                           (unsigned long long)shoal_timestamp_us(tool->shoal));
         (void)fputc('\n', stderr);
+        print_regions(reply);
     }
     if (tool->arguments.verbose && reply->context.size) {
         (void)fputs("context ", stderr);
