@@ -30,6 +30,11 @@ createInterface(process.stdin).on('line', async (line) => {
     db = new Client(...args);
     return say(id, 'done', {});
   }
+  if (method === 'skip') { // lets time pass
+    const before = performance.now.bind(performance);
+    performance.now = () => before() + args[0];
+    return say(id, 'done', {});
+  }
   if (method === 'update') {
     args[2] = (values) => new Promise((resolve) => {
       merges.set(id, resolve);
@@ -41,7 +46,7 @@ createInterface(process.stdin).on('line', async (line) => {
     const [target, name] = method.startsWith('registers.') ? [db.registers, method.split('.')[1]] : [db, method];
     const result = ['list', 'next'].includes(method) ? listing.next() : target[name](...args);
     say(id, 'done', method === 'ping' ? { answered: await result } : await result ?? {});
-  } catch ({ name, message, code, mayApply, results }) {
-    say(id, 'failed', { name, message, code, may_apply: mayApply, results });
+  } catch ({ name, message, code, mayApply, results, region }) {
+    say(id, 'failed', { name, message, code, may_apply: mayApply, results, region });
   }
 });

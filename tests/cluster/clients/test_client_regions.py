@@ -1,0 +1,182 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The three libraries in a cluster of two regions, 150 ms apart. The tool stands for libshoal. Each
+client has a bucket of its own, and all run side by side."""
+import contextlib
+import json
+import time
+import types
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+from clients import test_node_client
+from clients.test_python_client import shoal
+from harness.cluster import run, shoal as tool, wait_until, wait_whole
+from harness.proxy import WITHHOLD, Proxy
+from harness.regions import delaying, routed_around
+
+TIMEOUT_MS = 30000
+NOT_READY = ['not_ready', 'the region is being removed', {'may_apply': False}]
+TYPO = "region 'ue' is unknown or does not serve; known: eu, us"
+
+
+class Tool:
+    """Has the interface of the Python client."""
+
+    def __init__(self, nodes, timeout_ms, **settings):
+        self.variables = {f'SHOAL_{name.upper()}': it for name, it in {'nodes': nodes, **settings}.items()}
+        self.timeout_ms = timeout_ms
+        self.registers = types.SimpleNamespace(add=lambda *words: self.call('register', 'add', *words))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        pass
+
+    def get(self, *words, **options):
+        return self.call('get', *words, **options)
+
+    def put(self, *words, **options):
+        return self.call('put', *words, '--sibling', **options)
+
+    def add(self, *words):
+        return self.call('counter', 'add', *words)
+
+    def call(self, *words, **options):
+        flags = [f'--{name}={value}' for name, value in options.items()]
+        said = tool(*words, *flags, '--json', '--timeout-ms', self.timeout_ms, variables=self.variables)
+        answer = json.loads(said.stdout)
+        if error := answer.get('error'):
+            raise type('Failure', (Exception,), error)(error['message'])
+        return types.SimpleNamespace(**answer)
+
+
+CLIENTS = {'python': shoal.Client, 'node': test_node_client.Client, 'tool': Tool}
+
+
+def failure(call, *arguments, **options):
+    try:
+        call(*arguments, **options)
+    except Exception as error:
+        return error
+    raise AssertionError('the call has succeeded')
+
+
+def heard(proxies, method, bucket):
+    return [params for proxy in proxies for params in proxy.heard(method) if params[0] == bucket.encode()]
+
+
+def set_faults(proxies, fault, *methods):
+    for proxy in proxies:
+        proxy.faults = dict.fromkeys(methods, fault)
+
+
+def form(wan):
+    nodes = [wan.add(region, f'{region}{number}', loops=1) for region in ('eu', 'us') for number in (1, 2, 3)]
+    proxies = [Proxy(node) for node in nodes]
+    for node, proxy in zip(nodes, proxies):
+        node.settings.update(expect=[each.name for each in nodes], advertise_client=proxy.address,
+                             seed=[each.settings['advertise_node'] for each in nodes[::3]])
+        node.start()
+    wait_whole(nodes)
+    return proxies[:3], proxies[3:]
+
+
+def check_words(name, db, eu, us):
+    """The seeds are in both regions."""
+    assert db.put(name, 'k', 'v', w='each_quorum').regions['us']['owners'] >= 2
+    assert db.get(name, 'k', r='global_quorum').regions['us']['owners'] >= 1
+    db.put(name, 'k', 'v', w='local_one')
+    db.get(name, 'k', r='local_quorum')
+    assert db.registers.add(name, 'r', 1).value == 1
+    assert sorted(params[-1]['w'] for params in heard(eu, 'put', name)) == ['each_quorum', 'one']
+    assert sorted(params[-1]['r'] for params in heard(eu, 'get', name)) == ['global_quorum', 'quorum']
+    assert len(heard(eu, 'register_add', name)) == 1
+    assert not any(heard(us, method, name) for method in ('get', 'put', 'register_add'))
+
+
+def check_settings(name, eu, us):
+    with CLIENTS[name](eu[0].address, region='us', timeout_ms=TIMEOUT_MS) as db:
+        db.put(name, 'in us', 'v')
+        assert [params[1] for params in heard(us, 'put', name)] == [b'in us']
+    with CLIENTS[name](eu[0].address, region='ue', timeout_ms=TIMEOUT_MS) as db:
+        assert TYPO in str(failure(db.get, name, 'k'))
+
+
+def check_error(name, db, us):
+    error = failure(db.put, name, 'k', 'v', w='each_quorum')
+    assert error.region == 'us' and len(heard(us, 'put', name)) == 1, error
+
+
+def check_failover(name, db, us):
+    """Of an increment that has not counted anywhere."""
+    begun = time.monotonic()
+    db.add(name, 'counter', 1)
+    assert time.monotonic() - begun >= 2 and len(heard(us, 'change', name)) == 1
+
+
+def check_return(name, db, eu):
+    def is_back():
+        if name == 'node':
+            db.skip(3000)
+        db.get(name, 'back')
+        return any(params[1] == b'back' for params in heard(eu, 'get', name))
+
+    if name != 'tool':
+        wait_until(f'{name} is back', is_back)
+
+
+def check_loss(name, staying, moving, us):
+    assert failure(staying.get, name, 'lost').code in ('unreachable', 'timeout')
+    assert not any(params[1] == b'lost' for params in heard(us, 'get', name))
+    moving.get(name, 'lost')
+    assert any(params[1] == b'lost' for params in heard(us, 'get', name))
+
+
+def check_other_ways_to_name_regions(eu):
+    with shoal.Client.from_url(f'shoal://{eu[0].address}?region=us&failover=eu') as db:
+        assert db.ping() and db.region == 'us'
+        wide = db.bucket('b', r='each_quorum', w='each_quorum')
+        assert 'eu' in wide.put('k', 'v').regions and [entry.key for entry in wide.list()] == [b'k']
+    said = tool('put', 'b', 'k', 'v', '--node', eu[0].address, '--region=us', '--failover=ue',
+                '--w=each_quorum', '--verbose')
+    assert said.returncode == 0 and 'region eu, owners' in said.stderr and TYPO in said.stderr, said
+    assert 'or one, quorum, all, not' in tool('put', 'b', 'k', 'v', '--pw=each_quorum').stderr
+
+
+def test_all_clients(cluster):
+    def for_all(check, *more):
+        for done in [pool.submit(check, name) for name in CLIENTS] + [pool.submit(*each) for each in more]:
+            done.result()
+
+    def connect(**settings):
+        return {name: stack.enter_context(client(seeds, timeout_ms=TIMEOUT_MS, **settings))
+                for name, client in CLIENTS.items()}
+
+    with delaying(cluster, 0) as wan, ThreadPoolExecutor(4) as pool, contextlib.ExitStack() as stack:
+        stack.enter_context(mock.patch.multiple('shoal._cluster', _RETURN_S=0.5, _PROBE_S=0.2))
+        eu, us = form(wan)
+        wan.tell('delay', 75)
+        seeds = ','.join(proxy.address for proxy in (eu[0], *us))
+        staying, moving = connect(), connect(failover='us')
+        for_all(lambda name: check_words(name, staying[name], eu, us))
+        for_all(lambda name: check_settings(name, eu, us), (check_other_ways_to_name_regions, eu))
+
+        wan.tell('cut', 'us')
+        for_all(lambda name: moving[name].get(name, 'k'))
+        set_faults(eu, NOT_READY, 'change')
+        for_all(lambda name: check_failover(name, moving[name], us))
+        set_faults(eu, None)
+        for_all(lambda name: check_return(name, moving[name], eu))
+
+        wait_until('the cut is noticed', lambda: all(len(routed_around(it.node)) == 3 for it in eu))
+        for_all(lambda name: check_error(name, moving[name], us))
+
+        set_faults(eu, WITHHOLD, 'hello', 'get', 'layout', 'ping')
+        for clients in staying, moving:  # it remembers nothing, and its first seed no longer answers
+            clients['tool'].variables['SHOAL_REGION'] = 'eu'
+        for_all(lambda name: check_loss(name, staying[name], moving[name], us))
+
+
+if __name__ == '__main__':
+    run(globals())
