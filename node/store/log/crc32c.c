@@ -6,7 +6,7 @@ enum { TABLES = 8 };
 static uint32_t tables[TABLES][256];
 
 /* It runs before main, so threads only ever read the tables. */
-__attribute__((constructor)) static void make_tables(void)
+__attribute__((constructor(101))) static void make_tables(void)
 {
     for (uint32_t i = 0; i < 256; i++) {
         uint32_t crc = i;
@@ -41,6 +41,43 @@ uint32_t crc32c_table(uint32_t crc, struct bytes bytes)
 }
 
 #ifdef __x86_64__
+/* The instruction takes three cycles, but a new one can begin in each. So long input is taken in
+ * blocks of four stripes, whose checksums are computed side by side and then combined. */
+enum { STRIPE = 1000, BLOCK = 4 * STRIPE };
+
+static uint32_t stripe_tables[4][256]; /* what STRIPE zero bytes make of each byte of a checksum */
+
+__attribute__((constructor(102))) static void make_stripe_tables(void)
+{
+    static const uint8_t zeros[STRIPE];
+
+    for (unsigned bit = 0; bit < 32; bit++) {
+        const uint32_t moved = ~crc32c_table(~(UINT32_C(1) << bit), bytes_of(zeros, STRIPE));
+
+        for (unsigned i = 0; i < 256; i++)
+            stripe_tables[bit / 8][i] ^= i >> bit % 8 & 1 ? moved : 0;
+    }
+}
+
+static uint64_t skip_stripe(uint64_t crc)
+{
+    return stripe_tables[0][crc & 0xff] ^ stripe_tables[1][crc >> 8 & 0xff] ^
+           stripe_tables[2][crc >> 16 & 0xff] ^ stripe_tables[3][crc >> 24];
+}
+
+__attribute__((target("sse4.2"))) static uint64_t add_block(uint64_t a, const uint8_t *data)
+{
+    uint64_t b = 0, c = 0, d = 0;
+
+    for (size_t at = 0; at < STRIPE; at += 8) {
+        a = __builtin_ia32_crc32di(a, bytes_load64(data + at));
+        b = __builtin_ia32_crc32di(b, bytes_load64(data + at + STRIPE));
+        c = __builtin_ia32_crc32di(c, bytes_load64(data + at + STRIPE + STRIPE));
+        d = __builtin_ia32_crc32di(d, bytes_load64(data + at + BLOCK - STRIPE));
+    }
+    return skip_stripe(skip_stripe(skip_stripe(a) ^ b) ^ c) ^ d;
+}
+
 __attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t crc,
                                                                      struct bytes bytes)
 {
@@ -48,6 +85,8 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t cr
     size_t size = bytes.size;
     uint64_t wide = ~crc;
 
+    for (; size >= BLOCK; size -= BLOCK, data += BLOCK)
+        wide = add_block(wide, data);
     for (; size >= 8; size -= 8, data += 8)
         wide = __builtin_ia32_crc32di(wide, bytes_load64(data));
     crc = (uint32_t)wide;

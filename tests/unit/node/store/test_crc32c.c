@@ -38,11 +38,26 @@ static void test_table_and_instruction_agree_at_every_length_and_split(void **st
     }
 }
 
+static void test_they_agree_on_input_of_several_blocks(void **state)
+{
+    static uint8_t bytes[13000];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)(i * i / 7);
+    for (size_t size = 3990; size < sizeof(bytes) - 8; size += 5) {
+        const struct bytes part = bytes_of(bytes + size % 8, size);
+
+        assert_int_equal(crc32c((uint32_t)size, part), crc32c_table((uint32_t)size, part));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_known_answers),
         cmocka_unit_test(test_table_and_instruction_agree_at_every_length_and_split),
+        cmocka_unit_test(test_they_agree_on_input_of_several_blocks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
