@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 proto_lib = static_library('proto',
   'base/address.c', 'base/bytes.c', 'base/hash.c', 'base/memory.c', 'base/siphash.c',
-  'crypto/channel.c', 'crypto/datagram_cipher.c', 'crypto/identity.c', 'crypto/key_ring.c',
-  'crypto/noise.c',
+  'crypto/aes_gcm.c', 'crypto/channel.c', 'crypto/datagram_cipher.c', 'crypto/identity.c',
+  'crypto/key_ring.c', 'crypto/noise.c',
   'model/context_token.c', 'model/counter.c', 'model/expiry.c', 'model/object.c', 'model/object_codec.c',
   'model/register.c', 'model/register_state.c', 'model/request_id.c', 'model/typed.c',
   'model/typed_edit.c', 'model/version_vector.c',
   'msgpack/read.c', 'msgpack/tree.c', 'msgpack/write.c',
   'wire/auth.c', 'wire/message.c', 'wire/rpc.c', 'wire/rpc_change.c', 'wire/rpc_options.c',
   'wire/rpc_batch.c', 'wire/rpc_string_error.c', 'wire/typed_answer.c',
-  include_directories: root, dependencies: [dep_msgpack, dep_sodium],
+  include_directories: root, dependencies: [dep_msgpack, dep_openssl, dep_sodium],
   gnu_symbol_visibility: 'hidden')
 proto_dep = declare_dependency(link_with: proto_lib, include_directories: root)
 tls_lib = static_library('tls', 'io/tls_context.c', 'io/tls_stream.c',

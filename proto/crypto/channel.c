@@ -208,6 +208,11 @@ static int fail_with_empty_record(struct channel *channel, uint8_t reason)
                          "protocol");
 }
 
+static size_t record_size(struct bytes head)
+{
+    return (size_t)head.data[0] << 8 | head.data[1];
+}
+
 /* Cuts one record off *rest. */
 static int record_next(struct channel *channel, struct bytes *rest, struct bytes *ret_record)
 {
@@ -215,7 +220,7 @@ static int record_next(struct channel *channel, struct bytes *rest, struct bytes
 
     if (rest->size <= CHANNEL_HEAD_SIZE)
         return RECORD_E_MORE;
-    size = (size_t)rest->data[0] << 8 | rest->data[1];
+    size = record_size(*rest);
     if (size == 0)
         return fail_with_empty_record(channel, rest->data[CHANNEL_HEAD_SIZE]);
     if (!channel_is_open(channel) && size > CHANNEL_SHAKE_SIZE_MAX)
@@ -243,15 +248,37 @@ static int take_record(struct channel *channel, struct bytes record, struct buff
     return 0;
 }
 
-/* Stores what is left: a view of `kept`, or of what arrived. */
-static void keep(struct channel *channel, struct bytes rest)
+/* Moves bytes from *rest to `kept`, until that has `size` of them or none is left. */
+static void keep_up_to(struct channel *channel, struct bytes *rest, size_t size)
 {
-    if (channel->kept.size == 0)
-        buffer_append(&channel->kept, rest.data, rest.size);
-    else
-        buffer_consume(&channel->kept, channel->kept.size - rest.size);
-    if (channel->kept.size == 0 && channel->kept.capacity > KEPT_SIZE_MAX)
+    const size_t more = MIN(size - MIN(size, channel->kept.size), rest->size);
+
+    if (more == 0)
+        return;
+    buffer_append(&channel->kept, rest->data, more);
+    *rest = bytes_of(rest->data + more, rest->size - more);
+}
+
+/* Completes the record that has begun in `kept`. The records after it are opened in place. */
+static int take_kept_record(struct channel *channel, struct bytes *rest, struct buffer *plaintext,
+                            struct buffer *wire)
+{
+    struct bytes kept, record = {0};
+    int r;
+
+    keep_up_to(channel, rest, CHANNEL_HEAD_SIZE + 1);
+    kept = buffer_bytes(&channel->kept);
+    if (kept.size >= CHANNEL_HEAD_SIZE)
+        keep_up_to(channel, rest, CHANNEL_HEAD_SIZE + record_size(kept));
+    kept = buffer_bytes(&channel->kept);
+    r = record_next(channel, &kept, &record);
+    if (r != 0)
+        return r;
+    r = take_record(channel, record, plaintext, wire);
+    buffer_clear(&channel->kept);
+    if (channel->kept.capacity > KEPT_SIZE_MAX)
         buffer_fini(&channel->kept);
+    return r;
 }
 
 void channel_init(struct channel *channel, const struct channel_config *config, struct buffer *wire)
@@ -286,14 +313,12 @@ int channel_receive(struct channel *channel, struct bytes arrived, struct buffer
 
     if (channel->failed)
         return CHANNEL_E_FAILED;
-    if (channel->kept.size > 0) {
-        buffer_append(&channel->kept, arrived.data, arrived.size);
-        rest = buffer_bytes(&channel->kept);
-    }
+    if (channel->kept.size > 0)
+        r = take_kept_record(channel, &rest, plaintext, wire);
     while (r == 0) {
         r = record_next(channel, &rest, &record);
         if (r == RECORD_E_MORE)
-            keep(channel, rest);
+            buffer_append(&channel->kept, rest.data, rest.size);
         else if (r == 0)
             r = take_record(channel, record, plaintext, wire);
     }
@@ -341,6 +366,7 @@ int channel_send(struct channel *channel, struct bytes plaintext, struct buffer 
     if (channel->failed)
         return CHANNEL_E_FAILED;
     assert(channel_is_open(channel));
+    buffer_reserve(wire, plaintext.size); /* at once, not record by record */
     for (size_t at = 0; at < plaintext.size;) {
         size_t size = MIN(plaintext.size - at, (size_t)CHANNEL_RECORD_PLAIN_MAX);
 

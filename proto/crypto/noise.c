@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/crypto/noise.h"
 
+#include "proto/crypto/aes_gcm.h"
+
 #include <sodium.h>
 
 enum {
@@ -120,6 +122,12 @@ static void nonce_encode(const struct noise_cipher *cipher,
         ret[cipher->aes ? 11 - i : 4 + i] = (uint8_t)(cipher->nonce >> (8 * i));
 }
 
+/* Where OpenSSL fails, libsodium does the same work. */
+static bool prefers_openssl(const struct noise_cipher *cipher, struct bytes associated, size_t size)
+{
+    return size >= AES_GCM_LARGE_SIZE && cipher->aes && associated.size == 0;
+}
+
 static int cipher_seal(struct noise_cipher *cipher, struct bytes associated, struct bytes plaintext,
                        struct buffer *sealed)
 {
@@ -132,7 +140,11 @@ static int cipher_seal(struct noise_cipher *cipher, struct bytes associated, str
         return NOISE_E_EXHAUSTED;
     nonce_encode(cipher, nonce);
     buffer_reserve(sealed, plaintext.size + NOISE_TAG_SIZE);
-    if (cipher->aes) {
+    if (prefers_openssl(cipher, associated, plaintext.size) &&
+        aes_gcm_seal(cipher->key, nonce, plaintext, sealed->data + sealed->size)) {
+        size = plaintext.size + AES_GCM_TAG_SIZE;
+        r = 0;
+    } else if (cipher->aes) {
         r = crypto_aead_aes256gcm_encrypt_afternm(
             sealed->data + sealed->size, &size, plaintext.data, plaintext.size, associated.data,
             associated.size, NULL, nonce, (const void *)cipher->aes_state);
@@ -160,7 +172,10 @@ static int cipher_open(struct noise_cipher *cipher, struct bytes associated, str
     if (cipher->nonce == UINT64_MAX)
         return NOISE_E_EXHAUSTED;
     nonce_encode(cipher, nonce);
-    if (cipher->aes) {
+    if (prefers_openssl(cipher, associated, sealed.size) &&
+        aes_gcm_open(cipher->key, nonce, sealed, ret_plaintext)) {
+        r = 0;
+    } else if (cipher->aes) {
         r = crypto_aead_aes256gcm_decrypt_afternm(ret_plaintext, NULL, NULL, sealed.data,
                                                   sealed.size, associated.data, associated.size,
                                                   nonce, (const void *)cipher->aes_state);

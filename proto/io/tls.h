@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * TLS 1.3 and 1.2 for the client port, the admin port and libshoal. This folder is the only one
- * that knows OpenSSL. It has no sockets: the caller passes the bytes that arrived, and sends those
- * that are appended to `wire`.
+ * that knows OpenSSL's TLS. It has no sockets: the caller passes the bytes that arrived, and sends
+ * those that are appended to `wire`.
  *
  * Any thread may use a context. A stream is used by one thread at a time. */
 #pragma once

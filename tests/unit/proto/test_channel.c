@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include <cmocka.h>
+#include <sodium.h>
 
 /* One side, and what it has read and not yet sent. */
 struct side {
@@ -451,6 +452,38 @@ static void test_each_direction_switches_to_aes_and_renews_its_key(void **state)
     assert_int_equal(carry(dialler, acceptor, 1), CHANNEL_E_FAILED);
 }
 
+/* OpenSSL seals them, and nodes of older releases open them with libsodium. */
+static void test_large_records_are_those_of_libsodium_and_arrive_in_any_pieces(void **state)
+{
+    static const size_t pieces[] = {1, 2, 3, 1000, CHANNEL_RECORD_PLAIN_MAX + 19, SIZE_MAX};
+    static uint8_t bytes[2 * CHANNEL_RECORD_PLAIN_MAX + 5], opened[CHANNEL_RECORD_PLAIN_MAX];
+    struct fixture *fixture = *state;
+    struct side *dialler = &fixture->dialler, *acceptor = &fixture->acceptor;
+    const struct noise_cipher *opens = &acceptor->channel.noise.receiving;
+    const struct bytes content = bytes_of(bytes, sizeof(bytes));
+
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)(i * i / 7);
+    open_with_one_key(fixture);
+    channel_prefer_aes(&dialler->channel);
+    send_text(dialler, acceptor, "switch");
+    for (unsigned i = 0; i < ARRAY_SIZE(pieces); i++) {
+        const uint8_t nonce[12] = {[11] = (uint8_t)opens->nonce};
+
+        buffer_clear(&acceptor->plaintext);
+        assert_int_equal(channel_send(&dialler->channel, content, &dialler->wire), 0);
+        assert_true(!opens->aes ||
+                    crypto_aead_aes256gcm_decrypt(
+                        opened, NULL, NULL, dialler->wire.data + CHANNEL_HEAD_SIZE,
+                        sizeof(opened) + NOISE_TAG_SIZE, NULL, 0, nonce, opens->key) == 0);
+        assert_int_equal(carry(dialler, acceptor, pieces[i]), 0);
+        assert_true(bytes_equal(buffer_bytes(&acceptor->plaintext), content));
+    }
+    assert_int_equal(channel_send(&dialler->channel, content, &dialler->wire), 0);
+    dialler->wire.data[CHANNEL_RECORD_PLAIN_MAX / 2] ^= 1;
+    assert_int_equal(carry(dialler, acceptor, SIZE_MAX), CHANNEL_E_FAILED);
+}
+
 static void test_a_new_handshake_is_due_when_the_nonces_are_used_up(void **state)
 {
     struct fixture *fixture = *state;
@@ -529,6 +562,7 @@ int main(void)
         cmocka_unit_test(test_what_came_before_the_damage_is_handed_on),
         cmocka_unit_test(test_an_empty_record_ends_it),
         cmocka_unit_test(test_each_direction_switches_to_aes_and_renews_its_key),
+        cmocka_unit_test(test_large_records_are_those_of_libsodium_and_arrive_in_any_pieces),
         cmocka_unit_test(test_a_new_handshake_is_due_when_the_nonces_are_used_up),
         cmocka_unit_test(test_a_malformed_list_of_keys_is_refused),
     };
