@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 enum {
-    SEAL_SIZE = 256 << 10, /* sealed at a time: more would wait for the socket anyway */
+    LARGE_SIZE = 32 << 10, /* to copy so much costs more than a send of its own */
     CROWDED_PAUSE = 16,    /* divides output_pause while much output waits */
     SHARE_US = 20000,      /* of a turn, for the messages of one connection, ... */
     CLOCK_MESSAGES = 8,    /* ... looked at when so many more are through */
@@ -432,6 +432,8 @@ void connection_send(struct connection *connection, struct bytes bytes)
 {
     if (!reserve_output(connection, bytes.size))
         return;
+    if (bytes.size >= LARGE_SIZE)
+        bytes = connection_send_large(connection, bytes);
     buffer_append(open_content(connection), bytes.data, bytes.size);
     if (bytes.size > connection->set->unsent_max / 2)
         connection_note_oversized(connection, bytes.size);
@@ -442,7 +444,13 @@ void connection_send_frame(struct connection *connection, struct bytes content)
 {
     if (!reserve_output(connection, FRAME_HEAD_SIZE + content.size))
         return;
-    frame_append(open_content(connection), content);
+    if (content.size < LARGE_SIZE) {
+        frame_append(open_content(connection), content);
+    } else {
+        frame_append_head(open_content(connection), content.size);
+        content = connection_send_large(connection, content);
+        buffer_append(open_content(connection), content.data, content.size);
+    }
     note_sent(connection);
 }
 

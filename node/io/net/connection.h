@@ -2,7 +2,7 @@
  *
  * TCP connections that carry messages: what clients and links have in common. A set of them is
  * found by id, read with one read per turn and connection, and flushed with one write per turn
- * and connection; EV_WRITE is armed only when the socket is full.
+ * and connection, except for large messages; EV_WRITE is armed only when the socket is full.
  *
  * Nothing is freed while callbacks run: connections that ended are freed by connections_reap, at
  * the end of the turn. */
@@ -21,6 +21,8 @@ enum connection_state {
     CONNECTION_LINGERING, /* sent all and said so: discards what arrives until the peer closes */
     CONNECTION_ENDED,
 };
+
+enum { SEAL_SIZE = 256 << 10 }; /* sealed at a time: more would wait for the socket anyway */
 
 struct connections;
 
@@ -167,7 +169,9 @@ static inline struct connection_name connection_name(const struct connection *co
 
 /* Whenever what `input` keeps has changed; may end any connection. Only for connection.c. */
 void connection_count_kept(struct connection *connection);
-/* Only for connection.c, too: grants.c, unread_answers.c. */
+/* Only for connection.c, too: grants.c, large_messages.c, unread_answers.c. */
+/* Returns the part that must be queued. */
+struct bytes connection_send_large(struct connection *connection, struct bytes bytes);
 void connection_ask_grant(struct connection *connection, bool blocked);
 void connection_return_grant(struct connection *connection);
 void connection_used_grant(struct connection *connection); /* its message is complete */

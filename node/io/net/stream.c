@@ -43,15 +43,19 @@ int measure_frame(struct bytes bytes, size_t *ret_size, const char **ret_why)
     return bytes.size < *ret_size ? SCAN_E_MORE : 0;
 }
 
-void frame_append(struct buffer *buffer, struct bytes content)
+void frame_append_head(struct buffer *buffer, size_t size)
 {
-    uint32_t size = (uint32_t)content.size;
     uint8_t head[FRAME_HEAD_SIZE] = {(uint8_t)(size >> 24), (uint8_t)(size >> 16),
                                      (uint8_t)(size >> 8), (uint8_t)size};
 
-    assert(content.size > 0);
-    assert(content.size <= FRAME_SIZE_MAX);
+    assert(size > 0);
+    assert(size <= FRAME_SIZE_MAX);
     buffer_append(buffer, head, sizeof(head));
+}
+
+void frame_append(struct buffer *buffer, struct bytes content)
+{
+    frame_append_head(buffer, content.size);
     buffer_append(buffer, content.data, content.size);
 }
 

@@ -20,8 +20,8 @@ extern const char measure_found_tls[];
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why); /* clients */
 int measure_frame(struct bytes bytes, size_t *ret_size, const char **ret_why);   /* links */
 
-/* Appends a frame's head and content. */
-void frame_append(struct buffer *buffer, struct bytes content);
+void frame_append_head(struct buffer *buffer, size_t size);     /* of the content */
+void frame_append(struct buffer *buffer, struct bytes content); /* head and content */
 
 /* All zeroes but for `measure` is ready. */
 struct input {

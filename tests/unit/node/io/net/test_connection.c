@@ -172,6 +172,32 @@ static void test_sends_of_a_turn_leave_in_one_write(void **state)
     assert_memory_equal(got, "\0\0\0\3one\0\0\0\3two", 14);
 }
 
+static void test_a_large_message_leaves_at_once_but_passes_no_other(void **state)
+{
+    enum { LARGE = 40000 };
+    static uint8_t bytes[BIG], got[BIG + LARGE + 1];
+    struct fixture *fixture = *state;
+    size_t size = 0;
+
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)(i * i / 7);
+    connection_send(fixture->connection, bytes_of(bytes, LARGE));
+    assert_int_equal(drain(fixture), LARGE);
+    connection_send(fixture->connection, bytes_of(bytes, BIG)); /* more than the socket takes */
+    size = (size_t)read(fixture->peer, got, sizeof(got));
+    assert_in_range(size, 1, BIG - 1);
+    connection_send(fixture->connection, bytes_of(bytes, LARGE));
+    for (unsigned i = 0; i < 1000 && size < BIG + LARGE; i++) {
+        const ssize_t more = read(fixture->peer, got + size, sizeof(got) - size);
+
+        size += (size_t)MAX(more, 0);
+        turn(fixture);
+    }
+    assert_int_equal(size, BIG + LARGE);
+    assert_int_equal(memcmp(got, bytes, BIG) | memcmp(got + BIG, bytes, LARGE), 0);
+    assert_int_equal(fixture->set.traffic.sent_bytes, BIG + 2 * LARGE);
+}
+
 static void test_a_pause_holds_back_what_has_arrived(void **state)
 {
     struct fixture *fixture = *state;
@@ -532,6 +558,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         TEST(test_hands_on_what_arrives),
         TEST(test_sends_of_a_turn_leave_in_one_write),
+        TEST(test_a_large_message_leaves_at_once_but_passes_no_other),
         TEST(test_a_pause_holds_back_what_has_arrived),
         TEST(test_who_took_its_share_of_a_turn_goes_on_in_the_next),
         TEST(test_who_is_curbed_is_read_little_in_a_turn),
