@@ -85,7 +85,7 @@ static int write_segment(struct disk *disk, const struct effect *effect, struct 
         return -EIO;
     segment->unsynced = true;
     r = segment_write(segment, effect->offset, bytes);
-    if (r == 0 && disk->reads_nowait)
+    if (r == 0 && disk->readable)
         mapped_segment_note(&segment->window, effect->offset, bytes.size);
     if (r == 0 && effect->file < STORE_CHECKPOINT) {
         disk->log_file = effect->file;
@@ -298,23 +298,23 @@ static void start_sync(struct disk *disk)
 }
 
 /* A major page fault means that memory is short, so no mapped page counts as resident any more. */
-static void forget_mapped_pages(struct disk *disk)
+bool disk_has_waited(struct disk *disk)
 {
     struct rusage usage;
 
-    if (ev_now(disk->loop) < disk->waits_checked + waits_check_s)
-        return;
     disk->waits_checked = ev_now(disk->loop);
     if (getrusage(RUSAGE_THREAD, &usage) < 0 || usage.ru_majflt == disk->waits)
-        return;
+        return false;
     disk->waits = usage.ru_majflt;
     for (unsigned i = 0; i < disk->segments.count; i++)
         mapped_segment_forget(&disk->segments.at[i]->window);
+    return true;
 }
 
 void disk_turn_end(struct disk *disk, bool sync_wanted)
 {
-    forget_mapped_pages(disk);
+    if (ev_now(disk->loop) >= disk->waits_checked + waits_check_s)
+        (void)disk_has_waited(disk);
     disk->turn_reads = 0;
     disk->turn_read_bytes = 0;
     if (disk->syncing || disk->in_doubt || disk->synced == disk->written)

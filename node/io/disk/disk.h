@@ -55,10 +55,11 @@ struct disk {
     bool write_failed; /* until the failed write comes again */
     bool in_doubt;     /* a sync failed and nothing was written again yet */
     bool reads_wait;   /* the file system knows no RWF_NOWAIT */
-    bool reads_nowait; /* it does: what was read or written may be read through mappings */
+    bool readable;     /* a read has succeeded: what is written may be read through mappings */
     long waits;        /* pages that this thread had to wait for, when that was looked up */
     double waits_checked;
-    bool segment_pool_refused; /* the file system cannot allocate */
+    uint64_t unmapped_until_us; /* a mapped read has waited: until then none is tried */
+    bool segment_pool_refused;  /* the file system cannot allocate */
     uint64_t free_bytes;   /* of the file system, when last looked at, less what spares will take */
     uint64_t usable_bytes; /* what the core is told: spares may count as free */
     uint64_t told_at_bytes;     /* counters.write_bytes when it was told */
@@ -66,6 +67,7 @@ struct disk {
     uint64_t turn_reads, turn_read_bytes;
     struct coming_reads coming;
     struct read_job *first_read, *last_read; /* waiting for the helper */
+    struct read_job *last_started;           /* the helper has it */
     unsigned helper_reads;
     uint64_t helper_bytes;
     uint64_t helper_bytes_max; /* the caller may set it, to save memory; 0: no lower limit */
@@ -93,6 +95,8 @@ void disk_tell_space(struct disk *disk);   /* and makes spares */
 bool disk_wants_spare(struct disk *disk);  /* of a segment that is given up */
 
 void disk_drop_reads(struct disk *disk); /* only for disk_fini */
+/* Only for read.c: whether the thread has had a major page fault since the last call. */
+bool disk_has_waited(struct disk *disk);
 
 /* At the end of a turn: starts a sync if one is due, or wanted for what is written. */
 void disk_turn_end(struct disk *disk, bool sync_wanted);

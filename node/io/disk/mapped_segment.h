@@ -4,13 +4,14 @@
  * is most of the cost of a small read.
  *
  * A page counts as resident once a read or write has found it there. The kernel may evict it, so
- * disk.c forgets all pages after a major fault. If the file is unreadable or was truncated, the
+ * the caller forgets all pages after a major fault. If the file is unreadable or was truncated, the
  * read fails and the process goes on. */
 #pragma once
 
 #include "proto/base/bytes.h"
 
-enum { MAPPED_READ_MAX = 64 << 10 }; /* larger reads are copied by the system as cheaply */
+/* The record of a 64 KiB value fits. Larger reads are copied by the system as cheaply. */
+enum { MAPPED_READ_MAX = 72 << 10 };
 
 /* All zeroes is one through which nothing is known. Fields are private. */
 struct mapped_segment {

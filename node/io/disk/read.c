@@ -17,6 +17,8 @@ enum {
     HELPER_READS_MAX = 32,       /* with a buffer each; the others wait without */
     HELPER_BYTES_MAX = 16 << 20, /* of these buffers; a larger read goes alone */
     SCRATCH_KEPT_MAX = 1 << 20,
+    MAPPED_SLOW_US = 10, /* no disk is faster */
+    UNMAPPED_US = 60 * 1000 * 1000,
     READ_AHEAD_FROM = 1 << 20,
     READ_AHEAD_SIZE = 8 << 20,
 };
@@ -29,13 +31,29 @@ struct read_job {
     int error;
     uint8_t *data;
     size_t got;
-    struct read_job *next;
+    struct read_job *next;   /* while it waits for the helper */
+    struct read_job *behind; /* atomic: the helper's next read; only the loop sets it */
+    bool announced;          /* only the helper uses it */
 };
+
+/* The helper waits for one read at a time, but the disk works on all of them. On older kernels the
+ * loop's attempt with RWF_NOWAIT has not begun them. */
+static void announce_later_reads(struct read_job *read)
+{
+    while ((read = __atomic_load_n(&read->behind, __ATOMIC_ACQUIRE))) {
+        if (!read->announced) {
+            (void)posix_fadvise(read->segment->fd, (off_t)read->offset, (off_t)read->size,
+                                POSIX_FADV_WILLNEED);
+        }
+        read->announced = true;
+    }
+}
 
 static void run_read(struct job *job)
 {
     struct read_job *read = CONTAINER_OF(job, struct read_job, job);
 
+    announce_later_reads(read);
     while (read->got < read->size) {
         ssize_t got = pread(read->segment->fd, read->data + read->got, read->size - read->got,
                             (off_t)(read->offset + read->got));
@@ -54,18 +72,23 @@ static void start_reads(struct disk *disk)
 {
     const uint64_t bytes_max = MIN(disk->helper_bytes_max ? disk->helper_bytes_max : UINT64_MAX,
                                    (uint64_t)HELPER_BYTES_MAX);
+    struct job_list started = {0};
 
     while (disk->first_read && disk->helper_reads < HELPER_READS_MAX) {
         struct read_job *read = disk->first_read;
 
         if (disk->helper_reads > 0 && disk->helper_bytes + read->size > bytes_max)
-            return; /* what is read is worked on in one turn */
+            break; /* what is read is worked on in one turn */
         disk->first_read = read->next;
         disk->helper_reads++;
         disk->helper_bytes += read->size;
         read->data = mem_resize(NULL, read->size, 1);
-        worker_add(&disk->reader, &read->job);
+        if (disk->last_started)
+            __atomic_store_n(&disk->last_started->behind, read, __ATOMIC_RELEASE);
+        disk->last_started = read;
+        job_list_add(&started, &read->job);
     }
+    worker_add_all(&disk->reader, started);
 }
 
 static void done_read(struct job *job)
@@ -73,6 +96,8 @@ static void done_read(struct job *job)
     struct read_job *read = CONTAINER_OF(job, struct read_job, job);
     struct disk *disk = read->disk;
 
+    if (disk->last_started == read)
+        disk->last_started = NULL;
     disk->helper_reads--;
     disk->helper_bytes -= read->size;
     segment_release(read->segment);
@@ -104,7 +129,20 @@ static void read_elsewhere(struct disk *disk, const struct coming_read *coming)
     else
         disk->first_read = read;
     disk->last_read = read;
-    start_reads(disk);
+}
+
+/* The kernel evicts pages without notice. The first slow read finds that out, and the loop then
+ * makes system calls for a while, because more pages are likely to go. */
+static bool read_mapped(struct disk *disk, const struct coming_read *read)
+{
+    const uint64_t begun_us = clock_us();
+
+    if (begun_us < disk->unmapped_until_us ||
+        !mapped_segment_read(&read->segment->window, read->offset, read->size, disk->scratch.data))
+        return false;
+    if (clock_us() >= begun_us + MAPPED_SLOW_US && disk_has_waited(disk))
+        disk->unmapped_until_us = begun_us + UNMAPPED_US;
+    return true;
 }
 
 /* The bytes when they can be had without waiting: all of them, or false. */
@@ -122,7 +160,7 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     disk->turn_read_bytes += read->size;
     buffer_clear(&disk->scratch);
     buffer_reserve(&disk->scratch, read->size);
-    if (mapped_segment_read(&segment->window, read->offset, read->size, disk->scratch.data))
+    if (read_mapped(disk, read))
         return true;
     into = (struct iovec){.iov_base = disk->scratch.data, .iov_len = read->size};
     got = preadv2(segment->fd, &into, 1, (off_t)read->offset, disk->reads_wait ? 0 : RWF_NOWAIT);
@@ -134,10 +172,8 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     }
     if (got < 0 || (uint64_t)got != read->size)
         return false;
-    if (!disk->reads_wait) {
-        disk->reads_nowait = true;
-        mapped_segment_note(&segment->window, read->offset, read->size);
-    }
+    disk->readable = true;
+    mapped_segment_note(&segment->window, read->offset, read->size);
     return true;
 }
 
@@ -219,6 +255,8 @@ bool disk_next_read(struct disk *disk, bool all, struct event *ret_event)
         }
         read_elsewhere(disk, read);
     }
+    if (all && disk->first_read) /* together, so that the helper is woken once */
+        start_reads(disk);
     return false;
 }
 

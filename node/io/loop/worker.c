@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <time.h>
 
-static void push_job(struct job_list *list, struct job *job)
+void job_list_add(struct job_list *list, struct job *job)
 {
     job->next = NULL;
     if (list->last)
@@ -52,8 +52,10 @@ static void *work(void *data)
             mutex_unlock(&worker->mutex);
             job->run(job);
             mutex_lock(&worker->mutex);
-            push_job(&worker->finished, job);
+            job_list_add(&worker->finished, job);
+            mutex_unlock(&worker->mutex); /* the loop takes the lock as soon as it wakes */
             ev_async_send(worker->loop, &worker->wake);
+            mutex_lock(&worker->mutex);
         } else if (worker->stopping) {
             break;
         } else {
@@ -116,13 +118,25 @@ int worker_start(struct worker *worker, struct ev_loop *loop)
     return 0;
 }
 
+void worker_add_all(struct worker *worker, struct job_list jobs)
+{
+    struct job *job;
+
+    if (!jobs.first)
+        return;
+    mutex_lock(&worker->mutex);
+    while ((job = pop_job(&jobs))) {
+        assert(job->run && job->done);
+        job_list_add(&worker->queue, job);
+    }
+    mutex_unlock(&worker->mutex);
+    (void)pthread_cond_signal(&worker->changed); /* else it would wake only to wait for the lock */
+}
+
 void worker_add(struct worker *worker, struct job *job)
 {
-    assert(job->run && job->done);
-    mutex_lock(&worker->mutex);
-    push_job(&worker->queue, job);
-    (void)pthread_cond_signal(&worker->changed);
-    mutex_unlock(&worker->mutex);
+    job->next = NULL;
+    worker_add_all(worker, (struct job_list){job, job});
 }
 
 bool worker_stop(struct worker *worker, unsigned seconds)

@@ -39,6 +39,8 @@ MUST_CHECK int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *a
 
 MUST_CHECK int worker_start(struct worker *worker, struct ev_loop *loop);
 void worker_add(struct worker *worker, struct job *job);
+void worker_add_all(struct worker *worker, struct job_list jobs); /* wakes the thread once */
+void job_list_add(struct job_list *list, struct job *job);
 /* Waits up to `seconds` for the queued jobs, and calls their `done`. False: a call still blocks, so
  * the worker's memory must stay. */
 MUST_CHECK bool worker_stop(struct worker *worker, unsigned seconds);

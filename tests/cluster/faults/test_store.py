@@ -2,6 +2,7 @@
 """The store of a single node: limits of the process, missing parts, mount points, full disks."""
 import contextlib
 import os
+import pathlib
 import resource
 import shutil
 import subprocess
@@ -50,12 +51,42 @@ def test_an_unreadable_page_fails_a_read_and_not_the_process(cluster):
     for key in 'large', 'in the next segment':
         node.call('put', BUCKET, key, bytes(MIB * 3 // 4), {'dw': 1})
     check_all(node)  # from now on these pages are read through memory
-    if 'reads-wait' in node.log():
-        raise Skipped('this file system is not read through memory')
     os.truncate(min(node.data.glob('store/*.log')), 0)
     with node.connect() as client:
         assert isinstance(client.pipeline([('get', BUCKET, KEYS[0])])[0], Refused)
     assert 'store-damaged' in node.log(), node.log_end()
+
+
+def major_faults(node):
+    return sum(int(path.read_text().rsplit(')')[-1].split()[9])
+               for path in pathlib.Path(f'/proc/{node.pid}/task').glob('*/stat'))
+
+
+def evict_log(node):
+    for path in node.data.glob('store/*.log'):
+        with path.open('rb') as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def test_the_loop_waits_for_evicted_pages_at_most_once(cluster):
+    """Only the loop reads through mappings, so each major fault is a wait of the loop."""
+    node = serve(single(cluster))
+    keys = [str(number) for number in range(2000)]
+    value = bytes(8000)
+    with node.connect() as client:
+        patiently(client.call, 'put', BUCKET, 'first', value, {'dw': 1})
+        client.call('get', BUCKET, 'first')  # from now on written pages count as resident
+        if 'reads-wait' in node.log():
+            raise Skipped('this file system cannot say whether a read would wait')
+        for key in keys:
+            client.call('put', BUCKET, key, value)
+        client.call('put', BUCKET, 'last', value, {'dw': 1})
+        before = major_faults(node)
+        for first in 0, 1, 2:
+            evict_log(node)
+            answers = client.pipeline([('get', BUCKET, key) for key in keys[first::10]])
+            assert all(answer['values'] == [value] for answer in answers)
+    assert major_faults(node) - before <= 1
 
 
 def test_a_file_size_limit_is_named(cluster):

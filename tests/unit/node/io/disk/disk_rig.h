@@ -48,14 +48,13 @@ int fdatasync(int fildes)
     return errno ? -1 : 0;
 }
 
-static unsigned reads_ahead;
+static atomic_uint reads_ahead;
 
 int posix_fadvise(int fd, off_t offset, off_t len, int advise)
 {
     (void)fd;
-    assert_in_range(offset, 1, INT64_MAX - len);
-    assert_int_equal(advise, POSIX_FADV_WILLNEED);
-    reads_ahead++;
+    assert(offset <= INT64_MAX - len && advise == POSIX_FADV_WILLNEED); /* on any thread */
+    reads_ahead += offset > 0;
     return 0;
 }
 

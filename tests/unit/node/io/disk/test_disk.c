@@ -239,6 +239,24 @@ static void test_a_small_read_does_not_wait_behind_large_ones(void **state)
     assert_non_null(next(fixture));
 }
 
+static void test_the_disk_hears_of_all_reads_before_the_helper_waits_for_one(void **state)
+{
+    struct fixture *fixture = *state;
+
+    write_at(fixture, 1, 3, "hello");
+    expect(fixture, EVENT_WRITTEN, 1);
+    fixture->disk.turn_reads = UINT64_MAX;
+    for (unsigned round = 1; round <= 2; round++) {
+        for (unsigned i = 0; i < 4; i++)
+            begin_read(fixture, 3, 1, 3);
+        carry_out_reads(fixture, true);
+        expect_read(fixture, "ell");
+        assert_int_equal(reads_ahead, 3 * round);
+        for (unsigned i = 1; i < 4; i++)
+            expect_read(fixture, "ell");
+    }
+}
+
 static bool is_known(const struct fixture *fixture, uint64_t size)
 {
     uint8_t bytes[8];
@@ -255,8 +273,6 @@ static void test_what_was_found_in_memory_is_known_until_the_thread_waits(void *
     assert_false(is_known(fixture, 5));
     read_at(fixture, 3, 0, 5);
     expect_read(fixture, "hello");
-    if (fixture->disk.reads_wait)
-        return; /* this file system cannot say what is in memory */
     assert_true(is_known(fixture, 5));
     write_at(fixture, 2, 3, "HELLO");
     expect(fixture, EVENT_WRITTEN, 2);
@@ -372,6 +388,7 @@ int main(void)
         TEST(test_a_read_past_the_end_is_short_and_of_nothing_an_error),
         TEST(test_large_reads_go_to_the_helper_one_by_one),
         TEST(test_a_small_read_does_not_wait_behind_large_ones),
+        TEST(test_the_disk_hears_of_all_reads_before_the_helper_waits_for_one),
         TEST(test_every_read_of_a_busy_turn_is_answered),
         TEST(test_what_was_found_in_memory_is_known_until_the_thread_waits),
         TEST(test_an_unlinked_segment_is_gone_and_its_reads_are_not),
