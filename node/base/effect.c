@@ -54,6 +54,8 @@ void effects_end(const struct effects *effects, struct effect *effect)
 
 struct bytes effect_bytes(const struct effects *effects, const struct effect *effect)
 {
+    if (effect->lent)
+        return bytes_of(effect->lent, effect->bytes_size);
     assert(effect->bytes_at + effect->bytes_size <= effects->bytes.size);
     if (effect->bytes_size == 0)
         return bytes_of(NULL, 0);

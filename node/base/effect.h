@@ -87,7 +87,8 @@ struct effect {
     unsigned lane;   /* LINK_OPEN: handed back; odd: a link for bulk */
     struct address address;
     uint16_t slack_ms; /* LINK_OPEN: a far peer gets so much more time to connect and shake hands */
-    size_t bytes_at, bytes_size; /* in struct effects.bytes */
+    size_t bytes_at, bytes_size; /* in struct effects.bytes, ... */
+    const uint8_t *lent;         /* ... or here, until the next step: a large DISK_WRITE */
 };
 
 /* All zeroes is an empty list. */

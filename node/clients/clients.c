@@ -86,6 +86,24 @@ void clients_send(struct clients *clients, uint64_t client, const struct buffer 
                 &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = client, .after = after}, answer);
 }
 
+void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer,
+                  struct after after)
+{
+    const struct client *to = map_get(&clients->connections, client);
+    struct effects *effects = clients->env->effects;
+    const struct buffer empty = effects->bytes;
+    struct effect *effect;
+
+    if (!to || to->string_errors || empty.size > 0) {
+        clients_send(clients, client, buffer, after);
+        return;
+    }
+    effect = effects_begin(effects, EFFECT_CLIENT_SEND, client, after);
+    effects->bytes = *buffer;
+    *buffer = empty;
+    effects_end(effects, effect);
+}
+
 /* Only the node that has the client's connection logs, because only it knows the address. */
 void client_note_error(struct clients *clients, enum rpc_error error, const char *message,
                        uint64_t client)

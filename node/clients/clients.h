@@ -54,6 +54,9 @@ MUST_CHECK bool clients_allow(struct clients *clients, struct client *client,
 const struct auth_token *client_token(const struct clients *clients, const struct client *client);
 void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
                   struct after after);
+/* The same, without a copy if it can: `buffer` may be exchanged for an empty one. */
+void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer,
+                  struct after after);
 void client_check_limits(struct clients *clients, struct client *client); /* pauses or resumes it */
 /* An unanswered request keeps a half-closed connection open. */
 void client_owe_answer(struct client *client);

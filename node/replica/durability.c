@@ -102,6 +102,8 @@ void replica_disk_event(struct replica *replica, const struct event *event)
     if (store_step(replica->store, event, replica->env->effects, &result)) {
         if (event->took_us > 0)
             latency_add(&replica->disk_latency, event->took_us);
+        else /* from memory: else one slow read would send gets to other owners for ever */
+            replica->disk_latency.mean_us = replica->disk_latency.mean_us * 7 / 8;
         replica_read_done(replica, &result);
     }
     /* Once the store is open, a read does not change its state. */

@@ -10,7 +10,8 @@
 #include <stdio.h>
 
 enum {
-    ANSWER_KEPT_MAX = 64 << 10,
+    ANSWER_KEPT_MAX = 256 << 10,
+    ANSWER_LARGE_SIZE = 16 << 10,            /* is not copied into the effects */
     ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that any node may hand it on */
     FEW_VERSIONS = 16,                       /* so many fit in an array on the stack */
 };
@@ -76,6 +77,8 @@ static void send_answer(struct requests *requests, struct request *request,
     else if (request->answer.batch)
         key_batch_answer(requests, TAKE(request->answer.batch), request->answer.id, reply.payload,
                          after);
+    else if (buffer->size >= ANSWER_LARGE_SIZE && buffer == &requests->answer)
+        clients_give(requests->clients, request->answer.client, &requests->answer, after);
     else
         clients_send(requests->clients, request->answer.client, buffer, after);
     discharge(requests, request, reply.payload.size, done);

@@ -1,11 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/read_quorum.h"
 
-#include "proto/base/memory.h"
 #include "proto/wire/message.h"
 #include "repair/tree.h"
-
-enum { REPLY_KEPT_MAX = 4096 }; /* bytes of which the memory is kept */
 
 struct tally {
     unsigned owners;     /* caught-up owners whose state is known and merged */
@@ -298,7 +295,11 @@ static bool match_digest(const struct read_quorum *read, struct read_target *tar
     if (!target->is_item_hash)
         return target->digest.low == read->digest.low && target->digest.high == read->digest.high;
     for (unsigned i = 0; i < read->reply_count; i++) {
-        if (tree_hash(read->options.position, read->replies[i]) == target->digest.low) {
+        const uint64_t hash = i == 0 && read->first_hash
+                                  ? read->first_hash
+                                  : tree_hash(read->options.position, read->replies[i]);
+
+        if (hash == target->digest.low) {
             target->reply = read->replies[i];
             return true;
         }
@@ -322,73 +323,6 @@ static void compare_digests(struct read_quorum *read, uint64_t now_us, struct re
         else
             ask_replica(read, i, now_us, effects);
     }
-}
-
-/* A copy that lives as long as the coordinator. */
-static struct bytes keep_reply(struct read_quorum *read, struct bytes encoded)
-{
-    struct bytes *kept = &read->replies[read->reply_count];
-
-    assert(read->reply_count < ARRAY_SIZE(read->replies));
-    if (read->reply_count == 0) {
-        buffer_clear(&read->first_reply);
-        buffer_append(&read->first_reply, encoded.data, encoded.size);
-        *kept = buffer_bytes(&read->first_reply);
-    } else {
-        *kept = bytes_of(mem_copy(encoded.data, encoded.size), encoded.size);
-    }
-    read->reply_count++;
-    return *kept;
-}
-
-/* Joins the object to `merged`. False: it cannot be decoded. */
-static bool join(struct read_quorum *read, struct bytes encoded)
-{
-    CLEANUP(object_fini) struct object object = {0};
-
-    if (!read->has_merged)
-        return object_decode(&read->merged, encoded);
-    if (!object_decode(&object, encoded))
-        return false;
-    object_join(&read->merged, &object);
-    return true;
-}
-
-static void renew_digest(struct read_quorum *read)
-{
-    const struct read_options *options = &read->options;
-
-    if (read->digests && read->has_merged)
-        read->digest =
-            object_digest(&read->merged, options->tree_key, options->bucket, options->key);
-}
-
-static void merge(struct read_quorum *read, struct read_target *target, struct bytes encoded)
-{
-    assert(!read->too_large);
-    for (unsigned i = 0; i < read->reply_count; i++) {
-        if (bytes_equal(read->replies[i], encoded)) {
-            target->reply = read->replies[i];
-            target->state = READ_MERGED;
-            return;
-        }
-    }
-    if (read->reply_count == ARRAY_SIZE(read->replies))
-        return;
-    encoded = keep_reply(read, encoded);
-    if (!join(read, encoded)) {
-        read->reply_count--;
-        if (read->reply_count > 0)
-            mem_free((void *)encoded.data);
-        target->state = READ_REFUSED;
-        target->outcome = MESSAGE_UNREADABLE;
-        return;
-    }
-    target->reply = encoded;
-    target->state = READ_MERGED;
-    read->too_large = !object_within_limits(&read->merged);
-    read->has_merged = !read->too_large;
-    renew_digest(read);
 }
 
 static void on_reply(struct read_quorum *read, const struct read_event *event)
@@ -416,10 +350,10 @@ static void on_reply(struct read_quorum *read, const struct read_event *event)
         target->is_item_hash = event->is_item_hash;
         if (!read->digests && !event->is_item_hash) {
             read->digests = true;
-            renew_digest(read);
+            read_replies_renew_digest(read);
         }
     } else {
-        merge(read, target, event->object);
+        read_replies_merge(read, target, event);
         read->date = MAX(read->date, event->date);
         read->applied |= event->applied && target->state == READ_MERGED;
         read->forgotten |= event->forgotten && target->state == READ_MERGED;
@@ -527,18 +461,6 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
     read->finished = read->answered && pending == 0;
 }
 
-bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date)
-{
-    struct read_target region = {0};
-
-    if (!read->too_large)
-        merge(read, &region, object);
-    read->date = MAX(read->date, date);
-    if (read->too_large && read->answered)
-        read->outcome = READ_E_TOO_LARGE;
-    return read->too_large || region.state == READ_MERGED;
-}
-
 /* Where every owner here has lost the key, the other regions' copy is the only one. */
 void read_quorum_reconsider(struct read_quorum *read)
 {
@@ -563,14 +485,9 @@ bool read_quorum_searched(const struct read_quorum *read)
     return true;
 }
 
-struct bytes read_quorum_bytes(const struct read_quorum *read, struct buffer *buffer)
+static bool is_same(struct bytes a, struct bytes b)
 {
-    assert(read->has_merged);
-    if (read->reply_count == 1)
-        return read->replies[0]; /* equal objects have equal bytes */
-    buffer_clear(buffer);
-    object_encode(&read->merged, buffer);
-    return buffer_bytes(buffer);
+    return a.size == b.size && (a.data == b.data || bytes_equal(a, b));
 }
 
 unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_bytes,
@@ -587,7 +504,7 @@ unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_
         return 0;
     for (unsigned i = 0; i < read->owner_count; i++) {
         const struct read_target *target = &read->targets[i];
-        bool same = target->reply.data ? bytes_equal(target->reply, merged_bytes)
+        bool same = target->reply.data ? is_same(target->reply, merged_bytes)
                                        : target->digest.low == read->digest.low &&
                                              target->digest.high == read->digest.high;
         bool behind = target->state == READ_ABSENT || (target->state == READ_MERGED && !same);
@@ -597,26 +514,4 @@ unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_
             ret_targets[count++] = i;
     }
     return count;
-}
-
-void read_quorum_clear(struct read_quorum *read)
-{
-    const struct buffer first = read->first_reply;
-    struct object merged = read->merged;
-
-    for (unsigned i = 1; i < read->reply_count; i++)
-        mem_free((void *)read->replies[i].data);
-    memset(read, 0, offsetof(struct read_quorum, replies));
-    object_clear(&merged);
-    read->merged = merged;
-    read->first_reply = first;
-    if (first.capacity > REPLY_KEPT_MAX)
-        buffer_fini(&read->first_reply);
-}
-
-void read_quorum_fini(struct read_quorum *read)
-{
-    read_quorum_clear(read);
-    object_fini(&read->merged);
-    buffer_fini(&read->first_reply);
 }

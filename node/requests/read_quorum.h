@@ -86,9 +86,11 @@ struct read_quorum {
     bool unpurged;    /* an owner knows of no purge since that id was drawn */
     bool elsewhere;   /* the caller says: other regions may have more than was added */
     bool had_context; /* the caller says: an owner in one of them has received all that it covers */
+    bool borrows;     /* replies[0] is a lent object, not a copy */
     bool digests;     /* a digest came: from then on `digest` is that of merged */
     struct hash128 digest;
-    uint64_t date; /* all `replies` were stored in this epoch or earlier */
+    uint64_t date;       /* all `replies` were stored in this epoch or earlier */
+    uint64_t first_hash; /* the item hash of replies[0]; 0: not known */
     unsigned reply_count;
     struct {
         unsigned owners, fallbacks, unknown;
@@ -113,6 +115,8 @@ struct read_event {
     bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
     bool damaged;        /* as in struct read_target */
     struct bytes object; /* REPLY: encoded, borrowed */
+    bool lent; /* the caller ends the read, or calls read_quorum_keep, while `object` lives */
+    uint64_t item_hash; /* of `object`; 0: not known */
     struct hash128 digest;
     uint64_t date;    /* of the object, as above */
     uint64_t horizon; /* the replica has received all records from before this epoch */
@@ -134,6 +138,14 @@ void read_quorum_init(struct read_quorum *read, const struct read_options *optio
                       const struct preflist *list, const bool *down, const uint32_t *costs);
 void read_quorum_step(struct read_quorum *read, const struct read_event *event,
                       struct read_effects *ret_effects);
+
+/* While it `borrows`: copies the object. */
+void read_quorum_keep(struct read_quorum *read);
+
+/* Only for read_quorum.c. */
+void read_replies_merge(struct read_quorum *read, struct read_target *target,
+                        const struct read_event *event);
+void read_replies_renew_digest(struct read_quorum *read);
 
 /* How many answers the quorum counts, those of owners among them, and whether the answer shows a
  * value. */

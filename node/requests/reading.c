@@ -207,6 +207,7 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
                                .partial = request->reading.own.partial,
                                .horizon = request->reading.own.horizon,
                                .caught_up = replica_votes(requests->replica, key)};
+    enum request_next next;
 
     if (request->reading.own.op.marked && !requests->replica->disk_failed) {
         event.absent = event.damaged = true;
@@ -218,13 +219,19 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
                                                                               : MESSAGE_UNREADABLE};
     } else if (outcome == 0) {
         event.object = record->object;
+        event.lent = true;
+        if (record->object.size > STORE_HASH_LOOKUP_SIZE)
+            event.item_hash = store_record_hash(requests->replica->store, record);
         event.date = replica_date(requests->replica, record);
     }
     if (request->options.retry) {
         event.applied = replica_took(requests->replica, key, &request->writing.name);
         event.unpurged = replica_clears_retry(requests->replica, key, &request->writing.name);
     }
-    return reading_step(requests, request, &event);
+    next = reading_step(requests, request, &event);
+    if (request->read_quorum.borrows && next != REQUEST_ENDS)
+        read_quorum_keep(&request->read_quorum);
+    return next;
 }
 
 enum request_next reading_reply(struct requests *requests, struct request *request, unsigned target,

@@ -224,7 +224,7 @@ static int store_object(struct requests *requests, struct request *request,
     }
     /* After a read, the object may bring the others more than this one change. */
     if (found && (object->version_count <= 1 || (object->typed && !request->reading.started)))
-        request->writing.predecessor = tree_hash(record.key.position, found->object);
+        request->writing.predecessor = store_record_hash(requests->replica->store, found);
     if (object->typed)
         replica_note_typed(requests->replica);
     r = replica_write(requests->replica, &record);

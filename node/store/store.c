@@ -4,6 +4,7 @@
 #include "node/store/memory.h"
 #include "node/store/recovery/recovery.h"
 #include "node/store/upkeep/compaction.h"
+#include "node/store/upkeep/held.h"
 #include "node/store/upkeep/space.h"
 #include "proto/base/memory.h"
 
@@ -388,6 +389,16 @@ uint64_t store_item_hash(const struct store *store, const struct store_key *key)
     return entry->hash;
 }
 
+uint64_t store_record_hash(const struct store *store, const struct store_record *record)
+{
+    const struct entry *entry =
+        record->object.size > STORE_HASH_LOOKUP_SIZE ? store_state_find(store, &record->key) : NULL;
+
+    return entry && entry->sequence == record->sequence && !(entry->flags & ENTRY_UNREADABLE)
+               ? entry->hash
+               : tree_hash(record->key.position, record->object);
+}
+
 uint64_t store_size(const struct store *store, const struct store_key *key)
 {
     const struct entry *entry = store_state_find(store, key);
@@ -431,6 +442,7 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
     if (!store->recovery)
         store_index_shrink(&store->index, store->now_ms);
     store_writer_trim(&store->writer, store->now_ms);
+    store_held_tick(store);
     if (!store->reads_wait)
         return;
     store->reads_wait = false;

@@ -18,9 +18,10 @@
 #include "repair/purge_source.h"
 
 enum {
-    STORE_TARGETS_MAX = 8,       /* owners that one hint may be for */
-    STORE_FORMAT_VERSION = 2,    /* 1: before files of segments were used again */
-    STORE_LARGE_SIZE = 64 << 10, /* records above it wait for their turn and their link */
+    STORE_TARGETS_MAX = 8,         /* owners that one hint may be for */
+    STORE_FORMAT_VERSION = 2,      /* 1: before files of segments were used again */
+    STORE_HASH_LOOKUP_SIZE = 1024, /* smaller objects are hashed sooner than found in the index */
+    STORE_LARGE_SIZE = 64 << 10,   /* records above it wait for their turn and their link */
 };
 
 /* A key may have two records: this node's own, and a hint for owners that were down. */
@@ -224,6 +225,8 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
 /* The tree_hash of an own record's object, from the index. 0: only store_read can say what is
  * there. */
 uint64_t store_item_hash(const struct store *store, const struct store_key *key);
+/* The tree_hash of a record that was read. For a large one it comes from the index, if it can. */
+uint64_t store_record_hash(const struct store *store, const struct store_record *record);
 
 /* Whether store_read would find neither a record nor damage nor a marker. */
 bool store_lacks(const struct store *store, const struct store_key *key);

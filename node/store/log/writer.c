@@ -6,6 +6,9 @@
 /* Larger buffers are not kept for the next batch: between two syncs there are hundreds. */
 enum { BUFFER_KEPT_MAX = 64 << 10 };
 
+/* A record that would take a batch past this size begins the next one, so no large buffer grows. */
+enum { BATCH_SIZE_MAX = 256 << 10 };
+
 enum { TRIM_MS = 10000, TRIM_BYTES = 1 << 20 }; /* between two trims, at least */
 
 /* A segment is at least so many times as large as the list that opens it. */
@@ -183,15 +186,19 @@ static struct write *open_write(struct store_writer *writer, size_t size)
     if (writer->open) {
         write = nth(writer, writer->count - 1);
         if (write->record_count == 0 ||
-            write->offset + write->bytes.size + size <= writer->segment_bytes)
+            (write->offset + write->bytes.size + size <= writer->segment_bytes &&
+             write->bytes.size + size <= BATCH_SIZE_MAX))
             return write;
         close_write(writer);
     }
     write = add_write(writer);
     begin_write(writer, write, size);
-    if (writer->count > 1) /* as large as the last one: growing would copy it several times */
-        buffer_reserve(&write->bytes, MIN(nth(writer, writer->count - 2)->bytes.size,
-                                          (size_t)BUFFER_KEPT_MAX / 2));
+    if (writer->count > 1) { /* as large as the last one: growing would copy it several times */
+        const size_t last = nth(writer, writer->count - 2)->bytes.size;
+
+        buffer_reserve(&write->bytes, MIN(last, last > BUFFER_KEPT_MAX ? (size_t)BATCH_SIZE_MAX
+                                                                       : BUFFER_KEPT_MAX / 2));
+    }
     writer->open = true;
     return write;
 }
@@ -213,13 +220,20 @@ uint64_t store_writer_append(struct store_writer *writer, struct log_record *rec
 
 static void emit(const struct write *write, struct effects *effects)
 {
+    const bool lends = write->bytes.size > BUFFER_KEPT_MAX && !write->aside;
+    struct effect *effect =
+        effects_add(effects,
+                    &(struct effect){.kind = EFFECT_DISK_WRITE,
+                                     .write = write->number,
+                                     .file = write->aside ? write->aside : write->segment,
+                                     .offset = write->aside ? write->aside_offset : write->offset},
+                    lends ? bytes_of(NULL, 0) : buffer_bytes(&write->bytes));
+
     assert(write->number != 0);
-    effects_add(effects,
-                &(struct effect){.kind = EFFECT_DISK_WRITE,
-                                 .write = write->number,
-                                 .file = write->aside ? write->aside : write->segment,
-                                 .offset = write->aside ? write->aside_offset : write->offset},
-                buffer_bytes(&write->bytes));
+    if (lends) { /* the batch stays as it is until the driver has reported on it */
+        effect->lent = write->bytes.data;
+        effect->bytes_size = write->bytes.size;
+    }
 }
 
 void store_writer_end(const struct store_writer *writer, uint64_t *ret_segment,

@@ -58,6 +58,7 @@ struct store_compaction {
     struct store_scan scan;
     struct buffer ids; /* the object of a LOG_VOID record */
     struct buffer held, read;
+    uint64_t held_ms; /* when the last pass began to use `held` */
     struct compaction_item *items;
     unsigned item_count, item_capacity;
     unsigned bucket;                               /* the next to copy */

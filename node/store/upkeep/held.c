@@ -5,14 +5,25 @@
 #include "node/store/private.h"
 #include "proto/base/memory.h"
 
+enum { KEPT_MS = 3000 }; /* under heavy writes the next pass comes sooner */
+
+static void release_bytes(struct store_compaction *compaction)
+{
+    mem_release(compaction->held.data);
+    compaction->held = (struct buffer){0};
+}
+
 /* Growing the buffer step by step took a third of compaction's time. The last read, and a record
  * that it completes, may pass the limit. */
 void store_held_reserve(struct store *store)
 {
     const uint64_t live = store->compaction.victims.live;
+    const uint64_t size = MIN(live, store_memory_buffer(store, live) + 2 * SCAN_READ_SIZE);
 
-    buffer_reserve(&store->compaction.held,
-                   MIN(live, store_memory_buffer(store, live) + 2 * SCAN_READ_SIZE));
+    if (size > store->compaction.held.capacity)
+        release_bytes(&store->compaction);
+    buffer_reserve(&store->compaction.held, size);
+    store->compaction.held_ms = store->now_ms;
 }
 
 void store_held_add(struct store_compaction *compaction, const struct scan_item *item)
@@ -64,8 +75,16 @@ void store_held_release(struct store_compaction *compaction)
 {
     store_held_clear(compaction);
     store_scan_fini(&compaction->scan);
-    mem_release(compaction->held.data);
-    compaction->held = (struct buffer){0};
     mem_release(TAKE(compaction->items));
     compaction->item_capacity = 0;
+}
+
+/* Fresh pages cost more than the copying, so the buffer waits a while for the next pass. */
+void store_held_tick(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    if (compaction->held.data && compaction->state == COMPACTION_IDLE &&
+        store->now_ms >= compaction->held_ms + KEPT_MS)
+        release_bytes(compaction);
 }

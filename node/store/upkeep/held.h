@@ -12,3 +12,4 @@ void store_held_add(struct store_compaction *compaction, const struct scan_item 
 bool store_held_is_full(const struct store *store);
 void store_held_clear(struct store_compaction *compaction);   /* keeps the memory */
 void store_held_release(struct store_compaction *compaction); /* at the end of the pass */
+void store_held_tick(struct store *store);

@@ -216,6 +216,59 @@ static void test_a_slow_disk_leaves_reads_to_others(void **state)
     }
 }
 
+static void test_gets_stay_here_once_records_come_from_memory_again(void **state)
+{
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+    unsigned asked;
+
+    form(f, 2, 2);
+    node_rig_key(&f->rig, owners, 2, 0, key);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
+    node_rig_run(&f->rig, 500); /* it is on disk only */
+    set_quorum(f, RPC_OPTION_R, 1);
+    f->rig.machines[0].reads_stall = true;
+    (void)node_rig_get(&f->rig, 0, key, &f->options);
+    node_rig_run(&f->rig, 20);
+    f->rig.machines[0].reads_stall = false;
+    node_rig_release(&f->rig);
+    for (unsigned i = 0; i < 100; i++)
+        assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, &f->options)), "");
+    asked = f->rig.frames[MESSAGE_READ];
+    f->rig.machines[0].reads_stall = true; /* so that they are under way together */
+    for (unsigned i = 0; i < 4; i++)
+        (void)node_rig_get(&f->rig, 0, key, &f->options);
+    assert_int_equal(f->rig.frames[MESSAGE_READ], asked);
+}
+
+static void test_a_large_own_copy_outlasts_the_wait_for_another_owner(void **state)
+{
+    static uint8_t values[2][20000];
+    struct fixture *f = *state;
+    char keys[2][NODE_RIG_KEY_SIZE];
+    uint32_t gets[2];
+
+    form(f, 2, 2);
+    for (unsigned i = 0; i < 2; i++) {
+        memset(values[i], 'a' + (int)i, sizeof(values[i]));
+        node_rig_key(&f->rig, owners, 2, i, keys[i]);
+        assert_string_equal(code(f, node_rig_put(&f->rig, 0, keys[i],
+                                                 bytes_of(values[i], sizeof(values[i])), NULL)),
+                            "");
+    }
+    f->rig.cut[1][0] = true;
+    for (unsigned i = 0; i < 2; i++)
+        gets[i] = node_rig_get(&f->rig, 0, keys[i], NULL);
+    f->rig.cut[1][0] = false;
+    node_rig_release(&f->rig);
+    for (unsigned i = 0; i < 2; i++) {
+        const struct buffer *answer = &f->rig.answers[gets[i]].bytes;
+
+        assert_non_null(memmem(answer->data, answer->size, values[i], sizeof(values[i])));
+    }
+    assert_int_equal(f->rig.frames[MESSAGE_READ], 2); /* the hashes were equal */
+}
+
 static void test_writes_of_one_key_change_its_record_one_after_the_other(void **state)
 {
     struct fixture *f = *state;
@@ -402,6 +455,8 @@ int main(void)
         TEST(test_three_gets_of_a_hundred_are_hedged),
         TEST(test_the_read_before_a_write_is_hedged_too),
         TEST(test_a_slow_disk_leaves_reads_to_others),
+        TEST(test_gets_stay_here_once_records_come_from_memory_again),
+        TEST(test_a_large_own_copy_outlasts_the_wait_for_another_owner),
         TEST(test_writes_of_one_key_change_its_record_one_after_the_other),
         TEST(test_writes_of_a_large_record_leave_the_turn_to_others),
         TEST(test_large_answers_to_a_peer_leave_one_after_the_other),
