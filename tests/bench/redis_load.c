@@ -2,9 +2,10 @@
  *
  * Load for a redis on loopback, like `shoal bench --mode update`. Each connection sends DEPTH SETs
  * of random keys and one WAIT 1, reads the replies, and begins again. Prints one line of JSON. With
- * VALUE_SIZE 0 it sends INCR instead of SET. redis-benchmark cannot mix two commands.
+ * VALUE_SIZE 0 it sends INCR instead of SET. redis-benchmark cannot mix two commands. With `get` it
+ * sends only GETs, of keys that all have a value of that size.
  *
- *     redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS */
+ *     redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS [get] */
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
@@ -19,15 +20,16 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-enum { CONNECTIONS_MAX = 256, VALUE_SIZE_MAX = 4096, SILENCE_MS = 30000 };
+enum { CONNECTIONS_MAX = 256, VALUE_SIZE_MAX = 64 << 10, SILENCE_MS = 30000 };
 
 struct client {
     int fd;
-    uint64_t replies_due, sent_us;
+    uint64_t lines_due, sent_us;
 };
 
 static struct {
     uint64_t port, connections, depth, keys, value_size, seconds;
+    bool gets;
     struct client clients[CONNECTIONS_MAX];
     struct prng prng;
     struct buffer commands;
@@ -47,7 +49,12 @@ static void send_commands(struct client *client)
                        prng_below(&load.prng, load.keys));
         buffer_append(commands, head, strlen(head));
     }
-    for (uint64_t i = 0; i < load.depth && load.value_size > 0; i++) {
+    for (uint64_t i = 0; i < load.depth && load.gets; i++) {
+        (void)snprintf(head, sizeof(head), "*2\r\n$3\r\nGET\r\n$16\r\nkey%013" PRIu64 "\r\n",
+                       prng_below(&load.prng, load.keys));
+        buffer_append(commands, head, strlen(head));
+    }
+    for (uint64_t i = 0; i < load.depth && load.value_size > 0 && !load.gets; i++) {
         (void)snprintf(head, sizeof(head),
                        "*3\r\n$3\r\nSET\r\n$16\r\nkey%013" PRIu64 "\r\n$%" PRIu64 "\r\n",
                        prng_below(&load.prng, load.keys), load.value_size);
@@ -55,24 +62,26 @@ static void send_commands(struct client *client)
         buffer_append(commands, value, load.value_size);
         buffer_append(commands, "\r\n", 2);
     }
-    buffer_append(commands, wait, strlen(wait));
-    client->replies_due = load.depth + 1;
+    if (!load.gets)
+        buffer_append(commands, wait, strlen(wait));
+    client->lines_due = load.gets ? 2 * load.depth : load.depth + 1;
     client->sent_us = shoal_now_us();
     if (write(client->fd, commands->data, commands->size) != (ssize_t)commands->size)
         err(EXIT_FAILURE, "write");
 }
 
-/* Each reply is one line, and only errors have a '-'. True: all have come. */
+/* A value takes two lines, other replies one. Only errors and absent keys have a '-'. True: all
+ * have come. */
 static bool read_replies(struct client *client)
 {
-    char replies[4096];
+    static char replies[2 * VALUE_SIZE_MAX];
     const ssize_t got = read(client->fd, replies, sizeof(replies));
 
     if (got <= 0 || memchr(replies, '-', (size_t)got))
         errx(EXIT_FAILURE, "redis failed: %.*s", (int)MAX(got, 0), replies);
-    for (ssize_t i = 0; i < got; i++)
-        client->replies_due -= replies[i] == '\n';
-    return client->replies_due == 0;
+    for (const char *at = replies; (at = memchr(at, '\n', (size_t)(replies + got - at))); at++)
+        client->lines_due--;
+    return client->lines_due == 0;
 }
 
 static void start_client(struct client *client, int epoll)
@@ -123,10 +132,13 @@ int main(int argc, char **argv)
     const uint64_t begun_us = shoal_now_us();
     uint64_t requests;
 
+    load.gets = strcmp(argv[argc - 1], "get") == 0;
+    argc -= load.gets;
     for (unsigned i = 0; argc == 1 + ARRAY_SIZE(numbers) && i < ARRAY_SIZE(numbers); i++)
         *numbers[i] = strtoull(argv[1 + i], NULL, 10);
     if (load.keys == 0 || load.connections > CONNECTIONS_MAX || load.value_size > VALUE_SIZE_MAX)
-        errx(EXIT_FAILURE, "usage: redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS");
+        errx(EXIT_FAILURE,
+             "usage: redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS [get]");
     load.prng.state = begun_us;
     run(begun_us + load.seconds * 1000000);
     requests = load.latencies.count * load.depth;

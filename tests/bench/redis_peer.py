@@ -28,7 +28,8 @@ class Redis:
         cluster.wait_until('redis has two replicas',
                            lambda: self.ask('info', 'replication').count('state=online') == 2)
         value = 'v' * self.value_size
-        fill = ''.join(f'SET key{key:013} {value}\r\n' for key in range(self.keys))
+        fill = ''.join(f'*3\r\n$3\r\nSET\r\n$16\r\nkey{key:013}\r\n${len(value)}\r\n{value}\r\n'
+                       for key in range(self.keys))
         answer = self.ask('--pipe', commands=fill + 'WAIT 2 0\r\n')
         assert 'errors: 0' in answer, answer
 
@@ -39,6 +40,10 @@ class Redis:
     def put(self, connections: int, depth: int, seconds: int) -> dict[str, int]:
         numbers = self.port, connections, depth, self.keys, self.value_size, seconds
         return json.loads(subprocess.check_output([self.generator, *map(str, numbers)]))
+
+    def get(self, connections: int, depth: int, seconds: int) -> dict[str, int]:
+        words = self.port, connections, depth, self.keys, self.value_size, seconds, 'get'
+        return json.loads(subprocess.check_output([self.generator, *map(str, words)]))
 
     def increment(self, connections: int, depth: int, keys: int, seconds: int) -> dict[str, int]:
         numbers = self.port, connections, depth, keys, 0, seconds

@@ -1,0 +1,164 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Measures gets and puts by the size of their values, and gets that miss the page cache.
+
+    tests/bench/run values [--peers] [--before SHOALD] [--rounds N] [100 4096 65536 cold]
+
+A size compares the CPU of three nodes with that of another build (--before) and of redis with two
+replicas (--peers), as speed.py does. All answer the same number of requests in turns. CPU time counts
+from the first round to the last, so that it includes the compaction that puts cause.
+
+"cold" drops the log of one node from the page cache, and gets values of 4 KiB with 32 in flight. It
+compares their rate with fio's direct random reads of 4 KiB from the same files. Its data lies in
+the build directory, because TMPDIR may be in memory."""
+import argparse
+import json
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+from typing import Any, Callable
+
+from redis_peer import Redis
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
+BUILD = pathlib.Path(os.environ['BUILD'])
+# size: keys, depth, and for each row its flags and the requests of a round
+SIZES = {
+    100: (100000, 16, {'get --r 1': 100000}),
+    4096: (20000, 1, {'get --r 1': 10000, 'get --r 2': 10000, 'update': 5000}),
+    65536: (3000, 1, {'get --r 1': 4000, 'get --r 2': 4000, 'update': 1000}),
+}
+COLD_KEYS, COLD_SIZE, COLD_DEPTH, COLD_READS = 200000, 4096, 32, 10000
+Load = tuple[list[int], Callable[[], int]]  # the servers, and a round that returns its requests
+
+
+def compare(name: str, loads: dict[str, Load], rounds: int) -> None:
+    for _, run in loads.values():
+        run()  # opens the connections
+    before = {system: speed.cpu_s(pids) for system, (pids, _) in loads.items()}
+    done = [{system: run() for system, (_, run) in loads.items()} for _ in range(rounds)]
+    cpu = {system: (speed.cpu_s(pids) - before[system]) / sum(each[system] for each in done) * 1e6
+           for system, (pids, _) in loads.items()}
+    print(f'{name:32} CPU us/op {cpu["shoal"]:7.1f}',
+          *(f' {cpu["shoal"] / us:.2f} x {system} ({us:.1f})' for system, us in cpu.items()
+            if system != 'shoal'), flush=True)
+
+
+def shoal_load(system: Any, flags: str, requests: int) -> Load:
+    def run() -> int:
+        system.run(f'{flags} --requests {requests}')
+        return requests
+    return system.pids, run
+
+
+def redis_load(redis: Redis, gets: bool, depth: int) -> Load:
+    send = redis.get if gets else redis.put
+    return ([process.pid for process in redis.processes],
+            lambda: send(3 * speed.CONNECTIONS, depth, 1)['requests'])
+
+
+def start(group: Any, program: str, names: str, flags: list[str]) -> tuple[Any, list[Any]]:
+    setattr(cluster, 'SHOALD', program)
+    nodes = speed.start_nodes(group.add_group(names), cluster)
+    return speed.System([node.pid for node in nodes], os.environ['SHOAL'],
+                        [node.client_port for node in nodes], flags), nodes
+
+
+def measure_size(arguments: argparse.Namespace, programs: dict[str, str], size: int) -> None:
+    keys, depth, rows = SIZES[size]
+    common = f'--keys {keys} --value-size {size} --depth {depth}'
+    redis, systems = Redis(BUILD / 'tests/bench/redis_load', keys, size), {}
+    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as path:
+        group = cluster.Cluster(path)
+        try:
+            for name, program in programs.items():
+                systems[name], _ = start(group, program, 'abc', [])
+                systems[name].run(f'--mode insert --requests {keys} {common}')
+            if arguments.peers:
+                redis.start(pathlib.Path(path), cluster)
+            for row, requests in rows.items():
+                loads = {name: shoal_load(system, f'--mode {row} {common}', requests)
+                         for name, system in systems.items()}
+                if arguments.peers:
+                    loads['redis'] = redis_load(redis, row != 'update', depth)
+                compare(f'{size} B, {row}, depth {depth}', loads, arguments.rounds)
+        finally:
+            redis.end()
+            for system in systems.values():
+                system.end()
+            group.end()
+
+
+def drop_from_cache(files: list[pathlib.Path]) -> None:
+    for path in files:
+        with path.open('rb') as file:
+            os.fdatasync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def fio_rate(files: list[pathlib.Path]) -> float:
+    result = subprocess.check_output(
+        ['fio', '--name=random', '--readonly', '--rw=randread', '--direct=1', '--ioengine=libaio',
+         f'--bs={COLD_SIZE}', f'--iodepth={COLD_DEPTH}', f'--number_ios={COLD_READS}', '--randrepeat=0',
+         '--output-format=json', '--filename=' + ':'.join(map(str, files))])
+    return float(json.loads(result)['jobs'][0]['read']['iops'])
+
+
+def read_bytes(pid: int) -> int:
+    return int(pathlib.Path(f'/proc/{pid}/io').read_text().split('read_bytes:')[1].split()[0])
+
+
+def cold_round(system: Any, node: Any, flags: str) -> tuple[float, float, float]:
+    """Gets a second, their ratio to fio's reads, and KiB that the disk reads for a get."""
+    files = sorted(node.data.glob('store/*.log'))
+    drop_from_cache(files)
+    before = read_bytes(node.pid)
+    rate = system.run(f'--mode get --requests {COLD_READS} {flags}')['rate']
+    read = read_bytes(node.pid) - before
+    return rate, rate / fio_rate(files[:-1]), read / COLD_READS / 1024  # the last is partly unwritten
+
+
+def measure_cold(arguments: argparse.Namespace, programs: dict[str, str]) -> None:
+    flags = f'--keys {COLD_KEYS} --value-size {COLD_SIZE} --depth {COLD_DEPTH}'
+    with tempfile.TemporaryDirectory(prefix='shoal-bench-', dir=BUILD) as path:
+        group, systems = cluster.Cluster(path), {}
+        try:
+            for name, program in programs.items():
+                system, nodes = start(group, program, 'a', ['--connections=1'])
+                systems[name] = system, nodes[0]
+                system.run(f'--mode insert --requests {COLD_KEYS} {flags}')
+            rounds = [{name: cold_round(system, node, flags) for name, (system, node) in systems.items()}
+                      for _ in range(arguments.rounds)]
+        finally:
+            for system, _ in systems.values():
+                system.end()
+            group.end()
+    for name in programs:
+        rate, ratio, kib = map(statistics.median, zip(*(each[name] for each in rounds)))
+        print(f'cold, {name:6} {rate:8,.0f} gets/s  {ratio:.2f} x fio  {kib:.1f} KiB read for each', flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('rows', nargs='*', default=[*map(str, SIZES), 'cold'])
+    parser.add_argument('--peers', action='store_true')
+    parser.add_argument('--before', type=os.path.abspath)
+    parser.add_argument('--rounds', type=int, default=5)
+    arguments = parser.parse_args()
+    if not set(arguments.rows) <= {*map(str, SIZES), 'cold'}:
+        parser.error(f'the rows are {", ".join(map(str, SIZES))} and cold')
+    programs = {'shoal': cluster.SHOALD, **({'before': arguments.before} if arguments.before else {})}
+    for row in arguments.rows:
+        if row == 'cold':
+            measure_cold(arguments, programs)
+        else:
+            measure_size(arguments, programs, int(row))
+
+
+if __name__ == '__main__':
+    from harness import cluster
+    import speed
+    main()
