@@ -79,6 +79,17 @@ bool checker_covers_write(const struct checker *checker, const struct version_ve
            ledger_may_be_gone(&checker->ledger, write->value);
 }
 
+bool checker_overlaps(const struct checker *checker, const struct op *write, const struct op *read)
+{
+    if (write->key != read->key || write->kind == OP_GET || write->state != OP_DONE ||
+        write->end_us >= read->begin_us)
+        return false;
+    if (checker->sites.count == 0)
+        return ledger_still_due(write) && write->owners + read->owners > (int)checker->n_max;
+    return !write->lost_silently &&
+           reach_overlaps(&write->reach, &read->reach, &checker->sites, write->wiped);
+}
+
 /* Which write the read does not know; the slow way. */
 static void find_overlap(struct checker *checker, const struct op *op)
 {
@@ -87,9 +98,7 @@ static void find_overlap(struct checker *checker, const struct op *op)
     for (unsigned i = 0; i < ledger->op_count; i++) {
         const struct op *write = &ledger->ops[i];
 
-        if (write->key != op->key || write->kind == OP_GET || write->state != OP_DONE ||
-            write->end_us >= op->begin_us || !ledger_still_due(write) ||
-            write->owners + op->owners <= (int)checker->n_max ||
+        if (!checker_overlaps(checker, write, op) ||
             checker_covers_write(checker, &op->covers.clock, write))
             continue;
         checker_broken(checker, 8, (int)op->key,
@@ -107,13 +116,35 @@ static void find_overlap(struct checker *checker, const struct op *op)
 static void check_overlap(struct checker *checker, const struct op *op)
 {
     checker->overlaps_checked++;
-    if (!version_vector_descends(&op->covers.clock, &op->due[op->owners].clock))
+    if (checker->sites.count > 0 ||
+        !version_vector_descends(&op->covers.clock, &op->due[op->owners].clock))
         find_overlap(checker, op);
 }
 
 static unsigned count_bits(unsigned bits)
 {
     return (unsigned)__builtin_popcount(bits);
+}
+
+/* Each region's acks, against the disks of that region. */
+static void check_acks_at_sites(struct checker *checker, const struct op *op)
+{
+    const struct value *value = &checker->ledger.values[op->value];
+
+    for (unsigned site = 0; site < checker->sites.count; site++) {
+        const struct reach_counts *at = &op->reach.at[site];
+        const unsigned written = value->written & checker->sites.machines[site];
+
+        if (count_bits(written & checker_ever_owners(checker, op->key)) < at->owners ||
+            count_bits(written) < (unsigned)at->owners + at->fallbacks ||
+            count_bits(written & value->synced) < at->durable) {
+            checker_broken(checker, 7, (int)op->key,
+                           "value %u: the acks of region %s say %u owners, %u fallbacks, %u "
+                           "durable; the disks say mask %x, synced %x",
+                           op->value, checker->sites.names[site], at->owners, at->fallbacks,
+                           at->durable, written, written & value->synced);
+        }
+    }
 }
 
 /* Reported acks: enough of them, and not more than there are copies on disks. */
@@ -126,7 +157,8 @@ static void check_acks(struct checker *checker, const struct op *op)
     bool of_nothing = op->kind == OP_DELETE && (op->blind || op->context.clock.count == 0);
 
     bool enough = all >= op->needed && (unsigned)op->owners >= op->needed_owners &&
-                  (unsigned)op->durable >= op->needed_durable;
+                  (unsigned)op->durable >= op->needed_durable &&
+                  reach_is_enough(&op->reach, &checker->sites);
 
     if (op->owners < 0 || op->fallbacks < 0 || op->durable < 0 || !(enough || of_nothing) ||
         (unsigned)op->owners > count_bits(owners)) {
@@ -141,6 +173,7 @@ static void check_acks(struct checker *checker, const struct op *op)
         ledger_may_be_gone(&checker->ledger, op->value))
         return;
     checker->acks_checked++;
+    check_acks_at_sites(checker, op);
     if (count_bits(value->written & owners) < (unsigned)op->owners ||
         count_bits(value->written) < all || count_bits(value->synced) < (unsigned)op->durable) {
         checker_broken(checker, 7, (int)op->key,
@@ -152,16 +185,29 @@ static void check_acks(struct checker *checker, const struct op *op)
     }
 }
 
+/* The last write that the read must know; NULL: none. */
+static const struct op *last_due(const struct checker *checker, const struct op *read)
+{
+    const struct op *ops = checker->ledger.ops;
+    const unsigned last = read->due[read->owners].last_write;
+
+    if (checker->sites.count == 0)
+        return last > 0 && ledger_still_due(&ops[last - 1]) ? &ops[last - 1] : NULL;
+    for (const struct op *write = read; write > ops;)
+        if (checker_overlaps(checker, --write, read))
+            return write;
+    return NULL;
+}
+
 /* The same for last-write-wins: the read shows nothing that was written before the last
  * acknowledged write began. */
 static void check_last_write(struct checker *checker, const struct op *read)
 {
     const struct ledger *ledger = &checker->ledger;
     const struct value *shown = &ledger->values[read->shown_count > 0 ? read->shown[0] : 0];
-    const unsigned last = read->due[read->owners].last_write;
-    const struct op *write = last > 0 ? &ledger->ops[last - 1] : NULL;
+    const struct op *write = last_due(checker, read);
 
-    if (!write || !ledger_still_due(write) || checker->skewed || read->head)
+    if (!write || checker->skewed || read->head)
         return;
     checker->overlaps_checked++;
     if (shown->mint_count > 0 ? shown->mints[shown->mint_count - 1].at_us >= write->begin_us
@@ -179,7 +225,8 @@ static void check_read(struct checker *checker, struct op *op)
     unsigned counted = (unsigned)MAX(op->owners, 0) + (unsigned)MAX(op->fallbacks, 0);
 
     if (counted < op->needed || op->owners < (int)op->needed_owners ||
-        op->owners > (int)checker->n_max) {
+        (checker->sites.count == 0 && op->owners > (int)checker->n_max) ||
+        !reach_is_enough(&op->reach, &checker->sites)) {
         checker_broken(checker, 7, (int)op->key, "a read of r=%u pr=%u counts %d owners, %d others",
                        op->needed, op->needed_owners, op->owners, op->fallbacks);
         return;
@@ -191,6 +238,8 @@ static void check_read(struct checker *checker, struct op *op)
                        op->owners);
         return;
     }
+    if (op->outsiders && checker->sites.count > 0)
+        return; /* it may have counted them in any region */
     if (op->outsiders && op->owners <= (int)count_bits(op->outsiders))
         return; /* perhaps no member has answered */
     version_vector_join(&op->covers.clock, &checker->ledger.key[op->key].purged);
@@ -210,6 +259,13 @@ static void check_success(struct checker *checker, struct op *op)
     struct op own = *op;
 
     checker->answers_checked++;
+    if (checker->sites.count > 0) {
+        const struct reach_needs needs = reach_needs(&op->reach, op->reach.site);
+
+        op->needed = needs.all;
+        op->needed_owners = needs.owners;
+        op->needed_durable = needs.durable;
+    }
     if (!checker_shown(checker, op))
         return;
     if (op->kind == OP_GET)

@@ -24,6 +24,7 @@
  *  18 a register breaks one of the promises in register_checker.h
  *  19 a counter, a set or a map breaks one of those in types/checker.h
  *  20 a request that waits for a change breaks one of those in waiting/waiters.h
+ *  21 regions break one of those in regions/regions.h
  *
  * "Covers" is decided by dots: contexts are opened with the cluster's key. */
 #pragma once
@@ -50,8 +51,9 @@ struct checker {
     uint16_t doomed;    /* machines that were given up, and that some member may still listen to */
     unsigned copies_lacking; /* of n_max, in the smallest layout so far */
     unsigned n_max;
-    uint64_t epoch_ms; /* the Unix time at which the run began */
-    bool skewed;       /* a wall clock was wrong: timestamps do not tell the order of writes */
+    struct sites sites; /* with regions, these tell the copies instead */
+    uint64_t epoch_ms;  /* the Unix time at which the run began */
+    bool skewed;        /* a wall clock was wrong: timestamps do not tell the order of writes */
     int64_t ahead_ms[LEDGER_NODES];    /* the most by which each wall clock has been ahead */
     bool sole_member;                  /* a node has had no other member whose clock it could ask */
     uint64_t started_us[LEDGER_NODES]; /* at the end: when each machine's process began */
@@ -100,6 +102,10 @@ void checker_purged(struct checker *checker, unsigned key, const struct object *
                     uint64_t wall_ms);
 bool checker_all_over(const struct object *object, uint64_t wall_ms); /* deleted or expired */
 
+/* The versions that the key's owners have on their disks. */
+void checker_on_disks(const struct checker *checker, unsigned key,
+                      struct version_vector *ret_clock);
+
 /* Moving data (checkers/moves.c). Sets of machines are given by bit. */
 void checker_sent(struct checker *checker, struct op *op, unsigned receivers); /* to one of these */
 void checker_set_outsiders(struct checker *checker, unsigned outsiders, unsigned doomed);
@@ -107,8 +113,10 @@ void checker_layout_has(struct checker *checker, unsigned copies);
 /* A former owner erases this object. */
 void checker_dropped(struct checker *checker, unsigned key, const struct object *object,
                      unsigned owners);
-/* Reads begin to ask this new owner. It has been sent the writes since `since_us`. */
-void checker_copied(struct checker *checker, unsigned key, unsigned machine, uint64_t since_us);
+/* Reads begin to ask this new owner. It has been sent the writes since `since_us`. It needs the
+ * writes of other sites only if `from_all`. */
+void checker_copied(struct checker *checker, unsigned key, unsigned machine, uint64_t since_us,
+                    bool from_all);
 
 /* From the clients: the operation's answer is filled in; checks it. */
 void checker_answered(struct checker *checker, unsigned index);

@@ -39,6 +39,7 @@ void cluster_on_step(void *context, const struct driver_part *part)
         return;
     register_checker_stepped(context, part);
     types_checker_stepped(context, part);
+    regions_on_step(context, part);
     checker->horizons[machine] = MAX(checker->horizons[machine], part->node->replica.horizon.epoch);
     checker->ahead_ms[machine] = MAX(checker->ahead_ms[machine], part->machine->skew_ms);
     for (unsigned i = 0; layout && i < layout->member_count && others == 0; i++)

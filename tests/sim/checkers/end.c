@@ -8,6 +8,12 @@ static bool promised(const struct checker *checker, const struct op *op)
     const struct value *value = &checker->ledger.values[op->value];
     int lost = __builtin_popcount(value->lost | op->lost);
 
+    if (checker->sites.count > 0) {
+        return reach_outlives(&op->reach, &checker->sites, op->begin_us, value->lost | op->lost,
+                              false) ||
+               (op->kind == OP_PUT && reach_outlives(&op->reach, &checker->sites, op->begin_us,
+                                                     value->lost_synced | op->lost, true));
+    }
     /* The cluster was forced to keep fewer copies, and then each of them was destroyed. */
     if (checker->copies_lacking > 0 && !(checker->owners[op->key] & ~op->wiped) &&
         lost >= (int)(checker->n_max - checker->copies_lacking))

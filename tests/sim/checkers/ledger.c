@@ -78,6 +78,7 @@ void ledger_fini(struct ledger *ledger)
         mem_free(ledger->ops[i].shown);
         forget_due(ledger->ops[i].due);
         mem_free(ledger->ops[i].due);
+        version_vector_fini(&ledger->ops[i].on_disks);
     }
     for (unsigned i = 1; i < ledger->value_count; i++)
         mem_free(ledger->values[i].mints);
@@ -184,6 +185,7 @@ void ledger_end(struct ledger *ledger, unsigned index)
 
     forget_due(op->due);
     mem_free(TAKE(op->due));
+    version_vector_fini(&op->on_disks);
     if (op->blind)
         end_removal(&ledger->key[op->key].blind, index, ledger_until_us(op));
     if (empties(op))
@@ -453,6 +455,15 @@ static void print_op(const struct ledger *ledger, const struct op *op)
         printf(" %s", op->code);
     if (op->state == OP_DONE)
         printf(" owners %d fallbacks %d durable %d", op->owners, op->fallbacks, op->durable);
+    for (unsigned site = 0; site < SITES_MAX; site++) {
+        const struct reach_counts *at = &op->reach.at[site];
+
+        if (at->owners + at->fallbacks > 0)
+            printf(" site %u%s %u+%u/%u", site, site == op->reach.site ? " here" : "", at->owners,
+                   at->fallbacks, at->most);
+    }
+    if (rpc_quorum_is_wide(op->reach.quorum))
+        printf(" %s", rpc_quorum_word(op->reach.quorum));
     if (op->kind == OP_GET || op->shown_count > 0)
         printf(" shows");
     for (unsigned i = 0; i < op->shown_count; i++)

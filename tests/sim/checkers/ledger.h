@@ -10,6 +10,7 @@
 
 #include "proto/base/prng.h"
 #include "proto/model/object.h"
+#include "tests/sim/regions/reach.h"
 
 enum {
     LEDGER_KEYS = 12,
@@ -63,12 +64,15 @@ struct op {
     struct context context; /* what a write replaces, what a get must cover */
     /* the answer */
     int owners, fallbacks, durable;
+    struct reach reach; /* in a run with regions */
     unsigned shown_count;
     unsigned *shown; /* values, by number; of a get, or a put with return_body */
     bool told;       /* the answer has a context: */
     struct context covers;
-    char code[LEDGER_CODE_SIZE]; /* when it failed */
-    struct due *due;             /* gets, while open: the key's when it began */
+    char code[LEDGER_CODE_SIZE];    /* when it failed */
+    struct due *due;                /* gets, while open: the key's when it began */
+    struct version_vector on_disks; /* with regions, while a get with a context is open: the
+                                       versions that owners had when it began */
     uint16_t outsiders; /* machines that may have served it after the cluster left them behind */
     uint16_t wiped;     /* owners that have lost their store since it began, by bit */
     bool lost_silently; /* perhaps, by a node that still votes */

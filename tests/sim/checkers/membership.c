@@ -25,8 +25,11 @@ unsigned membership_owner(const struct sim_cluster *cluster, const struct layout
                           uint64_t position, unsigned nth)
 {
     struct preflist list;
+    unsigned region = 0;
 
-    layout_preflist(layout, 0, layout_partition(layout, position), &list);
+    while (nth >= layout->regions[region].owner_count)
+        nth -= layout->regions[region++].owner_count;
+    layout_preflist(layout, region, layout_partition(layout, position), &list);
     return machine_of(cluster, layout->members[list.member[nth]].id);
 }
 
@@ -90,6 +93,8 @@ void membership_publish(struct sim_cluster *cluster)
         outdated |= (unsigned)is_misled(membership, i) << i;
         if (index < 0 || epoch->from->members[index].weight == 0)
             continue;
+        if (cluster->regions.closed >> i & 1 || cluster->regions.leaving >> machine->site & 1)
+            continue;
         owning |= 1U << i;
         staying |= (unsigned)!epoch->goals[index].leaving << i;
     }
@@ -104,21 +109,29 @@ void membership_publish(struct sim_cluster *cluster)
 
 static void learn_owners(struct sim_cluster *cluster, const struct epoch *epoch)
 {
-    checker_layout_has(&cluster->checker, MIN(epoch->from->owner_count, epoch->to->owner_count));
+    regions_note_epoch(cluster, epoch);
+    if (cluster->regions.founded == 0)
+        checker_layout_has(&cluster->checker,
+                           MIN(epoch->from->owner_count, epoch->to->owner_count));
     for (unsigned key = 0; key < LEDGER_KEYS; key++)
         cluster->checker.other_owners[key] |=
             (uint16_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
 }
 
+/* When regions are added or removed, the owners that copy need the writes of all regions. */
 static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
 {
+    const bool from_all = epoch_changes_regions(epoch);
+    const unsigned heirs = regions_heirs(cluster, epoch);
+
+    cluster->regions.changes += from_all;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         const unsigned added =
-            owners_of(cluster, epoch->to, key) & ~owners_of(cluster, epoch->from, key);
+            owners_of(cluster, epoch->to, key) & (heirs | ~owners_of(cluster, epoch->from, key));
 
         for (unsigned i = 0; i < cluster->driver.nodes; i++)
             if (added >> i & 1)
-                checker_copied(&cluster->checker, key, i, cluster->membership.entered_us);
+                checker_copied(&cluster->checker, key, i, cluster->membership.entered_us, from_all);
     }
 }
 
@@ -156,6 +169,8 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
         membership->changes += epoch->changes.at[i].kind == CHANGE_REPLACE;
     epoch_free(membership->epoch);
     membership->epoch = epoch_ref(epoch);
+    regions_note_epoch(cluster, epoch);
+    sites_note_epoch(&cluster->checker.sites, epoch->number, cluster->heap.now_us);
 
     membership->listed = 0;
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
@@ -263,6 +278,26 @@ static bool is_unconfirmed(const struct driver_part *part, const struct tree_ite
     return entry && entry->flags & ENTRY_UNCONFIRMED;
 }
 
+/* A former owner hands over within its region, or else to the first region that stays. */
+static unsigned recipients_of(const struct sim_cluster *cluster, const struct driver_part *part)
+{
+    const struct epoch *epoch = part->node->cluster.epoch;
+    const struct sites *sites = &cluster->checker.sites;
+    unsigned site = part->machine->site;
+
+    if (sites->count == 0)
+        return ~0U;
+    if (regions_copies(cluster, epoch->from, site) + regions_copies(cluster, epoch->to, site) ==
+        0) {
+        const char *name =
+            epoch->to->regions[cluster_home_region(&part->node->cluster, epoch)].name;
+
+        for (site = 0; strcmp(sites->names[site], name) != 0;)
+            site++;
+    }
+    return sites->machines[site];
+}
+
 void membership_on_erasing(void *context, const struct driver_part *part,
                            const struct tree_item *items, unsigned count)
 {
@@ -288,7 +323,7 @@ void membership_on_erasing(void *context, const struct driver_part *part,
                    ledger_key_name(key));
         cluster->stored_us = cluster->heap.now_us;
         checker_dropped(&cluster->checker, key, &cluster->checker.decoded,
-                        owners & ~cluster->membership.given_up);
+                        owners & recipients_of(cluster, part) & ~cluster->membership.given_up);
     }
 }
 

@@ -78,7 +78,23 @@ void checker_dropped(struct checker *checker, unsigned key, const struct object 
     }
 }
 
-void checker_copied(struct checker *checker, unsigned key, unsigned machine, uint64_t since_us)
+static bool is_due_at(const struct checker *checker, const struct op *write, unsigned machine,
+                      bool from_all)
+{
+    const struct sites *sites = &checker->sites;
+
+    if (sites->count == 0)
+        return ledger_still_due(write);
+    if (write->lost_silently)
+        return false;
+    if (from_all)
+        return reach_outlives(&write->reach, sites, write->begin_us, write->wiped, false) &&
+               ledger_still_due(write);
+    return reach_is_due_at(&write->reach, sites, sites_find(sites, machine), write->wiped);
+}
+
+void checker_copied(struct checker *checker, unsigned key, unsigned machine, uint64_t since_us,
+                    bool from_all)
 {
     CLEANUP(version_vector_fini) struct version_vector known = {0};
 
@@ -87,7 +103,8 @@ void checker_copied(struct checker *checker, unsigned key, unsigned machine, uin
         const struct op *op = &checker->ledger.ops[i];
 
         if (op->key == key && op->kind != OP_GET && op->state == OP_DONE && op->end_us < since_us &&
-            ledger_still_due(op) && !checker_covers_write(checker, &known, op)) {
+            is_due_at(checker, op, machine, from_all) &&
+            !checker_covers_write(checker, &known, op)) {
             checker_broken(checker, 8, (int)key,
                            "reads switch to node %u, which lacks the write of client %u at %.6f",
                            machine, op->client, (double)op->begin_us / 1e6);

@@ -13,6 +13,9 @@ static inline unsigned checker_ever_owners(const struct checker *checker, unsign
 /* False: the values that the read shows break a promise. */
 bool checker_shown(struct checker *checker, const struct op *op);
 
+/* Whether the read must know this operation: a write of its key, by R + W > N. */
+bool checker_overlaps(const struct checker *checker, const struct op *write, const struct op *read);
+
 /* Whether the clock covers this write, or what replaced it. */
 bool checker_covers_write(const struct checker *checker, const struct version_vector *clock,
                           const struct op *write);

@@ -94,6 +94,16 @@ void checker_on_disk(struct checker *checker, unsigned key, unsigned machine,
         version_vector_add(&checker->on_disk[key][machine], object->versions[i].dot);
 }
 
+void checker_on_disks(const struct checker *checker, unsigned key, struct version_vector *ret_clock)
+{
+    const unsigned owners =
+        checker->owners[key] & ~(unsigned)(checker->outsiders | checker->doomed);
+
+    for (unsigned i = 0; i < LEDGER_NODES; i++)
+        if (owners >> i & 1)
+            version_vector_join(ret_clock, &checker->on_disk[key][i]);
+}
+
 /* For a value that was put once, the ledger also knows the copies in hints. */
 static bool has_copy(const struct checker *checker, unsigned key, struct dot dot)
 {
@@ -120,6 +130,15 @@ static bool is_before_a_horizon(const struct checker *checker, const struct op *
     return false;
 }
 
+/* The answer counts only one region, so the disks must show what the owners elsewhere said. */
+static bool all_owners_lack(const struct checker *checker, const struct op *read, struct dot dot)
+{
+    if (checker->sites.count == 0)
+        return read->owners >= (int)(checker->n_max - checker->copies_lacking);
+    return read->owners >= read->reach.at[read->reach.site].fewest &&
+           !(version_vector_covers(&read->on_disks, dot) && has_copy(checker, read->key, dot));
+}
+
 /* A read may lack a destroyed write. All owners together can tell that, or one by its horizon. */
 bool checker_context_met(const struct checker *checker, const struct op *read)
 {
@@ -132,7 +151,7 @@ bool checker_context_met(const struct checker *checker, const struct op *read)
             value ? ledger->values[value].lost || ledger->ops[ledger->values[value].op].lost
                   : checker->any_lost;
         const bool known =
-            read->owners >= (int)(checker->n_max - checker->copies_lacking) ||
+            all_owners_lack(checker, read, dot) ||
             (is_before_a_horizon(checker, read) && !has_copy(checker, read->key, dot));
 
         if (!version_vector_covers(&read->covers.clock, dot) && !(destroyed && known))

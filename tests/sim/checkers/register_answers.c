@@ -146,7 +146,7 @@ static void check_failure(struct sim_cluster *cluster, unsigned key, const struc
                         op->caller);
     if (answer->error == RPC_STALE && op->attempts > 1)
         register_broken(cluster, key, "a retry of caller %u is told `stale`", op->caller);
-    if (answer->after_ms == 0 && cluster->workload.faultless)
+    if (answer->after_ms == 0 && cluster->workload.faultless && !cluster->workload.regions.has_cuts)
         register_broken(cluster, key, "a request of caller %u fails without a fault: %.*s",
                         op->caller, (int)answer->message.size, (const char *)answer->message.data);
 }

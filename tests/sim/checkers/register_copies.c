@@ -94,6 +94,16 @@ void register_checker_doubted(struct sim_cluster *cluster, unsigned machine)
         cluster->register_checker.keys[key].copies[machine].disk_doubted = true;
 }
 
+/* Every quorum then has a majority of the owners in another region. */
+static bool are_one_of_several_sites(const struct sim_cluster *cluster, unsigned losers,
+                                     unsigned owners)
+{
+    const struct sites *sites = &cluster->checker.sites;
+    const unsigned site = sites->machines[sites_find(sites, (unsigned)__builtin_ctz(losers))];
+
+    return sites->count > 0 && !(losers & ~site) && owners & ~site;
+}
+
 void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped)
 {
     const struct epoch *epoch = cluster->membership.epoch;
@@ -106,7 +116,8 @@ void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool w
         if (!((from | to) >> machine & 1) || !(wiped || held->copies[machine].disk_doubted))
             continue;
         held->losers |= 1U << machine;
-        if (count_of(held->losers) > 1)
+        if (count_of(held->losers) > 1 &&
+            !are_one_of_several_sites(cluster, held->losers, from & to))
             excuse(cluster, key, "a second owner has lost data");
         if (count_of(from) == 1 || count_of(to) == 1)
             excuse(cluster, key, "the only copy is lost");
@@ -186,15 +197,17 @@ static unsigned repliers(const struct sim_cluster *cluster, const struct registe
     return machines;
 }
 
-static bool is_quorum(const struct register_key *held, unsigned proposer, unsigned machines)
+static bool is_quorum(const struct sim_cluster *cluster, const struct register_key *held,
+                      unsigned proposer, unsigned machines)
 {
+    const struct sites *sites = &cluster->checker.sites;
     const struct register_copy *own = &held->copies[proposer];
     unsigned voters = 0;
 
     for (unsigned i = 0; i < DRIVER_NODES; i++)
-        voters += (machines & own->asked) >> i & 1 && held->copies[i].votes;
-    return machines >> proposer & 1 && 2 * voters > count_of(own->asked) &&
-           2 * count_of(machines & own->other) > count_of(own->other);
+        voters |= (unsigned)(machines >> i & 1 && held->copies[i].votes) << i;
+    return machines >> proposer & 1 && sites_have_majority(sites, own->asked, voters) &&
+           sites_have_majority(sites, own->other, machines);
 }
 
 /* Tries the quorums in which this owner has the highest stamp. */
@@ -213,14 +226,14 @@ static void try_quorums(struct sim_cluster *cluster, unsigned key, unsigned prop
         not_newer |= (unsigned)(order <= 0) << i;
         agreeing |= (unsigned)(order == 0 && copy->synced && register_settled(&copy->record)) << i;
     }
-    if (rank < held->shown_rank && is_quorum(held, proposer, machines & not_newer)) {
+    if (rank < held->shown_rank && is_quorum(cluster, held, proposer, machines & not_newer)) {
         register_broken(cluster, key,
                         "node %u could get version %" PRIu64
                         " from the nodes of mask %x, but version %" PRIu64 "%s was shown",
                         proposer, top->view.version, machines & not_newer, held->shown_rank / 2,
                         held->shown_rank % 2 ? " without a value" : "");
     } else if (top->record.step > 0 && register_compare_stamps(&top->record, &held->chosen) != 0 &&
-               is_quorum(held, proposer, machines & agreeing)) {
+               is_quorum(cluster, held, proposer, machines & agreeing)) {
         held->chosen =
             (struct register_record){.ballot = top->record.ballot, .step = top->record.step};
         held->shown_rank = rank;
@@ -249,14 +262,16 @@ void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t 
 {
     struct register_key *held = &cluster->register_checker.keys[key];
     const unsigned owners = cluster->checker.n_max - cluster->checker.copies_lacking;
+    const struct sites *sites = &cluster->checker.sites;
     unsigned synced = 0;
 
     for (unsigned i = 0; i < DRIVER_NODES; i++)
-        synced += held->copies[i].synced_rank >= rank;
-    if (2 * synced <= owners && !held->excused_us) {
+        synced |= (unsigned)(held->copies[i].synced_rank >= rank) << i;
+    if (!(sites->count > 0 ? sites_were_majority(sites, synced) : 2 * count_of(synced) > owners) &&
+        !held->excused_us) {
         register_broken(cluster, key,
                         "version %" PRIu64 " is shown, but only %u nodes have synced it", rank / 2,
-                        synced);
+                        count_of(synced));
     }
     if (rank <= held->shown_rank)
         return;

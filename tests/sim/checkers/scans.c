@@ -69,9 +69,7 @@ static void check_key(struct checker *checker, struct op read, unsigned key, str
          i < ledger->op_count && !checker->failed; i++) {
         const struct op *write = &ledger->ops[i];
 
-        if (write->key == key && write->kind != OP_GET && write->state == OP_DONE &&
-            write->end_us < read.begin_us && ledger_still_due(write) &&
-            write->owners + (int)read.needed > (int)checker->n_max)
+        if (checker_overlaps(checker, write, &read))
             check_write(checker, &read, write, seen->listed);
     }
 }
@@ -121,6 +119,9 @@ void checker_scanned(struct checker *checker, const struct op *scan,
                        scan->client);
         return;
     }
+    read.owners = (int)read.needed;
+    if (checker->sites.count > 0)
+        read.reach.at[read.reach.site].owners = (uint8_t)reach_needs(&read.reach, read.reach.site).all;
     read.head = !request->options.return_body;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         const struct bytes name = ledger_key_bytes(key);

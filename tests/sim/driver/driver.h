@@ -104,6 +104,7 @@ struct machine {
     unsigned index;
     uint64_t id; /* the node's */
     const char *name;
+    unsigned site;                /* see driver_config.regions */
     uint8_t host;                 /* its address is 10.0.0.host; 0: none */
     bool joins;                   /* the setting `join` */
     bool trust_store;             /* --trust-store, for the next start */
@@ -186,7 +187,8 @@ struct driver_config {
     uint32_t register_receipts_max, register_epoch_versions; /* as in struct node_config */
     uint32_t type_items_max, counter_idle_max, counter_shares_max, counter_batch_max; /* too */
     unsigned busy_percent; /* of their time that the loops report as work */
-    uint64_t repair_bytes_per_s;
+    uint64_t repair_bytes_per_s, wan_rate;
+    const char *regions[NETWORK_SITES]; /* the setting `region` at each site; NULL: none */
     bool insecure;
 };
 

@@ -83,6 +83,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .memory_max = machine->memory_max,
         .read_repair_chance = (uint32_t)setting_find("read_repair_chance")->by_default.number,
         .repair_bytes_per_second = driver->config.repair_bytes_per_s,
+        .wan_rate = driver->config.wan_rate / machine->loops,
         .store = {.segment_bytes = driver->config.segment_bytes,
                   .hint_bytes_max = driver->config.hint_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
@@ -92,6 +93,9 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
     (void)snprintf(config->name, sizeof(config->name), "%s", machine->name);
     (void)snprintf(config->zone, sizeof(config->zone), "%s",
                    zones[machine->index % DRIVER_NODES % driver->config.zones]);
+    if (driver->config.regions[machine->site])
+        (void)snprintf(config->region, sizeof(config->region), "%s",
+                       driver->config.regions[machine->site]);
     (void)snprintf(config->client_host_port, sizeof(config->client_host_port), "10.0.0.%u:%u",
                    machine->host, DRIVER_PORT);
     (void)snprintf(config->cluster_name, sizeof(config->cluster_name), "%s", driver_cluster_name);

@@ -16,13 +16,35 @@ struct scenario {
     unsigned nodes;     /* 0: SCENARIO_NODES */
     unsigned copies;    /* 0: three */
     unsigned loops;     /* of each node; 0: drawn from the seed */
+    unsigned regions;   /* over which the nodes are dealt out; 0: none. "regions_registers_" begins
+                           the name of one with a register */
 };
 
 extern const struct scenario scenarios_basic[], scenarios_expiry[], scenarios_library[],
     scenarios_members[], scenarios_operations[], scenarios_purge[], scenarios_registers[],
-    scenarios_repair[], scenarios_types[], scenarios_waiting[];
+    scenarios_regions[], scenarios_repair[], scenarios_types[], scenarios_waiting[];
+
+/* One step of a script, for one of its subjects. */
+struct step {
+    struct sim_cluster *cluster;
+    struct driver *driver;
+    unsigned node;          /* the subject */
+    struct command command; /* the objects and the number */
+    unsigned variant;       /* of the verb */
+};
+
+struct verb {
+    const char *name;
+    bool (*run)(const struct step *step);
+    unsigned variant;
+};
+
+extern const struct verb region_verbs[]; /* a NULL name ends them */
 
 bool script_run(struct sim_cluster *cluster, const char *script);
+bool script_await(const struct step *step, bool (*holds)(const struct step *step));
+/* The subject must accept the command, or else refuse it. */
+bool script_ask(const struct step *step, const struct command *command, bool refuses);
 
 /* A request of client 0 for KEY, with default options. */
 struct workload_order order_of(unsigned node, enum rpc_method method);

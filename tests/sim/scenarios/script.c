@@ -14,21 +14,13 @@
 
 enum { PATIENCE_US = 40 * SECOND_US, INTO_OBJECT = 20 /* from the end of a record */ };
 
-struct step {
-    struct sim_cluster *cluster;
-    struct driver *driver;
-    unsigned node;          /* the subject */
-    struct command command; /* the objects and the number */
-    unsigned variant;       /* of the verb */
-};
-
 static struct machine *subject(const struct step *step)
 {
     return &step->driver->machines[step->node];
 }
 
 /* Looks after each event, so the next step comes in the same instant. */
-static bool await(const struct step *step, bool (*holds)(const struct step *step))
+bool script_await(const struct step *step, bool (*holds)(const struct step *step))
 {
     struct heap *heap = &step->cluster->heap;
     const uint64_t until_us = heap->now_us + PATIENCE_US;
@@ -148,24 +140,30 @@ static bool is_answered(const struct step *step)
 }
 
 /* Gossip may need a while until a command is accepted. */
-static bool ask(const struct step *step)
+bool script_ask(const struct step *step, const struct command *command, bool refuses)
 {
     struct operator_state *state = &step->cluster->admin;
-    struct command command = step->command;
 
-    command.method = step->variant & METHOD;
-    command.lost = step->variant & LOST;
     for (unsigned tries = 0; tries < 40; tries++) {
         state->accepted = state->refused = 0;
-        operator_send(step->cluster, step->node, &command);
-        if (!await(step, is_answered))
+        operator_send(step->cluster, step->node, command);
+        if (!script_await(step, is_answered))
             return false;
-        if (step->variant & REFUSED)
+        if (refuses)
             return state->refused > 0;
         if (state->accepted > 0 || !rest(step->cluster, SECOND_US / 4))
             break;
     }
     return state->accepted > 0;
+}
+
+static bool ask(const struct step *step)
+{
+    struct command command = step->command;
+
+    command.method = step->variant & METHOD;
+    command.lost = step->variant & LOST;
+    return script_ask(step, &command, step->variant & REFUSED);
 }
 
 /* --- clients --------------------------------------------------------------------------------- */
@@ -181,6 +179,8 @@ static bool request(const struct step *step)
     const struct op *op;
 
     options->r = options->w = step->command.number ? (int32_t)step->command.number : 2;
+    if (step->cluster->regions.quorum != 0)
+        options->r = options->w = step->cluster->regions.quorum;
     options->sloppy = step->variant & SLOPPY;
     options->pw = 0;
     options->set |= RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R : RPC_OPTION_W | RPC_OPTION_PW);
@@ -204,7 +204,7 @@ static bool set_load(const struct step *step)
     if (step->variant == REFUSED) {
         workload_stop(workload);
         registers_stop(step->cluster);
-        return await(step, is_idle);
+        return script_await(step, is_idle);
     }
     workload->faultless = step->variant != MAY_FAIL;
     workload->style.pause_us_max = step->command.number * 1000;
@@ -297,7 +297,7 @@ static bool is_gone(const struct step *step)
 
 static bool await_gone(const struct step *step)
 {
-    return await(step, is_gone);
+    return script_await(step, is_gone);
 }
 
 /* --- waiting --------------------------------------------------------------------------------- */
@@ -317,7 +317,7 @@ static bool is_in_stage(const struct step *step)
 
 static bool await_stage(const struct step *step)
 {
-    return await(step, is_in_stage);
+    return script_await(step, is_in_stage);
 }
 
 static bool is_not_ready(const struct step *step)
@@ -342,7 +342,7 @@ static bool wants_change(const struct step *step)
 
 static bool await_wish(const struct step *step)
 {
-    return await(step, wants_change);
+    return script_await(step, wants_change);
 }
 
 static bool is_removed(const struct step *step)
@@ -352,7 +352,7 @@ static bool is_removed(const struct step *step)
 
 static bool await_removal(const struct step *step)
 {
-    return await(step, is_removed);
+    return script_await(step, is_removed);
 }
 
 static bool is_complete(const struct step *step)
@@ -369,7 +369,7 @@ static bool is_complete(const struct step *step)
 
 static bool await_members(const struct step *step)
 {
-    return await(step, is_complete);
+    return script_await(step, is_complete);
 }
 
 static bool await_purge(const struct step *step)
@@ -416,11 +416,7 @@ static bool crash_at_each_step(const struct step *step)
 
 /* --- the language ---------------------------------------------------------------------------- */
 
-static const struct verb {
-    const char *name;
-    bool (*run)(const struct step *step);
-    unsigned variant;
-} verbs[] = {
+static const struct verb verbs[] = {
     {"start", treat, START}, /* with an object: under that machine's name and address */
     {"join", treat, JOIN},
     {"kill", treat, KILL},
@@ -515,9 +511,11 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
     const struct bytes name = bytes_of(text, strcspn(text, " ;"));
     const struct verb *verb = verbs;
 
-    while (!bytes_equal(name, bytes_of_string(verb->name)))
-        if (++verb == verbs + ARRAY_SIZE(verbs))
+    while (!bytes_equal(name, bytes_of_string(verb->name))) {
+        verb = verb + 1 == verbs + ARRAY_SIZE(verbs) ? region_verbs : verb + 1;
+        if (!verb->name)
             return false;
+    }
     text += name.size;
     step.variant = verb->variant;
     step.command.count = read_machines(&text, cast, step.command.machines);
@@ -542,6 +540,8 @@ bool script_run(struct sim_cluster *cluster, const char *script)
         cast[owners >> i & 1 ? owner++ : other++] = i;
     for (unsigned i = 0; i < owner && cluster->options.registers; i++)
         cast[i] = register_owner(cluster, 0, i);
+    if (cluster->regions.founded > 0)
+        regions_cast(cluster, cast);
     for (const char *text = script; *text && !cluster->checker.failed;
          text = strchr(text, ';') + 1) {
         const int size = (int)strcspn(text, ";");

@@ -237,6 +237,16 @@ static void check_shown(struct sim_cluster *cluster, unsigned key, const struct 
     }
 }
 
+static bool overlaps(const struct sim_cluster *cluster, const struct types_op *write,
+                     const struct types_op *read)
+{
+    const struct sites *sites = &cluster->checker.sites;
+
+    if (sites->count == 0)
+        return write->owners + read->owners > cluster->n_max;
+    return reach_overlaps(&write->reach, &read->reach, sites, 0);
+}
+
 static void check_overlap(struct sim_cluster *cluster, unsigned key, const struct types_op *read,
                           const struct sight *sight)
 {
@@ -247,8 +257,8 @@ static void check_overlap(struct sim_cluster *cluster, unsigned key, const struc
 
         if (!adds_have(&sight->adds, add) && !adds_have(&held->replaced, add) &&
             write->state == OP_DONE && write->end_us < read->begin_us && held->adds[add].applied &&
-            write->owners + read->owners > cluster->n_max &&
-            !types_may_be_gone(cluster, key, add) && !types_losers(cluster, write))
+            overlaps(cluster, write, read) && !types_may_be_gone(cluster, key, add) &&
+            !types_losers(cluster, write))
             types_broken(cluster, key, "a read of %u owners lacks add %u, which %u owners took",
                          read->owners, add, write->owners);
     }

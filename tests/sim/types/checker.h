@@ -106,6 +106,7 @@ struct types_op {
     enum rpc_error error;
     unsigned node, attempts;
     unsigned owners, fallbacks; /* that the answer counts */
+    struct reach reach;         /* in a run with regions */
     uint64_t begin_us, end_us;
     unsigned unsynced; /* machines that may have lost it with their power, by bit */
 };

@@ -241,6 +241,13 @@ static void doubt_all(struct sim_cluster *cluster, struct types_client *client)
         doubt(cluster, client, (unsigned)__builtin_ctz(left));
 }
 
+/* A remove may have to search other regions for all that its context saw. */
+static bool must_serve(const struct sim_cluster *cluster, const struct types_client *client, const struct types_op *op)
+{
+    return workload_must_serve(&cluster->workload, &op->options, op->method) &&
+           !(cluster->regions.has_cuts && client->context.size > 0 && op->error == RPC_STALE);
+}
+
 static void on_error(struct sim_cluster *cluster, struct types_client *client, unsigned nth,
                      const struct rpc_response *response, const msgpack_object *details)
 {
@@ -251,7 +258,8 @@ static void on_error(struct sim_cluster *cluster, struct types_client *client, u
                              ? error == RPC_BAD_REQUEST || error == RPC_TOO_MANY_SIBLINGS
                              : error == RPC_WRONG_TYPE || error == RPC_TOO_LARGE;
 
-    if ((!is_rule && (cluster->workload.faultless || error == RPC_BAD_REQUEST)) ||
+    if ((!is_rule && (must_serve(cluster, client, op) ||
+                      error == RPC_BAD_REQUEST)) ||
         (op->method != RPC_GET && !may_apply))
         types_broken(cluster, client->key, "node %u fails a request without a fault: %.*s",
                      client->node, (int)response->message.size, response->message.data);
@@ -312,6 +320,13 @@ static void on_answer(struct sim_cluster *cluster, struct types_client *client,
     counts = unpack_find(&result.root, op->method == RPC_GET ? "answers" : "acks");
     op->owners = number_in(counts, "owners");
     op->fallbacks = number_in(counts, "fallbacks");
+    op->reach = reach_asked(&op->options, op->method == RPC_GET);
+    reach_answered(&op->reach, &cluster->checker.sites, client->node,
+                   cluster->checker.outsiders ? 0 : op->begin_us,
+                   (struct reach_counts){.owners = (uint8_t)op->owners,
+                                         .fallbacks = (uint8_t)op->fallbacks,
+                                         .durable = (uint8_t)number_in(counts, "durable")},
+                   &result.root);
     if (op->method == RPC_GET)
         keep_context(cluster, client->key, &result.root);
     finish(cluster, client, nth, OP_DONE, &result.root);

@@ -219,6 +219,7 @@ void types_draw(struct sim_cluster *cluster, struct types_order *ret_order)
     options->timeout_ms = MIN(timeout_ms, cluster->workload.style.timeout_ms_max);
     if (chance(cluster, style->odd_per_million))
         draw_quorums(cluster, &ret_order->op);
+    region_clients_widen(&cluster->workload, options, ret_order->op.method);
     if (ret_order->op.method == RPC_GET) {
         if (chance(cluster, 700000))
             return;

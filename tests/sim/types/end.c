@@ -115,6 +115,11 @@ static void find_remains(struct sim_cluster *cluster, unsigned key, const struct
 
 static bool is_promised(const struct sim_cluster *cluster, const struct types_op *op)
 {
+    const struct sites *sites = &cluster->checker.sites;
+
+    if (sites->count > 0)
+        return op->state == OP_DONE &&
+               reach_outlives(&op->reach, sites, op->begin_us, types_losers(cluster, op), false);
     return op->state == OP_DONE &&
            (unsigned)__builtin_popcount(types_losers(cluster, op)) <
                MIN(op->owners + op->fallbacks, cluster->n_max - cluster->checker.copies_lacking);
@@ -205,7 +210,7 @@ static bool is_unfolded(struct sim_cluster *cluster, unsigned key, uint64_t epoc
 static bool shrink(struct sim_cluster *cluster, unsigned key)
 {
     const uint64_t epoch = cluster->membership.epoch->number;
-    const uint64_t until_us = cluster->heap.now_us + PATIENCE_US;
+    const uint64_t until_us = cluster->heap.now_us + PATIENCE_US + 3 * regions_far_us(cluster);
     const struct types_key *held = &cluster->types_checker.keys[key];
 
     while (is_unfolded(cluster, key, epoch) && !held->excused &&

@@ -21,6 +21,7 @@ static bool on_frame(void *context, unsigned from, unsigned to, network_stream s
     if (from >= DRIVER_NODES)
         return true;
     checker_frame(&cluster->checker, content, from != to);
+    regions_on_frame(cluster, from, to, content);
     if (from != to && waiters_lose(&cluster->waiters, content))
         return false;
     return from == to || !registers_delay(cluster, from, to, stream, content);
@@ -50,6 +51,7 @@ static void on_stored(void *context, unsigned machine, const struct store_record
         return;
     }
     checker_stored(&cluster->checker, machine, record);
+    regions_on_stored(cluster, machine, record);
     if (!cluster->options.log)
         return;
     printf("%11.6f node %u %s %.*s/%.*s", (double)cluster->heap.now_us / 1e6, machine,
@@ -222,7 +224,8 @@ static uint32_t draw_faults(struct sim_cluster *cluster)
         enabled = FAULT_MEMBERS; /* then no request may fail */
     if (cluster->options.faults != 0)
         enabled = cluster->options.faults;
-    if (cluster->n_max == 1) /* a lost store would be the only one */
+    if (cluster->n_max == 1 &&
+        cluster->regions.founded <= 1) /* a lost store would be the only one */
         enabled &= ~(uint32_t)(FAULT_WIPE | FAULT_BAD_DISK | FAULT_DAMAGE | FAULT_RESTORE);
     if (cluster->driver.config.insecure)
         enabled &= ~(uint32_t)FAULT_ROTATE;
@@ -260,6 +263,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
                  prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     draw_driver(cluster, &config);
+    regions_draw(cluster, &config);
     cluster->partitions = config.partitions;
     cluster->n_max = config.n_max;
     driver_init(&cluster->driver, &cluster->heap, &cluster->network, &config,
@@ -274,15 +278,18 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     }
     cluster->checker.n_max = config.n_max;
     cluster->checker.epoch_ms = driver_wall_ms(&cluster->driver);
+    regions_init(cluster);
     draw_style(cluster, &style);
     if (options->scripted)
         style.library_clients = 1;
     draw_purging(cluster, &style);
+    regions_draw_clients(cluster, &style);
     workload_init(&cluster->workload, &cluster->driver, &cluster->checker, &style,
                   prng_next(&cluster->prng));
     enabled = draw_faults(cluster);
     faults_init(&cluster->faults, &cluster->driver, enabled, CLUSTER_FAULT_KIND,
                 prng_next(&cluster->prng));
+    regions_draw_weather(cluster);
     registers_init(cluster);
     types_init(cluster);
     waiters_init(cluster);
@@ -302,6 +309,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     workload_fini(&cluster->workload);
     checker_fini(&cluster->checker);
     register_checker_fini(&cluster->register_checker);
+    regions_fini(&cluster->regions);
     types_fini(&cluster->types);
     waiters_fini(&cluster->waiters);
     types_checker_fini(&cluster->types_checker);
@@ -347,6 +355,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         types_event(cluster, event);
     } else if (event->kind >= CLUSTER_WAITERS_KIND) {
         waiters_event(cluster, event);
+    } else if (event->kind >= CLUSTER_REGIONS_KIND) {
+        regions_event(cluster, event);
     } else {
         faults_event(&cluster->faults, event);
     }
@@ -415,7 +425,7 @@ bool cluster_form(struct sim_cluster *cluster)
     uint64_t until_us;
 
     if (!cluster->options.scripted && prng_chance(&cluster->prng, 200000) &&
-        cluster->faults.enabled != FAULT_MEMBERS && !interrupt_formation(cluster))
+        cluster->faults.enabled & ~FAULT_MEMBERS && !interrupt_formation(cluster))
         return false;
     until_us = cluster->heap.now_us + FORM_S * (uint64_t)SECOND_US;
     while (cluster_serving(cluster) < cluster->driver.nodes) {

@@ -7,6 +7,7 @@
 
 #include "node/store/log/log.h"
 #include "tests/sim/checkers/membership.h"
+#include "tests/sim/regions/regions.h"
 #include "tests/sim/types/clients.h"
 #include "tests/sim/waiting/waiters.h"
 #include "tests/sim/world/faults.h"
@@ -17,7 +18,8 @@
 enum {
     CLUSTER_FAULT_KIND = WORKLOAD_KIND_END,
     CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2,
-    CLUSTER_WAITERS_KIND,
+    CLUSTER_REGIONS_KIND,
+    CLUSTER_WAITERS_KIND = CLUSTER_REGIONS_KIND + REGIONS_EVENTS,
     CLUSTER_TYPES_KIND = CLUSTER_WAITERS_KIND + WAITERS_EVENTS,
     CLUSTER_REGISTERS_KIND = CLUSTER_TYPES_KIND + TYPES_EVENTS
 };
@@ -32,6 +34,7 @@ struct cluster_options {
     unsigned loops;   /* of each node; 0: whatever the seed says */
     unsigned nodes;   /* 0: whatever the seed says */
     unsigned n_max;   /* copies; 0: whatever the seed says */
+    unsigned regions; /* not 0: the run has regions, and a scenario begins with so many */
     bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
     bool registers;   /* the run has registers; otherwise the seed decides */
     bool types;       /* the same for counters, sets and maps */
@@ -52,6 +55,7 @@ struct sim_cluster {
     struct types_clients types;
     struct types_checker types_checker;
     struct waiters waiters;
+    struct regions regions;
     struct faults faults;
     struct membership membership;
     struct operator_state admin;

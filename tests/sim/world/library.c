@@ -76,8 +76,13 @@ static network_stream connect_to(struct library *library, const char *text)
     struct address address;
     char *colon;
 
-    if (!driver_is_member(library->driver, library->seed_node)) /* the name follows the members */
-        library->seed_node = (unsigned)__builtin_ctz(library->driver->members);
+    /* The name follows the members at site 0. */
+    for (unsigned i = 0;
+         i < library->driver->nodes && !driver_is_member(library->driver, library->seed_node);
+         i++) {
+        if (library->driver->machines[i].site == 0)
+            library->seed_node = i;
+    }
     if (strcmp(text, seed_name) == 0)
         return driver_connect(library->driver, library->endpoint, library->seed_node, 0);
     assert(strncmp(text, prefix, strlen(prefix)) == 0);

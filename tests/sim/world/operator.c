@@ -39,8 +39,12 @@ void operator_send(struct sim_cluster *cluster, unsigned node, const struct comm
 
     if (command->lost)
         request.options.set =
-            RPC_OPTION_FORCE | (command->method == RPC_REMOVE ? RPC_OPTION_LOST : 0);
-    pack_command(&cluster->driver, command, &parameter);
+            (command->unforced ? 0 : RPC_OPTION_FORCE) |
+            (command->method == RPC_REMOVE || command->method == RPC_REGION ? RPC_OPTION_LOST : 0);
+    if (command->method == RPC_REGION)
+        regions_pack_command(cluster, command, &parameter);
+    else
+        pack_command(&cluster->driver, command, &parameter);
     request.value = buffer_bytes(&parameter);
     rpc_request_encode(&request, &message);
     network_write(&cluster->network,
@@ -81,7 +85,7 @@ bool operator_waits(const struct sim_cluster *cluster)
                cluster->admin.sent_us + 2 * (uint64_t)cluster->network.stream_timeout_us;
 }
 
-static void send_to_any(struct sim_cluster *cluster, const struct command *command)
+void operator_send_to_any(struct sim_cluster *cluster, const struct command *command)
 {
     const unsigned node = driver_pick(&cluster->prng, cluster->driver.members);
 
@@ -129,8 +133,9 @@ static bool follow_up(struct sim_cluster *cluster)
     command.lost = doomed != 0;
     if (doomed == 1U << loss->machines[0] && loss->count == 2 && waiting >> loss->machines[1] & 1)
         command = *loss;
+    regions_adapt_command(cluster, &command);
     if (doomed || command.count > 1 || !cluster->driver.machines[command.machines[0]].joins)
-        send_to_any(cluster, &command);
+        operator_send_to_any(cluster, &command);
     return true;
 }
 
@@ -181,17 +186,18 @@ void operator_tidy(struct sim_cluster *cluster)
 
 /* --- random commands ------------------------------------------------------------------------- */
 
-static bool may_add(const struct sim_cluster *cluster)
+bool operator_may_add(const struct sim_cluster *cluster)
 {
     return cluster->driver.nodes < cluster->driver.config.nodes_max &&
            !faults_rotating(&cluster->faults);
 }
 
-static unsigned start_new(struct sim_cluster *cluster, bool joins)
+unsigned operator_start_new(struct sim_cluster *cluster, unsigned site, bool joins)
 {
     const unsigned node = driver_add(&cluster->driver);
 
-    cluster->driver.machines[node].joins = joins;
+    regions_place(cluster, node, site);
+    cluster->driver.machines[node].joins = joins && site == 0; /* other sites may be removed */
     driver_start(&cluster->driver, node);
     return node;
 }
@@ -203,7 +209,7 @@ static void lose_member(struct sim_cluster *cluster)
     const uint64_t fate = prng_below(&cluster->prng, 4);
     struct command *loss = &cluster->admin.loss;
 
-    if (cluster->faults.informed == 1U << node)
+    if (cluster->faults.informed == 1U << node || !regions_may_lose(cluster, node))
         return;
     if (cluster->options.log)
         printf("%11.6f node %u is given up\n", (double)cluster->heap.now_us / 1e6, node);
@@ -217,8 +223,9 @@ static void lose_member(struct sim_cluster *cluster)
         network_block(&cluster->network, node, i, i != node);
     }
     *loss = (struct command){.method = RPC_REPLACE, .count = 1, .machines = {node}, .lost = true};
-    if (may_add(cluster) && prng_chance(&cluster->prng, 500000))
-        loss->machines[loss->count++] = start_new(cluster, false);
+    if (operator_may_add(cluster) && prng_chance(&cluster->prng, 500000))
+        loss->machines[loss->count++] =
+            operator_start_new(cluster, cluster->driver.machines[node].site, false);
 }
 
 /* A loss that meets a drain could then leave no owner, or a single copy amid disk faults. */
@@ -261,9 +268,10 @@ static void draw_command(struct sim_cluster *cluster)
     if (cluster->membership.epoch->stage != EPOCH_STABLE && prng_chance(prng, 300000))
         command = command_for(RPC_CANCEL, 0);
     if (command.method != RPC_ADD)
-        send_to_any(cluster, &command);
-    for (unsigned i = 0; command.method == RPC_ADD && i < command.count && may_add(cluster); i++)
-        (void)start_new(cluster, prng_chance(prng, 300000));
+        operator_send_to_any(cluster, &command);
+    for (unsigned i = 0;
+         command.method == RPC_ADD && i < command.count && operator_may_add(cluster); i++)
+        (void)operator_start_new(cluster, regions_draw_site(cluster), prng_chance(prng, 300000));
 }
 
 static void plan(struct sim_cluster *cluster, uint64_t pause_us_max)
@@ -309,7 +317,7 @@ void operator_event(struct sim_cluster *cluster)
         cluster->admin.left--;
         if (may_lose(cluster) && prng_chance(prng, 300000))
             lose_member(cluster);
-        else if (cluster->faults.enabled & FAULT_MEMBERS)
+        else if (cluster->faults.enabled & FAULT_MEMBERS && !regions_draw_command(cluster))
             draw_command(cluster);
     }
     cluster->faults.keys_fixed = newcomers(cluster) != 0;

@@ -14,8 +14,10 @@ struct sim_cluster;
 struct command {
     enum rpc_method method;
     unsigned count, machines[DRIVER_NODES];
-    unsigned number; /* the weight, or the zone */
+    unsigned number; /* the weight, the zone, or a region's copies */
+    unsigned site;   /* of a region. With machines it is added, and without copies removed */
     bool lost;       /* with `lost` and `force` */
+    bool unforced;   /* but without `force` */
 };
 
 struct operator_state {
@@ -27,6 +29,9 @@ struct operator_state {
 };
 
 void operator_send(struct sim_cluster *cluster, unsigned node, const struct command *command);
+void operator_send_to_any(struct sim_cluster *cluster, const struct command *command);
+bool operator_may_add(const struct sim_cluster *cluster);
+unsigned operator_start_new(struct sim_cluster *cluster, unsigned site, bool joins); /* a machine */
 
 void operator_start(struct sim_cluster *cluster); /* random commands, as the faults allow */
 void operator_stop(struct sim_cluster *cluster);

@@ -177,6 +177,7 @@ void registers_draw(struct sim_cluster *cluster, unsigned client, unsigned key,
     ret_order->node = registers_draw_node(cluster, key);
     timeout_ms = one_of(prng, 200, 500, 2000);
     ret_order->timeout_ms = MIN(timeout_ms, cluster->workload.style.timeout_ms_max);
+    ret_order->timeout_ms = MAX(ret_order->timeout_ms, cluster->workload.regions.timeout_ms_min);
     if (ret_order->op.method != RPC_REGISTER_GET)
         draw_write(cluster, ret_order);
 }

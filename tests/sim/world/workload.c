@@ -35,6 +35,8 @@ void workload_init(struct workload *workload, struct driver *driver, struct chec
     }
     if (style->library_clients > 0) {
         workload->library_seed = (unsigned)prng_below(&workload->prng, workload->driver->nodes);
+        while (driver->machines[workload->library_seed].site != 0)
+            workload->library_seed--;
         workload->library = library_new(driver, WORKLOAD_LIBRARY_ENDPOINT, workload->library_seed,
                                         WORKLOAD_LIBRARY, prng_next(&workload->prng));
     }
@@ -262,6 +264,8 @@ unsigned workload_issue(struct workload *workload, const struct workload_order *
             context_token_decode(&workload->checker->keys, request->bucket, request->key,
                                  request->options.context, &op.context) == 0;
         assert(op.has_context);
+        if (op.kind == OP_GET && workload->checker->sites.count > 0)
+            checker_on_disks(workload->checker, op.key, &op.on_disks);
     }
     client->busy = true;
     client->retries = order->retries;
@@ -356,8 +360,9 @@ static void on_failure(struct workload *workload, struct workload_client *client
     struct op *op = op_of(workload, client);
 
     (void)snprintf(op->code, sizeof(op->code), "%s", reply->code);
-    if (workload->faultless && strcmp(op->code, "too_many_siblings") != 0 &&
-        strcmp(op->code, "bad_request") != 0) {
+    region_clients_failed(workload, client);
+    if (workload_must_serve(workload, &client->request.options, client->request.method) &&
+        strcmp(op->code, "too_many_siblings") != 0 && strcmp(op->code, "bad_request") != 0) {
         checker_broken(workload->checker, 14, (int)op->key,
                        "a request of client %u fails without a fault: %s: %s", client->index,
                        op->code, reply->message);
@@ -371,7 +376,7 @@ static void on_failure(struct workload *workload, struct workload_client *client
 }
 
 static void take_reply(struct workload *workload, struct workload_client *client,
-                       const struct shoal_reply *reply)
+                       const struct shoal_reply *reply, struct bytes result)
 {
     struct op *op = op_of(workload, client);
 
@@ -381,6 +386,7 @@ static void take_reply(struct workload *workload, struct workload_client *client
         return;
     }
     if (op->scans) {
+        region_clients_answered(workload, client, (struct bytes){0});
         checker_scanned(workload->checker, op, &client->request, reply);
         finish(workload, client, OP_DONE);
         return;
@@ -389,6 +395,7 @@ static void take_reply(struct workload *workload, struct workload_client *client
     op->fallbacks = reply->counts.fallbacks;
     op->durable = MAX(reply->counts.durable, 0);
     op->code[0] = '\0';
+    region_clients_answered(workload, client, result);
     keep_values(workload, client, reply);
     keep_context(workload, client, reply);
     finish(workload, client, OP_DONE);
@@ -407,7 +414,8 @@ static void take_replies(struct workload *workload)
         } else {
             if (reply.attempts > 1 && !reply.failed)
                 op_of(workload, client)->attempts++;
-            take_reply(workload, client, &reply);
+            op_of(workload, client)->node = workload->library_node;
+            take_reply(workload, client, &reply, (struct bytes){0});
         }
         shoal_reply_fini(&reply);
     }
@@ -437,7 +445,7 @@ static void on_answer(struct workload *workload, struct workload_client *client,
     }
     reply_init(&reply, (enum shoal_method)client->request.method);
     (void)reply_fill(&reply, &response, op_of(workload, client)->head, "");
-    take_reply(workload, client, &reply);
+    take_reply(workload, client, &reply, response.result);
     shoal_reply_fini(&reply);
 }
 
@@ -459,6 +467,7 @@ void workload_network(struct workload *workload, const struct network_event *eve
     struct workload_client *client = &workload->clients[event->at - DRIVER_ENDPOINTS];
 
     if (client->shares) {
+        workload->library_node = event->from;
         library_network(workload->library, event);
         take_replies(workload);
         return;
@@ -521,7 +530,8 @@ void workload_event(struct workload *workload, const struct heap_event *event)
         if (client->busy)
             on_late(workload, client);
     } else if (client->busy) {
-        transmit(workload, client, driver_pick(&workload->prng, workload->targets));
+        transmit(workload, client,
+                 driver_pick(&workload->prng, workload_targets(workload, client)));
     } else if (workload->drawing) {
         workload_draw(workload, client, &order);
         (void)workload_issue(workload, &order);

@@ -8,6 +8,7 @@
 #include "proto/wire/rpc.h"
 #include "tests/sim/checkers/checker.h"
 #include "tests/sim/driver/driver.h"
+#include "tests/sim/regions/clients.h"
 #include "tests/sim/world/library.h"
 
 enum {
@@ -41,7 +42,7 @@ struct workload_style {
 };
 
 struct workload_client {
-    unsigned index, endpoint, node;
+    unsigned index, endpoint, node, site;
     unsigned loop;         /* whose port it uses, from 1 on; 0: any */
     network_stream stream; /* 0: none */
     struct buffer input;
@@ -66,9 +67,11 @@ struct workload {
     struct checker *checker;
     struct prng prng;
     struct workload_style style;
+    struct region_clients regions;
     struct workload_client clients[WORKLOAD_CLIENTS];
     struct library *library;        /* NULL: none */
     unsigned library_seed;          /* the node it was told of */
+    unsigned library_node;          /* the node it has last heard from */
     unsigned targets;               /* the machines that plain clients ask, by bit */
     bool faultless;                 /* no request may fail for want of nodes */
     bool slow;                      /* clients pause longer than their style says */

@@ -151,8 +151,8 @@ void workload_draw(struct workload *workload, struct workload_client *client,
     *ret_order = (struct workload_order){.client = client->index, .node = client->node};
     rpc_options_default(options);
     if (prng_chance(prng, workload->style.stray_per_million) ||
-        !(workload->targets >> client->node & 1))
-        ret_order->node = driver_pick(prng, workload->targets);
+        !(workload_targets(workload, client) >> client->node & 1))
+        ret_order->node = driver_pick(prng, workload_targets(workload, client));
     ret_order->key = (unsigned)prng_below(prng, LEDGER_KEYS);
     if (workload->style.keys < LEDGER_KEYS) { /* few keys, of all classes */
         ret_order->key =
@@ -182,4 +182,5 @@ void workload_draw(struct workload *workload, struct workload_client *client,
     options->timeout_ms = timeouts_ms[prng_below(prng, ARRAY_SIZE(timeouts_ms))];
     options->timeout_ms = MIN(options->timeout_ms, workload->style.timeout_ms_max);
     options->set |= RPC_OPTION_TIMEOUT_MS;
+    region_clients_draw(workload, client, ret_order);
 }

@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Watches what crosses between sites, and what the loops say about other regions. */
+#include "node/machine.h"
+#include "tests/sim/world/cluster.h"
+
+enum {
+    PROMISE = 21,
+    SECOND_US = 1000000,
+    BURST_S = 2,         /* of wan_rate, that a node may fetch at once */
+    ROUNDING_MS = 2,     /* of the lag */
+    CALL_MS_MAX = 15000, /* a link that is silent for so long must have been given up */
+    REQUESTS_MAX = 200,   /* of a loop; hasty clients have fewer */
+};
+
+static unsigned site_of(const struct sim_cluster *cluster, unsigned machine)
+{
+    return cluster->driver.machines[machine].site;
+}
+
+static bool owns_in_both(const struct sim_cluster *cluster, const struct epoch *epoch,
+                         unsigned site)
+{
+    return regions_copies(cluster, epoch->from, site) > 0 &&
+           regions_copies(cluster, epoch->to, site) > 0;
+}
+
+/* A site without owners hands its hints and records over to another. */
+static bool may_hand_over(const struct sim_cluster *cluster, unsigned machine)
+{
+    return sites_fewest(&cluster->checker.sites, site_of(cluster, machine), 0) == 0;
+}
+
+/* --- frames --------------------------------------------------------------------------------- */
+
+static void count_fetched(struct sim_cluster *cluster, unsigned machine, size_t size)
+{
+    struct regions *regions = &cluster->regions;
+    const uint64_t rate = cluster->driver.config.wan_rate, now_us = cluster->heap.now_us;
+    const uint64_t paid = (now_us - regions->fetched[machine].at_us) * rate / SECOND_US;
+    uint64_t *bytes = &regions->fetched[machine].bytes;
+
+    if (cluster->driver.machines[machine].started_us > regions->fetched[machine].at_us)
+        *bytes = 0;
+    *bytes = *bytes - MIN(*bytes, paid) + size;
+    regions->fetched[machine].at_us = now_us;
+    regions->answer_bytes = MAX(regions->answer_bytes, (uint64_t)size);
+    if (rate > 0 &&
+        *bytes > BURST_S * rate + cluster->driver.machines[machine].loops * regions->answer_bytes)
+        checker_broken(&cluster->checker, PROMISE, -1,
+                       "node %u has fetched %llu bytes more than wan_rate allows", machine,
+                       (unsigned long long)*bytes);
+}
+
+static void count_relay(struct sim_cluster *cluster, unsigned to, const struct message *message)
+{
+    struct rpc_request request;
+    struct rpc_refusal refusal;
+    int key;
+
+    if (!message->object.data || rpc_request_decode(message->payload, &request, &refusal) != 0)
+        return;
+    key = ledger_key_find(request.bucket, request.key);
+    if (key >= 0)
+        cluster->regions.relayed[key][site_of(cluster, to)]++;
+}
+
+void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to, struct bytes content)
+{
+    struct message message;
+
+    if (to >= DRIVER_NODES || site_of(cluster, from) == site_of(cluster, to) ||
+        !message_decode(content, &message))
+        return;
+    if (message.kind == MESSAGE_EXCHANGED)
+        count_fetched(cluster, to, message.payload.size);
+    if (message.kind == MESSAGE_RELAY)
+        count_relay(cluster, to, &message);
+    if ((message.kind == MESSAGE_APPLY || message.kind == MESSAGE_FORWARD) &&
+        !may_hand_over(cluster, from))
+        checker_broken(&cluster->checker, PROMISE, -1,
+                       "node %u sends a message of kind %u to node %u in another region", from,
+                       message.kind, to);
+}
+
+/* Every acknowledged put must have crossed, and no attempt twice. */
+static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned site)
+{
+    const struct ledger *ledger = &cluster->checker.ledger;
+    const unsigned relayed = cluster->regions.relayed[key][site];
+    unsigned least = 0, most = 0;
+
+    for (const struct op *op = ledger->ops; op < ledger->ops + ledger->op_count; op++) {
+        if (op->key != key || op->kind == OP_GET || op->state == OP_REFUSED)
+            continue;
+        least += op->kind == OP_PUT && op->state == OP_DONE && op->attempts == 1 &&
+                 op->reach.site != site && ledger->values[op->value].mint_count > 0;
+        most += op->attempts - (op->state == OP_DONE && op->reach.site == site);
+    }
+    if (relayed < least || relayed > most)
+        checker_broken(&cluster->checker, PROMISE, (int)key,
+                       "%u to %u writes have crossed to site %u in %u messages", least, most, site,
+                       relayed);
+}
+
+bool regions_end_calm(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0;
+         cluster->regions.watches_calm && i < LEDGER_KEYS * cluster->regions.founded; i++)
+        check_crossings(cluster, i % LEDGER_KEYS, i / LEDGER_KEYS);
+    return !cluster->checker.failed;
+}
+
+/* --- records -------------------------------------------------------------------------------- */
+
+static struct regions_loop *loop_of(struct sim_cluster *cluster, const struct driver_part *part)
+{
+    struct regions_loop *loop =
+        &cluster->regions.loops[part->machine->index][part->number - MACHINE_LOOP];
+
+    if (loop->life == part->machine->life)
+        return loop;
+    loop->life = part->machine->life;
+    buffer_clear(&loop->unwritten);
+    for (unsigned site = 0; site < SITES_MAX; site++)
+        buffer_clear(&loop->unsent[site]);
+    return loop;
+}
+
+static void check_hint(struct sim_cluster *cluster, unsigned machine,
+                       const struct store_record *hint)
+{
+    for (unsigned i = 0; i < hint->target_count * cluster->driver.nodes; i++) {
+        const struct machine *target = &cluster->driver.machines[i / hint->target_count];
+
+        if (target->id == hint->targets[i % hint->target_count] &&
+            target->site != site_of(cluster, machine) && !may_hand_over(cluster, machine))
+            checker_broken(&cluster->checker, PROMISE, -1,
+                           "node %u keeps a hint for node %u in another region", machine,
+                           target->index);
+    }
+}
+
+/* The checker has just decoded the record, and has learnt a new dot from it if it has one. */
+void regions_on_stored(struct sim_cluster *cluster, unsigned machine,
+                       const struct store_record *record)
+{
+    const struct checker *checker = &cluster->checker;
+    const bool has_new_dot = checker->ledger.dot_count > cluster->regions.dots_known;
+    const unsigned key = (unsigned)ledger_key_find(record->key.bucket, record->key.key);
+
+    cluster->regions.dots_known = checker->ledger.dot_count;
+    if (cluster->regions.founded == 0 || checker->failed)
+        return;
+    if (record->key.space != STORE_OWN)
+        check_hint(cluster, machine, record);
+    for (unsigned i = 0;
+         has_new_dot && record->key.space == STORE_OWN && i < checker->decoded.version_count; i++) {
+        const struct regions_write write = {.key = key, .dot = checker->decoded.versions[i].dot};
+        const struct mint *mint = ledger_mint_find(&checker->ledger, key, write.dot);
+        const struct driver_part *part =
+            driver_part_of(&cluster->driver.machines[machine], record->key.partition);
+
+        if (mint && mint->at_us == cluster->heap.now_us && mint->owned == 1U << machine)
+            buffer_append(&loop_of(cluster, part)->unwritten, &write, sizeof(write));
+    }
+}
+
+/* --- steps ---------------------------------------------------------------------------------- */
+
+/* A write begins to age when it is on the loop's disk. Only then may it leave. */
+static void take_written(struct sim_cluster *cluster, const struct driver_part *part,
+                         struct regions_loop *loop)
+{
+    while (loop->unwritten.size > 0) {
+        struct regions_write write = *(const struct regions_write *)loop->unwritten.data;
+
+        if (!version_vector_covers(&cluster->checker.on_disk[write.key][part->machine->index],
+                                   write.dot))
+            return;
+        buffer_consume(&loop->unwritten, sizeof(write));
+        write.written_ms = part->node->env.now_ms;
+        for (unsigned site = 0; site < SITES_MAX; site++)
+            if (site != part->machine->site &&
+                owns_in_both(cluster, part->node->cluster.epoch, site))
+                buffer_append(&loop->unsent[site], &write, sizeof(write));
+    }
+}
+
+static bool has_had(const struct checker *checker, unsigned site, const struct regions_write *write)
+{
+    const unsigned value = ledger_dot_find(&checker->ledger, write->key, write->dot);
+
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        if (checker->sites.machines[site] >> i & 1 &&
+            version_vector_covers(&checker->held[write->key][i], write->dot))
+            return true;
+    return checker->ledger.values[value].written & checker->sites.machines[site] ||
+           version_vector_covers(&checker->ledger.key[write->key].purged, write->dot);
+}
+
+static void check_lag(struct sim_cluster *cluster, const struct driver_part *part, unsigned site,
+                      struct buffer *unsent)
+{
+    const struct node *node = part->node;
+    const struct regions_write *oldest = (const struct regions_write *)unsent->data;
+    uint64_t lag_ms;
+
+    if (!owns_in_both(cluster, node->cluster.epoch, site) || node->cluster.is_out) {
+        buffer_clear(unsent);
+        return;
+    }
+    while (unsent->size > 0 && has_had(&cluster->checker, site, oldest)) {
+        buffer_consume(unsent, sizeof(*oldest));
+        oldest = (const struct regions_write *)unsent->data;
+    }
+    if (unsent->size == 0)
+        return;
+    cluster->regions.lags_checked++;
+    lag_ms = replica_region_lag_ms(
+        &node->replica,
+        (unsigned)layout_find_region(node->cluster.layout, cluster->checker.sites.names[site]));
+    if (oldest->written_ms + lag_ms + ROUNDING_MS < node->env.now_ms)
+        checker_broken(
+            &cluster->checker, PROMISE, (int)oldest->key,
+            "node %u reports a lag of %llu ms, but site %u lacks its write of %llu ms ago",
+            part->machine->index, (unsigned long long)lag_ms, site,
+            (unsigned long long)(node->env.now_ms - oldest->written_ms));
+}
+
+static void check_queues(struct sim_cluster *cluster, const struct driver_part *part)
+{
+    const struct node *node = part->node;
+
+    if (node->requests.count > REQUESTS_MAX)
+        checker_broken(&cluster->checker, PROMISE, -1, "node %u has %u requests",
+                       part->machine->index, node->requests.count);
+    MAP_FOR_EACH (const struct peer, peer, &node->peers.table) {
+        const struct call *oldest = TAILQ_FIRST(&peer->interactive.calls);
+
+        if (oldest && oldest->sent_us / 1000 + CALL_MS_MAX < node->env.now_ms)
+            checker_broken(&cluster->checker, PROMISE, -1, "node %u keeps calls for a silent peer",
+                           part->machine->index);
+    }
+}
+
+static void check_trust(struct sim_cluster *cluster, const struct driver_part *part)
+{
+    const struct cluster *known = &part->node->cluster;
+
+    for (unsigned i = 0; i < known->member_count; i++)
+        if (known->members[i].state != GOSSIP_ALIVE)
+            checker_broken(&cluster->checker, PROMISE, -1,
+                           "node %u suspects a member without a fault", part->machine->index);
+}
+
+/* Without faults, clients go to a new region only when it is ready for them. */
+static void note_serving(struct sim_cluster *cluster, const struct driver_part *part, struct regions_loop *loop)
+{
+    const unsigned machine = part->machine->index;
+
+    if (loop->serves == cluster_region_serves(&part->node->cluster))
+        return;
+    loop->serves = !loop->serves;
+    cluster->regions.closed &= ~(1U << machine);
+    for (unsigned i = 0; i < part->machine->loops; i++)
+        cluster->regions.closed |= (unsigned)!cluster->regions.loops[machine][i].serves << machine;
+    if (cluster->membership.epoch)
+        membership_publish(cluster);
+}
+
+void regions_on_step(struct sim_cluster *cluster, const struct driver_part *part)
+{
+    struct regions_loop *loop;
+
+    if (cluster->regions.founded == 0 || !part->node->cluster.epoch)
+        return;
+    loop = loop_of(cluster, part);
+    note_serving(cluster, part, loop);
+    take_written(cluster, part, loop);
+    for (unsigned site = 0; site < SITES_MAX; site++)
+        if (loop->unsent[site].size > 0)
+            check_lag(cluster, part, site, &loop->unsent[site]);
+    if (cluster->workload.faultless && cluster->regions.has_cuts)
+        check_queues(cluster, part);
+    if (cluster->regions.watches_calm)
+        check_trust(cluster, part);
+}
+
+void regions_fini(struct regions *regions)
+{
+    for (unsigned i = 0; i < DRIVER_NODES * DRIVER_LOOPS_MAX; i++) {
+        struct regions_loop *loop = &regions->loops[i / DRIVER_LOOPS_MAX][i % DRIVER_LOOPS_MAX];
+
+        buffer_fini(&loop->unwritten);
+        for (unsigned site = 0; site < SITES_MAX; site++)
+            buffer_fini(&loop->unsent[site]);
+    }
+}
