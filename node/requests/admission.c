@@ -67,7 +67,7 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
         ret_why->text = requests->cluster->forming;
         return requests->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY;
     }
-    if (requests->leaving) {
+    if (requests->leaving && !relay) {
         ret_why->text =
             "this node has handed over its data and is leaving the cluster; use another";
         return RPC_NOT_READY;

@@ -64,12 +64,13 @@ struct request {
     uint64_t held;    /* bytes counted in env->request_bytes, objects too, until it is freed */
     uint16_t busy;    /* the own store is reading for it: it may not be freed */
     bool answered;
-    bool done;                   /* it is freed when it is no longer busy */
-    bool half_told;              /* its stage was told that half of the timeout has passed */
-    bool has_context;            /* `context` is valid */
-    bool forwarded_here;         /* another node has forwarded it */
-    bool relayed;                /* that node is in another region */
-    struct relays *relays;       /* NULL: it waits for no other region */
+    bool done;             /* it is freed when it is no longer busy */
+    bool half_told;        /* its stage was told that half of the timeout has passed */
+    bool has_context;      /* `context` is valid */
+    bool forwarded_here;   /* another node has forwarded it */
+    bool relayed;          /* that node is in another region */
+    uint64_t relay_stamp;  /* relayed: the epoch in which that node began it, as in its message */
+    struct relays *relays; /* NULL: it waits for no other region */
     TAILQ_ENTRY(request) in_all; /* a free request uses only the link to the next one */
 
     /* An operation that never enters a stage leaves that part all zeroes. */

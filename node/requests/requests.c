@@ -147,9 +147,12 @@ static bool needs_first_links(const struct requests *requests, const struct requ
 
 static enum request_next route(struct requests *requests, struct request *request)
 {
+    struct epoch *epoch =
+        request->relayed ? relayed_epoch(requests, request) : requests->cluster->epoch;
+
     assert(!request->place.epoch);
-    request_place(requests, epoch_ref(requests->cluster->epoch), request->method, request->bucket,
-                  request->key, &request->place);
+    request_place(requests, epoch_ref(epoch), request->method, request->bucket, request->key,
+                  &request->place);
     for (unsigned i = 0; i < request->place.list.count; i++)
         request->read_calls[i] = request->write_calls[i] = NULL;
     if (!options_resolve(requests, request))

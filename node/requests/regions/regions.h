@@ -74,5 +74,6 @@ bool wide_read_fails(struct requests *requests, struct request *request);
 /* relayed.c */
 void relayed_init(struct requests *requests, struct request *request,
                   const struct rpc_options *options, const struct message *message);
+struct epoch *relayed_epoch(const struct requests *requests, const struct request *request);
 void relayed_answer_write(struct requests *requests, struct request *request);
 MUST_CHECK bool relay_result_decode(struct bytes packed, struct relay_result *ret_result);

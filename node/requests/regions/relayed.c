@@ -116,10 +116,9 @@ static const struct operation relayed_write_operation = {
 
 /* --- reads --- */
 
-/* This node may be in a later epoch, in which its region has no owners any more. */
 static enum request_next relayed_read_start(struct requests *requests, struct request *request)
 {
-    if (request->place.region != requests->cluster->region)
+    if (!place_is_own(&request->place))
         return request_refuse(requests, request, MESSAGE_STALE);
     return get_operation.start(requests, request);
 }
@@ -162,6 +161,17 @@ static const struct operation relayed_read_operation = {
     .answer_read = relayed_answer_read,
 };
 
+/* The coordinator counts by the owners of its own epoch. In the next one, this region may have
+ * none. */
+struct epoch *relayed_epoch(const struct requests *requests, const struct request *request)
+{
+    struct epoch *present = requests->cluster->epoch;
+    const struct message stamped = {.cluster_id = present->cluster, .epoch = request->relay_stamp};
+    struct epoch *epoch = cluster_epoch_for(requests->cluster, &stamped);
+
+    return epoch ? epoch : present;
+}
+
 /* The coordinator has applied the bucket's defaults. Like defaults, its numbers are lowered to the
  * copies that this region has. */
 void relayed_init(struct requests *requests, struct request *request,
@@ -170,6 +180,7 @@ void relayed_init(struct requests *requests, struct request *request,
     const struct bytes context = request->options.context;
 
     request->relayed = true;
+    request->relay_stamp = message->epoch;
     request->operation =
         request_writes(request) ? &relayed_write_operation : &relayed_read_operation;
     request->options = *options;
