@@ -232,6 +232,7 @@ static void end_turn(struct node *node, bool again)
         replica_turn_begin(&node->replica);
     do {
         settle(node, true);
+        requests_written(&node->requests);
     } while (node->replica.starting.count > 0);
     if (node->replica.subscriptions.changed.size > 0)
         subscriptions_notify(&node->replica);

@@ -92,12 +92,17 @@ static void wake_waiting(struct requests *requests, struct request_queue *queue,
         own_copy_is_there(requests, request, failed);
 }
 
-void requests_durable(struct requests *requests)
+void requests_written(struct requests *requests)
 {
     bool failed = requests->replica->disk_failed;
 
     wake_waiting(requests, &requests->unwritten, requests->replica->written, failed);
     wake_waiting(requests, &requests->unsynced, requests->replica->synced, failed);
+}
+
+void requests_durable(struct requests *requests)
+{
+    requests_written(requests);
     proposers_durable(requests);
 }
 
