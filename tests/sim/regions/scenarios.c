@@ -13,6 +13,9 @@ const struct scenario scenarios_regions[] = {
     {"regions_local_during_cut", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
      .script = "watch_cuts 30; load 100; wait 500; AB split CD; wait 4000; heal; wait 500; "
                "end_load; end_watch; ABCD no_lag;"},
+    /* The second delete finds its record written and still in memory, so no disk event follows. */
+    {"regions_write_that_changes_nothing", .regions = 2, .nodes = 2, .copies = 1,
+     .script = "watch_cuts 30; A put; A delete; A delete;"},
     {"regions_unawaited_relay", .regions = 2, .nodes = 2, .copies = 1,
      .script = "A put; wait 20; A no_requests;"},
     {"regions_slow_relay", .regions = 2, .nodes = 6, .copies = 3, .loops = 1,
@@ -51,7 +54,8 @@ const struct scenario scenarios_regions[] = {
                "CD; A horizon; A cut CD; wait 3000; A damage_key; wait 5000; A "
                "try_get_with_context; let_go; heal;"},
     {"regions_wan_rate", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
-     .script = "wan_rate 20000; B kill; B start; A no_lag; B free_kib 0; A fill; B free_kib 1000000; A no_lag; B free_kib 0; A fill; A fill; B free_kib 1000000; A no_lag;"},
+     .script = "wan_rate 20000; B kill; B start; A no_lag; B free_kib 0; A fill; B free_kib "
+               "1000000; A no_lag; B free_kib 0; A fill; A fill; B free_kib 1000000; A no_lag;"},
     {"regions_purge_waits", .regions = 2, .nodes = 2, .copies = 1,
      .script = "each; A put; local; A cut B; wait 3000; A delete; wait 12000; heal; purged;"},
 
