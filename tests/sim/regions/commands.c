@@ -174,7 +174,7 @@ static bool may_lose_site(const struct sim_cluster *cluster, unsigned site)
 
 static bool change_site(struct sim_cluster *cluster, unsigned site)
 {
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
     struct command command = {.method = RPC_REGION, .site = site};
 
     if (site != 0 && copies_beside(cluster, site) > 1 && prng_chance(&regions->prng, 600000)) {
@@ -197,7 +197,7 @@ static bool change_site(struct sim_cluster *cluster, unsigned site)
 
 bool regions_draw_command(struct sim_cluster *cluster)
 {
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
     unsigned unused = 0;
 
     if (!regions->has_commands)

@@ -35,7 +35,7 @@ static void draw_size(struct sim_cluster *cluster, struct driver_config *config)
     } sizes[] = {{1, 2, 1}, {1, 3, 0}, {2, 1, 1}, {2, 1, 2}, {2, 2, 0}, {2, 2, 1}, {2, 2, 2},
                  {2, 3, 0}, {2, 3, 0}, {2, 3, 1}, {2, 3, 2}, {3, 1, 0}, {3, 1, 1}, {3, 1, 3},
                  {3, 2, 0}, {3, 2, 1}, {3, 3, 0}, {4, 1, 1}, {4, 2, 0}, {5, 1, 1}};
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
     const uint64_t size = prng_below(&regions->prng, ARRAY_SIZE(sizes));
 
     regions->founded = sizes[size].founded;
@@ -64,7 +64,7 @@ static void draw_names(struct sim_cluster *cluster, struct driver_config *config
 
 void regions_draw(struct sim_cluster *cluster, struct driver_config *config)
 {
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
     const struct cluster_options *options = &cluster->options;
     bool is_drawn;
 
@@ -124,7 +124,7 @@ void regions_init(struct sim_cluster *cluster)
 void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *style)
 {
     static const enum regions_weather weathers[10] = {REGIONS_CALM, REGIONS_CUTS, REGIONS_COMMANDS};
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
 
     if (regions->founded == 0)
         return;
@@ -144,7 +144,7 @@ void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *st
 
 void regions_draw_weather(struct sim_cluster *cluster)
 {
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
     struct region_clients *clients = &cluster->workload.regions;
     struct prng *prng = &regions->prng;
     const bool is_stormy = regions->weather == REGIONS_STORMY;
@@ -242,7 +242,7 @@ static void plan_cut(struct sim_cluster *cluster)
 
 void regions_start(struct sim_cluster *cluster)
 {
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
 
     regions->running = true;
     regions->watches_calm = regions->weather == REGIONS_CALM;
@@ -282,7 +282,7 @@ uint64_t regions_far_us(const struct sim_cluster *cluster)
 void regions_print(const struct sim_cluster *cluster)
 {
     static const char *const weathers[] = {"stormy", "calm", "only cuts", "only commands"};
-    const struct regions *regions = &cluster->regions;
+    const struct sim_regions *regions = &cluster->regions;
 
     if (regions->founded > 0) {
         printf("  regions: %u at first, %s, wan_rate %llu, %u cuts, %u added or removed, %u lags "

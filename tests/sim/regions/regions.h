@@ -32,12 +32,12 @@ struct regions_write { /* that a loop has coordinated */
 
 struct regions_loop {
     uint32_t life;                   /* of the process that all this is about */
-    bool serves; /* its region does */
+    bool serves;                     /* its region does */
     struct buffer unwritten;         /* struct regions_write, oldest first */
     struct buffer unsent[SITES_MAX]; /* the same, written, and perhaps not at that site yet */
 };
 
-struct regions {
+struct sim_regions {
     struct prng prng;
     unsigned founded; /* the first sites form the cluster; 0: the run has no regions */
     enum regions_weather weather;
@@ -102,4 +102,4 @@ void regions_on_stored(struct sim_cluster *cluster, unsigned machine,
                        const struct store_record *record);
 void regions_on_step(struct sim_cluster *cluster, const struct driver_part *part);
 bool regions_end_calm(struct sim_cluster *cluster); /* the clients have stopped, and all is quiet */
-void regions_fini(struct regions *regions);
+void regions_watch_fini(struct sim_regions *regions);

@@ -10,7 +10,7 @@ enum {
     BURST_S = 2,         /* of wan_rate, that a node may fetch at once */
     ROUNDING_MS = 2,     /* of the lag */
     CALL_MS_MAX = 15000, /* a link that is silent for so long must have been given up */
-    REQUESTS_MAX = 200,   /* of a loop; hasty clients have fewer */
+    REQUESTS_MAX = 200,  /* of a loop; hasty clients have fewer */
 };
 
 static unsigned site_of(const struct sim_cluster *cluster, unsigned machine)
@@ -35,7 +35,7 @@ static bool may_hand_over(const struct sim_cluster *cluster, unsigned machine)
 
 static void count_fetched(struct sim_cluster *cluster, unsigned machine, size_t size)
 {
-    struct regions *regions = &cluster->regions;
+    struct sim_regions *regions = &cluster->regions;
     const uint64_t rate = cluster->driver.config.wan_rate, now_us = cluster->heap.now_us;
     const uint64_t paid = (now_us - regions->fetched[machine].at_us) * rate / SECOND_US;
     uint64_t *bytes = &regions->fetched[machine].bytes;
@@ -255,7 +255,8 @@ static void check_trust(struct sim_cluster *cluster, const struct driver_part *p
 }
 
 /* Without faults, clients go to a new region only when it is ready for them. */
-static void note_serving(struct sim_cluster *cluster, const struct driver_part *part, struct regions_loop *loop)
+static void note_serving(struct sim_cluster *cluster, const struct driver_part *part,
+                         struct regions_loop *loop)
 {
     const unsigned machine = part->machine->index;
 
@@ -287,7 +288,7 @@ void regions_on_step(struct sim_cluster *cluster, const struct driver_part *part
         check_trust(cluster, part);
 }
 
-void regions_fini(struct regions *regions)
+void regions_watch_fini(struct sim_regions *regions)
 {
     for (unsigned i = 0; i < DRIVER_NODES * DRIVER_LOOPS_MAX; i++) {
         struct regions_loop *loop = &regions->loops[i / DRIVER_LOOPS_MAX][i % DRIVER_LOOPS_MAX];

@@ -309,7 +309,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     workload_fini(&cluster->workload);
     checker_fini(&cluster->checker);
     register_checker_fini(&cluster->register_checker);
-    regions_fini(&cluster->regions);
+    regions_watch_fini(&cluster->regions);
     types_fini(&cluster->types);
     waiters_fini(&cluster->waiters);
     types_checker_fini(&cluster->types_checker);

@@ -55,7 +55,7 @@ struct sim_cluster {
     struct types_clients types;
     struct types_checker types_checker;
     struct waiters waiters;
-    struct regions regions;
+    struct sim_regions regions;
     struct faults faults;
     struct membership membership;
     struct operator_state admin;

@@ -141,7 +141,7 @@ static void send_request(struct workload *workload, struct workload_client *clie
     request->id = ++client->attempt;
     client->sent_us = workload->heap->now_us;
     client->batch_keys = 0;
-    if (request == &client->request && draws_batch(workload))
+    if (request == &client->request && request->method != RPC_SCAN && draws_batch(workload))
         workload_encode_batch(workload, client, &message);
     else
         rpc_request_encode(request, &message);
