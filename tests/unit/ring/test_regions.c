@@ -366,6 +366,19 @@ static void test_a_node_is_not_added_to_a_region_that_is_being_removed(void **st
     assert_int_equal(f.epoch->to->region_count, 1);
 }
 
+static void test_forced_drains_keep_an_owner_where_the_data_is(void **state)
+{
+    FIXTURE;
+
+    (void)state;
+    assert_accepted(ask(&f, ADD("us", 1), "e", 0));
+    assert_says(ask(&f, MEMBERS(PLAN_REMOVE), "abc", FORCE), "no member would be left");
+    for (uint64_t id = A + 1; id <= C + 1; id++)
+        changes_add(&f.wanted, &(struct change){.kind = CHANGE_DRAIN, .id = id, .forced = true});
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_true(epoch_region_serves(f.epoch, 0));
+}
+
 static struct change draw_change(struct prng *prng)
 {
     static const char *const regions[] = {"", "r1", "r2", "r3", "r4", "r5"};
@@ -455,6 +468,22 @@ static void test_cut_or_changed_bytes_of_a_layout_are_refused(void **state)
     }
 }
 
+static void test_each_member_has_a_region_and_each_region_a_member(void **state)
+{
+    const struct layout_parameters parameters = {.n_max = 1, .partitions = PARTITIONS};
+    const struct region_list regions = {2,
+                                        {{.name = "eu", .copies = 1}, {.name = "us", .copies = 1}}};
+    struct layout_member members[] = {{.id = 1, .weight = 1, .name = "a"}, {.id = 2, .name = "b"}};
+    CLEANUP(layout_freep) struct layout *layout = NULL;
+
+    (void)state;
+    assert_int_equal(layout_new_in(&regions, &parameters, 1, members, 2, &layout),
+                     LAYOUT_E_MEMBERS);
+    members[1].region = 1;
+    assert_int_equal(layout_new(&parameters, 1, members, 2, &layout), LAYOUT_E_MEMBERS);
+    assert_int_equal(layout_new_in(&regions, &parameters, 1, members, 2, &layout), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -470,6 +499,8 @@ int main(void)
         TEST(test_any_set_of_changes_gives_a_valid_epoch),
         TEST(test_a_full_member_passes_its_partitions_only_to_its_region),
         TEST(test_cut_or_changed_bytes_of_a_layout_are_refused),
+        TEST(test_forced_drains_keep_an_owner_where_the_data_is),
+        TEST(test_each_member_has_a_region_and_each_region_a_member),
     };
 
     if (hash_start() < 0)
