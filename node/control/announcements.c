@@ -10,7 +10,8 @@ enum {
     RETRY_MS = 50, /* doubles with each try */
     DOUBLINGS_MAX = 4,
     PART_SIZE = GOSSIP_MESSAGE_SIZE_MAX - (1 + 8 + 4 + 4),
-    FETCHED_SIZE_MAX = 1 << 20,
+    /* The owners of an epoch's two layouts, and room for its members and changes. */
+    FETCHED_SIZE_MAX = 2 * LAYOUT_PARTITIONS_MAX * LAYOUT_ALL_OWNERS_MAX + (1 << 20),
 };
 
 /* A node that has lost its data directory cannot number its runs. So a peer's run counts as its
