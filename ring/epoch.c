@@ -305,10 +305,11 @@ static bool same_members(const struct layout *a, const struct layout *b)
     if (a->member_count != b->member_count || a->region_count != b->region_count ||
         memcmp(&a->parameters, &b->parameters, sizeof(a->parameters)) != 0)
         return false;
-    for (unsigned i = 0; i < a->member_count; i++)
+    for (unsigned i = 0; i < a->member_count; i++) {
         if (a->members[i].id != b->members[i].id || a->members[i].place != b->members[i].place ||
             a->members[i].region != b->members[i].region)
             return false;
+    }
     for (unsigned i = 0; i < a->region_count; i++)
         if (strcmp(a->regions[i].name, b->regions[i].name) != 0)
             return false;

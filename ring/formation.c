@@ -182,8 +182,9 @@ static bool check_lists(struct formation *f, const struct formation_input *input
 static bool check_region_known(struct formation *f, const struct formation_input *input,
                                const struct formation_member *self)
 {
-    const char *own = region_name(self->region), *seen[REGIONS_MAX];
+    const char *own = region_name(self->region), *seen[REGIONS_MAX] = {0};
     struct names known = {0};
+    unsigned count = 0;
 
     for (unsigned i = 0; i < input->member_count; i++) {
         const char *name = region_name(input->members[i].region);
@@ -193,10 +194,10 @@ static bool check_region_known(struct formation *f, const struct formation_input
             continue;
         if (strcmp(name, own) == 0)
             return true;
-        while (k < known.count && strcmp(seen[k], name) != 0)
+        while (k < count && strcmp(seen[k], name) != 0)
             k++;
-        if (k == known.count && k < REGIONS_MAX) {
-            seen[k] = name;
+        if (k == count && k < REGIONS_MAX) {
+            seen[count++] = name;
             names_add(&known, bytes_of_string(name));
         }
     }

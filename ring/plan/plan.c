@@ -212,10 +212,11 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
         planner_refuse(planner, "%s is a new node and %s is a member: name the member first",
                        old_name, new_name);
     row = member_named(planner, old_name);
-    if (namesake && namesake != row)
+    if (namesake && namesake != row) {
         planner_refuse(
             planner, "%s is a member already: start a new node, or use `shoal remove %s%s`",
             new_name, row && !running(planner, row->member.id) ? "--lost " : "", old_name);
+    }
     node = newcomer_named(planner, new_name);
     if (!row || !node)
         return;
@@ -270,14 +271,16 @@ static void plan_cancel(struct planner *planner)
     }
     if (planner->plan->changes.count > 0)
         return;
-    if (lost)
+    if (lost) {
         planner_refuse(
             planner,
             "a member that was given up cannot return: add it again with an empty data_dir");
-    if (planner->now == TABLE_TO)
+    }
+    if (planner->now == TABLE_TO) {
         planner_refuse(
             planner,
             "it is too late: reads ask the new owners already; ask for the opposite change");
+    }
     planner_refuse(planner, "no change can be cancelled: none is queued or copying");
 }
 
@@ -365,10 +368,11 @@ static void check_versions(struct planner *planner, const struct changes *all)
         const struct plan_node *node = &planner->input->nodes[i];
 
         if (node->old_version && epoch_has_member(planner->input->epoch, node->id) &&
-            !changes_remove(all, node->id))
+            !changes_remove(all, node->id)) {
             planner_refuse(
                 planner, "%s runs a version that cannot %s: upgrade it first", node->name,
                 planner->command->verb == PLAN_HOLD ? "take part in a hold" : "change members");
+        }
     }
 }
 
