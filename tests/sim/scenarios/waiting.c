@@ -4,8 +4,6 @@
  * these scenarios allow much less. */
 #include "tests/sim/scenarios/scenario.h"
 
-#include <stdio.h>
-
 enum { SOON_US = 100000, LONG_MS = 60000 };
 
 static bool woken_within(struct sim_cluster *cluster, uint64_t us)
@@ -105,11 +103,9 @@ static bool waiting_while_owners_restart(struct sim_cluster *cluster)
 static bool waiting_while_owners_change(struct sim_cluster *cluster)
 {
     const unsigned owner = owner_at(cluster, 0), node = stranger(cluster);
-    char script[64];
 
-    (void)snprintf(script, sizeof(script), "%c weight %c 0; %c copying; %c stable;", 'A' + node,
-                   'A' + owner, 'A' + node, 'A' + node);
-    return put(cluster, owner) && park(cluster, node) && script_run(cluster, script) &&
+    return put(cluster, owner) && park(cluster, owner) &&
+           script_run(cluster, "B weight A 0; B copying; B stable;") && rest(cluster, SOON_US) &&
            wakes(cluster, node);
 }
 
