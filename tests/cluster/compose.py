@@ -7,8 +7,8 @@ cluster, two are killed while writers on the host go on.
 
 Each test goes on where the one before it ended. Where an engine, compose or the base image is missing
 they are skipped; with TESTS_ENGINE=install that is installed, and if it is not enough they fail.
-Takes the ports that deploy/compose.yaml publishes, 7401 to 7407. Ends with `N passed, N failed,
-N skipped`."""
+Takes the ports that deploy/compose.yaml publishes, 7401 to 7407 and 7411 to 7413. Ends with
+`N passed, N failed, N skipped`."""
 import datetime
 import io
 import ipaddress
@@ -25,8 +25,8 @@ import traceback
 
 from faults.test_kill import WRITERS, Writer, check_present
 from faults.test_memory import MEMORY_MAX, bear_crowds, load
-from harness.cluster import (Client, Node, free_port, is_free, refused, shoal, wait_delivered, wait_until,
-                             wait_whole)
+from harness.cluster import (Client, Node, free_port, is_free, patiently, refused, shoal, wait_delivered,
+                             wait_until, wait_whole)
 from harness.engine import ROOT, Engine, Missing, compose_command, run
 
 PROJECT = 'shoal-test'
@@ -225,6 +225,26 @@ def test_a_seventh_container_joins_and_leaves_under_load(composed):
     print(f'# {composed.check_nothing_lost()} acknowledged writes')
 
 
+def test_the_profile_regions_adds_a_second_region(composed):
+    """The commands are those of deploy/INSTALL.md."""
+    names = ['west1', 'west2', 'west3']
+
+    def region(*words):
+        composed.compose('run', '-T', '--rm', '--entrypoint', 'shoal', 'keys', 'region', *words, '--wait')
+
+    composed.compose('--profile', 'regions', 'up', '-d', *names)
+    wait_until('all know them', lambda: all(
+        {member['name'] for member in node.status()['members']} >= set(names) for node in composed.nodes))
+    region('add', 'west', '--copies', '3', *names)
+    answer = patiently(composed.nodes[0].call, 'put', 'compose', 'far', 'value', {'w': 'each_quorum'})
+    assert answer['regions'].keys() == {'west'}, answer
+    get = shoal('get', 'compose', 'far', '--node', '127.0.0.1:7411')
+    assert (get.returncode, get.stdout) == (0, 'value'), get
+    region('remove', 'west')
+    composed.compose('--profile', 'regions', 'rm', '-sf', *names)
+    run('docker', 'volume', 'rm', *(f'{PROJECT}_{name}' for name in names))
+
+
 def test_stopping_under_load_drains(composed):
     composed.start_writers()
     composed.wait_acks('the writers write')
@@ -354,8 +374,8 @@ def run_all(tests):
     finally:
         for writer in composed.writers:
             writer.over = True
-        composed.compose('--profile', 'grow', '--profile', 'tls', 'down', '-v', '--remove-orphans',
-                         check=False)
+        composed.compose('--profile', 'grow', '--profile', 'tls', '--profile', 'regions', 'down', '-v',
+                         '--remove-orphans', check=False)
     return passed
 
 
