@@ -78,6 +78,7 @@ def test_a_released_cluster_gets_a_region_under_load_and_moves_there(cluster):
         assert 'complete' in command(far[0], 'region remove default --wait')
     assert {name: each['owner_count'] for name, each in regions(far[0]).items()} == {'us': 3}
     check_keys(far[2], keys)
+    assert [first.call('hello')[key] for key in ('region', 'regions')] == ['default', ['us']]
     check_values(far[2], {'r': 'all'}, FIRST_WITH_EXPORT)
 
 
