@@ -260,19 +260,17 @@ bool regions_admit(const struct client *client, const struct link *link)
 
 void regions_refuse(const struct client *client, struct link *link)
 {
-    const char *region = endpoint_of(client, link)->region;
+    const char *why = "but this client uses region ", *active = active_name(&client->regions);
 
     link->foreign = true;
-    if (!link->region_serves)
-        (void)snprintf(link->refusal, sizeof(link->refusal),
-                       "is in region %s, which is being added or removed", region);
-    else if (!is_chosen(&client->regions))
-        (void)snprintf(link->refusal, sizeof(link->refusal),
-                       "is in region %s, and the first listed node has not told its own", region);
-    else
-        (void)snprintf(link->refusal, sizeof(link->refusal),
-                       "is in region %s, but this client uses region %s", region,
-                       active_name(&client->regions));
+    if (!link->region_serves) {
+        why = "which is being added or removed";
+        active = "";
+    } else if (!active[0]) {
+        why = "and the first listed node has not told its own";
+    }
+    (void)snprintf(link->refusal, sizeof(link->refusal), "is in region %s, %s%s",
+                   endpoint_of(client, link)->region, why, active);
 }
 
 bool regions_want_addresses(const struct client *client, const struct link *link)
@@ -447,20 +445,22 @@ void regions_probe(struct client_turn *turn)
     pick_dial(turn, (unsigned)regions->probed);
 }
 
+static void drain_link(struct client_turn *turn, struct link *link)
+{
+    if (link->retired && link->under_way == 0) {
+        dispatch_emit(turn, CLIENT_HANG_UP, link->id, 0);
+        link_reset(link);
+    }
+    turn->client->regions.draining |= link->retired;
+}
+
 void regions_drain(struct client_turn *turn)
 {
     const struct endpoints *endpoints = &turn->client->endpoints;
 
     turn->client->regions.draining = false;
     for (unsigned i = 0; i < endpoints->count; i++) {
-        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
-            struct link *link = &endpoints->at[i].links[lane];
-
-            if (link->retired && link->under_way == 0) {
-                dispatch_emit(turn, CLIENT_HANG_UP, link->id, 0);
-                link_reset(link);
-            }
-            turn->client->regions.draining |= link->retired;
-        }
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++)
+            drain_link(turn, &endpoints->at[i].links[lane]);
     }
 }
