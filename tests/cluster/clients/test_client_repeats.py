@@ -16,7 +16,7 @@ TIMEOUT_MS = 30000
 AHEAD_MS = 2000
 ASKED_AGAIN = 'ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large', 'unknown?', 'stale@'
 TYPES = 'counter', 'set', 'map'
-INCREMENTS = 'counter_add', 'map_add', 'map_reset'
+INCREMENTS = 'counter_add', 'counter_add-wide', 'map_add', 'map_reset'
 
 
 def words(text):
@@ -105,6 +105,8 @@ def with_package(connect):
             'delete-read': ('delete', [], {'context': context}),
             'register_get': ('get', [], {}), 'register_put': ('put', ['v'], {}),
             'register_add': ('add', [1], {}), 'counter_add': ('add', [1], {}),
+            'put-wide': ('put', ['v'], {'w': 'each_quorum'}),
+            'counter_add-wide': ('add', [1], {'w': 'each_quorum'}),
             'set_add': ('change_set', [], {'add': ['e']}),
             'set_remove': ('change_set', [], {'remove': ['e']}),
             'set_remove-read': ('change_set', [], {'remove': ['e'], 'context': context}),
@@ -128,6 +130,8 @@ def with_tool(nodes, request, context):
         'delete-read': ['del', '--context', seen],
         'register_get': ['register get'], 'register_put': ['register put', 'v'],
         'register_add': ['register add', '1'], 'counter_add': ['counter add'],
+        'put-wide': ['put', 'v', '--sibling', '--w=each_quorum'],
+        'counter_add-wide': ['counter add', '--w=each_quorum'],
         'set_add': ['set add', 'e'], 'set_remove': ['set remove', 'e'],
         'set_remove-read': ['set remove', 'e', '--context', seen],
         'map_set': ['map set', 'f', 'v'], 'map_add': ['map add', 'n'],

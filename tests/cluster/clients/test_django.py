@@ -122,7 +122,8 @@ def test_the_cache_has_the_whole_api(cluster):
         cache.clear()
         assert sorted(each.bucket for each in db.registers.list()) == [b'django-sessions', b'other']
         assert store(session)['user'] == 'ann' and db.get('django-cache', 'plain').values
-        for words, options in ('share', {'bucket': 'django-sessions'}), ("'buket'", {'buket': 'b'}):
+        for words, options in (('share', {'bucket': 'django-sessions'}), ("'buket'", {'buket': 'b'}),
+                               ('one region', {'region': 'eu,us', 'failover': ['asia']})):
             with override_settings(CACHES={'default': {**settings.CACHES['default'], 'OPTIONS': options}}):
                 fails('ImproperlyConfigured', words, caches.__getitem__, 'default')
 
