@@ -80,7 +80,7 @@ static void call_owners(struct background *background, struct call_for call,
     unsigned first;
 
     assert(call.kind == CALL_OFFER || call.kind == CALL_HANDOVER);
-    background_home_owners(background, epoch, partition, &owners);
+    cluster_home_owners(background->cluster, epoch, partition, &owners);
     first = owners.member[0];
     batch->failed |= handover_is_outdated(background, batch);
     cluster_stamp(epoch, message);

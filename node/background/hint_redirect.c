@@ -33,7 +33,8 @@ static void direct_to_owners(const struct background *background, struct store_r
     const uint16_t *owners = list.member;
 
     static_assert((int)LAYOUT_OWNERS_MAX <= (int)STORE_TARGETS_MAX, "a hint can name all owners");
-    background_home_owners(background, background->cluster->epoch, hint->key.partition, &list);
+    cluster_home_owners(background->cluster, background->cluster->epoch, hint->key.partition,
+                        &list);
     hint->target_count = 0;
     for (unsigned i = 0; i < list.owner_count; i++)
         if (!layout->members[owners[i]].removed)

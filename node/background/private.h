@@ -42,15 +42,3 @@ void reclaiming_fini(struct background *background);
 
 void repair_status_tick(struct background *background);
 void repair_status_fini(struct background *background);
-
-/* The owners to which this node's hints and former records go: the new ones in its home region. A
- * region that is being removed has only old ones. */
-static inline void background_home_owners(const struct background *background,
-                                          const struct epoch *epoch, unsigned partition,
-                                          struct preflist *ret_list)
-{
-    const unsigned home = cluster_home_region(background->cluster, epoch);
-
-    layout_preflist(epoch->to->regions[home].owner_count > 0 ? epoch->to : epoch->from, home,
-                    partition, ret_list);
-}

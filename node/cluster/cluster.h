@@ -84,6 +84,11 @@ void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, 
 /* Turns a filled place into that of another region, which must have owners in some layout. */
 void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region);
 
+/* The owners to which this node's hints and former records go: the new ones in its home region. A
+ * region that is being removed has only old ones. */
+void cluster_home_owners(const struct cluster *cluster, const struct epoch *epoch,
+                         unsigned partition, struct preflist *ret_list);
+
 /* Appends the region's members that own nothing, as far as there is room. They may still have
  * records. */
 void place_add_former_owners(const struct cluster *cluster, struct place *place);

@@ -60,6 +60,15 @@ unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *
     return staying;
 }
 
+void cluster_home_owners(const struct cluster *cluster, const struct epoch *epoch,
+                         unsigned partition, struct preflist *ret_list)
+{
+    const unsigned home = cluster_home_region(cluster, epoch);
+
+    layout_preflist(epoch->to->regions[home].owner_count > 0 ? epoch->to : epoch->from, home,
+                    partition, ret_list);
+}
+
 /* `layout` is the one that reads ask, and `self` this node's index in it. */
 static inline void fill_list(struct place *place, const struct layout *layout, int self)
 {

@@ -135,7 +135,7 @@ void replica_open(struct replica *replica, const struct note *note)
 
 void replica_tick(struct replica *replica)
 {
-    assert(replica->late_ops == 0 || replica->env->peer_bytes > 0);
+    assert(replica->late_ops == 0 || replica->env->peer_bytes + replica->env->request_bytes > 0);
     assert(replica->store);
     replica_limit_memory(replica);
     store_tick(replica->store, replica->env->now_ms, replica->env->effects);

@@ -47,12 +47,13 @@ void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms)
 static uint64_t partition_reached_ms(const struct replica *replica, unsigned region,
                                      unsigned partition)
 {
+    const struct layout *layout = replica->cluster->epoch->to;
+    const uint16_t *owners = layout_region_owners(layout, region, partition);
+    const unsigned count = layout->regions[region].owner_count;
     uint64_t latest_first[LAYOUT_OWNERS_MAX] = {0};
-    struct preflist list;
 
-    layout_preflist(replica->cluster->epoch->to, region, partition, &list);
-    for (unsigned i = 0; i < list.owner_count; i++) {
-        const struct peer *peer = peer_for_partition(replica->peers, list.member[i], partition);
+    for (unsigned i = 0; i < count; i++) {
+        const struct peer *peer = peer_for_partition(replica->peers, owners[i], partition);
         const uint64_t compared_ms = peer ? peer->compared_ms : 0;
         unsigned at = i;
 
@@ -60,7 +61,7 @@ static uint64_t partition_reached_ms(const struct replica *replica, unsigned reg
             latest_first[at] = latest_first[at - 1];
         latest_first[at] = compared_ms;
     }
-    return list.owner_count > 0 ? latest_first[list.owner_count / 2] : UINT64_MAX;
+    return count > 0 ? latest_first[count / 2] : UINT64_MAX;
 }
 
 static void clear_drops(struct replica *replica, unsigned region)

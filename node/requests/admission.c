@@ -386,7 +386,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     enum rpc_error error = RPC_NOT_READY;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
     bool fits = r == 0 && !decoded.notification &&
-                (relay ? decoded.method == RPC_PUT || decoded.method == RPC_GET
+                (relay ? relayed_fits(&decoded, message)
                        : rpc_method_is(decoded.method, RPC_WRITES_KEY | RPC_ON_REGISTER));
 
     assert(message->kind == MESSAGE_FORWARD || relay);

@@ -158,6 +158,10 @@ static void request_free(struct requests *requests, struct request *request)
     TAILQ_REMOVE(&requests->all, request, in_all);
     requests->count--;
     epoch_free(request->place.epoch);
+    if (request->late_in) {
+        epoch_free(request->late_in);
+        requests->replica->late_ops--;
+    }
     assert(requests->env->request_bytes >= request->held);
     requests->env->request_bytes -= request->held;
     if (requests->free_count >=

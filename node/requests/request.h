@@ -70,6 +70,7 @@ struct request {
     bool forwarded_here;   /* another node has forwarded it */
     bool relayed;          /* that node is in another region */
     uint64_t relay_stamp;  /* relayed: the epoch in which that node began it, as in its message */
+    struct epoch *late_in; /* a relayed write of the epoch before arrived in this one */
     struct relays *relays; /* NULL: it waits for no other region */
     TAILQ_ENTRY(request) in_all; /* a free request uses only the link to the next one */
 

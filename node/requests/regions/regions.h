@@ -5,7 +5,8 @@
  *
  *     relays.c      asks the relays, counts their answers, and decides about wide quorums
  *     wide_read.c   merges what they have read, and searches them for a context or a whole copy
- *     relayed.c     the relay's side */
+ *
+ * operations/relayed.c is the relay's side. */
 #pragma once
 
 #include "node/requests/operations/operation.h"
@@ -71,7 +72,9 @@ bool wide_read_decides(struct requests *requests, struct request *request);
 /* True: it has answered with an error that names a region. */
 bool wide_read_fails(struct requests *requests, struct request *request);
 
-/* relayed.c */
+/* operations/relayed.c */
+enum rpc_method relayed_method(bool writes); /* of the request in a RELAY */
+bool relayed_fits(const struct rpc_request *decoded, const struct message *message);
 void relayed_init(struct requests *requests, struct request *request,
                   const struct rpc_options *options, const struct message *message);
 struct epoch *relayed_epoch(const struct requests *requests, const struct request *request);

@@ -74,7 +74,7 @@ static struct message message_for(struct requests *requests, const struct reques
 {
     const struct relays *relays = request->relays;
     const bool writes = !relays || relays->writes;
-    struct rpc_request onward = {.method = writes ? RPC_PUT : RPC_GET,
+    struct rpc_request onward = {.method = relayed_method(writes),
                                  .bucket = request->bucket,
                                  .key = request->key,
                                  .options = request->options};

@@ -7,6 +7,16 @@
 
 enum { HEAD_SIZE = 4 };
 
+enum rpc_method relayed_method(bool writes)
+{
+    return writes ? RPC_PUT : RPC_GET;
+}
+
+bool relayed_fits(const struct rpc_request *decoded, const struct message *message)
+{
+    return decoded->method == relayed_method(message->object.size > 0);
+}
+
 static void relayed_answer(struct requests *requests, struct request *request,
                            const struct relay_result *result)
 {
@@ -101,8 +111,12 @@ static void own_merge_run(void *owner, struct replica_op *op, int outcome,
 
 static enum request_next relayed_write_start(struct requests *requests, struct request *request)
 {
-    if (!place_is_own(&request->place) || request->object.size == 0)
+    if (!place_is_own(&request->place))
         return request_refuse(requests, request, MESSAGE_STALE);
+    if (request->place.epoch != requests->cluster->epoch) { /* handover and purging must wait */
+        request->late_in = epoch_ref(requests->cluster->epoch);
+        requests->replica->late_ops++;
+    }
     request->writing.op.run = own_merge_run;
     request->writing.op.skips_read = request->writing.predecessor ? replaces_unread : NULL;
     request_arm(requests, request);
