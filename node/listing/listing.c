@@ -50,6 +50,8 @@ void listing_reply(struct listing *listing, const struct call_for *call,
     assert(reply); /* links within a node do not break */
     if (call->kind == CALL_RANGE_PAGE)
         range_page_take(listing, call, reply);
+    else if (call->kind == CALL_PROBE)
+        page_take_probe(listing, call, reply);
     else if (call->kind == CALL_PAGE)
         page_take_slice(listing, call->owner, reply);
     else

@@ -5,6 +5,7 @@
  *
  *     page.c     in the client's loop: asks for slice after slice, and lists or deletes their keys
  *     gather.c   in this node's loop for the partition: asks the owners, and merges their slices
+ *     probe.c    beside page.c: finds the partitions that need no slice
  *     scan.c     in an owner's loop: reads one slice from the store
  *
  * The method `scan` has the same steps, but goes by keys and covers all partitions at once:

@@ -98,6 +98,7 @@ static void page_free(struct listing *listing, struct page *page)
             call_abandon(page->deletes[i].call);
     if (page->range)
         range_page_free(listing, page);
+    probe_free(page->probe);
     mem_free(page->deletes);
     timers_cancel(&listing->pages, &page->timer);
     assert(listing->env->request_bytes >= page->entries.size);
@@ -149,8 +150,8 @@ void page_finish_late(struct listing *listing, struct page *page)
 
 /* The loop gets less time than is left, so that its error, which names the cause, comes before the
  * page's own timeout. */
-struct call *page_hop(struct listing *listing, struct call_for what, unsigned partition,
-                      struct message *message)
+static struct call *hop_to(struct listing *listing, struct call_for what, unsigned partition,
+                           struct message *message)
 {
     struct page *page = what.owner;
     const uint32_t left_ms = (uint32_t)(page->deadline_ms - listing->env->now_ms);
@@ -173,8 +174,24 @@ static struct call *hop(struct listing *listing, struct call_for what, struct me
 {
     const struct page *page = what.owner;
 
-    return page_hop(listing, what, layout_partition(listing->cluster->layout, page->query.first),
-                    message);
+    return hop_to(listing, what, layout_partition(listing->cluster->layout, page->query.first),
+                  message);
+}
+
+unsigned page_hop_to_all(struct listing *listing, struct call_for what,
+                         const struct range_query *query, struct call *ret_calls[static LOOPS_MAX])
+{
+    unsigned count = 0;
+
+    for (what.target = 0; what.target < listing->env->config.loops; what.target++) {
+        struct message message = {.kind = MESSAGE_SCAN};
+
+        range_query_encode(query, &listing->env->scratch);
+        message.payload = buffer_bytes(&listing->env->scratch);
+        ret_calls[what.target] = hop_to(listing, what, what.target, &message);
+        count += ret_calls[what.target] != NULL;
+    }
+    return count;
 }
 
 bool page_goes_on(const struct listing *listing, struct page *page)
@@ -210,10 +227,21 @@ static void end_slice(struct listing *listing, struct page *page)
     }
     page->ended = page->last == UINT64_MAX;
     page->query.first = page->last + !page->ended;
-    if (page_goes_on(listing, page))
-        ask_slice(listing, page);
-    else
+    probe_skip(listing, page);
+    if (!page_goes_on(listing, page))
         page_finish(listing, page);
+    else if (!page->slice_empty || !probe_begin(listing, page))
+        ask_slice(listing, page);
+}
+
+void page_take_probe(struct listing *listing, const struct call_for *call,
+                     const struct message *reply)
+{
+    struct page *page = call->owner;
+
+    page->slice_empty = false;
+    if (probe_take(page, call->target, reply))
+        end_slice(listing, page);
 }
 
 static void begin_delete(struct listing *listing, struct page *page, const struct page_entry *entry)
@@ -312,6 +340,7 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
 
     assert(page->delete_count == 0);
     page->last = slice_last(slice);
+    page->slice_empty = reader.rest.size == 0;
     while (entry_next(&entry, listing->env, &reader)) {
         if (!auth_reaches(&page->token, entry.record.bucket) ||
             !(drops ? entry_needs_delete(&entry)

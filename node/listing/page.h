@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What page.c shares with range_page.c. */
+ * What page.c shares with range_page.c and probe.c. */
 #pragma once
 
 #include "node/listing/private.h"
+#include "node/listing/range.h"
 
 enum { SLICE_RECORDS_MIN = 32 };
 
@@ -29,13 +30,16 @@ struct page {
         uint64_t version; /* of a register, as it was listed */
     } * deletes;
 
+    bool slice_empty;
+    struct probe *probe;      /* NULL: the page has sent none */
     struct range_page *range; /* of a scan, in place of `call` and the positions */
     uint8_t names[];          /* for `query` */
 };
 
-/* Sends the message to this node's loop for the partition. NULL: page->failure says why not. */
-struct call *page_hop(struct listing *listing, struct call_for what, unsigned partition,
-                      struct message *message);
+/* Sends the query to each loop of this node, with its number as the call's target. Returns how many
+ * calls it has made; if some are missing, page->failure says why. */
+unsigned page_hop_to_all(struct listing *listing, struct call_for what,
+                         const struct range_query *query, struct call *ret_calls[static LOOPS_MAX]);
 bool page_has_room(const struct page *page, const struct page_entry *entry);
 void page_add_entry(struct listing *listing, struct page *page, const struct page_entry *entry);
 /* Counts a slice as done. False: the page should be sent now. */
@@ -49,3 +53,11 @@ void range_page_begin(struct listing *listing, struct page *page,
                       const struct rpc_options *options);
 struct bytes range_page_cursor(const struct page *page);
 void range_page_free(struct listing *listing, struct page *page);
+
+/* probe.c. False: no probe is under way. */
+MUST_CHECK bool probe_begin(struct listing *listing, struct page *page);
+/* True: that was the last reply. */
+MUST_CHECK bool probe_take(struct page *page, unsigned loop, const struct message *reply);
+/* Moves the page over the partitions that are known to be empty. */
+void probe_skip(const struct listing *listing, struct page *page);
+void probe_free(struct probe *probe);

@@ -12,6 +12,8 @@ struct gather;
 
 void page_take_slice(struct listing *listing, struct page *page, const struct message *reply);
 void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer);
+void page_take_probe(struct listing *listing, const struct call_for *call,
+                     const struct message *reply);
 void pages_wake(struct listing *listing);
 void pages_fini(struct listing *listing);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/range.h"
 
-enum { QUERY_VALUES = 1, QUERY_REVERSE = 2 };
+enum { QUERY_VALUES = 1, QUERY_REVERSE = 2, QUERY_PROBES = 4, QUERY_REGISTERS = 8 };
 
 static void append_sized(struct buffer *buffer, struct bytes bytes)
 {
@@ -13,6 +13,14 @@ static void append_sized(struct buffer *buffer, struct bytes bytes)
 static struct bytes read_sized(struct reader *reader)
 {
     return reader_bytes(reader, reader_u16(reader));
+}
+
+void partitions_init(struct buffer *partitions, unsigned count)
+{
+    assert(partitions->size == 0 && count % 8 == 0);
+    buffer_reserve(partitions, count / 8);
+    memset(partitions->data, 0, count / 8);
+    partitions->size = count / 8;
 }
 
 unsigned partitions_next(struct bytes partitions, unsigned from)
@@ -38,8 +46,9 @@ void range_query_encode(const struct range_query *query, struct buffer *bytes)
     buffer_clear(bytes);
     buffer_append_u16(bytes, (uint16_t)query->records_max);
     buffer_append_u32(bytes, (uint32_t)query->r);
-    buffer_append_u8(bytes,
-                     (query->values ? QUERY_VALUES : 0) | (query->reverse ? QUERY_REVERSE : 0));
+    buffer_append_u8(
+        bytes, (query->values ? QUERY_VALUES : 0) | (query->reverse ? QUERY_REVERSE : 0) |
+                   (query->probes ? QUERY_PROBES : 0) | (query->registers ? QUERY_REGISTERS : 0));
     append_sized(bytes, query->bucket);
     append_sized(bytes, query->low);
     append_sized(bytes, query->high);
@@ -57,11 +66,14 @@ bool range_query_decode(struct bytes bytes, struct range_query *ret_query)
     flags = reader_u8(&reader);
     ret_query->values = flags & QUERY_VALUES;
     ret_query->reverse = flags & QUERY_REVERSE;
+    ret_query->probes = flags & QUERY_PROBES;
+    ret_query->registers = flags & QUERY_REGISTERS;
     ret_query->bucket = read_sized(&reader);
     ret_query->low = read_sized(&reader);
     ret_query->high = read_sized(&reader);
     ret_query->partitions = read_sized(&reader);
-    return !reader.failed && ret_query->records_max > 0 && ret_query->bucket.size > 0 &&
+    return !reader.failed && ret_query->records_max > 0 &&
+           (ret_query->probes || (ret_query->bucket.size > 0 && !ret_query->registers)) &&
            ret_query->bucket.size <= BUCKET_SIZE_MAX;
 }
 

@@ -2,7 +2,10 @@
  *
  * The payloads of a scan between loops (proto/RANGES.md). A query names a range of keys and a set
  * of partitions. The *part* that answers it has all records of the range's first keys in those
- * partitions, tombstones included. The sender says where it ends. */
+ * partitions, tombstones included. The sender says where it ends.
+ *
+ * A listing sends the same query as a *probe*. The part then has no records, and its partitions are
+ * those that vote and have no record of the bucket. */
 #pragma once
 
 #include "node/listing/slice.h"
@@ -11,7 +14,8 @@ struct range_query {
     unsigned records_max; /* in all partitions of the ring; an owner sends about its share */
     int32_t r;            /* a number or an enum rpc_quorum; owners ignore it */
     bool values, reverse;
-    struct bytes bucket;
+    bool probes, registers;  /* `low` of a probe is the first partition to look at, as a u16 */
+    struct bytes bucket;     /* empty, in a probe: any */
     struct bytes low, high;  /* low <= key < high; an empty `high` is no bound */
     struct bytes partitions; /* a bit for each; empty between local loops */
 };
@@ -27,6 +31,14 @@ static inline bool partitions_have(struct bytes partitions, unsigned partition)
 {
     return partition / 8 < partitions.size && partitions.data[partition / 8] >> partition % 8 & 1;
 }
+
+static inline void partitions_add(struct buffer *partitions, unsigned partition)
+{
+    partitions->data[partition / 8] |= (uint8_t)(1U << partition % 8);
+}
+
+/* Makes an empty set for a ring of so many partitions. */
+void partitions_init(struct buffer *partitions, unsigned count);
 
 /* The first of the partitions from this one on. UINT32_MAX: there is none. */
 unsigned partitions_next(struct bytes partitions, unsigned from);

@@ -85,7 +85,6 @@ static unsigned rank_of(const struct listing *listing, const struct peer *peer)
 
 static struct ask *unsent_ask(struct range_gather *gather, unsigned member, const struct peer *peer)
 {
-    const size_t size = gather->layout->parameters.partitions / 8;
     struct ask *ask;
 
     for (unsigned i = gather->ask_count; i-- > 0 && gather->asks[i].state == ASK_UNSENT;)
@@ -94,9 +93,7 @@ static struct ask *unsent_ask(struct range_gather *gather, unsigned member, cons
     gather->asks = mem_resize(gather->asks, gather->ask_count + 1, sizeof(*ask));
     ask = &gather->asks[gather->ask_count++];
     *ask = (struct ask){.member = member, .peer = peer};
-    buffer_reserve(&ask->partitions, size);
-    memset(ask->partitions.data, 0, size);
-    ask->partitions.size = size;
+    partitions_init(&ask->partitions, gather->layout->parameters.partitions);
     return ask;
 }
 
@@ -123,8 +120,7 @@ static void choose_owners(const struct listing *listing, struct range_gather *ga
                 best = (int)i;
         if (best < 0)
             return;
-        unsent_ask(gather, row[best], peers[best])->partitions.data[partition / 8] |=
-            (uint8_t)(1U << partition % 8);
+        partitions_add(&unsent_ask(gather, row[best], peers[best])->partitions, partition);
         tally->tried |= (uint8_t)(1U << best);
         tally->expected++;
         tally->possible++;
@@ -140,8 +136,7 @@ static void settle_ask(struct range_gather *gather, struct ask *ask, enum ask_st
 
     assert(ask->state != ASK_ENDED && state > ASK_SENT);
     ask->state = state;
-    PARTITIONS_FOR_EACH(p, buffer_bytes(&ask->partitions))
-    {
+    PARTITIONS_FOR_EACH (p, buffer_bytes(&ask->partitions)) {
         struct tally *tally = &gather->tallies[p];
         const bool voted = partitions_have(votes, p);
 
@@ -307,11 +302,35 @@ static uint64_t next_wake_ms(const struct listing *listing, const struct range_g
     return wake_ms;
 }
 
+/* A probe only saves time, so it asks no further owners and waits for no late ones. */
+static void advance_probe(struct listing *listing, struct range_gather *gather)
+{
+    CLEANUP(buffer_fini) struct buffer empty = {0};
+
+    if (gather->ask_count == 0)
+        ask_owners(listing, gather);
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        if (gather->asks[i].state == ASK_SENT && listing->env->now_ms < gather->deadline_ms) {
+            timers_set(&listing->range_gathers, &gather->timer, next_wake_ms(listing, gather));
+            return;
+        }
+    }
+    partitions_init(&empty, listing->env->config.partitions);
+    for (unsigned p = 0; p < listing->env->config.partitions; p++)
+        if (gather->tallies[p].votes >= gather->needed)
+            partitions_add(&empty, p);
+    finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&empty));
+}
+
 static void advance_gather(struct listing *listing, struct range_gather *gather)
 {
     const struct node_config *config = &listing->env->config;
     const bool late = listing->env->now_ms >= gather->deadline_ms;
 
+    if (gather->query.probes) {
+        advance_probe(listing, gather);
+        return;
+    }
     if (gather->short_of_votes == 0) {
         send_merged(listing, gather);
         return;
@@ -345,7 +364,7 @@ void range_gather_begin(struct listing *listing, uint64_t link, const struct mes
     }
     buffer_append(&gather->question, message->payload.data, message->payload.size);
     decoded = range_query_decode(buffer_bytes(&gather->question), &gather->query);
-    assert(decoded); /* range_page.c has made it */
+    assert(decoded); /* this node has made it */
     gather->deadline_ms = env->now_ms + message->timeout_ms;
     gather->hedge_ms = env->now_ms + HEDGE_MS;
     gather->poll_ms = POLL_MS_MIN;

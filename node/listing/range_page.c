@@ -102,19 +102,10 @@ static void begin_round(struct listing *listing, struct page *page)
                                       .high = buffer_bytes(&range->high)};
 
     assert(range->waiting == 0 && room > 0);
-    for (unsigned loop = 0; loop < listing->env->config.loops; loop++) {
-        struct message message = {.kind = MESSAGE_SCAN};
-
-        range_query_encode(&query, &listing->env->scratch);
-        message.payload = buffer_bytes(&listing->env->scratch);
-        range->calls[loop] =
-            page_hop(listing, (struct call_for){CALL_RANGE_PAGE, page, loop}, loop, &message);
-        if (!range->calls[loop]) {
-            page_finish(listing, page);
-            return;
-        }
-        range->waiting++;
-    }
+    range->waiting = page_hop_to_all(
+        listing, (struct call_for){.kind = CALL_RANGE_PAGE, .owner = page}, &query, range->calls);
+    if (range->waiting < listing->env->config.loops)
+        page_finish(listing, page);
 }
 
 void range_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options)

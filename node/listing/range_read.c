@@ -5,9 +5,13 @@
  * asker turns to another owner for it. */
 #include "node/listing/private.h"
 #include "node/listing/range.h"
+#include "node/store/index/buckets.h"
 #include "proto/base/memory.h"
 
-enum { KEYS_VISITED_MAX = 4096 }; /* for one part, with those of other partitions */
+enum {
+    KEYS_VISITED_MAX = 4096, /* for one part, with those of other partitions */
+    PROBE_SLOTS = 1 << 18,   /* of the index; then a probe leaves out the other partitions */
+};
 
 struct range_read {
     TAILQ_ENTRY(range_read) in_listing;
@@ -36,8 +40,7 @@ static unsigned check_partitions(const struct listing *listing, struct range_rea
 {
     unsigned count = 0;
 
-    PARTITIONS_FOR_EACH(p, buffer_bytes(&read->partitions))
-    {
+    PARTITIONS_FOR_EACH (p, buffer_bytes(&read->partitions)) {
         enum message_outcome outcome = scan_check(listing, p);
 
         if (outcome == MESSAGE_DONE && index && !index->complete[p])
@@ -204,6 +207,43 @@ static void send_without_index(struct listing *listing, uint64_t link, struct me
     peers_send(listing->peers, link, &reply, (struct after){0});
 }
 
+static bool is_empty(struct listing *listing, struct store_selection *selection, unsigned partition)
+{
+    const unsigned bits = (unsigned)__builtin_ctz(listing->env->config.partitions);
+    const struct tree_range range = tree_part((struct tree_range){0}, bits, partition);
+    struct tree_item item;
+
+    for (selection->first = range.first; selection->visited < PROBE_SLOTS;
+         selection->first = selection->last + 1) {
+        selection->last = tree_last(range);
+        if (store_select(listing->replica->store, selection, &item, 1) > 0)
+            return false;
+        if (selection->last == tree_last(range))
+            return true;
+    }
+    return false;
+}
+
+static void answer_probe(struct listing *listing, uint64_t link, struct message reply,
+                         const struct range_query *query)
+{
+    struct store_selection selection = {.bucket = query->bucket, .registers = query->registers};
+    const unsigned first = reader_u16(&(struct reader){.rest = query->low});
+    CLEANUP(buffer_fini) struct buffer empty = {0};
+    CLEANUP(buffer_fini) struct buffer part = {0};
+
+    partitions_init(&empty, listing->env->config.partitions);
+    PARTITIONS_FOR_EACH (p, query->partitions) {
+        if (p >= first && scan_check(listing, p) == MESSAGE_DONE &&
+            is_empty(listing, &selection, p))
+            partitions_add(&empty, p);
+    }
+    range_part_encode(&(struct range_part){.partitions = buffer_bytes(&empty)}, &part);
+    buffer_append_u64(&part, UINT64_MAX); /* a slice without records */
+    reply.payload = buffer_bytes(&part);
+    peers_send(listing->peers, link, &reply, replica_after(listing->replica, false));
+}
+
 void range_read_begin(struct listing *listing, uint64_t link, const struct message *message)
 {
     struct message reply = {.kind = MESSAGE_SCANNED, .id = message->id};
@@ -215,6 +255,10 @@ void range_read_begin(struct listing *listing, uint64_t link, const struct messa
     reply.outcome = check_question(listing, message, &query);
     if (reply.outcome != MESSAGE_DONE) {
         peers_send(listing->peers, link, &reply, (struct after){0});
+        return;
+    }
+    if (query.probes) {
+        answer_probe(listing, link, reply, &query);
         return;
     }
     index = sorted_use(listing->replica, query.bucket);

@@ -195,8 +195,10 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
     const struct tree_range rest = {query->first,
                                     (unsigned)__builtin_ctz(layout->parameters.partitions)};
     struct tree_item items[SLICE_RECORDS_MAX + 1];
-    struct store_selection selection = {query->bucket, query->registers, query->first,
-                                        tree_last(rest)};
+    struct store_selection selection = {.bucket = query->bucket,
+                                        .registers = query->registers,
+                                        .first = query->first,
+                                        .last = tree_last(rest)};
     const unsigned found =
         store_select(listing->replica->store, &selection, items, query->records_max + 1);
     const unsigned count = count_fitting(items, found, query->records_max);

@@ -90,6 +90,7 @@ enum call_kind {
     CALL_PAGE,       /* for a merged slice */
     CALL_SCAN,       /* for one owner's slice */
     CALL_RANGE_PAGE, /* for the merged part of a local loop */
+    CALL_PROBE,      /* for the empty partitions of a local loop */
     CALL_RANGE,      /* for one owner's part */
     CALL_DROP,       /* a delete for `drop` */
     CALL_WAIT,       /* a read for requests that wait for a change */

@@ -33,6 +33,7 @@ struct search {
     uint64_t last;
     struct tree_item *items;
     unsigned count, max;
+    uint64_t visited;
 };
 
 /* A visit of the whole shard also clears the bits of entries that are gone or have got a tag. */
@@ -44,6 +45,7 @@ static void search_shard(struct search *search, struct index_shard *shard, uint3
         const struct entry *entry = &shard->at[slot];
         const unsigned tag = entry_tag(entry);
 
+        search->visited++;
         if (entry->size == 0)
             continue;
         if (entry->position > search->last || search->count == search->max)
@@ -66,8 +68,7 @@ unsigned store_select(struct store *store, struct store_selection *selection,
                             .last = selection->last,
                             .items = ret_items,
                             .max = max};
-    struct index_cursor cursor = store_index_from(&store->index, selection->first);
-    uint64_t visited = 0;
+    struct index_cursor cursor = {.shard = (uint32_t)(selection->first >> shift)};
     uint16_t bits = 0;
 
     assert(!store->recovery && selection->first <= selection->last);
@@ -78,20 +79,19 @@ unsigned store_select(struct store *store, struct store_selection *selection,
         entry_set_tag(&wanted, search.tag_min);
         bits = entry_tag_bits(&wanted);
     }
-    if (selection->first << INDEX_SHARD_BITS == 0)
-        cursor.slot = 0;
+    if (selection->first << INDEX_SHARD_BITS != 0)
+        cursor = store_index_from(&store->index, selection->first);
     for (; cursor.shard <= search.last >> shift && search.count < max; cursor.shard++) {
         struct index_shard *shard = &store->index.shards[cursor.shard];
 
-        if (visited >= SELECT_SLOTS) {
+        if (search.visited >= SELECT_SLOTS) {
             selection->last = ((uint64_t)cursor.shard << shift) - 1;
             break;
         }
-        if ((shard->tags & bits) == bits) {
+        if ((shard->tags & bits) == bits)
             search_shard(&search, shard, cursor.slot);
-            visited += shard->slots;
-        }
         cursor.slot = 0;
     }
+    selection->visited += search.visited;
     return search.count;
 }

@@ -20,6 +20,7 @@ struct store_selection {
     struct bytes bucket; /* empty: any */
     bool registers;      /* in place of plain keys */
     uint64_t first, last;
+    uint64_t visited; /* each call adds the slots of the index that it has looked at */
 };
 
 /* The first `max` own records in the range of positions that may be of the bucket, in ring order.

@@ -142,7 +142,7 @@ def test_pages_are_bounded_and_cursors_are_checked(cluster):
     keys = fill(node, 2500)
     assert [len(page) for page in pages([node], 'b')] == [1000, 1000, 500]
     assert sorted(e['key'].decode() for page in pages([node], 'b', limit=97) for e in page) == keys
-    assert list(pages([node], 'none', limit=1)) == [[], []]  # one page does not read them all
+    assert list(pages([node], 'b', prefix='none', limit=1)) == [[], []]  # one page does not read them all
     for key in 'abcd':
         node.call('put', 'large', key, bytes(MIB * 2 // 3))
     assert [len(page) for page in pages([node], 'large', return_body=True)] == [1] * 4

@@ -103,8 +103,8 @@ def check_values(nodes):
 def check_python(address):
     async def newest():
         async with library.AsyncClient(address) as db:
-            feed = db.bucket('feed', codec=json)
-            return [entry.values async for entry in feed.scan(prefix='ann/', reverse=True, limit=2, values=True)]
+            entries = db.bucket('feed', codec=json).scan(prefix='ann/', reverse=True, limit=2, values=True)
+            return [entry.values async for entry in entries]
 
     with library.Client(address) as db:
         assert [entry.key for entry in db.scan('feed')] == KEYS

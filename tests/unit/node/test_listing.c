@@ -491,6 +491,20 @@ static void test_the_records_of_other_buckets_are_not_read(void **state)
     }
 }
 
+/* The keys are on only one of the two owners that are left. */
+static void test_partitions_are_skipped_only_if_all_asked_owners_find_them_empty(void **state)
+{
+    struct fixture *f = *state;
+
+    form_without_exchange(f, 3, 3);
+    kill_node(f, 2);
+    write_keys(f, 0, 3, "v");
+    start_node(f, 2);
+    kill_node(f, 1);
+    assert_int_equal(listed(f, 2), 3);
+    assert_in_range(f->rig.frames[MESSAGE_LIST], 2, 3);
+}
+
 static void test_registers_are_not_listed_while_a_member_lacks_them(void **state)
 {
     struct fixture *f = filled(state);
@@ -530,6 +544,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_drop_repeats_deletes_that_missed_their_quorum, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_late_drop_deletes_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_partitions_are_skipped_only_if_all_asked_owners_find_them_empty, setup, teardown),
         cmocka_unit_test_setup_teardown(test_the_records_of_other_buckets_are_not_read, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_listing_shows_the_newest_state_of_a_register, setup,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `scan` among whole nodes, and their sorted indexes. */
+#include "node/listing/range.h"
 #include "node/machine.h"
 #include "node/replica/private.h"
 #include "proto/msgpack/tree.h"
@@ -166,6 +167,42 @@ static void test_an_owner_without_a_vote_does_not_count(void **state)
     assert_scan_fails(f, "unavailable", "is catching up");
 }
 
+static bool refuse_votes_of_machine_1(void *context, unsigned from, unsigned to,
+                                      const struct message *message)
+{
+    struct range_part part;
+
+    (void)context, (void)to;
+    if (from == 1 && message->kind == MESSAGE_SCANNED) {
+        assert_true(range_part_decode(message->payload, &part));
+        assert_int_equal(partitions_next(part.partitions, 0), UINT32_MAX);
+    }
+    return true;
+}
+
+static void test_an_owner_without_a_vote_calls_no_partition_empty(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    CLEANUP(buffer_fini) struct buffer query = {0};
+    CLEANUP(buffer_fini) struct buffer all = {0};
+    struct message probe = {.kind = MESSAGE_SCAN, .id = 7};
+
+    kill_node(f, 1);
+    disk_wipe(&f->rig.machines[1].disk);
+    f->rig.machines[1].wipes++;
+    start_node(f, 1);
+    partitions_init(&all, f->rig.machines[1].node->env.config.partitions);
+    memset(all.data, UINT8_MAX, all.size);
+    range_query_encode(
+        &(struct range_query){.records_max = 1, .probes = true, .partitions = buffer_bytes(&all)},
+        &query);
+    probe.payload = buffer_bytes(&query);
+    cluster_stamp(f->rig.machines[1].node->cluster.epoch, &probe);
+    f->rig.filter = refuse_votes_of_machine_1;
+    say(f, 0, 1, &probe);
+    assert_int_equal(f->rig.last[MESSAGE_SCANNED].id, probe.id);
+}
+
 static void test_a_damaged_record_is_not_taken_for_absent(void **state)
 {
     struct fixture *f = filled(state, 3);
@@ -315,6 +352,8 @@ static void test_scans_are_whole_while_owners_change(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_an_owner_without_a_vote_calls_no_partition_empty,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_bounds_and_order, setup, teardown),
         cmocka_unit_test_setup_teardown(test_the_index_follows_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_stale_owner_neither_hides_nor_revives_keys, setup,
