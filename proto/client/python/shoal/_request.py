@@ -102,7 +102,7 @@ class Request:
 
     def scan(self, bucket: bytes, options: Options) -> 'Request':
         self._options.update(options)
-        self.plan = self._page(bucket, 'scan')
+        self.plan = self._entries('scan', bucket)
         return self
 
     def ping(self) -> 'Request':
@@ -238,7 +238,10 @@ class Request:
         return Written(len(seen['values' if body else 'sizes']), b'', values=seen.get('values'),
                        explain=seen.get('explain'))
 
-    def _page(self, bucket: bytes | None, method: str = 'list') -> Plan[Page]:
+    def _page(self, bucket: bytes | None) -> Plan[Page]:
+        return self._entries('list', bucket)
+
+    def _entries(self, method: str, bucket: bytes | None) -> Plan[Page]:
         answer = yield method, (bucket,), self._options
         return [self._entry(each) for each in answer['entries']], answer['cursor']
 
