@@ -79,7 +79,8 @@ static void pack_result(const struct listing *listing, const struct page *page,
 static void pack_failure(struct listing *listing, const struct page *page, struct buffer *answer)
 {
     const enum rpc_error error = page->failure.error;
-    const bool lasting = error == RPC_BAD_REQUEST || error == RPC_TOO_LARGE;
+    const bool lasting =
+        error == RPC_BAD_REQUEST || error == RPC_TOO_LARGE || error == RPC_MEMORY_FULL;
     const struct rpc_details details =
         RPC_RETRY_AFTER(lasting ? RPC_UNSAID : RETRY_MS,
                         page->request.method == RPC_DROP ? page->deleted : RPC_UNSAID);
