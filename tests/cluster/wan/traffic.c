@@ -12,6 +12,7 @@
 
 enum {
     UNDER_WAY_MAX = 2 << 20, /* in one direction of a stream; Linux's window allows about as much */
+    DATAGRAMS_AT_ONCE = 256,
     READ_SIZE = 64 << 10,
     LIMITED_READ_SIZE = 16 << 10, /* streams that share a line take turns with so much */
 };
@@ -267,28 +268,38 @@ static void on_datagrams_due(struct ev_loop *loop, ev_timer *timer, int events)
     wake_at(wan, timer, packet ? packet->due_s : 0.);
 }
 
-static void on_datagram(struct ev_loop *loop, ev_io *watcher, int events)
+/* False: none waits. */
+static bool take_datagram(struct wan *wan, const struct route *to)
 {
-    struct wan *wan = ev_userdata(loop);
     struct sockaddr_in sender = {0};
     socklen_t size = sizeof(sender);
     const ssize_t got =
-        recvfrom(watcher->fd, arrived, sizeof(arrived), 0, (struct sockaddr *)&sender, &size);
-    const struct route *to = watcher->data, *from = got > 0 ? route_of(wan, &sender, false) : NULL;
+        recvfrom(to->datagrams.fd, arrived, sizeof(arrived), 0, (struct sockaddr *)&sender, &size);
+    const struct route *from = got > 0 ? route_of(wan, &sender, false) : NULL;
     struct packet *packet;
 
-    (void)events;
     if (!from)
-        return;
+        return got >= 0;
     if (from->region == to->region) {
         forward(wan, from, to, bytes_of(arrived, (size_t)got));
-        return;
+        return true;
     }
-    packet = packet_new((size_t)got, ev_now(loop) + wan->delay_ms / 1000.);
+    packet = packet_new((size_t)got, ev_now(wan->loop) + wan->delay_ms / 1000.);
     packet->from = from;
     packet->to = to;
     STAILQ_INSERT_TAIL(&wan->datagrams, packet, next);
     wake_at(wan, &wan->datagrams_due, STAILQ_FIRST(&wan->datagrams)->due_s);
+    return true;
+}
+
+/* On a busy machine the loop turns rarely. With one datagram a turn, pings would queue up. */
+static void on_datagrams(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    (void)events;
+    for (unsigned i = 0; i < DATAGRAMS_AT_ONCE; i++) {
+        if (!take_datagram(ev_userdata(loop), watcher->data))
+            break;
+    }
 }
 
 /* --- both --- */
@@ -321,7 +332,7 @@ int traffic_listen(struct wan *wan, struct route *route)
         return datagrams;
     }
     ev_io_init(&route->listener, on_listener, listener, EV_READ);
-    ev_io_init(&route->datagrams, on_datagram, datagrams, EV_READ);
+    ev_io_init(&route->datagrams, on_datagrams, datagrams, EV_READ);
     route->listener.data = route->datagrams.data = route;
     ev_io_start(wan->loop, &route->listener);
     ev_io_start(wan->loop, &route->datagrams);
