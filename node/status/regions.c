@@ -7,10 +7,8 @@ const char *regions_own_name(const struct node *node)
 {
     const struct layout *layout = node->cluster.layout;
 
-    /* A node that was removed must not draw its clients into another region. */
-    if (!layout || node->cluster.self_member < 0)
-        return region_name(node->env.config.region);
-    return layout->regions[node->cluster.region].name;
+    return layout ? layout->regions[node->cluster.region].name
+                  : region_name(node->env.config.region);
 }
 
 /* For a region that does not serve. */

@@ -123,18 +123,18 @@ static void pack_loops(const struct node *node, uint64_t id, struct buffer *buff
         pack_uint(buffer, port + (uint64_t)i * gossiped->meta.port_step);
 }
 
-static void pack_members(const struct node *node, unsigned region, struct buffer *buffer)
+static void pack_members(const struct node *node, struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
     unsigned count = 0;
 
     for (unsigned i = 0; i < layout->member_count; i++)
-        count += layout->members[i].region == region;
+        count += layout->members[i].region == node->cluster.region;
     pack_entry_array(buffer, "members", count);
     for (unsigned i = 0; i < layout->member_count; i++) {
         const struct layout_member *member = &layout->members[i];
 
-        if (member->region != region)
+        if (member->region != node->cluster.region)
             continue;
         pack_map(buffer, 8);
         pack_entry_uint(buffer, "id", member->id);
@@ -168,7 +168,7 @@ static void pack_addresses(const struct node *node, unsigned region, struct buff
             pack_str(buffer, client_address(node, layout->members[i].id));
 }
 
-static void pack_other_regions(const struct node *node, unsigned own, struct buffer *buffer)
+static void pack_other_regions(const struct node *node, struct buffer *buffer)
 {
     const struct cluster *cluster = &node->cluster;
     size_t map;
@@ -176,7 +176,7 @@ static void pack_other_regions(const struct node *node, unsigned own, struct buf
     pack_str(buffer, "regions");
     map = pack_map_begin(buffer);
     for (unsigned i = 0; i < cluster->layout->region_count; i++)
-        if (i != own && epoch_region_serves(cluster->epoch, i))
+        if (i != cluster->region && epoch_region_serves(cluster->epoch, i))
             pack_addresses(node, i, buffer);
     pack_map_end(buffer, map);
 }
@@ -184,8 +184,7 @@ static void pack_other_regions(const struct node *node, unsigned own, struct buf
 void status_pack_layout(const struct node *node, bool other_regions, struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
-    const unsigned own = (unsigned)MAX(layout_find_region(layout, regions_own_name(node)), 0);
-    const struct layout_region *region = &layout->regions[own];
+    const struct layout_region *region = &layout->regions[node->cluster.region];
 
     pack_map(buffer, 9U + other_regions);
     pack_entry_uint(buffer, "version", layout->version);
@@ -194,9 +193,9 @@ void status_pack_layout(const struct node *node, bool other_regions, struct buff
     pack_entry_uint(buffer, "partitions", layout->parameters.partitions);
     pack_entry_uint(buffer, "n_max", region->copies);
     pack_entry_uint(buffer, "owner_count", region->owner_count);
-    pack_members(node, own, buffer);
-    pack_owner_table(layout, own, buffer);
+    pack_members(node, buffer);
+    pack_owner_table(layout, node->cluster.region, buffer);
     pack_entry_str(buffer, "region", region->name);
     if (other_regions)
-        pack_other_regions(node, own, buffer);
+        pack_other_regions(node, buffer);
 }
