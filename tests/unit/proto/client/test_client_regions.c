@@ -197,7 +197,7 @@ static void get_fails(struct world *w, const char *code, const char *part)
 static void keep_getting(struct world *w, unsigned region, unsigned seconds)
 {
     for (const uint64_t end_us = w->f.now_us + (uint64_t)seconds * SECOND; w->f.now_us < end_us;) {
-        (void)get_from(w, region);
+        assert_true(get_from(w, region) < REGIONS_LEAVE_US);
         for (unsigned i = 0; i < 20; i++)
             play(w);
     }
