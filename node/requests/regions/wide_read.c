@@ -13,9 +13,25 @@ static bool uses_what_it_reads(const struct request *request)
     return !request_writes(request) || request->operation->needs_read(&first_attempt);
 }
 
+/* Whether a region that was not searched may have more. No read has shown the records of a region
+ * that is being added. A removed one may still have hints, and no relay asks it. */
+static bool may_be_elsewhere(const struct request *request, unsigned searched)
+{
+    const struct epoch *epoch = request->place.epoch;
+
+    for (unsigned i = 0; i < epoch->from->region_count; i++) {
+        const bool joins = epoch_read_layout(epoch)->regions[i].owner_count == 0 &&
+                           epoch->to->regions[i].owner_count > 0;
+
+        if (i != request->place.region && !(searched >> i & 1) && !joins)
+            return true;
+    }
+    return false;
+}
+
 void wide_read_start(struct requests *requests, struct request *request)
 {
-    request->read_quorum.elsewhere = true;
+    request->read_quorum.elsewhere = may_be_elsewhere(request, 0);
     if (!request->relayed && rpc_quorum_is_wide(request->options.r) && uses_what_it_reads(request))
         relays_read(requests, request, request->options.r);
 }
@@ -30,9 +46,7 @@ bool wide_read_take(struct requests *requests, struct request *request, unsigned
         return false;
     read->had_context |= (result->flags & RELAY_HAD_CONTEXT) != 0;
     request->relays->searched |= result->flags & RELAY_SEARCHED ? 1U << region : 0;
-    /* The members of a region without owners may still have records, and no relay asks them. */
-    read->elsewhere = (unsigned)__builtin_popcount(request->relays->searched) + 1 <
-                      request->place.epoch->from->region_count;
+    read->elsewhere = may_be_elsewhere(request, request->relays->searched);
     return true;
 }
 
