@@ -155,6 +155,22 @@ static void linger(struct requests *requests, struct proposer *proposer)
     proposer->phase = PROPOSER_LINGERS;
 }
 
+/* Between a prepare and its accept lies a long round trip. A get that saw the promise and prepared
+ * at once would outbid every attempt of a writer in another region. So a new turn waits once. */
+static bool should_yield(const struct requests *requests, const struct proposer *proposer,
+                         const struct register_record *own)
+{
+    return proposer->far_ms > 0 && proposer->failures == 0 && !register_settled(own) &&
+           own->promised.run != requests->replica->run;
+}
+
+static void yield(struct requests *requests, struct proposer *proposer)
+{
+    proposer->failures++;
+    proposer->has_led = false;
+    end_turn(requests, proposer, proposer->far_ms + OBJECTION_MS);
+}
+
 /* --- rounds --- */
 
 static struct buffer *encode_proposal(struct requests *requests,
@@ -318,6 +334,8 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         begin_round(requests, proposer, ROUND_READ, bytes_of(NULL, 0));
     else if (holds_ballot(requests, proposer, &own))
         propose(requests, proposer, &own);
+    else if (should_yield(requests, proposer, &own))
+        yield(requests, proposer);
     else if (proposer->has_led) /* another proposer has just prepared: it goes first */
         fail_turn(requests, proposer);
     else
