@@ -21,6 +21,7 @@ void lag_start(struct replica *replica)
     const struct cluster *cluster = replica->cluster;
     struct drops all = {0};
 
+    replica->owners_since_ms = replica->env->now_ms;
     note_drop(&all, replica->env->now_ms);
     for (unsigned i = 0; i < REGIONS_MAX; i++) {
         if (replica->drops[i].first_ms)
@@ -54,7 +55,8 @@ static uint64_t partition_reached_ms(const struct replica *replica, unsigned reg
 
     for (unsigned i = 0; i < count; i++) {
         const struct peer *peer = peer_for_partition(replica->peers, owners[i], partition);
-        const uint64_t compared_ms = peer ? peer->compared_ms : 0;
+        const uint64_t compared_ms =
+            peer && peer->compared_ms > replica->owners_since_ms ? peer->compared_ms : 0;
         unsigned at = i;
 
         for (; at > 0 && latest_first[at - 1] < compared_ms; at--)

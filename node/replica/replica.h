@@ -178,6 +178,7 @@ struct replica {
     uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 
     struct drops drops[REGIONS_MAX]; /* lag.c */
+    uint64_t owners_since_ms;        /* a comparison before then was about other partitions */
     struct sorted_indexes sorted;
     struct trust trust;
     struct subscriptions subscriptions;
