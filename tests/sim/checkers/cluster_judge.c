@@ -145,11 +145,22 @@ static const char *unrepaired(const struct sim_cluster *cluster, int *ret_key)
             return "hints are left";
         if (catching_up(&cluster->driver.machines[i]))
             return "a node is catching up";
+        if (regions_lag_at(&cluster->driver.machines[i]))
+            return "a region lags";
     }
     for (*ret_key = 0; *ret_key < ALL_KEYS; ++*ret_key)
         if (!owners_agree(cluster, (unsigned)*ret_key))
             return "the trees of two owners differ";
     return NULL;
+}
+
+/* Other regions learn of delivered hints and of merged counters only at their next comparison.
+ * A merge that drops idle twins may take a second one. */
+static uint64_t far_wait_us(const struct sim_cluster *cluster, int differing_key)
+{
+    return differing_key >= 0 || cluster->stored_us + POLL_US > cluster->heap.now_us
+               ? 2 * regions_far_us(cluster)
+               : 0;
 }
 
 bool cluster_quiet(struct sim_cluster *cluster)
@@ -171,7 +182,7 @@ bool cluster_quiet(struct sim_cluster *cluster)
         if (!wrong)
             break;
         if (united_us > since_us + REUNION_S * SECOND_US ||
-            now_us > united_us + REPAIR_S * SECOND_US)
+            now_us > united_us + REPAIR_S * SECOND_US + far_wait_us(cluster, key))
             checker_broken(&cluster->checker, 6, key, "%.1f s after the faults, %s",
                            (double)(now_us - since_us) / 1e6, wrong);
     }

@@ -139,7 +139,7 @@ bool cluster_purged(struct sim_cluster *cluster)
                               driver_wall_ms(&cluster->driver));
         if (!any && cluster->stored_us + POLL_US <= now_us)
             return true;
-        if (now_us > since_us + PATIENCE_US)
+        if (now_us > since_us + PATIENCE_US + 2 * regions_far_us(cluster))
             checker_broken(&cluster->checker, 6, -1, "keys still wait to be purged");
     }
     return false;

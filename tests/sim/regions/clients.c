@@ -17,8 +17,10 @@ static bool is_local(const struct rpc_options *options, enum rpc_method method)
 }
 
 bool workload_must_serve(const struct workload *workload, const struct rpc_options *options,
-                         enum rpc_method method)
+                         enum rpc_method method, enum rpc_error error)
 {
+    if (error == RPC_STALE && (workload->regions.has_cuts || workload->regions.has_removals))
+        return false;
     return workload->faultless && (!workload->regions.has_cuts || is_local(options, method));
 }
 

@@ -21,14 +21,15 @@ struct region_clients {
     unsigned failing_over;        /* clients, by bit */
     uint32_t timeout_ms_min;
     bool has_cuts;         /* so only local requests must succeed without other faults */
+    bool has_removals;     /* so a search for a context may fail while a region hands over */
     uint64_t local_us_max; /* that a local request may take; 0: any time */
 };
 
 /* The machines that this client asks, by bit. */
 unsigned workload_targets(const struct workload *workload, const struct workload_client *client);
-/* Whether such a request may not fail for want of nodes. */
+/* Whether such a request may not fail with this error. */
 bool workload_must_serve(const struct workload *workload, const struct rpc_options *options,
-                         enum rpc_method method);
+                         enum rpc_method method, enum rpc_error error);
 
 void region_clients_widen(struct workload *workload, struct rpc_options *options,
                           enum rpc_method method);

@@ -179,6 +179,7 @@ static bool change_site(struct sim_cluster *cluster, unsigned site)
 
     if (site != 0 && copies_beside(cluster, site) > 1 && prng_chance(&regions->prng, 600000)) {
         regions->leaving |= 1U << site;
+        cluster->workload.regions.has_removals = true;
         if (may_lose_site(cluster, site) && prng_chance(&regions->prng, 600000)) {
             lose_site(cluster, site);
             return true;

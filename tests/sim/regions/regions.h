@@ -25,7 +25,7 @@ enum regions_weather {
 };
 
 struct regions_write { /* that a loop has coordinated */
-    unsigned key;
+    unsigned key, partition;
     struct dot dot;
     uint64_t written_ms; /* by the node's clock */
 };
@@ -101,5 +101,6 @@ void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to,
 void regions_on_stored(struct sim_cluster *cluster, unsigned machine,
                        const struct store_record *record);
 void regions_on_step(struct sim_cluster *cluster, const struct driver_part *part);
+bool regions_lag_at(const struct machine *machine); /* which serves */
 bool regions_end_calm(struct sim_cluster *cluster); /* the clients have stopped, and all is quiet */
 void regions_watch_fini(struct sim_regions *regions);

@@ -84,6 +84,9 @@ const struct scenario scenarios_regions[] = {
     {"regions_registers", .regions = 3, .nodes = 3, .copies = 1,
      .script = "A write; C split AB; wait 3000; A write; C cannot_read; C try_write; B read; heal; "
                "wait 3000; C read;"},
+    /* B's get finds A's promise, and must not outbid it. */
+    {"regions_registers_get_yields", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
+     .script = "B read; wait 1000; A begin_write; wait 60; B begin_read; wait 400; A no_retries;"},
     /* The first region has most of the owners, but is only one of two regions. */
     {"regions_registers_large_region", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
      .script = "A copies C 1; A copying; members ABCD; A write; AB split CD; wait 3000; A "

@@ -128,6 +128,13 @@ static bool is_idle(const struct step *step)
     return part_of(step)->node->requests.count == 0;
 }
 
+static bool has_no_retries(const struct step *step)
+{
+    return step->driver->machines[step->node]
+               .parts[MACHINE_LOOP]
+               .node->env.counters.register_retries == 0;
+}
+
 static bool votes(const struct step *step)
 {
     const struct store_key at = stored_key(step->cluster);
@@ -143,11 +150,7 @@ static bool await_vote(const struct step *step)
 
 static bool has_no_lag(const struct step *step)
 {
-    for (unsigned region = 0; region < step->cluster->membership.epoch->from->region_count;
-         region++)
-        if (replica_region_lag_ms(&part_of(step)->node->replica, region) > 0)
-            return false;
-    return true;
+    return !regions_lag_at(&step->driver->machines[step->node]);
 }
 
 static bool await_no_lag(const struct step *step)
@@ -214,6 +217,7 @@ const struct verb region_verbs[] = {
     {"end_watch", end_watch, 0},
     {"wan_rate", set_wan_rate, 0}, /* from the next start on */
     {"no_requests", is_idle, 0},
+    {"no_retries", has_no_retries, 0}, /* of rounds, in its first loop */
     {"votes", await_vote, 0},
     {"no_lag", await_no_lag, 0},
     {"horizon", await_horizon, false}, /* it passes the date of the last answer's context */

@@ -156,7 +156,9 @@ void regions_on_stored(struct sim_cluster *cluster, unsigned machine,
         check_hint(cluster, machine, record);
     for (unsigned i = 0;
          has_new_dot && record->key.space == STORE_OWN && i < checker->decoded.version_count; i++) {
-        const struct regions_write write = {.key = key, .dot = checker->decoded.versions[i].dot};
+        const struct regions_write write = {.key = key,
+                                            .partition = record->key.partition,
+                                            .dot = checker->decoded.versions[i].dot};
         const struct mint *mint = ledger_mint_find(&checker->ledger, key, write.dot);
         const struct driver_part *part =
             driver_part_of(&cluster->driver.machines[machine], record->key.partition);
@@ -199,6 +201,7 @@ static bool has_had(const struct checker *checker, unsigned site, const struct r
            version_vector_covers(&checker->ledger.key[write->key].purged, write->dot);
 }
 
+/* After a handover, the lag of the new owners counts the write from the change on. */
 static void check_lag(struct sim_cluster *cluster, const struct driver_part *part, unsigned site,
                       struct buffer *unsent)
 {
@@ -210,7 +213,9 @@ static void check_lag(struct sim_cluster *cluster, const struct driver_part *par
         buffer_clear(unsent);
         return;
     }
-    while (unsent->size > 0 && has_had(&cluster->checker, site, oldest)) {
+    while (unsent->size > 0 && (has_had(&cluster->checker, site, oldest) ||
+                                !epoch_owns(node->cluster.epoch, oldest->partition,
+                                            (unsigned)node->cluster.self_member))) {
         buffer_consume(unsent, sizeof(*oldest));
         oldest = (const struct regions_write *)unsent->data;
     }
@@ -226,6 +231,18 @@ static void check_lag(struct sim_cluster *cluster, const struct driver_part *par
             "node %u reports a lag of %llu ms, but site %u lacks its write of %llu ms ago",
             part->machine->index, (unsigned long long)lag_ms, site,
             (unsigned long long)(node->env.now_ms - oldest->written_ms));
+}
+
+bool regions_lag_at(const struct machine *machine)
+{
+    for (unsigned loop = 0; loop < machine->loops; loop++) {
+        const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
+
+        for (unsigned region = 0; region < node->cluster.layout->region_count; region++)
+            if (replica_region_lag_ms(&node->replica, region) > 0)
+                return true;
+    }
+    return false;
 }
 
 static void check_queues(struct sim_cluster *cluster, const struct driver_part *part)

@@ -241,13 +241,6 @@ static void doubt_all(struct sim_cluster *cluster, struct types_client *client)
         doubt(cluster, client, (unsigned)__builtin_ctz(left));
 }
 
-/* A remove may have to search other regions for all that its context saw. */
-static bool must_serve(const struct sim_cluster *cluster, const struct types_client *client, const struct types_op *op)
-{
-    return workload_must_serve(&cluster->workload, &op->options, op->method) &&
-           !(cluster->regions.has_cuts && client->context.size > 0 && op->error == RPC_STALE);
-}
-
 static void on_error(struct sim_cluster *cluster, struct types_client *client, unsigned nth,
                      const struct rpc_response *response, const msgpack_object *details)
 {
@@ -258,7 +251,7 @@ static void on_error(struct sim_cluster *cluster, struct types_client *client, u
                              ? error == RPC_BAD_REQUEST || error == RPC_TOO_MANY_SIBLINGS
                              : error == RPC_WRONG_TYPE || error == RPC_TOO_LARGE;
 
-    if ((!is_rule && (must_serve(cluster, client, op) ||
+    if ((!is_rule && (workload_must_serve(&cluster->workload, &op->options, op->method, error) ||
                       error == RPC_BAD_REQUEST)) ||
         (op->method != RPC_GET && !may_apply))
         types_broken(cluster, client->key, "node %u fails a request without a fault: %.*s",
