@@ -3,7 +3,8 @@
 """What three regions cost, behind the delaying relay: run by `tests/bench/run regions`.
 
 Traffic within a region passes the relay too, without a delay. So does that of the single region in
-the first row. Prints each figure beside its bounds. Exits with 1 if one misses the required bound."""
+the first row. That row needs an idle machine, because nine nodes share its processors.
+Prints each figure beside its bounds. Exits with 1 if one misses the required bound."""
 import argparse
 import contextlib
 import itertools
@@ -22,7 +23,6 @@ from repair import PATIENCE_S, figure
 
 ROUND_TRIP_S = 0.15
 KEY_SIZE, VALUE_SIZE = 16, 1000  # `shoal bench` makes keys of that size
-LIGHT_LOAD = '--bucket light --keys 1000 --rate 500'
 
 
 @contextlib.contextmanager
@@ -59,6 +59,9 @@ class Bench:
         result = load.run(f'--mode insert --bucket {next(self.buckets)} --keys {count} --requests {count}')
         assert not result['errors'], result
 
+    def light_load(self, node: Node) -> contextlib.closing[Load]:
+        return contextlib.closing(Load(node, f'--bucket light --keys 1000 --rate {self.arguments.light}'))
+
     def writer(self, node: Node) -> contextlib.closing[Load]:
         return contextlib.closing(Load(node, f'--value-size {VALUE_SIZE} --rate {self.arguments.rate}'))
 
@@ -70,8 +73,8 @@ class Bench:
             return figure(name, statistics.median(a / b for a, b in pairs), 'times', 1.3, 1.1,
                           f'{statistics.median(b for _, b in pairs):.0f} us alone')
 
-        with formed('eu') as (_, (alone,)), contextlib.closing(Load(alone[0], LIGHT_LOAD)) as one, \
-                contextlib.closing(Load(self.eu, LIGHT_LOAD)) as many:
+        with formed('eu') as (_, (alone,)), self.light_load(alone[0]) as one, \
+                self.light_load(self.eu) as many:
             for load in one, many:
                 load.run('--mode insert --requests 1000')
             yield compare('p50 of local_quorum over one region alone')
@@ -98,7 +101,7 @@ class Bench:
                     time.sleep(0.002)
             return time.monotonic() - begun
 
-        with contextlib.closing(Load(self.eu, LIGHT_LOAD)) as load, load.running('--seconds 1'):
+        with self.light_load(self.eu) as load, load.running('--seconds 1'):
             times = [visible_s(number) for number in range(200)]
         yield figure('p99 until a write is readable everywhere',
                      statistics.quantiles(times, n=100, method='inclusive')[-1], 's', 1, 0.15)
@@ -138,10 +141,9 @@ class Bench:
                        for word in ('state=suspect', 'peer-silent'))
 
         before, seconds = alarms(), self.arguments.quiet_seconds
-        loads = [Load(node, LIGHT_LOAD) for node in (self.eu, self.us, self.ap)]
         with contextlib.ExitStack() as stack:
+            loads = [stack.enter_context(self.light_load(node)) for node in (self.eu, self.us, self.ap)]
             for load in loads:
-                stack.enter_context(contextlib.closing(load))
                 stack.enter_context(load.running('--seconds 1'))
             end = time.monotonic() + seconds
             while time.monotonic() < end:  # an error of these ends the benchmark
@@ -158,6 +160,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog='tests/bench/run regions', description=__doc__)
     parser.add_argument('rows', nargs='*', metavar='ROW', help=f'of {", ".join(ROWS)} (all)')
     parser.add_argument('--pairs', type=int, default=7, help='local: pairs of runs (%(default)s)')
+    parser.add_argument('--light', type=int, default=300,
+                        help='local, visible, quiet: requests a second in a region (%(default)s)')
     parser.add_argument('--rate', type=int, default=1000,
                         help='bytes, converge: puts a second in a region (%(default)s)')
     parser.add_argument('--write-seconds', type=int, default=25, help='bytes (%(default)s)')
