@@ -42,9 +42,11 @@ void partitions_init(struct buffer *partitions, unsigned count);
 
 /* The first of the partitions from this one on. UINT32_MAX: there is none. */
 unsigned partitions_next(struct bytes partitions, unsigned from);
+/* NOLINTBEGIN(bugprone-macro-parentheses): it declares `p` */
 #define PARTITIONS_FOR_EACH(p, partitions)                                                         \
     for (unsigned p = partitions_next(partitions, 0); (p) != UINT32_MAX;                           \
          (p) = partitions_next(partitions, (p) + 1))
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 bool range_has(const struct range_query *query, struct bytes key);
 

@@ -146,12 +146,12 @@ static void test_a_stale_owner_neither_hides_nor_revives_keys(void **state)
 
     kill_node(f, 2);
     write_keys(f, 0, "123456", "v");
-    write_keys(f, 0, "ace", NULL);
+    write_keys(f, 0, "12ace", NULL);
     start_node(f, 2);
-    assert_string_equal(scan(f, 2), "123456bdfgh");
-    assert_string_equal(scan_with(f, 2, (struct rpc_options){.reverse = true}), "hgfdb654321");
-    write_keys(f, 0, "2345", NULL);
-    assert_string_equal(scan(f, 2), "16bdfgh");
+    assert_string_equal(scan(f, 2), "3456bdfgh");
+    assert_string_equal(scan_with(f, 2, (struct rpc_options){.reverse = true}), "hgfdb6543");
+    write_keys(f, 0, "345", NULL);
+    assert_string_equal(scan(f, 2), "6bdfgh");
 }
 
 static void test_an_owner_without_a_vote_does_not_count(void **state)
