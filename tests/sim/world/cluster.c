@@ -195,7 +195,8 @@ static void draw_style(struct sim_cluster *cluster, struct workload_style *style
         .timeout_ms_max = (uint32_t)pick(&cluster->prng, timeouts, ARRAY_SIZE(timeouts)),
         .library_clients = (unsigned)pick(&cluster->prng, shared, ARRAY_SIZE(shared)),
         .ttl_per_million = prng_chance(&cluster->prng, 300000) ? 300000 : 0,
-        .scan_per_million = cluster->options.seed % 4 == 3 ? 200000 : 0,
+        .scan_per_million =
+            cluster->options.scans ? 800000 : (cluster->options.seed % 4 == 3) * 300000U,
         .mixed_per_million = prng_chance(&cluster->prng, 200000) ? 200000 : 0,
     };
     style->batches = prng_mix(cluster->options.seed) % 5 == 0;

@@ -39,6 +39,7 @@ struct cluster_options {
     bool registers;   /* the run has registers; otherwise the seed decides */
     bool types;       /* the same for counters, sets and maps */
     bool waiters;     /* the same for requests that wait for a change */
+    bool scans;       /* most gets are scans; otherwise some are, in a quarter of the runs */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
     bool log;    /* print what the nodes log and store */
 };
