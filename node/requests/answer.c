@@ -72,15 +72,16 @@ static void send_answer(struct requests *requests, struct request *request,
 
     assert(!request->answered);
     request->answered = true;
-    if (request->answer.link)
+    if (request->answer.link) {
         peers_send(requests->peers, request->answer.link, &reply, after);
-    else if (request->answer.batch)
+    } else if (request->answer.batch) {
         key_batch_answer(requests, TAKE(request->answer.batch), request->answer.id, reply.payload,
                          after);
-    else if (buffer->size >= ANSWER_LARGE_SIZE && buffer == &requests->answer)
+    } else if (buffer->size >= ANSWER_LARGE_SIZE && buffer == &requests->answer) {
         clients_give(requests->clients, request->answer.client, &requests->answer, after);
-    else
+    } else {
         clients_send(requests->clients, request->answer.client, buffer, after);
+    }
     discharge(requests, request, reply.payload.size, done);
 }
 

@@ -118,7 +118,7 @@ def cold_round(system: Any, node: Any, flags: str) -> tuple[float, float, float]
     before = read_bytes(node.pid)
     rate = system.run(f'--mode get --requests {COLD_READS} {flags}')['rate']
     read = read_bytes(node.pid) - before
-    return rate, rate / fio_rate(files[:-1]), read / COLD_READS / 1024  # the last is partly unwritten
+    return rate, rate / fio_rate(files[:-1]), read / COLD_READS / 1024  # the last has a hole
 
 
 def measure_cold(arguments: argparse.Namespace, programs: dict[str, str]) -> None:
@@ -130,7 +130,7 @@ def measure_cold(arguments: argparse.Namespace, programs: dict[str, str]) -> Non
                 system, nodes = start(group, program, 'a', ['--connections=1'])
                 systems[name] = system, nodes[0]
                 system.run(f'--mode insert --requests {COLD_KEYS} {flags}')
-            rounds = [{name: cold_round(system, node, flags) for name, (system, node) in systems.items()}
+            rounds = [{name: cold_round(*each, flags) for name, each in systems.items()}
                       for _ in range(arguments.rounds)]
         finally:
             for system, _ in systems.values():
@@ -138,11 +138,12 @@ def measure_cold(arguments: argparse.Namespace, programs: dict[str, str]) -> Non
             group.end()
     for name in programs:
         rate, ratio, kib = map(statistics.median, zip(*(each[name] for each in rounds)))
-        print(f'cold, {name:6} {rate:8,.0f} gets/s  {ratio:.2f} x fio  {kib:.1f} KiB read for each', flush=True)
+        print(f'cold, {name:6} {rate:8,.0f} gets/s  {ratio:.2f} x fio  {kib:.1f} KiB read for each')
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('rows', nargs='*', default=[*map(str, SIZES), 'cold'])
     parser.add_argument('--peers', action='store_true')
     parser.add_argument('--before', type=os.path.abspath)

@@ -194,7 +194,8 @@ static void test_a_large_message_leaves_at_once_but_passes_no_other(void **state
         turn(fixture);
     }
     assert_int_equal(size, BIG + LARGE);
-    assert_int_equal(memcmp(got, bytes, BIG) | memcmp(got + BIG, bytes, LARGE), 0);
+    assert_true(bytes_equal(bytes_of(got, BIG), bytes_of(bytes, BIG)));
+    assert_true(bytes_equal(bytes_of(got + BIG, LARGE), bytes_of(bytes, LARGE)));
     assert_int_equal(fixture->set.traffic.sent_bytes, BIG + 2 * LARGE);
 }
 
