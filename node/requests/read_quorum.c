@@ -468,10 +468,11 @@ void read_quorum_reconsider(struct read_quorum *read)
 
     assert(read->answered);
     read->outcome = lacking(read, &tally);
-    if (read->outcome == READ_E_UNAVAILABLE && read_quorum_lost_here(read))
+    if (read->outcome == READ_E_UNAVAILABLE && read_quorum_lost_here(read)) {
         read->outcome = read->elsewhere || (read->options.context && !meets_context(read))
                             ? READ_E_DAMAGED
                             : READ_OK;
+    }
 }
 
 bool read_quorum_searched(const struct read_quorum *read)

@@ -283,7 +283,9 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
     struct write_event start = {.kind = WRITE_START};
     struct write_options options = {
         .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
+    const bool relays = request->place.epoch->from->region_count > 1 && !request->relayed;
     bool down[PREFLIST_MAX];
+    enum request_next next;
 
     for (unsigned i = 0; i < request->place.list.count; i++)
         down[i] = request_target_down(requests, request, i);
@@ -293,9 +295,13 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
                       (unsigned)request->place.self, down);
     request->writing.started = true;
     request_wait_for_disk(requests, request, request->dw > 0);
-    if (request->place.epoch->from->region_count > 1 && !request->relayed)
+    if (relays && rpc_quorum_is_wide(request->options.w))
         relays_write(requests, request);
-    return writing_step(requests, request, &start);
+    next = writing_step(requests, request, &start);
+    /* The copies that the client waits for leave first. */
+    if (relays && !rpc_quorum_is_wide(request->options.w))
+        relays_write_alone(requests, request);
+    return next;
 }
 
 static enum request_next write_local(struct requests *requests, struct request *request,

@@ -155,11 +155,12 @@ static int decode_number(const struct rpc_option_row *option, const struct packe
 {
     const char *or_word = "";
 
-    if (rpc_option_spans_regions(option))
+    if (rpc_option_spans_regions(option)) {
         or_word = ", or \"one\", \"quorum\", \"all\", \"local_one\", \"local_quorum\", "
                   "\"global_quorum\" or \"each_quorum\"";
-    else if (option->type == OPTION_QUORUM)
+    } else if (option->type == OPTION_QUORUM) {
         or_word = ", or \"one\", \"quorum\" or \"all\"";
+    }
     *ret_number = value->number;
     if (value->type == PACKED_UINT && value->number >= option->min && value->number <= option->max)
         return 0;

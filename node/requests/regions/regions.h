@@ -45,7 +45,8 @@ struct relays {
 };
 
 /* relays.c */
-void relays_write(struct requests *requests, struct request *request);
+void relays_write(struct requests *requests, struct request *request);       /* with a wide `w` */
+void relays_write_alone(struct requests *requests, struct request *request); /* nobody waits */
 void relays_read(struct requests *requests, struct request *request, int32_t quorum);
 bool relays_agree(const struct request *request); /* the quorum holds */
 bool relays_may_agree(const struct request *request);

@@ -206,14 +206,14 @@ static void begin_waiting(struct requests *requests, struct request *request, bo
 
 void relays_write(struct requests *requests, struct request *request)
 {
-    const struct epoch *epoch = request->place.epoch;
-    struct message message;
+    begin_waiting(requests, request, true, request->options.w);
+}
 
-    if (rpc_quorum_is_wide(request->options.w)) {
-        begin_waiting(requests, request, true, request->options.w);
-        return;
-    }
-    message = message_for(requests, request);
+void relays_write_alone(struct requests *requests, struct request *request)
+{
+    const struct epoch *epoch = request->place.epoch;
+    struct message message = message_for(requests, request);
+
     for (unsigned left = others_among(request, regions_with_owners(epoch->from) |
                                                    regions_with_owners(epoch->to));
          left; left &= left - 1)

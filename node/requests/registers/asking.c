@@ -48,10 +48,11 @@ static owner_bits reachable_owners(const struct requests *requests, const struct
 {
     owner_bits owners = place_is_own(place) ? owner_bit((unsigned)place->self) : 0;
 
-    for (unsigned i = 0; i < voters->count; i++)
+    for (unsigned i = 0; i < voters->count; i++) {
         owners |= peer_usable(requests_member_peer(requests, place, voters->member[i]))
                       ? owner_bit(i)
                       : 0;
+    }
     return owners;
 }
 
