@@ -121,5 +121,21 @@ def test_the_only_copy_of_a_key_moves_with_its_damage(cluster):
     assert shoal('list', 'b', '--count', '--node', new.address).stdout == f'{len(KEYS) - 1}\n'
 
 
+def test_the_read_before_a_delete_needs_no_quorum_of_a_lost_key(cluster):
+    nodes = cluster.start('ab', n_max=2)
+    fill(nodes[0])
+    for node in nodes:
+        node.stop()
+        harm_value(node, KEYS[0])
+    for node in nodes:
+        node.start()
+    wait_whole(nodes)
+    head = nodes[0].call('get', 'b', KEYS[0], {'head': True, 'notfound_ok': False, 'r': 2, 'pr': 2})
+    assert head['sizes'] == [0] and head['answers']['owners'] < 2
+    nodes[0].call('delete', 'b', KEYS[0], {'context': head['context']})
+    wait_unreadable(nodes, 0)
+    assert nodes[1].call('get', 'b', KEYS[0])['values'] == []
+
+
 if __name__ == '__main__':
     run(globals())
