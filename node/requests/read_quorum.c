@@ -325,6 +325,11 @@ static void compare_digests(struct read_quorum *read, uint64_t now_us, struct re
     }
 }
 
+static bool has_sole_owner(const struct read_quorum *read)
+{
+    return read->owner_count == 1 && !read->options.has_far_owners;
+}
+
 static void on_reply(struct read_quorum *read, const struct read_event *event)
 {
     struct read_target *target = &read->targets[event->target];
@@ -334,7 +339,7 @@ static void on_reply(struct read_quorum *read, const struct read_event *event)
     read->partial |= event->partial;
     /* A sole owner's object counts, as no node knows more. Its "absent" may be a loss. */
     target->caught_up =
-        event->caught_up || (target->owner && read->owner_count == 1 && !event->absent);
+        event->caught_up || (target->owner && has_sole_owner(read) && !event->absent);
     target->had_context =
         read->options.context && event->caught_up && event->horizon > read->options.context->epoch;
     target->answered_us = event->now_us;

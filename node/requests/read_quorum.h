@@ -58,6 +58,7 @@ struct read_options {
     bool ask_all;   /* everyone within n at once (retries, contexts, read_repair_chance) */
     bool want_full; /* objects rather than digests */
     bool lww;
+    bool has_far_owners;           /* other regions have copies, too */
     uint64_t wall_ms;              /* for expiry */
     const struct context *context; /* the answer must cover it; may be NULL; outlives this */
 };

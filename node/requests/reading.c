@@ -294,11 +294,14 @@ enum request_next reading_start(struct requests *requests, struct request *reque
                                    .notfound_ok = request->options.notfound_ok,
                                    .lww = request->options.lww,
                                    .wall_ms = requests->env->wall_ms};
+    const struct epoch *epoch = request->place.epoch;
     struct read_event start = {.kind = READ_START};
     bool down[PREFLIST_MAX];
     uint32_t costs[PREFLIST_MAX];
 
     assert(!request->reading.started);
+    options.has_far_owners =
+        epoch->from->region_count > 1 && epoch_read_layout(epoch)->owner_count > 1;
     requests->hedge_credit =
         MIN(requests->hedge_credit + HEDGE_CREDIT_PER_READ, (uint64_t)HEDGE_CREDIT_MAX);
     request->operation->plan_read(requests, request, &options);
