@@ -29,8 +29,9 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
     learn_regions(&repair->coverage, config->layout, next);
     repair->coverage.unsettled = config->unsettled;
     repair->coverage.appended = config->appended;
-    if (config->former)
-        coverage_inherit(&repair->coverage, &config->former->coverage, config->copying);
+    if (config->former) /* after a cancel, the copies that were to go have stayed */
+        coverage_inherit(&repair->coverage, &config->former->coverage,
+                         config->copying || next == config->layout);
     if (config->copying) /* where copies fall, the owners that stay may all lack a write */
         coverage_expect(&repair->coverage,
                         tree_copies_fall(config->layout, next) ? NULL : config->layout);
