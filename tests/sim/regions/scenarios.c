@@ -44,6 +44,10 @@ const struct scenario scenarios_regions[] = {
     {"regions_only_copy", .regions = 3, .nodes = 3, .copies = 1,
      .script = "C split AB; wait 3000; global; A put; A split B; B wipe; B heal C; wait 6000; C "
                "try_get; heal;"},
+    /* B has a record again, but not the write that it has lost. */
+    {"regions_only_copy_with_news", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
+     .script = "each; A put; A split B; B wipe; wait 3000; local; B put_within_ms 100; B "
+               "cannot_get; heal;"},
     /* All members answer A, but no comparison with B ends. */
     {"regions_registers_held_audit", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; heal; A "
@@ -84,6 +88,9 @@ const struct scenario scenarios_regions[] = {
     {"regions_registers", .regions = 3, .nodes = 3, .copies = 1,
      .script = "A write; C split AB; wait 3000; A write; C cannot_read; C try_write; B read; heal; "
                "wait 3000; C read;"},
+    {"regions_registers_cancel", .regions = 3, .nodes = 3, .copies = 1, .loops = 1,
+     .script = "A write; wait 1000; C cut AB; A remove_region C; AB copying; A cancel; AB stable; "
+               "wait 500; A write; heal;"},
     /* B's get finds A's promise, and must not outbid it. */
     {"regions_registers_get_yields", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "B read; wait 1000; A begin_write; wait 60; B begin_read; wait 400; A no_retries;"},

@@ -2,6 +2,7 @@
  *
  * Watches what crosses between sites, and what the loops say about other regions. */
 #include "node/machine.h"
+#include "node/requests/request.h"
 #include "tests/sim/world/cluster.h"
 
 enum {
@@ -10,7 +11,7 @@ enum {
     BURST_S = 2,         /* of wan_rate, that a node may fetch at once */
     ROUNDING_MS = 2,     /* of the lag */
     CALL_MS_MAX = 15000, /* a link that is silent for so long must have been given up */
-    REQUESTS_MAX = 200,  /* of a loop; hasty clients have fewer */
+    REQUESTS_MAX = 100,  /* of a loop; hasty clients have fewer */
 };
 
 static unsigned site_of(const struct sim_cluster *cluster, unsigned machine)
@@ -245,11 +246,22 @@ bool regions_lag_at(const struct machine *machine)
     return false;
 }
 
+/* The relays that a cut has held back arrive all at once. */
+static unsigned count_own_requests(const struct node *node)
+{
+    const struct request *request;
+    unsigned count = 0;
+
+    TAILQ_FOREACH(request, &node->requests.all, in_all)
+    count += !request->relayed;
+    return count;
+}
+
 static void check_queues(struct sim_cluster *cluster, const struct driver_part *part)
 {
     const struct node *node = part->node;
 
-    if (node->requests.count > REQUESTS_MAX)
+    if (node->requests.count > REQUESTS_MAX && count_own_requests(node) > REQUESTS_MAX)
         checker_broken(&cluster->checker, PROMISE, -1, "node %u has %u requests",
                        part->machine->index, node->requests.count);
     MAP_FOR_EACH (const struct peer, peer, &node->peers.table) {
