@@ -112,7 +112,10 @@ void planner_check_copies(struct planner *planner)
     for (unsigned i = 0; i < table->region_count; i++) {
         const struct table_region *region = &table->regions[i];
         const unsigned owners = owners_after(planner, i);
-        const unsigned copies = MIN(region->present, region->copies[TABLE_GOAL]);
+        /* A region that is being added has no copies yet. Its nodes may leave, but not all stay
+         * idle. */
+        const unsigned copies = MAX(MIN(region->present, region->copies[TABLE_GOAL]),
+                                    (unsigned)(planner->command->verb == PLAN_WEIGHT));
         const bool several = table->region_count > 1;
 
         keepers += region->present > 0 ? owners : 0;
