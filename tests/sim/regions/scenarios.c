@@ -21,20 +21,20 @@ const struct scenario scenarios_regions[] = {
     {"regions_slow_relay", .regions = 2, .nodes = 6, .copies = 3, .loops = 1,
      .script = "each; A put; D freeze_ms 3000; A put_within_ms 600;"},
     {"regions_words", .regions = 3, .nodes = 3, .copies = 1,
-     .script = "C split AB; wait 3000; global; A put; C cannot_put; C cannot_get; each; A "
-               "cannot_put; A cannot_get; local; C put; A split B; B heal C; global; C try_get; "
-               "heal; wait 3000; local; A put; each; C get; A put; local; C get;"},
+     .script = "C split AB; wait 3000; global; A put; C cannot_put; C cannot_get; each; "
+               "A cannot_put; A cannot_get; local; C put; A split B; B heal C; global; "
+               "C try_get; heal; wait 3000; local; A put; each; C get; A put; local; C get;"},
     {"regions_context_from_elsewhere", .regions = 2, .nodes = 2, .copies = 1,
-     .script = "A put; B get_with_context; A split B; A put; B try_get_with_context; wait 3000; B "
-               "try_get_with_context; heal;"},
+     .script = "A put; B get_with_context; A split B; A put; B try_get_with_context; wait 3000; "
+               "B try_get_with_context; heal;"},
     {"regions_dropped_write", .regions = 2, .nodes = 2, .copies = 1,
      .script = "A no_lag; A split B; wait 6000; A put; wait 1000; heal; A no_lag; B get;"},
     /* No link changes here, so only the sender can tell that a comparison is needed. */
     {"regions_refused_write", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "A no_lag; B free_kib 0; A put; wait 1000; B free_kib 1000000; A no_lag;"},
     {"regions_long_cut", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
-     .script =
-         "each; A put; local; A split B; A delete; wait 900000; B get; B put; heal; AB no_lag;"},
+     .script = "each; A put; local; A split B; A delete; wait 900000; B get; B put; heal; "
+               "AB no_lag;"},
 
     /* --- repair --- */
 
@@ -42,61 +42,67 @@ const struct scenario scenarios_regions[] = {
      .script = "A put; AB split CD; A wipe; A votes; A get; heal;"},
     /* B has lost the only copy of its region, and C never had the write. */
     {"regions_only_copy", .regions = 3, .nodes = 3, .copies = 1,
-     .script = "C split AB; wait 3000; global; A put; A split B; B wipe; B heal C; wait 6000; C "
-               "try_get; heal;"},
+     .script = "C split AB; wait 3000; global; A put; A split B; B wipe; B heal C; wait 6000; "
+               "C try_get; heal;"},
     /* B has a record again, but not the write that it has lost. */
     {"regions_only_copy_with_news", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
-     .script = "each; A put; A split B; B wipe; wait 3000; local; B put_within_ms 100; B "
-               "cannot_get; heal;"},
+     .script = "each; A put; A split B; B wipe; wait 3000; local; B put_within_ms 100; "
+               "B cannot_get; heal;"},
     /* All members answer A, but no comparison with B ends. */
     {"regions_registers_held_audit", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
-     .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; heal; A "
-               "try_horizon; A cut B; A try_get_with_context; let_go; heal;"},
+     .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; heal; "
+               "A try_horizon; A cut B; A try_get_with_context; let_go; heal;"},
     /* A gets its horizon while B lacks the last write, and then takes B's record. */
     {"regions_registers_held_horizon", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
-     .script = "each; A put; local; AB cut CD; wait 3000; C put; C get; A hold_repair B; A heal "
-               "CD; A horizon; A cut CD; wait 3000; A damage_key; wait 5000; A "
-               "try_get_with_context; let_go; heal;"},
+     .script = "each; A put; local; AB cut CD; wait 3000; C put; C get; A hold_repair B; "
+               "A heal CD; A horizon; A cut CD; wait 3000; A damage_key; wait 5000; "
+               "A try_get_with_context; let_go; heal;"},
     {"regions_wan_rate", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
-     .script = "wan_rate 20000; B kill; B start; A no_lag; B free_kib 0; A fill; B free_kib "
-               "1000000; A no_lag; B free_kib 0; A fill; A fill; B free_kib 1000000; A no_lag;"},
+     .script = "wan_rate 20000; B kill; B start; A no_lag; B free_kib 0; A fill; wait 300; "
+               "B free_kib 1000000; A no_lag; B free_kib 0; A fill; A fill; wait 300; "
+               "B free_kib 1000000; A no_lag;"},
     {"regions_purge_waits", .regions = 2, .nodes = 2, .copies = 1,
      .script = "each; A put; local; A cut B; wait 3000; A delete; wait 12000; heal; purged;"},
 
     /* --- commands --- */
 
     {"regions_add", .regions = 1, .nodes = 2, .copies = 2, .loops = 1,
-     .script = "A put; CD start_at 1; wait 1000; AB cut CD; A add_region CD 2; CD copying; wait "
-               "500; C cannot_put; C cannot_get; heal; members ABCD; C get;"},
+     .script = "A put; CD start_at 1; wait 1000; AB cut CD; A add_region CD 2; CD copying; "
+               "A cannot_weight CD 0; wait 500; C cannot_put; C cannot_get; heal; members ABCD; "
+               "C get;"},
     /* Only B has the last write when the new region copies from A. */
     {"regions_add_beside_cut", .regions = 2, .nodes = 2, .copies = 1,
-     .script = "C start_at 2; wait 1000; B cut AC; wait 3000; B put; A add_region C 1; wait 9000; "
-               "heal; members ABC; each; C get;"},
+     .script = "C start_at 2; wait 1000; B cut AC; wait 3000; B put; A add_region C 1; "
+               "wait 9000; heal; members ABC; each; C get;"},
     {"regions_remove", .regions = 2, .nodes = 3, .copies = 1,
-     .script = "B cut AC; wait 3000; B put; A remove_region B; B copying; wait 100; B cannot_put; "
-               "wait 6000; heal; members AC; A get;"},
+     .script = "B cut AC; wait 3000; B put; A remove_region B; B copying; wait 100; "
+               "B cannot_put; wait 6000; heal; members AC; A get;"},
+    /* B owns nothing in its epoch, but A still needs it for a global quorum. */
+    {"regions_remove_with_late_relay", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
+     .script = "B remove_region B; A switching; wait 20; A lag; B stable; wait 10; global; "
+               "A put; A resume; members A;"},
     {"regions_copies", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
-     .script =
-         "A cut BCD; B cut CD; wait 3000; local_one; A put; B put; A copies A 1; A copying; wait "
-         "3000; heal; members ABCD; B get; local; A copies A 2; A copying; members ABCD; B get;"},
+     .script = "A cut BCD; B cut CD; wait 3000; local_one; A put; B put; A copies A 1; "
+               "A copying; wait 3000; heal; members ABCD; B get; local; A copies A 2; "
+               "A copying; members ABCD; B get;"},
     {"regions_lost", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
-     .script = "each; A put; local; AB split CD; C put; wait 15000; A cannot_lose_region C; A "
-               "lose_region C; A stable; A get; heal; members AB;"},
+     .script = "each; A put; local; AB split CD; C put; wait 15000; A cannot_lose_region C; "
+               "A lose_region C; A stable; A get; heal; members AB;"},
 
     /* --- registers --- */
 
     {"regions_registers", .regions = 3, .nodes = 3, .copies = 1,
-     .script = "A write; C split AB; wait 3000; A write; C cannot_read; C try_write; B read; heal; "
-               "wait 3000; C read;"},
+     .script = "A write; C split AB; wait 3000; A write; C cannot_read; C try_write; B read; "
+               "heal; wait 3000; C read;"},
     {"regions_registers_cancel", .regions = 3, .nodes = 3, .copies = 1, .loops = 1,
-     .script = "A write; wait 1000; C cut AB; A remove_region C; AB copying; A cancel; AB stable; "
-               "wait 500; A write; heal;"},
+     .script = "A write; wait 1000; C cut AB; A remove_region C; AB copying; A cancel; "
+               "AB stable; wait 500; A write; heal;"},
     /* B's get finds A's promise, and must not outbid it. */
     {"regions_registers_get_yields", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "B read; wait 1000; A begin_write; wait 60; B begin_read; wait 400; A no_retries;"},
     /* The first region has most of the owners, but is only one of two regions. */
     {"regions_registers_large_region", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
-     .script = "A copies C 1; A copying; members ABCD; A write; AB split CD; wait 3000; A "
-               "try_write; A cannot_read; heal;"},
+     .script = "A copies C 1; A copying; members ABCD; A write; AB split CD; wait 3000; "
+               "A try_write; A cannot_read; heal;"},
     {0},
 };

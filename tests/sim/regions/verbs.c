@@ -153,9 +153,10 @@ static bool has_no_lag(const struct step *step)
     return !regions_lag_at(&step->driver->machines[step->node]);
 }
 
+/* The lag of a drop begins with 0, too. */
 static bool await_no_lag(const struct step *step)
 {
-    return script_await(step, has_no_lag);
+    return rest(step->cluster, SECOND_US / 10) && script_await(step, has_no_lag);
 }
 
 /* Epochs pass only while a key waits to be purged, so another key is written and deleted. */

@@ -445,6 +445,7 @@ static const struct verb verbs[] = {
     {"repair", ask, RPC_REPAIR},
     {"cannot_add", ask, RPC_ADD | REFUSED},
     {"cannot_drain", ask, RPC_REMOVE | REFUSED},
+    {"cannot_weight", ask, RPC_WEIGHT | REFUSED},
     {"cannot_cancel", ask, RPC_CANCEL | REFUSED},
     {"put", request, RPC_PUT}, /* to two owners, or as many as the number says */
     {"sloppy_put", request, RPC_PUT | SLOPPY},
