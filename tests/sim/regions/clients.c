@@ -57,11 +57,12 @@ void region_clients_draw(struct workload *workload, struct workload_client *clie
         prng_chance(&regions->prng, regions->context_per_million))
         order->context = context;
     /* The replies of libshoal do not have the counts of other regions. */
-    if (client->shares || order->request.method == RPC_SCAN)
+    if (client->shares || order->request.method == RPC_SCAN) {
         order->request.options.timeout_ms =
             MAX(order->request.options.timeout_ms, regions->timeout_ms_min);
-    else
+    } else {
         region_clients_widen(workload, &order->request.options, order->request.method);
+    }
 }
 
 void region_clients_answered(struct workload *workload, const struct workload_client *client,

@@ -177,10 +177,11 @@ void regions_draw_weather(struct sim_cluster *cluster)
 
 static void set_lines(struct sim_cluster *cluster)
 {
-    for (unsigned from = 0; from < SITES_MAX; from++)
+    for (unsigned from = 0; from < SITES_MAX; from++) {
         for (unsigned to = 0; to < SITES_MAX; to++)
             cluster->network.lines[from][to].cut =
                 cluster->regions.cut_until_us[from][to] > cluster->heap.now_us;
+    }
     cluster->faults.changed_us = cluster->heap.now_us;
 }
 

@@ -173,10 +173,11 @@ bool reach_is_due_at(const struct reach *write, const struct sites *sites, unsig
         return true;
     if (write->at[site].owners == 0 || copies_since(sites, site, 0) > 3)
         return false;
-    for (unsigned other = 0; other < sites->count; other++)
+    for (unsigned other = 0; other < sites->count; other++) {
         if (count_of(wiped & sites->machines[other]) < write->at[other].owners &&
             sites_fewest(sites, other, 0) > 0)
             return true;
+    }
     return false;
 }
 
@@ -190,10 +191,11 @@ static unsigned width_of(const struct reach *reach, const struct sites *sites)
 {
     if (!has_majority_at(reach, reach->site))
         return 0;
-    for (unsigned site = 0; site < sites->count; site++)
+    for (unsigned site = 0; site < sites->count; site++) {
         if (reach->at[site].fallbacks > 0 || reach->n > 0 ||
             reach->at[site].fewest != reach->at[site].most)
             return 1;
+    }
     return reach->quorum == RPC_QUORUM_EACH ? 3 : reach->quorum == RPC_QUORUM_GLOBAL ? 2 : 1;
 }
 

@@ -47,10 +47,11 @@ static void count_fetched(struct sim_cluster *cluster, unsigned machine, size_t 
     regions->fetched[machine].at_us = now_us;
     regions->answer_bytes = MAX(regions->answer_bytes, (uint64_t)size);
     if (rate > 0 &&
-        *bytes > BURST_S * rate + cluster->driver.machines[machine].loops * regions->answer_bytes)
+        *bytes > BURST_S * rate + cluster->driver.machines[machine].loops * regions->answer_bytes) {
         checker_broken(&cluster->checker, PROMISE, -1,
                        "node %u has fetched %llu bytes more than wan_rate allows", machine,
                        (unsigned long long)*bytes);
+    }
 }
 
 static void count_relay(struct sim_cluster *cluster, unsigned to, const struct message *message)
@@ -78,10 +79,11 @@ void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to, s
     if (message.kind == MESSAGE_RELAY)
         count_relay(cluster, to, &message);
     if ((message.kind == MESSAGE_APPLY || message.kind == MESSAGE_FORWARD) &&
-        !may_hand_over(cluster, from))
+        !may_hand_over(cluster, from)) {
         checker_broken(&cluster->checker, PROMISE, -1,
                        "node %u sends a message of kind %u to node %u in another region", from,
                        message.kind, to);
+    }
 }
 
 /* Every acknowledged put must have crossed, and no attempt twice. */
@@ -98,10 +100,11 @@ static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned 
                  op->reach.site != site && ledger->values[op->value].mint_count > 0;
         most += op->attempts - (op->state == OP_DONE && op->reach.site == site);
     }
-    if (relayed < least || relayed > most)
+    if (relayed < least || relayed > most) {
         checker_broken(&cluster->checker, PROMISE, (int)key,
                        "%u to %u writes have crossed to site %u in %u messages", least, most, site,
                        relayed);
+    }
 }
 
 bool regions_end_calm(struct sim_cluster *cluster)
@@ -135,10 +138,11 @@ static void check_hint(struct sim_cluster *cluster, unsigned machine,
         const struct machine *target = &cluster->driver.machines[i / hint->target_count];
 
         if (target->id == hint->targets[i % hint->target_count] &&
-            target->site != site_of(cluster, machine) && !may_hand_over(cluster, machine))
+            target->site != site_of(cluster, machine) && !may_hand_over(cluster, machine)) {
             checker_broken(&cluster->checker, PROMISE, -1,
                            "node %u keeps a hint for node %u in another region", machine,
                            target->index);
+        }
     }
 }
 
@@ -183,10 +187,11 @@ static void take_written(struct sim_cluster *cluster, const struct driver_part *
             return;
         buffer_consume(&loop->unwritten, sizeof(write));
         write.written_ms = part->node->env.now_ms;
-        for (unsigned site = 0; site < SITES_MAX; site++)
+        for (unsigned site = 0; site < SITES_MAX; site++) {
             if (site != part->machine->site &&
                 owns_in_both(cluster, part->node->cluster.epoch, site))
                 buffer_append(&loop->unsent[site], &write, sizeof(write));
+        }
     }
 }
 
@@ -194,10 +199,11 @@ static bool has_had(const struct checker *checker, unsigned site, const struct r
 {
     const unsigned value = ledger_dot_find(&checker->ledger, write->key, write->dot);
 
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
         if (checker->sites.machines[site] >> i & 1 &&
             version_vector_covers(&checker->held[write->key][i], write->dot))
             return true;
+    }
     return checker->ledger.values[value].written & checker->sites.machines[site] ||
            version_vector_covers(&checker->ledger.key[write->key].purged, write->dot);
 }
@@ -226,12 +232,13 @@ static void check_lag(struct sim_cluster *cluster, const struct driver_part *par
     lag_ms = replica_region_lag_ms(
         &node->replica,
         (unsigned)layout_find_region(node->cluster.layout, cluster->checker.sites.names[site]));
-    if (oldest->written_ms + lag_ms + ROUNDING_MS < node->env.now_ms)
+    if (oldest->written_ms + lag_ms + ROUNDING_MS < node->env.now_ms) {
         checker_broken(
             &cluster->checker, PROMISE, (int)oldest->key,
             "node %u reports a lag of %llu ms, but site %u lacks its write of %llu ms ago",
             part->machine->index, (unsigned long long)lag_ms, site,
             (unsigned long long)(node->env.now_ms - oldest->written_ms));
+    }
 }
 
 bool regions_lag_at(const struct machine *machine)
@@ -277,10 +284,11 @@ static void check_trust(struct sim_cluster *cluster, const struct driver_part *p
 {
     const struct cluster *known = &part->node->cluster;
 
-    for (unsigned i = 0; i < known->member_count; i++)
+    for (unsigned i = 0; i < known->member_count; i++) {
         if (known->members[i].state != GOSSIP_ALIVE)
             checker_broken(&cluster->checker, PROMISE, -1,
                            "node %u suspects a member without a fault", part->machine->index);
+    }
 }
 
 /* Without faults, clients go to a new region only when it is ready for them. */

@@ -196,10 +196,11 @@ void network_send(struct network *network, unsigned from, unsigned to, struct by
         return;
     if (prng_chance(&network->prng, conditions->repeat_per_million))
         copies = 2;
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < copies; i++) {
         packet_schedule(network, packet_new(network, PACKET_DATAGRAM, from, to, bytes),
                         cross_us(network, from, to, bytes.size) +
                             draw_delay_us(network, conditions));
+    }
 }
 
 static uint64_t retransmit_us(unsigned tries)

@@ -37,10 +37,11 @@ void operator_send(struct sim_cluster *cluster, unsigned node, const struct comm
     CLEANUP(buffer_fini) struct buffer parameter = {0};
     CLEANUP(buffer_fini) struct buffer message = {0};
 
-    if (command->lost)
+    if (command->lost) {
         request.options.set =
             (command->unforced ? 0 : RPC_OPTION_FORCE) |
             (command->method == RPC_REMOVE || command->method == RPC_REGION ? RPC_OPTION_LOST : 0);
+    }
     if (command->method == RPC_REGION)
         regions_pack_command(cluster, command, &parameter);
     else
