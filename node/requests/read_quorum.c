@@ -466,7 +466,8 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
     read->finished = read->answered && pending == 0;
 }
 
-/* Where every owner here has lost the key, the other regions' copy is the only one. */
+/* Where every owner here has lost the key, the other regions' copy is the only one. It counts as
+ * their answer, because read repair gives it to them. */
 void read_quorum_reconsider(struct read_quorum *read)
 {
     const struct tally tally = tally_of(read);
@@ -474,6 +475,7 @@ void read_quorum_reconsider(struct read_quorum *read)
     assert(read->answered);
     read->outcome = lacking(read, &tally);
     if (read->outcome == READ_E_UNAVAILABLE && read_quorum_lost_here(read)) {
+        read->answers.owners = read->owner_count;
         read->outcome = read->elsewhere || (read->options.context && !meets_context(read))
                             ? READ_E_DAMAGED
                             : READ_OK;
