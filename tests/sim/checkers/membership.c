@@ -353,6 +353,8 @@ const char *membership_unfinished(const struct sim_cluster *cluster)
         return "a member that was given up is not removed";
     if (epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch))
         return "data still moves";
+    if (regions_idle_members(cluster))
+        return "a region has members and no owners";
     for (unsigned i = 0; i < cluster->driver.nodes && !left; i++) {
         if (driver_is_member(&cluster->driver, i))
             left = unfinished_on(&cluster->driver.machines[i], epoch);

@@ -87,6 +87,23 @@ void regions_adapt_command(struct sim_cluster *cluster, struct command *command)
     }
 }
 
+unsigned regions_idle_members(const struct sim_cluster *cluster)
+{
+    const struct epoch *epoch = cluster->membership.epoch;
+    unsigned idle = 0;
+
+    if (cluster->regions.founded == 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch))
+        return 0;
+    for (unsigned left = cluster->driver.members; left; left &= left - 1) {
+        const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];
+
+        if (regions_copies(cluster, epoch->to, machine->site) == 0 &&
+            !epoch->goals[layout_find(epoch->to, machine->id)].leaving)
+            idle |= 1U << machine->index;
+    }
+    return idle;
+}
+
 /* --- random commands ------------------------------------------------------------------------ */
 
 unsigned regions_draw_site(struct sim_cluster *cluster)

@@ -90,6 +90,8 @@ void regions_pack_command(const struct sim_cluster *cluster, const struct comman
 void regions_adapt_command(struct sim_cluster *cluster, struct command *command);
 bool regions_draw_command(struct sim_cluster *cluster);  /* false: it is the turn of another kind */
 unsigned regions_draw_site(struct sim_cluster *cluster); /* for a new machine */
+/* Members that a cancel has left in a region without owners, by bit. The operator drains them. */
+unsigned regions_idle_members(const struct sim_cluster *cluster);
 bool regions_may_lose(const struct sim_cluster *cluster, unsigned machine);
 
 /* verbs.c: the machines of a script's letters. */

@@ -48,6 +48,9 @@ const struct scenario scenarios_regions[] = {
     {"regions_only_copy_with_news", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "each; A put; A split B; B wipe; wait 3000; local; B put_within_ms 100; "
                "B cannot_get; heal;"},
+    /* A has only a damaged copy, and answers with B's. */
+    {"regions_copy_from_elsewhere", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
+     .script = "each; A put; wait 500; A damage_key; local; wait 500; A get;"},
     /* All members answer A, but no comparison with B ends. */
     {"regions_registers_held_audit", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; heal; "

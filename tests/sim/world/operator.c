@@ -128,6 +128,11 @@ static bool follow_up(struct sim_cluster *cluster)
     const struct command *loss = &cluster->admin.loss;
     struct command command;
 
+    if (!doomed && regions_idle_members(cluster)) {
+        command = command_for(RPC_REMOVE, regions_idle_members(cluster));
+        operator_send_to_any(cluster, &command);
+        return true;
+    }
     if (!doomed && !waiting)
         return false;
     command = command_for(doomed ? RPC_REMOVE : RPC_ADD, doomed ? doomed : waiting);
