@@ -105,5 +105,5 @@ void requests_relayed(struct requests *requests, const struct arrival *end); /* 
 void requests_durable(struct requests *requests); /* the disk has written or synced more */
 /* At the end of a turn: a write that has changed nothing may have no disk event to wait for. */
 void requests_written(struct requests *requests);
-void requests_wake(struct requests *requests);    /* timers are due */
+void requests_wake(struct requests *requests); /* timers are due */
 uint64_t requests_wake_ms(const struct requests *requests);

@@ -121,7 +121,8 @@ void checker_scanned(struct checker *checker, const struct op *scan,
     }
     read.owners = (int)read.needed;
     if (checker->sites.count > 0)
-        read.reach.at[read.reach.site].owners = (uint8_t)reach_needs(&read.reach, read.reach.site).all;
+        read.reach.at[read.reach.site].owners =
+            (uint8_t)reach_needs(&read.reach, read.reach.site).all;
     read.head = !request->options.return_body;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         const struct bytes name = ledger_key_bytes(key);
