@@ -333,9 +333,13 @@ static int merge_register(struct replica *replica, struct replica_merge *merge,
  * copy that has them would differ for ever from one that has not. True: it has taken some. */
 static bool trim(struct replica *replica, struct object *merged, struct store_record *record)
 {
+    const struct object *other = merged == &replica->local ? &replica->incoming : &replica->local;
     const unsigned minted = minters(merged, record->mint);
 
     replica_note_typed(replica);
+    /* Otherwise the owners would reclaim expired windows and fetch them back in turns. */
+    if (merged->clock.count > replica_idle_max(replica) && typed_trim_revives(merged, other))
+        return false;
     if (!typed_trim(merged, replica_idle_max(replica)))
         return false;
     if (minters(merged, record->mint) != minted)

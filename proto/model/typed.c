@@ -319,6 +319,15 @@ static bool is_idle(const struct object *object, struct actor actor)
             actor_compare(object->versions[index].dot.actor, actor) != 0);
 }
 
+bool typed_trim_revives(const struct object *object, const struct object *older)
+{
+    for (unsigned i = 0; i < older->version_count; i++) {
+        if (older->versions[i].expires_ms > 0 && is_idle(object, older->versions[i].dot.actor))
+            return true;
+    }
+    return false;
+}
+
 bool typed_trim(struct object *object, unsigned idle_max)
 {
     struct version_vector *clock = &object->clock;

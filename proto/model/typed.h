@@ -116,6 +116,8 @@ struct typed_usage typed_usage(const struct object *object);
 /* Takes the twins for counters that have no version out of the clock, if there are more than
  * `idle_max`. True: it has. */
 bool typed_trim(struct object *object, unsigned idle_max);
+/* Whether versions with an expiry that `older` still has could return to a trimmed `object`. */
+bool typed_trim_revives(const struct object *object, const struct object *older);
 /* For a purge: drops the versions of a counter that another one includes, and an empty counter that
  * has only one version. Returns the bytes that this saves. */
 size_t typed_strip(struct object *object);
