@@ -320,6 +320,17 @@ static void test_only_idle_twins_of_counters_leave_the_clock(void **state)
     assert_int_equal(value(a), 4);
 }
 
+static void test_a_twin_is_needed_while_another_copy_has_its_expired_window(void **state)
+{
+    (void)state;
+    a->rules.window_ms = 1000;
+    add(a, 1);
+    pull(b, a);
+    assert_false(typed_trim_revives(&a->object, &b->object));
+    assert_true(object_expire(&a->object, 1000));
+    assert_true(typed_trim_revives(&a->object, &b->object));
+}
+
 static void test_sets_that_grew_apart_join(void **state)
 {
     static uint16_t names[2 * TYPED_ITEMS_MAX];
@@ -375,6 +386,7 @@ int main(void)
         TEST(test_removing_a_retry_removes_its_first_attempt),
         TEST(test_removing_a_retry_leaves_an_add_that_it_has_not_seen),
         TEST(test_only_idle_twins_of_counters_leave_the_clock),
+        TEST(test_a_twin_is_needed_while_another_copy_has_its_expired_window),
         TEST(test_sets_that_grew_apart_join),
         TEST(test_a_counter_decodes_only_whole),
     };
