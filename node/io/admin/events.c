@@ -3,14 +3,14 @@
 
 #include "proto/msgpack/write.h"
 
-#include <stdio.h>
+#include <string.h>
 
 static void add(struct events *events, const char *kind, const char *name, uint64_t now_ms)
 {
     struct seen_event *event = &events->ring[events->count++ % EVENTS_MAX];
 
     *event = (struct seen_event){.at_ms = now_ms, .kind = kind};
-    (void)snprintf(event->name, sizeof(event->name), "%s", name);
+    memcpy(event->name, name, MIN(strlen(name), sizeof(event->name) - 1));
 }
 
 static const struct metrics_peer *find(const struct metrics_peer *peers, unsigned count,
