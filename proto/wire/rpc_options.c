@@ -171,6 +171,12 @@ static int decode_number(const struct rpc_option_row *option, const struct packe
                           (unsigned long long)option->max, or_word,
                           (unsigned long long)value->number);
     }
+    if (value->type == PACKED_STR) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "option '%s' must be a number from %llu to %llu%s; got the string '%s'",
+                          option->name, (unsigned long long)option->min,
+                          (unsigned long long)option->max, or_word, rpc_quote(value->bytes).text);
+    }
     return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                       "option '%s' must be a number from %llu to %llu%s; got %s", option->name,
                       (unsigned long long)option->min, (unsigned long long)option->max, or_word,

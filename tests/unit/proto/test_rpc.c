@@ -349,19 +349,19 @@ static void test_wrong_options_are_named_with_what_was_expected(void **state)
         {"put", "w",
          "\xa4"
          "many",
-         "option 'w' must be a number from 1 to 255, or " WORDS "; got a string"},
+         "option 'w' must be a number from 1 to 255, or " WORDS "; got the string 'many'"},
         {"put", "dw",
          "\xab"
          "each_quorum",
          "option 'dw' must be a number from 0 to 255, or \"one\", \"quorum\" or \"all\"; "
-         "got a string"},
+         "got the string 'each_quorum'"},
         {"put", "dw", "\xff",
          "option 'dw' must be a number from 0 to 255, or \"one\", \"quorum\" or \"all\"; "
          "got a negative integer"},
         {"get", "n",
          "\xa3"
          "all",
-         "option 'n' must be a number from 1 to 255; got a string"},
+         "option 'n' must be a number from 1 to 255; got the string 'all'"},
         {"get", "n", "\xcd\x01\x01", "option 'n' must be a number from 1 to 255; got 257"},
         {"get", "timeout_ms", "\xcd\xea\x61",
          "option 'timeout_ms' must be a number from 1 to 60000; got 60001"},
