@@ -4,6 +4,8 @@
  * read asks them only when this region has less than the context covers, or only damaged copies. */
 #include "node/requests/request.h"
 
+#include <stdio.h>
+
 /* The read before a retry only looks for the first attempt, so `r` does not widen it. */
 static bool uses_what_it_reads(const struct request *request)
 {
@@ -79,6 +81,26 @@ bool wide_read_decides(struct requests *requests, struct request *request)
     return true;
 }
 
+/* The error gives the cause for the first failed region, and the names of all. */
+static void fail_stale(struct requests *requests, struct request *request, unsigned first)
+{
+    const struct layout *layout = request->place.epoch->from;
+    char others[REGIONS_MAX * (REGION_NAME_SIZE_MAX + 2)] = "",
+                                                      what[RPC_MESSAGE_SIZE_MAX + sizeof(others)];
+    size_t size = 0;
+
+    for (unsigned i = first + 1; i < layout->region_count; i++) {
+        if (relays_failed(request, 1U << i) >= 0)
+            size += (size_t)snprintf(others + size, sizeof(others) - size, ", %s",
+                                     layout->regions[i].name);
+    }
+    (void)snprintf(what, sizeof(what),
+                   "no node that can be reached has all that the given context covers%s%s%s%s",
+                   size ? "; the regions " : "", size ? layout->regions[first].name : "", others,
+                   size ? " were not searched" : "");
+    relays_fail(requests, request, RPC_STALE, what, first);
+}
+
 bool wide_read_fails(struct requests *requests, struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
@@ -90,8 +112,6 @@ bool wide_read_fails(struct requests *requests, struct request *request)
     }
     if (read->outcome != READ_E_STALE || region < 0)
         return false;
-    relays_fail(requests, request, RPC_STALE,
-                "no node that can be reached has all that the given context covers",
-                (unsigned)region);
+    fail_stale(requests, request, (unsigned)region);
     return true;
 }
