@@ -156,7 +156,7 @@ def check_calls(db, b, proxies):
     assert not heard(proxies, 'get') and not heard(proxies, 'put') and len(heard(proxies, 'put_many')) < 60
     assert not any('overwrite' in params[-1] for params in heard(proxies, 'put_many'))
     contexts = [fields(each).context for each in seen]
-    error = fails('TooLarge', '2 of 4 keys failed', db.put_many, b, [
+    error = fails('TooLarge', "2 of 4 keys failed; the first, 'k1': ", db.put_many, b, [
         ('k0', 'new', contexts[0]), ('k1', bytes(MIB + 1)), ('k2', 'new', contexts[0]), ('k3', 'sibling')])
     assert error.may_apply and [getattr(fields(each), 'code', 'ok') for each in error.results] == [
         'ok', 'too_large', 'bad_request', 'ok']
@@ -168,6 +168,7 @@ def check_calls(db, b, proxies):
     fails('TypeError', 'context', db.delete_many, b, [('k0', None)])
     fails('BadRequest', 'key has 0', db.put_many, b, [('k0', 'never'), ('', 'v')])
     error = fails('BadRequest', '`r`', db.get_many, b, keys, r=9)
+    fails('BadRequest', r"the first, 'a\nb': ", db.get_many, b, ['a\nb'], r=9)
     assert not error.may_apply and fields(error.results[-1]).code == 'not_sent'
     assert [fields(each).sizes for each in db.get_many(b, ['k0'], head=True)] == [[3]]
 

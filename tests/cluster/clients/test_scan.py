@@ -30,6 +30,8 @@ assert.equal((await keys()).length, 1200);
 assert.equal((await keys({ limit: 1100 })).length, 1100);
 assert.deepEqual(await keys({ limit: 0 }), []);
 await assert.rejects(keys({ limit: 1.5 }), { code: 'bad_request' });
+await assert.rejects(keys({ limit: '20' }), /not of type string/);
+assert.throws(() => new Client({ region: 'us' }), /options come second/);
 const [entry] = await all(db.bucket('feed', { codec: JSON }).scan({ after: 'bob/0598', values: true }));
 assert.deepEqual(entry.values, [1199]);
 await db.close();
@@ -113,6 +115,10 @@ def check_python(address):
             after='ann/0598', before='bob/0001', values=True)] == [[599], [600]]
         assert list(db.scan('feed', limit=0)) == []
         fails('BadRequest', 'negative', next, db.scan('feed', limit=-1))
+        fails('TypeError', 'reverse must be bool', next, db.scan('feed', reverse='no'))
+        fails('TypeError', 'known: prefix, after, before', next, db.scan('feed', start='a'))
+        assert [entry.key for entry in db.bucket('feed', r='each_quorum').scan(limit=1)] == KEYS[:1]
+    fails('TypeError', 'failover cannot be bool', library.Client, address, failover=True)
     assert asyncio.run(newest()) == [[599], [598]]
 
 

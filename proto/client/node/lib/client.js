@@ -42,6 +42,9 @@ export class Client {
   /** @param {string | readonly string[] | null} [nodes] @param {ClientOptions} [options] */
   constructor(nodes, options) {
     const named = nodes !== undefined && nodes !== null;
+    if (named && typeof nodes !== 'string' && !Array.isArray(nodes)) {
+      throw new TypeError('nodes must be a string or an array; options come second, as in new Client(null, options)');
+    }
     const seeds = named ? parseNodes(nodes) : defaultNodes();
     const checked = protocolOptions('client', options);
     let token = checked.token?.trim();
@@ -172,6 +175,7 @@ export class Client {
   async* scan(bucket, options) {
     const name = toBytes('bucket', bucket, 1, 255);
     const { values = false, limit = Infinity, ...sent } = protocolOptions('scan', options);
+    if (typeof limit !== 'number') throw errorOf('bad_request', `limit must be a number, not of type ${typeof limit}`);
     if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 0)) {
       throw errorOf('bad_request', `limit is ${limit}; it must be a whole number from 0 on`);
     }

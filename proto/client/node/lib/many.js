@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // getMany, putMany and deleteMany. Each key is a request of its own, whose attempts share batches with
 // others (gatherer.js). All arguments are checked before the first is sent.
+import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { ShoalError, errorOf } from './errors.js';
 import { checkTimeout, protocolOptions, splitOptions, toBytes } from './options.js';
@@ -49,14 +50,16 @@ function* slices(items) {
   }
 }
 
-/** @param {any[]} results @param {boolean} writes */
-function throwIfFailed(results, writes) {
+/** @param {Item[]} items @param {any[]} results @param {boolean} writes */
+function throwIfFailed(items, results, writes) {
   const errors = results.filter((each) => each instanceof ShoalError);
   if (errors.length === 0) return;
   const { code, message, details } = errors[0];
+  const key = inspect(String(items[results.indexOf(errors[0])].key), { breakLength: Infinity });
   const mayApply = writes && (errors.length < results.length || errors.some((each) => each.mayApply));
   throw Object.assign(
-    errorOf(code, `${errors.length} of ${results.length} keys failed; the first: ${message}`, details), { results, mayApply });
+    errorOf(code, `${errors.length} of ${results.length} keys failed; the first, ${key}: ${message}`, details),
+    { results, mayApply });
 }
 
 /**
@@ -82,6 +85,6 @@ export async function many(newRequest, method, bucket, given, options) {
     results.push(...hopeless ? Array(slice.length).fill(errorOf('not_sent', 'a thousand keys before this one have failed'))
       : await Promise.all(slice.map(run)));
   }
-  throwIfFailed(results, method !== 'get');
+  throwIfFailed(items, results, method !== 'get');
   return results;
 }

@@ -56,7 +56,7 @@ class _Handle:
             defaults.pop('ttl_ms', None)
         if method == 'list':
             defaults.pop('return_body', None)
-        if 'limit' in KNOWN[method] and defaults.get('r') in ('global_quorum', 'each_quorum'):
+        if method in ('list', 'scan') and defaults.get('r') in ('global_quorum', 'each_quorum'):
             defaults['r'] = 'quorum'  # a listing reads only its own region
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
         puts = method in ('put', 'put_many')

@@ -38,6 +38,9 @@ _KINDS: dict[str, type | tuple[type, ...]] = {
     'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
     'holder': str, 'expires_ms': int,
 }  # all others are bool
+_PARAMETERS = {  # keyword arguments that are not options
+    'scan': ['prefix', 'after', 'before', 'reverse', 'limit', 'values'], 'list': ['prefix', 'values'],
+}
 _OLDER_WORDS: dict[object, str] = {'local_one': 'one', 'local_quorum': 'quorum'}  # older nodes know these
 _CONDITIONS = 'if_absent', 'if_exists', 'if_match', 'min', 'max'
 _PLAIN_WRITES = 'put', 'delete', 'update', 'add', 'change', 'put_many', 'delete_many'
@@ -72,7 +75,8 @@ def check_options(method: str, options: Mapping[str, object]) -> Options:
         if name in _CONDITIONS and method in _PLAIN_WRITES:
             raise TypeError(f'unknown option {name!r}; only registers have conditions: use .registers')
         if name not in KNOWN[method]:
-            raise TypeError(f'unknown option {name!r}; known: {", ".join(KNOWN[method])}')
+            known = ', '.join([*_PARAMETERS.get(method, ()), *KNOWN[method]])
+            raise TypeError(f'unknown option {name!r}; known: {known}')
         # A delete that has lost its context would remove values that nobody has read.
         if value is None and (method, name) != ('delete', 'context'):
             continue

@@ -76,6 +76,9 @@ def default_nodes() -> tuple[list[str], bool]:
 
 def parse_regions(region: str | None, failover: str | Iterable[str] | None) -> Regions:
     """A setting that is None comes from its variable."""
+    for setting, given in ('region', region), ('failover', failover):
+        if not (given is None or isinstance(given, Iterable)):
+            raise TypeError(f"{setting} cannot be {type(given).__name__}; name a region, such as 'us'")
     home = _listed(os.environ.get('SHOAL_REGION', '') if region is None else region)
     others = _listed(os.environ.get('SHOAL_FAILOVER', '') if failover is None else failover)
     if len(home) > 1 or len(others) > _REGIONS_MAX or not all(

@@ -22,7 +22,7 @@ def get_many(client: 'BaseClient', bucket: Data, keys: Iterable[Data],
              options: Mapping[str, object]) -> Steps[list[Read]]:
     names = [to_bytes('key', key, 1, 1024) for key in _several(keys)]
     slices = (names[first:first + _SLICE_KEYS] for first in range(0, len(names), _SLICE_KEYS))
-    return _run(_maker(client, 'get_many', bucket, options), Many.get_all, slices)
+    return _run(_maker(client, 'get_many', bucket, options), Many.get_all, slices, names)
 
 
 def put_many(client: 'BaseClient', bucket: Data, items: Puts[Data],
@@ -30,7 +30,8 @@ def put_many(client: 'BaseClient', bucket: Data, items: Puts[Data],
     writes = [Write(to_bytes('key', key, 1, 1024), to_bytes('value', value, 0, 8 << 20),
                     None if context is None else _context(context))
               for key, value, context in triples(items)]
-    return _run(_maker(client, 'put_many', bucket, options), Many.write_all, _slices(writes))
+    return _run(_maker(client, 'put_many', bucket, options), Many.write_all, _slices(writes),
+                (write.key for write in writes))
 
 
 def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
@@ -40,7 +41,8 @@ def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
         # A context of None is refused: that delete would remove values that nobody has read.
         key, context = (each[0], _context(each[1])) if isinstance(each, tuple) else (each, None)
         writes.append(Write(to_bytes('key', key, 1, 1024), None, context))
-    return _run(_maker(client, 'delete_many', bucket, options), Many.write_all, _slices(writes))
+    return _run(_maker(client, 'delete_many', bucket, options), Many.write_all, _slices(writes),
+                (write.key for write in writes))
 
 
 def triples(items: Puts[T]) -> Iterator[tuple[Data, T, bytes | None]]:
@@ -90,7 +92,7 @@ def _slices(writes: list[Write]) -> Iterator[list[Write]]:
 
 
 def _run(make: Callable[[], Many], begin: Callable[[Many, list[T]], Many],
-         slices: Iterable[list[T]]) -> Steps[list[Any]]:
+         slices: Iterable[list[T]], keys: Iterable[bytes]) -> Steps[list[Any]]:
     results: list[Any] = []
     unsent = None
     for piece in slices:
@@ -106,7 +108,8 @@ def _run(make: Callable[[], Many], begin: Callable[[Many, list[T]], Many],
             unsent = error_of('not_sent', 'a thousand keys before this one have failed')
     if errors := [each for each in results if isinstance(each, ShoalError)]:
         first = errors[0]
-        message = f'{len(errors)} of {len(results)} keys failed; the first: {first.message}'
+        key = next(key for key, each in zip(keys, results) if each is first).decode(errors='replace')
+        message = f'{len(errors)} of {len(results)} keys failed; the first, {key!r}: {first.message}'
         whole = error_of(first.code, message, first.details)
         whole.results = results
         whole.may_apply = any(isinstance(each, Written) for each in results) or any(

@@ -16,6 +16,9 @@ class Scan:
             raise TypeError(f'limit must be int, not {type(limit).__name__}')
         if limit is not None and limit < 0:
             raise error_of('bad_request', f'limit is {limit}; it must not be negative')
+        for name, flag in ('reverse', reverse), ('values', values):
+            if flag not in (True, False, None):
+                raise TypeError(f'{name} must be bool, not {type(flag).__name__}')
         self._bucket = to_bytes('bucket', bucket, 1, 255)
         self._left = limit
         self._page_max = _FIRST_PAGE_MAX if limit is None else _PAGE_MAX
