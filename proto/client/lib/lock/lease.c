@@ -128,9 +128,14 @@ static void await_release(struct lease *lease, uint64_t rival, uint64_t now_us)
 /* The register does not name this holder. */
 static void found_gone(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
 {
+    if (lease->state == SHOAL_LOCK_WAITING && lease->version && now_us >= end_us(lease))
+        lease->too_short =
+            ++lease->expiries == LEASE_EXPIRIES_MAX || now_us >= lease->wait_until_us;
     lease->version = 0;
     lease->must_read = lease->in_doubt = false;
-    if (lease->state == SHOAL_LOCK_WAITING && now_us < lease->wait_until_us)
+    if (lease->too_short)
+        lease->state = SHOAL_LOCK_FAILED;
+    else if (lease->state == SHOAL_LOCK_WAITING && now_us < lease->wait_until_us)
         await_release(lease, answer->version, now_us);
     else if (lease->state == SHOAL_LOCK_WAITING)
         lease->state = answer->outcome == LEASE_ABSENT ? SHOAL_LOCK_FAILED : SHOAL_LOCK_BUSY;

@@ -8,7 +8,7 @@
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_register.h"
 
-enum { LEASE_PAUSE_US_MAX = 250 * 1000 };
+enum { LEASE_PAUSE_US_MAX = 250 * 1000, LEASE_EXPIRIES_MAX = 3 };
 
 enum lease_outcome {
     LEASE_DONE,     /* a write was applied, or a get found this holder */
@@ -39,6 +39,8 @@ struct lease {
     bool in_doubt;     /* a write with an unknown outcome may still change the version */
     uint64_t rival;    /* not 0: its get waits until the register leaves this version */
     uint32_t wait_ms;  /* of that get */
+    unsigned expiries; /* of its own puts, before the first renewal arrived */
+    bool too_short;    /* it has failed because of those */
 
     enum shoal_method asked; /* the request under way; 0: none */
     uint64_t asked_us;

@@ -80,6 +80,12 @@ static void answer(struct shoal_lock *lock, uint64_t now_us)
     else
         said.outcome = reply_may_pass(reply) ? LEASE_TROUBLE : LEASE_REFUSED;
     lease_answer(&lock->lease, &said, now_us);
+    if (lock->lease.too_short) {
+        shoal_reply_fini(&lock->last);
+        reply_fail(&lock->last, rpc_error_text(RPC_TIMEOUT), "",
+                   "the lock expired before it could be renewed: ttl_ms is too short for the time "
+                   "that a request takes");
+    }
 }
 
 static void take_replies(struct locks *locks, uint64_t now_us)

@@ -15,6 +15,7 @@ import { backoffMs } from './schedule.js';
 const TTL_MS = 10_000;
 const TTL_MS_MIN = 100;
 const TRUSTED_SHARE = 0.9; // of the ttl; the rest is for late timers and the nodes' clocks
+const EXPIRIES_MAX = 3; // of its own puts, before the first renewal arrived
 const WATCH_MS = 250; // timers stop while the machine is suspended
 const RETRY_MS_MAX = 600; // long enough for an idle client to let the process end
 
@@ -47,8 +48,9 @@ export class Lock {
     if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
     const lock = new Lock(registers, names, { timeout_ms: timeoutMs, ...settings });
     const until = now() + waitMs;
-    for (let round = 1, foundHeld = false; ; round++) {
+    for (let round = 1, foundHeld = false, expiries = 0; ; round++) {
       signal?.throwIfAborted();
+      const trustedBefore = lock.#trustedUntil;
       try {
         await lock.#take();
         break;
@@ -57,6 +59,11 @@ export class Lock {
         if (error instanceof Conflict) {
           if (lock.#inDoubt) await lock.#delete().catch(() => {}); // the holder may be an attempt that failed
           [foundHeld, lock.#inDoubt] = [true, false];
+          const expired = lock.#trustedUntil !== trustedBefore && now() >= lock.#trustedUntil;
+          if (expired && (++expiries === EXPIRIES_MAX || now() >= until)) {
+            throw errorOf('timeout', `the lock ${lock.#names.join('/')} expired before it could be renewed: ` +
+              'ttlMs is too short for the time that a request takes');
+          }
           if (now() >= until) throw errorOf('conflict', `the lock ${lock.#names.join('/')} is held`, error.details);
           const options = { timeout_ms: lock.#timeoutMs };
           if (error.version && await registers.awaitAbsence(lock.#names, error.version, options, until, signal)) continue;

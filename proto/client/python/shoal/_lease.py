@@ -19,6 +19,7 @@ from ._types import Register
 
 _RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9  # of the ttl, from when the last put or touch was sent
 _UNDO_S = 0.25
+_EXPIRIES_MAX = 3  # of its own puts, before the first renewal arrived
 
 
 class Lease:
@@ -45,14 +46,20 @@ class Lease:
     def acquire(self) -> Steps[None]:
         limit, waits = now() + self._options.get('wait_ms', math.inf) / 1000, pauses()
         found_held = in_doubt = False
+        expiries = 0
         while True:
-            held = 0
+            held, sent_before = 0, self._sent
             try:
                 return (yield from self._try())
             except Conflict as conflict:
                 if in_doubt:  # the holder may be an attempt that failed
                     yield from self._undo()
                 found_held, in_doubt, held = True, False, conflict.version
+                expired = self._sent != sent_before and now() >= self._sent + _LOST_AFTER * self._ttl
+                expiries += expired
+                if expired and (expiries == _EXPIRIES_MAX or now() >= limit):
+                    raise error_of('timeout', f'{self._title()} expired before it could be renewed: ttl_ms '
+                                              'is too short for the time that a request takes') from None
                 if now() >= limit:
                     raise error_of('conflict', f'{self._title()} is held', conflict.details) from None
             except ShoalError as error:

@@ -91,6 +91,27 @@ static void test_is_lost_before_the_ttl_from_the_last_sending_is_over(void **sta
     assert_int_equal(done(&rig, 12), SHOAL_LOCK_LOST);
 }
 
+static enum shoal_lock_state expire_while_acquiring(struct rig *rig)
+{
+    expect(rig, SHOAL_REGISTER_PUT, 0);
+    rig->now_us += TTL_US;
+    assert_int_equal(done(rig, 10), SHOAL_LOCK_WAITING);
+    expect(rig, SHOAL_REGISTER_TOUCH, 10);
+    return tell(rig, conflict);
+}
+
+static void test_fails_if_the_ttl_is_shorter_than_a_request(void **state)
+{
+    struct rig patient = waiting(-1), hasty = waiting(0);
+
+    (void)state;
+    for (unsigned i = 1; i < LEASE_EXPIRIES_MAX; i++)
+        assert_int_equal(expire_while_acquiring(&patient), SHOAL_LOCK_WAITING);
+    assert_int_equal(expire_while_acquiring(&patient), SHOAL_LOCK_FAILED);
+    assert_int_equal(expire_while_acquiring(&hasty), SHOAL_LOCK_FAILED);
+    assert_true(patient.lease.too_short && hasty.lease.too_short);
+}
+
 static void test_a_conflict_is_a_loss(void **state)
 {
     struct rig renewing = holding(), releasing = holding();
@@ -254,6 +275,7 @@ int main(void)
         cmocka_unit_test(test_renews_at_a_third_and_keeps_its_token),
         cmocka_unit_test(test_is_lost_before_the_ttl_from_the_last_sending_is_over),
         cmocka_unit_test(test_a_conflict_is_a_loss),
+        cmocka_unit_test(test_fails_if_the_ttl_is_shorter_than_a_request),
         cmocka_unit_test(test_reads_after_an_unknown_renewal_which_may_apply_even_later),
         cmocka_unit_test(test_waits_with_bounded_pauses_until_its_limit),
         cmocka_unit_test(test_a_slow_or_unknown_put_is_renewed_before_the_lock_is_held),
