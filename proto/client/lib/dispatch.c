@@ -200,18 +200,24 @@ __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
                                                        const char *code, const char *format, ...)
 {
     const char *node = index < 0 ? "" : turn->client->endpoints.at[index].address;
+    const struct regions *regions = &turn->client->regions;
+    const bool no_node = index < 0 && !regions->problem[0] && strcmp(code, "unauthorized") != 0;
+    const char *absent = no_node ? regions_absent(turn->client) : NULL;
     char sentence[SENTENCE_SIZE];
     va_list arguments;
+    size_t size = 0;
 
-    va_start(arguments, format);
-    (void)vsnprintf(sentence, sizeof(sentence), format, arguments);
-    va_end(arguments);
-    if (index < 0 && turn->client->regions.problem[0]) { /* perhaps the reason for having no node */
-        const size_t size = strlen(sentence);
-
-        (void)snprintf(sentence + size, sizeof(sentence) - size, "; %s",
-                       turn->client->regions.problem);
+    if (absent) {
+        size = (size_t)snprintf(
+            sentence, sizeof(sentence), "no node of region %s answers%s: ", absent,
+            regions->count > 1 ? "" : " (the setting `failover` allows another region)");
     }
+    va_start(arguments, format);
+    (void)vsnprintf(sentence + size, sizeof(sentence) - size, format, arguments);
+    va_end(arguments);
+    size = strlen(sentence);
+    if (index < 0 && regions->problem[0]) /* perhaps the reason for having no node */
+        (void)snprintf(sentence + size, sizeof(sentence) - size, "; %s", regions->problem);
     pending_clear_reply(pending);
     reply_fail(&pending->reply, code, node, sentence);
     if (pending_writes(pending))

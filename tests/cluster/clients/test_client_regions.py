@@ -103,6 +103,26 @@ def check_settings(name, eu, us):
         assert TYPO in str(failure(db.get, name, 'k'))
 
 
+def check_short_lock(name, db, eu):
+    """The lock expires within one round trip."""
+    for wait in {}, {'wait_ms': 0}:
+        key = f'lock {len(wait)}'
+        if name == 'tool':
+            said = tool('lock', name, key, '--node', eu[0].address, '--ttl-ms=100',
+                        *['--wait-ms=0'] * len(wait), '--', 'true').stderr
+        elif name == 'python':
+            said = failure(db.lock(name, key, ttl_ms=100, **wait).acquire)
+        else:
+            said = failure(db.lock, name, key, ttl_ms=100, **wait)
+        assert 'is too short for the time that a request takes' in str(said), said
+
+
+def check_absent_region(name, us):
+    with CLIENTS[name](us[0].address, region='eu', timeout_ms=2000) as db:
+        said = str(failure(db.get, name, 'lost'))
+        assert 'no node of region eu answers (the setting `failover` allows' in said, said
+
+
 def check_error(name, db, us):
     error = failure(db.put, name, 'k', 'v', w='each_quorum')
     assert error.region == 'us' and len(heard(us, 'put', name)) == 1, error
@@ -161,6 +181,7 @@ def test_all_clients(cluster):
         staying, moving = connect(), connect(failover='us')
         for_all(lambda name: check_words(name, staying[name], eu, us))
         for_all(lambda name: check_settings(name, eu, us), (check_other_ways_to_name_regions, eu))
+        for_all(lambda name: check_short_lock(name, staying[name], eu))
 
         wan.tell('cut', 'us')
         for_all(lambda name: moving[name].get(name, 'k'))
@@ -176,6 +197,7 @@ def test_all_clients(cluster):
         for clients in staying, moving:  # it remembers nothing, and its first seed no longer answers
             clients['tool'].variables['SHOAL_REGION'] = 'eu'
         for_all(lambda name: check_loss(name, staying[name], moving[name], us))
+        for_all(lambda name: check_absent_region(name, us))
 
 
 if __name__ == '__main__':

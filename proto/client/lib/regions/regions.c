@@ -273,6 +273,22 @@ void regions_refuse(const struct client *client, struct link *link)
                    endpoint_of(client, link)->region, why, active);
 }
 
+const char *regions_absent(const struct client *client)
+{
+    const char *active = active_name(&client->regions);
+    bool others = false;
+
+    for (unsigned i = 0; active[0] && i < client->endpoints.count; i++) {
+        const struct endpoint *endpoint = &client->endpoints.at[i];
+
+        if (strcmp(endpoint->region, active) != 0)
+            others |= endpoint->region[0] != '\0';
+        else if (endpoint->failures == 0)
+            return NULL;
+    }
+    return others ? active : NULL;
+}
+
 bool regions_want_addresses(const struct client *client, const struct link *link)
 {
     return client->routing && link->tells_region && is_chosen(&client->regions) &&

@@ -18,6 +18,8 @@ void regions_note_hello(struct client_turn *turn, struct link *link, const msgpa
 /* Whether the link may come up. If not, regions_refuse gives the reason. */
 bool regions_admit(const struct client *client, const struct link *link);
 void regions_refuse(const struct client *client, struct link *link);
+/* The name of the active region, if only nodes of other regions answer; else NULL. */
+const char *regions_absent(const struct client *client);
 /* Whether a node that is not admitted is worth asking for the addresses of the regions. */
 bool regions_want_addresses(const struct client *client, const struct link *link);
 /* Takes the addresses from an answer to `layout`. True: it is the layout of the active region. */

@@ -181,8 +181,14 @@ export class Cluster {
   #noNode() {
     const slow = [...this.#hosts.values()].find((host) => host.lookingUp && host.nodes.length === 0);
     const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#failure.message;
-    return errorOf(this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable',
-      `no node can be used: ${reason}${this.regions.problem && '; '}${this.regions.problem}`);
+    const code = this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable';
+    const { active, problem, hasFailover } = this.regions;
+    if (code === 'unreachable' && active && !problem &&
+        [...this.#hosts.values()].some(({ nodes }) => nodes.some(({ region }) => region && region !== active))) {
+      const advice = hasFailover ? '' : ' (the setting `failover` allows another region)';
+      return errorOf(code, `no node of region ${active} answers${advice}: ${reason}`);
+    }
+    return errorOf(code, `no node can be used: ${reason}${problem && '; '}${problem}`);
   }
 
   /** Waits until a dial or a lookup has ended. @param {number} ms @returns {Promise<void>} */

@@ -254,7 +254,11 @@ class Cluster:
         slow = [host.name for host in self.hosts.values()
                 if host.lookup_begun is not None and not host.nodes]
         reason = f'the lookup of {slow[0]} has not ended' if slow else self.failure.message
-        problem = self.regions.problem
+        problem, active = self.regions.problem, self.regions.active
+        if code == 'unreachable' and active and not problem and any(
+                node.region not in ('', active) for node in self.nodes()):
+            advice = '' if self.regions.failover else ' (the setting `failover` allows another region)'
+            return error_of(code, f'no node of region {active} answers{advice}: {reason}')
         return error_of(code, f'no node can be used: {reason}{problem and "; "}{problem}')
 
     def shun(self, node: Node, reads_too: bool, now: float) -> None:
