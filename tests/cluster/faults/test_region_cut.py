@@ -60,9 +60,18 @@ def check_words_during_the_cut(firsts):
         for request in ('put', 'words', 'refused', 'v', {'w': word}), ('get', 'words', 'each', {'r': word}):
             error = refused('unavailable', 'cannot be reached', node.call, *request)
             assert error.details['region'] in missing and error.details['region'] in error.message, error
-    error = refused('stale', 'region', firsts[2].call, 'get', 'words', 'most',
+    error = refused('stale', 'were not searched', firsts[2].call, 'get', 'words', 'most',
                     {'context': eu('get', 'words', 'most')['context']})
     assert error.details['region'] in ('eu', 'us'), error
+    assert 'regions eu, us' in error.message.replace('us, eu', 'eu, us'), error
+
+
+def check_advice_during_the_cut(eu, ap):
+    most, least = command(eu, 'status'), command(ap, 'status')
+    assert 'ap: away' in most and 'region remove ap --lost' in most and 'no majority' not in most, most
+    assert 'only 3 of 9 members answer, which is no majority' in least and '--lost' not in least, least
+    assert 'start it' not in most + least, most + least
+    assert 'a majority of the regions' in command(ap, 'register get shared leader', code=2)
 
 
 def write_on_both_sides(eu, ap):
@@ -102,6 +111,7 @@ def test_both_sides_of_a_cut_serve_and_every_write_ends_up_everywhere(cluster):
         assert us('register_get', 'shared', 'leader')['value'] == b'eu'
         for request in ('register_get', 'shared', 'leader'), ('register_add', 'shared', 'refused', 1):
             refused('unavailable', 'cannot be reached', firsts[2].call, *request)
+        check_advice_during_the_cut(firsts[0], firsts[2])
         assert lag_ms(regions[0][1])['ap'] > 1000 < lag_ms(regions[2][1])['us']
 
         wan.tell('heal')

@@ -119,7 +119,7 @@ def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
     assert shown['shoal_region_lag_seconds{region="eu"}'] == 0 < shown['shoal_relays_dropped_total']
     assert shown['shoal_region_lag_seconds{region="us"}'] > 1 and regions(first)['us']['lag_ms'] > 1000
     text = command(first, 'status')
-    for words in ('us: serving, 1 copies, 0 of 1 members answer; lag', 'shoal region remove us --lost',
+    for words in ('us: away, 1 copies, 0 of 1 members answer; lag', 'shoal region remove us --lost',
                   'memory lasts'):
         assert words in text, text
 

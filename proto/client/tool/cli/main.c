@@ -51,6 +51,8 @@ static const char *advice(const struct shoal_reply *reply)
          "name a file with a token that allows it: --token-file, or SHOAL_TOKEN_FILE"},
     };
     const char *code = reply->code;
+    const bool is_register =
+        reply->method >= SHOAL_REGISTER_GET && reply->method <= SHOAL_REGISTER_ADD;
 
     if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "certificate"))
         return "see --ca-file, --server-name and --certificate-file in shoal help";
@@ -58,8 +60,13 @@ static const char *advice(const struct shoal_reply *reply)
         return NULL;
     if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "region "))
         return "see --region and --failover in shoal help";
-    if (shoal_regions_of(reply).cause[0] && reply->may_apply != 1)
-        return "try again when that region answers; local_quorum does not wait for it";
+    if (strstr(reply->message, "ttl_ms is too short"))
+        return "raise --ttl-ms";
+    if (shoal_regions_of(reply).cause[0] && reply->may_apply != 1 && strcmp(code, "stale") != 0) {
+        return is_register
+                   ? "try again when a majority of the regions answers"
+                   : "try again when that region answers; local_quorum does not wait for it";
+    }
     if (strstr(reply->message, "damaged") &&
         (strcmp(code, "incomplete") == 0 || strcmp(code, "unavailable") == 0)) {
         return "shoal status names damaged keys; put or delete each, or give all up with shoal "
@@ -69,8 +76,7 @@ static const char *advice(const struct shoal_reply *reply)
         return "read the key to see; an increment that you repeat may count twice";
     if (reply->method >= SHOAL_REGISTER_GET && reply->may_apply == 1)
         return "read the register to see";
-    if (reply->method >= SHOAL_REGISTER_GET && reply->method <= SHOAL_REGISTER_ADD &&
-        strcmp(code, "unavailable") == 0)
+    if (is_register && strcmp(code, "unavailable") == 0)
         return "try again when a majority of the owners is up";
     if (reply->method == SHOAL_GET && strcmp(code, "incomplete") == 0)
         return "try again, or ask for less: --r 1, or shoal get --notfound-ok";

@@ -194,12 +194,33 @@ static void print_moves(const json_t *member)
     }
 }
 
+/* A region that is wholly away gets one line. A side without a majority gets no advice to give
+ * members up, because they may be serving on the other side. */
+static void print_obstacles(const json_t *status)
+{
+    json_auto_t *obstacles = change_obstacles(status), *shown = json_object();
+    const char *name, *away = condition_of("away");
+    const json_t *each;
+
+    json_object_foreach(obstacles, name, each)
+    {
+        const char *region = region_away_with(status, name), *text = json_string_value(each);
+
+        if (region_lacks_majority(status) && strncmp(text, away, strlen(away)) == 0)
+            text = away;
+        if (!region) {
+            printf("  waits for      %s, which %s\n", name, text);
+        } else if (!json_object_get(shown, region)) {
+            printf("  waits for      the region %s, which %s\n", region, away);
+            (void)json_object_set_new(shown, region, json_true());
+        }
+    }
+}
+
 void change_print_status(const json_t *status, const json_t *members)
 {
-    const json_t *epoch = json_object_get(status, "epoch"), *each;
-    json_auto_t *obstacles = change_obstacles(status);
+    const json_t *epoch = json_object_get(status, "epoch");
     char time[DURATION_SIZE];
-    const char *name;
 
     if (!json_is_object(epoch))
         return;
@@ -214,8 +235,5 @@ void change_print_status(const json_t *status, const json_t *members)
     (void)fputc('\n', stdout);
     JSON_EACH (member, members)
         print_moves(member);
-    json_object_foreach(obstacles, name, each)
-    {
-        printf("  waits for      %s, which %s\n", name, json_string_value(each));
-    }
+    print_obstacles(status);
 }

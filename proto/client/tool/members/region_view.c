@@ -38,13 +38,53 @@ void region_print_cell(bool shown, const json_t *member)
         printf("%-8s ", member ? json_get_string(member, "region") : "region");
 }
 
+static long long sum_of(const json_t *regions, const char *key)
+{
+    long long sum = 0;
+
+    JSON_EACH (region, regions)
+        sum += json_get_number(region, key);
+    return sum;
+}
+
+bool region_lacks_majority(const json_t *status)
+{
+    const json_t *regions = json_object_get(status, "regions");
+
+    return json_array_size(regions) > 1 &&
+           2 * sum_of(regions, "members_up") <= sum_of(regions, "members");
+}
+
+static bool is_away(const json_t *region)
+{
+    return json_get_number(region, "members_up") == 0;
+}
+
+const char *region_away_with(const json_t *status, const char *name)
+{
+    const char *its = "";
+
+    JSON_EACH (member, json_object_get(status, "members")) {
+        if (json_has_string(member, "name", name) && !json_get_bool(member, "stray"))
+            its = json_get_string(member, "region");
+    }
+    JSON_EACH (region, json_object_get(status, "regions")) {
+        if (json_has_string(region, "name", its) && is_away(region))
+            return its;
+    }
+    return NULL;
+}
+
 static void print_region(const json_t *region, bool own)
 {
     const long long lag_ms = json_get_number(region, "lag_ms");
     char time[DURATION_SIZE];
 
     printf("  region         %s: %s, %lld copies", json_get_string(region, "name"),
-           json_get_string(region, "state"), json_get_number(region, "copies"));
+           is_away(region) && json_has_string(region, "state", "serving")
+               ? "away"
+               : json_get_string(region, "state"),
+           json_get_number(region, "copies"));
     printf(", %lld of %lld members answer", json_get_number(region, "members_up"),
            json_get_number(region, "members"));
     if (own)
@@ -55,11 +95,13 @@ static void print_region(const json_t *region, bool own)
         printf("; lag %s\n", tool_duration(lag_ms, time));
 }
 
-static void print_alarms(const json_t *region)
+static void print_alarms(const json_t *region, bool minority)
 {
     const char *name = json_get_string(region, "name");
 
-    if (json_get_number(region, "members_up") == 0) {
+    if (is_away(region) && minority) {
+        printf("  ALARM          no member of the region %s answers\n", name);
+    } else if (is_away(region)) {
         printf("  ALARM          no member of the region %s answers; if it is lost for good: shoal "
                "region remove %s --lost\n",
                name, name);
@@ -75,11 +117,17 @@ static void print_alarms(const json_t *region)
 void region_print_status(const json_t *status)
 {
     const json_t *regions = json_object_get(status, "regions");
+    const bool minority = region_lacks_majority(status);
 
     if (json_array_size(regions) <= 1)
         return;
     JSON_EACH (region, regions)
         print_region(region, json_has_string(region, "name", json_get_string(status, "region")));
     JSON_EACH (region, regions)
-        print_alarms(region);
+        print_alarms(region, minority);
+    if (minority) {
+        printf("  ALARM          only %lld of %lld members answer, which is no majority: this side "
+               "may be cut off while the others serve; check the network first\n",
+               sum_of(regions, "members_up"), sum_of(regions, "members"));
+    }
 }
