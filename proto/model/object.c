@@ -472,10 +472,12 @@ void context_of(struct context *context, const struct object *object)
     version_vector_copy(&context->clock, &object->clock);
     context->marked_count = 0;
     context->stamp = object_stamp(object);
-    id_set_join_retries(marked_of(context), dead_ids(object));
     context->typed = object->typed;
+    /* A dead id may be an item's. A plain put must not bring it without the item's successor. */
     if (object->typed)
         typed_note_counters(context, object);
+    else
+        id_set_join_retries(marked_of(context), dead_ids(object));
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
         /* A last write needs no trace: timestamps order its attempts. */
