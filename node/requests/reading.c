@@ -9,6 +9,7 @@ enum {
     HEDGE_COST = 1000,          /* of requests->hedge_credit */
     HEDGE_CREDIT_PER_READ = 30, /* so 3 % of them may ask one more */
     HEDGE_CREDIT_MAX = 20000,
+    DELIVERY_MS = 50,       /* hints that can be delivered wait about so long */
     BEHIND_COST = 1 << 30,  /* an owner that may have missed writes is asked last */
     LARGE_BYTES = 64 << 10, /* smaller gets are never given up for their size */
 };
@@ -116,6 +117,28 @@ static void fail_too_large(struct requests *requests, struct request *request)
                  "context, and again until all can be read");
 }
 
+/* A node that has both a hint and a record of the key shows only one, so the search for the context
+ * proves nothing. The hint is usually delivered in a moment. True: the request begins again then.
+ */
+static bool waits_for_delivery(struct requests *requests, struct request *request)
+{
+    const struct read_quorum *read = &request->read_quorum;
+    const uint64_t again_ms = requests->env->now_ms + DELIVERY_MS;
+    const struct replica_op op = {.owner = requests, .run = request->reading.own.op.run};
+
+    if (read->outcome != READ_E_STALE || !read->partial || !read->finished || request->busy > 0 ||
+        again_ms >= request->half_ms)
+        return false;
+    request_stop_asking(requests, request);
+    request->reading = (struct request_reading){.own.op = op};
+    request->writing.list_count = 0;
+    request->has_context = false;
+    context_clear(&request->context);
+    request->admission.linking = true;
+    timers_set(&requests->timers, &request->timer, again_ms);
+    return true;
+}
+
 /* REQUEST_WAITS: the request goes on as a read. */
 static enum request_next take_outcome(struct requests *requests, struct request *request)
 {
@@ -132,6 +155,8 @@ enum request_next reading_go_on(struct requests *requests, struct request *reque
 {
     if (request->place.epoch->from->region_count > 1)
         answer = wide_read_decides(requests, request);
+    if (answer && waits_for_delivery(requests, request))
+        return REQUEST_WAITS;
     if (answer && take_outcome(requests, request) == REQUEST_HAS_READ)
         return REQUEST_HAS_READ;
     if (!request->read_quorum.finished || !request->answered)

@@ -121,8 +121,10 @@ void request_charge(struct requests *requests, struct request *request, uint64_t
     request->held += bytes;
 }
 
-static void abandon_calls(struct request *request)
+void request_stop_asking(struct requests *requests, struct request *request)
 {
+    if (request->relays)
+        relays_end(requests, request);
     for (unsigned i = 0; i < request->place.list.count; i++) {
         if (request->read_calls[i])
             call_abandon(TAKE(request->read_calls[i]));
@@ -186,9 +188,7 @@ void request_release(struct requests *requests, struct request *request)
     timers_cancel(&requests->timers, &request->timer);
     request_unqueue(requests, request);
     request_stop_waiting(requests, request);
-    abandon_calls(request);
-    if (request->relays)
-        relays_end(requests, request);
+    request_stop_asking(requests, request);
     if (request->stage == REQUEST_PROPOSING)
         proposing_leave(requests, request);
     else if (request->stage == REQUEST_FOLLOWING)

@@ -126,6 +126,7 @@ void request_charge(struct requests *requests, struct request *request, uint64_t
 void request_arm(struct requests *requests, struct request *request);
 void request_unqueue(struct requests *requests, struct request *request);
 void request_wait_for_disk(struct requests *requests, struct request *request, bool synced);
+void request_stop_asking(struct requests *requests, struct request *request); /* all its calls */
 void request_stop_waiting(struct requests *requests, struct request *request);
 uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
 /* NULL: the target is this node, or is not known. */
