@@ -123,6 +123,8 @@ static const char *unrest(const struct sim_cluster *cluster)
     for (unsigned i = 0; i < driver->nodes * driver->nodes; i++)
         if (!connected(&driver->machines[i / driver->nodes], &driver->machines[i % driver->nodes]))
             return "two nodes are not connected";
+    if (regions_idle_members(cluster) && !cluster->options.scripted)
+        return "a member of a region without owners is not drained";
     if (operator_waits(cluster))
         return "the operator still waits";
     if (faults_rotating(&cluster->faults))
