@@ -73,7 +73,8 @@ const alarms = (answer, self) => [
       + 'Bring the missing members back, give them up, or raise memory_max. See which:', command('status', self)],
   ]),
   ...answer.status.regions.flatMap(({ name, members_up: up }) => applying([[!up,
-    `No member of the region ${name} answers. It catches up when it returns. Only if it is lost for good, run:`,
+    `No member of the region ${name} answers. It catches up when it returns. `
+      + 'Only if it is lost for good, and most members answer, run:',
     command(`region remove ${shellWord(name)} --lost`, self)]])),
   ...membersOf(answer.status).flatMap((member) => {
     const [{ name }, has] = [member, gaugesOf(answer, member)];
