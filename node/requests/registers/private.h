@@ -22,12 +22,13 @@ struct proposer {
     enum proposer_phase phase;
     struct replica_op op; /* its key has the register's stored name */
     struct timer timer;
-    unsigned failures;      /* of turns in a row */
-    uint64_t turn_ms;       /* how long the last turn took */
-    uint64_t no_quorum_ms;  /* when turns began to lack a quorum; 0: the last one had one */
-    uint64_t busy_until_ms; /* the writer of the last accepted state may be back by then */
-    bool has_led;           /* the last turn ended with an accepted proposal */
-    bool outbid;            /* an owner has promised a higher ballot than the own record shows */
+    unsigned failures;        /* of turns in a row */
+    uint64_t turn_ms;         /* how long the last turn took */
+    uint64_t no_quorum_ms;    /* when turns began to lack a quorum; 0: the last one had one */
+    uint64_t busy_until_ms;   /* the writer of the last accepted state may be back by then */
+    bool has_led;             /* the last turn ended with an accepted proposal */
+    bool outbid;              /* an owner has promised a higher ballot than the own record shows */
+    struct ballot yielded_to; /* the last promise of another region that it has waited for */
 
     /* A turn is one attempt to carry out a batch. */
     struct place place; /* its epoch is referenced during a turn, and NULL otherwise */

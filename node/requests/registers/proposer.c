@@ -156,17 +156,19 @@ static void linger(struct requests *requests, struct proposer *proposer)
 }
 
 /* Between a prepare and its accept lies a long round trip. A get that saw the promise and prepared
- * at once would outbid every attempt of a writer in another region. So a new turn waits once. */
+ * at once would outbid every attempt of a writer in another region, and so would a busy writer. So
+ * a proposer waits once for each such promise. */
 static bool should_yield(const struct requests *requests, const struct proposer *proposer,
                          const struct register_record *own)
 {
-    return proposer->far_ms > 0 && proposer->failures == 0 && !register_settled(own) &&
+    return proposer->far_ms > 0 && !register_settled(own) &&
+           ballot_compare(own->promised, proposer->yielded_to) > 0 &&
            own->promised.run != requests->replica->run;
 }
 
-static void yield(struct requests *requests, struct proposer *proposer)
+static void yield(struct requests *requests, struct proposer *proposer, struct ballot promised)
 {
-    proposer->failures++;
+    proposer->yielded_to = promised;
     proposer->has_led = false;
     end_turn(requests, proposer, proposer->far_ms + OBJECTION_MS);
 }
@@ -335,7 +337,7 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
     else if (holds_ballot(requests, proposer, &own))
         propose(requests, proposer, &own);
     else if (should_yield(requests, proposer, &own))
-        yield(requests, proposer);
+        yield(requests, proposer, own.promised);
     else if (proposer->has_led) /* another proposer has just prepared: it goes first */
         fail_turn(requests, proposer);
     else
