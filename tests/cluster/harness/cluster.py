@@ -38,6 +38,7 @@ SLOW_S = 30.  # no condition is waited for longer, unless a test says so
 # those that the system gives to connections that it makes.
 LANES = 24
 PORTS = range(20000, 32000)
+LOOP_PORTS = (10, 20, 30)  # above the first loop's
 BLOCKS = range(10000, 20000)
 PR_SET_PDEATHSIG, PR_CAPBSET_DROP = 1, 24
 CAP_DAC_OVERRIDE, CAP_DAC_READ_SEARCH = 1, 2
@@ -165,8 +166,20 @@ def part(ports):
     return ports[size * _lane:][:size]
 
 
+def draw_ports(ports):
+    """Keeps the ports of one cluster apart, because a node's further loops listen above its own."""
+    left, recent = random.sample(ports, len(ports)), []
+    while left:
+        port = next((port for port in left
+                     if all(abs(port - other) not in LOOP_PORTS for other in recent[-16:])), left[0])
+        left.remove(port)
+        if is_free(port):
+            recent.append(port)
+            yield port
+
+
 _lane, _holder = take_lane()
-_ports = (port for port in random.sample(part(PORTS), len(part(PORTS))) if is_free(port))
+_ports = draw_ports(part(PORTS)[:-LOOP_PORTS[-1]])
 _taken = set()
 
 
