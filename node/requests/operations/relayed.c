@@ -150,18 +150,17 @@ static void relayed_plan_read(struct requests *requests, struct request *request
 static void relayed_answer_read(struct requests *requests, struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
+    const bool met = read->outcome == READ_OK || read->outcome == READ_E_STALE;
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct relay_result result = {.owners = (uint8_t)read->answers.owners,
                                   .fallbacks = (uint8_t)read->answers.fallbacks,
                                   .date = read->date};
 
-    if (read->outcome != READ_OK && read->outcome != READ_E_STALE &&
-        read->outcome != READ_E_DAMAGED) {
+    if (!met && read->outcome != READ_E_DAMAGED && !read_quorum_lost_here(read)) {
         get_operation.answer_read(requests, request);
         return;
     }
-    result.flags = (read->outcome != READ_E_DAMAGED ? RELAY_MET : 0) |
-                   (read_quorum_searched(read) ? RELAY_SEARCHED : 0) |
+    result.flags = (met ? RELAY_MET : 0) | (read_quorum_searched(read) ? RELAY_SEARCHED : 0) |
                    (read_quorum_had_context(read) ? RELAY_HAD_CONTEXT : 0);
     if (read->has_merged)
         result.object = read_quorum_bytes(read, &encoded);

@@ -54,8 +54,10 @@ bool wide_read_take(struct requests *requests, struct request *request, unsigned
 
 static bool others_may_help(const struct read_quorum *read)
 {
+    /* If a hint has the key, the read fails for want of owners, and not for the damage. */
     return read->outcome == READ_E_STALE ||
-           (read->outcome == READ_E_DAMAGED && read_quorum_lost_here(read));
+           ((read->outcome == READ_E_DAMAGED || read->outcome == READ_E_UNAVAILABLE) &&
+            read_quorum_lost_here(read));
 }
 
 /* After any other failure in this region, the other regions do not matter. */
