@@ -93,7 +93,8 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
     assert features(first) == []
 
     start([last])
-    wait_until('all have the feature', lambda: all(features(n) == ['registers', 'types', 'regions'] for n in nodes))
+    wait_until('all have the feature',
+               lambda: all(features(n) == ['registers', 'types', 'regions'] for n in nodes))
     assert 'features' not in (first.data / 'store/FORMAT').read_text()
     patiently(first.call, 'register_put', 'jobs', 'lock', b'ann')
     assert second.call('register_get', 'jobs', 'lock')['value'] == b'ann'

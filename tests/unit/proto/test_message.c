@@ -12,6 +12,25 @@ static struct bytes text(const char *string)
     return bytes_of_string(string);
 }
 
+static void fill_hello(struct message *message, bool full)
+{
+    message->id = 0;
+    message->version_min = message->version_max = LINK_VERSION;
+    message->node_id = 1;
+    message->store_id = 2;
+    message->incarnation = 3;
+    message->name = text("n1");
+    message->cluster = text("shoal");
+    message->partitions = 1024;
+    message->n_max = 3;
+    message->features = full ? 1 : 0;
+    message->purge_round = full ? 6 : 0;
+    message->expect = full ? text("n1\nn2\n") : bytes_of(NULL, 0);
+    message->cluster_id = full ? 8 : 0;
+    message->loop = full ? 2 : 0;
+    message->loops = full ? 4 : 0;
+}
+
 /* One message of a kind, with everything it may carry when `full`. */
 static struct message example(enum message_kind kind, bool full)
 {
@@ -68,21 +87,7 @@ static struct message example(enum message_kind kind, bool full)
         message.id = 0;
         message.text = text("another cluster");
     } else if (kind == MESSAGE_HELLO) {
-        message.id = 0;
-        message.version_min = message.version_max = LINK_VERSION;
-        message.node_id = 1;
-        message.store_id = 2;
-        message.incarnation = 3;
-        message.name = text("n1");
-        message.cluster = text("shoal");
-        message.partitions = 1024;
-        message.n_max = 3;
-        message.features = full ? 1 : 0;
-        message.purge_round = full ? 6 : 0;
-        message.expect = full ? text("n1\nn2\n") : bytes_of(NULL, 0);
-        message.cluster_id = full ? 8 : 0;
-        message.loop = full ? 2 : 0;
-        message.loops = full ? 4 : 0;
+        fill_hello(&message, full);
     }
     return message;
 }
