@@ -459,6 +459,15 @@ static bool has_round(struct purge *purge, enum purge_kind kind)
     return true;
 }
 
+/* Between regions, the question about held keys can take longer than a short epoch. An older k is
+ * as safe as the newest, so a round goes on with it. */
+static bool keeps_k(const struct purge *purge)
+{
+    return purge->layout->region_count > 1 && purge->held_known &&
+           (purge->rounds[PURGE_ERASE].running || purge->rounds[PURGE_STRIP].running) &&
+           newest_k(purge) <= purge->k + PURGE_LAG && purge_mark_of(purge, purge->k) != 0;
+}
+
 static bool has_unconfirmed(const struct purge *purge)
 {
     return purge->step == PURGE_IDLE && waiting(purge, PURGE_UNCONFIRMED) > 0;
@@ -522,8 +531,10 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         confirm_records(purge);
     if (!may_purge(purge) || now_ms < purge->next_ms)
         return;
-    purge->held_known &= purge->k == newest_k(purge);
-    purge->k = newest_k(purge);
+    if (!keeps_k(purge)) {
+        purge->held_known &= purge->k == newest_k(purge);
+        purge->k = newest_k(purge);
+    }
     strips = has_round(purge, PURGE_STRIP); /* begins now, so that it follows before the next k */
     if (has_round(purge, PURGE_ERASE))
         begin_purge_batch(purge, PURGE_ERASE);
