@@ -15,6 +15,16 @@ static bool uses_what_it_reads(const struct request *request)
     return !request_writes(request) || request->operation->needs_read(&first_attempt);
 }
 
+/* Its addition was cancelled, and its members have not left yet. */
+static bool has_never_served(const struct epoch *epoch, unsigned region)
+{
+    for (unsigned i = 0; i < epoch->from->member_count; i++) {
+        if (epoch->from->members[i].region == region && !epoch->goals[i].joining)
+            return false;
+    }
+    return true;
+}
+
 /* Whether a region that was not searched may have more. No read has shown the records of a region
  * that is being added. A removed one may still have hints, and no relay asks it. */
 static bool may_be_elsewhere(const struct request *request, unsigned searched)
@@ -23,7 +33,7 @@ static bool may_be_elsewhere(const struct request *request, unsigned searched)
 
     for (unsigned i = 0; i < epoch->from->region_count; i++) {
         const bool joins = epoch_read_layout(epoch)->regions[i].owner_count == 0 &&
-                           epoch->to->regions[i].owner_count > 0;
+                           (epoch->to->regions[i].owner_count > 0 || has_never_served(epoch, i));
 
         if (i != request->place.region && !(searched >> i & 1) && !joins)
             return true;
