@@ -336,7 +336,6 @@ static bool trim(struct replica *replica, struct object *merged, struct store_re
     const struct object *other = merged == &replica->local ? &replica->incoming : &replica->local;
     const unsigned minted = minters(merged, record->mint);
 
-    replica_note_typed(replica);
     /* Otherwise the owners would reclaim expired windows and fetch them back in turns. */
     if (merged->clock.count > replica_idle_max(replica) && typed_trim_revives(merged, other))
         return false;
@@ -381,7 +380,10 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     if (order == OBJECT_CONCURRENT || order == OBJECT_NEWER)
         changed |= object_supersede_unemptied(local, incoming);
     merged = order == OBJECT_OLDER ? incoming : local;
-    trimmed = merged->typed && trim(replica, merged, &record);
+    if (merged->typed)
+        replica_note_typed(replica);
+    /* A mere copy keeps its bytes, because owners with full disks could not follow a change. */
+    trimmed = merged->typed && found && order != OBJECT_EQUAL && trim(replica, merged, &record);
     if (trimmed && object_fits(merged))
         changed = !found || !bytes_equal(encode(replica, merged), found->object);
     if (merge->target != 0 && !has_target(&record, merge->target)) {
