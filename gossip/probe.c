@@ -184,8 +184,11 @@ bool probe_involves(const struct gossip *gossip, const struct member *member)
 
 void probe_shift(struct gossip *gossip, uint64_t late_ms)
 {
-    for (unsigned i = 0; i < PROBES; i++)
-        gossip->probes[i].started_ms += late_ms;
+    for (struct probe *probe = gossip->probes; probe < gossip->probes + PROBES; probe++) {
+        probe->started_ms += late_ms;
+        for (unsigned i = 0; i < ARRAY_SIZE(probe->pinged_ms); i++)
+            probe->pinged_ms[i] += late_ms;
+    }
     for (unsigned i = 0; i < RELAYS_MAX; i++) {
         if (gossip->relays[i].nack_ms == 0)
             continue;

@@ -59,6 +59,24 @@ static void test_far_member_has_a_round_trip_more_to_send_a_payload(void **state
     fixture_fini(&f);
 }
 
+static void test_a_pause_during_a_ping_does_not_delay_questions(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    fixture_init(&f);
+    meet(&f, 1);
+    while (find(&f, DATAGRAM_PING, 2) == NULL)
+        pass(&f, 1);
+    f.now_ms += 300 * SECOND_MS;
+    ack_all(&f);
+    say_record(&f, 2, with_payload(2, 8, NULL));
+    forget_sent(&f);
+    pass(&f, SECOND_MS);
+    assert_non_null(find(&f, DATAGRAM_ASK, 2));
+    fixture_fini(&f);
+}
+
 static void test_payload_that_nobody_gives_is_given_up(void **state)
 {
     struct fixture f;
@@ -290,6 +308,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_newer_payload_is_asked_for_until_it_comes),
         cmocka_unit_test(test_far_member_has_a_round_trip_more_to_send_a_payload),
+        cmocka_unit_test(test_a_pause_during_a_ping_does_not_delay_questions),
         cmocka_unit_test(test_payload_that_nobody_gives_is_given_up),
         cmocka_unit_test(test_older_payload_changes_nothing),
         cmocka_unit_test(test_asked_node_sends_whole_records),
