@@ -301,6 +301,36 @@ static void test_an_owner_whose_twin_left_the_clock_takes_another(void **state)
     assert_int_equal(replica(f, 0)->next_e, next_e + 1);
 }
 
+/* A former owner hands a record over only when all owners have the same bytes. */
+static void test_a_mere_copy_keeps_its_idle_twins(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    const uint64_t position =
+        ring_position(replica(f, 0)->cluster->layout->parameters.ring_seed, text("b"), text("k"));
+    const struct edit_rules rules = {.actor = {.run = 1, .e = 1}, .increments = 1, .epoch = 1};
+    CLEANUP(editor_fini) struct editor editor = {0};
+    CLEANUP(object_fini) struct object object = {0};
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+    struct message copy = {.kind = MESSAGE_APPLY,
+                           .id = 7,
+                           .flags = MESSAGE_ITEM_HASH,
+                           .bucket = text("b"),
+                           .key = text("k")};
+
+    item_changes_add(&editor.changes, (struct item_change){.adds = ITEM_COUNTER, .amount = 1});
+    assert_null(edit_change(&editor, &object, DATA_COUNTER, &rules));
+    for (struct actor idle = {.run = 2, .e = 1}; idle.e <= replica_idle_max(replica(f, 0)) + 1;
+         idle.e++)
+        version_vector_add(&object.clock, (struct dot){twin_of(idle, TWIN_COUNTERS), 1});
+    object_encode(&object, &encoded);
+    copy.object = buffer_bytes(&encoded);
+    cluster_stamp(replica(f, 0)->cluster->epoch, &copy);
+    for (unsigned i = 0; i < 2; i++) { /* the second finds an equal record */
+        say(f, 1, 0, &copy);
+        assert_int_equal(f->rig.last[MESSAGE_APPLIED].digest.low, tree_hash(position, copy.object));
+    }
+}
+
 static bool loses_forwarded(void *context, unsigned from, unsigned to,
                             const struct message *message)
 {
@@ -342,6 +372,29 @@ static void test_a_retry_of_a_removed_add_changes_nothing(void **state)
     (void)change_set(f, 1, "remove", "x");
     f->options = retry;
     assert_int_equal(number(f, change_set(f, 2, "add", "x"), "size"), 0);
+}
+
+/* The second add replaces the element of the first, and only the first owner has it. */
+static void test_a_plain_put_does_not_take_an_element_whose_successor_is_missing(void **state)
+{
+    struct fixture *f = begin(state, 3);
+
+    keep_apart(f);
+    (void)end_turn(f, 1, node_rig_put(&f->rig, 1, "k", text("v"), &f->options));
+    name_request(f, 1);
+    request_id_stamp(&f->options.request_id, node_rig_wall_ms(&f->rig));
+    set_retry(f);
+    (void)change_set(f, 0, "add", "x");
+    rpc_options_default(&f->options);
+    f->rig.filter = NULL;
+    (void)get(f, 0);
+    keep_apart(f);
+    (void)change_set(f, 0, "add", "x");
+    use_context(f, get(f, 0));
+    assert_int_equal(number(f,
+                            end_turn(f, 1, node_rig_put(&f->rig, 1, "k", text("v"), &f->options)),
+                            "siblings"),
+                     2);
 }
 
 static void test_increments_of_one_turn_are_one_write(void **state)
@@ -399,8 +452,10 @@ int main(void)
         TEST(test_shares_ask_for_epochs_and_are_folded_behind_the_horizon),
         TEST(test_an_owner_does_not_fold_what_it_may_lack),
         TEST(test_an_owner_whose_twin_left_the_clock_takes_another),
+        TEST(test_a_mere_copy_keeps_its_idle_twins),
         TEST(test_a_lost_increment_is_not_forwarded_again),
         TEST(test_a_retry_of_a_removed_add_changes_nothing),
+        TEST(test_a_plain_put_does_not_take_an_element_whose_successor_is_missing),
         TEST(test_increments_of_one_turn_are_one_write),
         TEST(test_followers_share_a_failure_and_outlive_a_late_leader),
     };
