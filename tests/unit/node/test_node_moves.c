@@ -4,24 +4,11 @@
  * key moves from A, B and OLD to A, B and NEW. */
 #include "node/status/status.h"
 #include "node/store/private.h"
-#include "tests/unit/node/machine_fixture.h"
+#include "tests/unit/support/move_fixture.h"
 
 #include <stdio.h>
 
-enum { A, B, NEW, OLD, SOON_MS = 20000 };
-
-static char key[NODE_RIG_KEY_SIZE];
-
-#define RUN_UNTIL(f, condition)                                                                    \
-    for (unsigned waited_ms = 0; !(condition); waited_ms++) {                                      \
-        assert_in_range(waited_ms, 0, SOON_MS);                                                    \
-        node_rig_run(&(f)->rig, 1);                                                                \
-    }
-
-static struct epoch *epoch_of(struct fixture *f, unsigned machine)
-{
-    return node_of(f, machine)->cluster.epoch;
-}
+enum { A, B, NEW, OLD };
 
 static struct fixture *formed(void **state)
 {
@@ -30,27 +17,6 @@ static struct fixture *formed(void **state)
     form(f, 4, 3);
     node_rig_key(&f->rig, (const unsigned[]){A, B, OLD}, 3, 0, key);
     return f;
-}
-
-static void drain_old(struct fixture *f)
-{
-    CLEANUP(buffer_fini) struct buffer weights = {0};
-    uint32_t request;
-
-    pack_map(&weights, 1);
-    pack_str(&weights, node_of(f, OLD)->env.config.name);
-    pack_uint(&weights, 0);
-    request = node_rig_command(&f->rig, A, RPC_WEIGHT, buffer_bytes(&weights), NULL);
-    RUN_UNTIL(f, node_rig_code(&f->rig, request))
-    assert_string_equal(code(f, request), "");
-}
-
-static bool all_in(struct fixture *f, enum epoch_stage stage)
-{
-    for (unsigned i = 0; i < f->rig.count; i++)
-        if (epoch_of(f, i)->stage != stage || epoch_of(f, i)->changed == 1)
-            return false;
-    return true;
 }
 
 /* `context`: the machines, by bit, that get no writes. */
@@ -77,28 +43,6 @@ static const char *put(struct fixture *f, unsigned machine)
     return code(f, request);
 }
 
-/* Sends a tombstone of the key. Returns the outcome, or -1 without an answer. */
-static int apply(struct fixture *f, unsigned from, unsigned to, uint64_t stamp, uint64_t target)
-{
-    CLEANUP(buffer_fini) struct buffer encoded = {0};
-    struct object object = {0};
-    struct message message = {.kind = MESSAGE_APPLY,
-                              .id = 7,
-                              .cluster_id = epoch_of(f, to)->cluster,
-                              .epoch = stamp,
-                              .target = target,
-                              .bucket = text("b"),
-                              .key = text(key)};
-
-    version_vector_add(&object.clock, (struct dot){{.run = 1, .e = 1}, 1});
-    object_encode(&object, &encoded);
-    object_fini(&object);
-    message.object = buffer_bytes(&encoded);
-    f->rig.last[MESSAGE_APPLIED].id = 0;
-    say(f, from, to, &message);
-    return f->rig.last[MESSAGE_APPLIED].id == 7 ? (int)f->rig.last[MESSAGE_APPLIED].outcome : -1;
-}
-
 static void assert_moved(struct fixture *f, uint64_t keys)
 {
     RUN_UNTIL(f, all_in(f, EPOCH_STABLE) && node_of(f, OLD)->background.handover.done)
@@ -120,7 +64,7 @@ static void test_each_record_moves_once(void **state)
         assert_string_equal(put(f, A), "");
     }
     held = root_of(f, OLD).count;
-    drain_old(f);
+    drain(f, OLD);
     assert_moved(f, KEYS);
     for (unsigned i = A; i <= NEW; i++)
         fetched += node_of(f, i)->env.counters.repair_records;
@@ -151,7 +95,7 @@ static void test_several_offers_are_under_way_and_lost_ones_are_repeated(void **
     }
     f->rig.filter = drop_offers_to_b;
     f->rig.filter_context = &offers;
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, offers > 0)
     node_rig_run(&f->rig, 100);
     assert_int_equal(offers, HANDOVER_BATCHES);
@@ -168,7 +112,7 @@ static void test_a_record_that_changed_after_the_switch_is_sent_to_one_owner(voi
     unsigned applies;
 
     assert_string_equal(put(f, A), "");
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
     assert_string_equal(put(f, A), "");
     applies = f->rig.frames[MESSAGE_APPLY];
@@ -205,7 +149,7 @@ static void test_a_write_must_hold_in_the_old_and_the_new_owners(void **state)
     f->rig.no_exchange = true;
     f->options.set = RPC_OPTION_TIMEOUT_MS;
     f->options.timeout_ms = 200;
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, all_in(f, EPOCH_COPYING))
     starve(f, 1 << B | 1 << NEW);
     assert_string_equal(put(f, A), "timeout");
@@ -224,7 +168,7 @@ static void test_an_old_owner_stands_in_for_a_new_one_that_is_down(void **state)
     struct fixture *f = formed(state);
 
     f->rig.no_exchange = true;
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, all_in(f, EPOCH_COPYING))
     node_rig_kill(&f->rig, NEW);
     f->options.set = RPC_OPTION_W;
@@ -246,7 +190,7 @@ static void test_copying_counts_only_after_older_requests_have_ended(void **stat
     f->options.set = RPC_OPTION_TIMEOUT_MS;
     f->options.timeout_ms = 3000;
     slow = node_rig_put(&f->rig, A, key, text("v"), &f->options);
-    drain_old(f);
+    drain(f, OLD);
     node_rig_run(&f->rig, 2000);
     assert_string_equal(code(f, slow), "no answer");
     assert_true(all_in(f, EPOCH_COPYING));
@@ -261,7 +205,7 @@ static void test_a_former_owner_keeps_a_record_until_all_owners_have_it(void **s
 {
     struct fixture *f = formed(state);
 
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, epoch_of(f, OLD)->stage == EPOCH_STABLE && epoch_of(f, OLD)->changed > 1)
     assert_int_equal(apply(f, A, OLD, (epoch_of(f, OLD)->number - 1) << 1 | 1, 0), MESSAGE_DONE);
     starve(f, 1 << NEW);
@@ -283,7 +227,7 @@ static void test_a_former_owner_pauses_while_a_record_is_unconfirmed(void **stat
     struct entry *entry;
     uint64_t reads;
 
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, epoch_of(f, OLD)->stage == EPOCH_STABLE && epoch_of(f, OLD)->changed > 1)
     assert_int_equal(apply(f, A, OLD, (epoch_of(f, OLD)->number - 1) << 1 | 1, 0), MESSAGE_DONE);
     entry = store_index_next(&replica->store->index, &(struct index_cursor){0});
@@ -302,11 +246,26 @@ static void test_a_hint_for_a_former_owner_goes_to_all_owners(void **state)
 
     starve(f, 1 << OLD);
     assert_int_equal(apply(f, A, NEW, 0, node_rig_id(OLD)), MESSAGE_DONE);
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
     f->rig.no_exchange = true;
     RUN_UNTIL(f, node_hint_count(node_of(f, NEW)) == 0)
     assert_moved(f, 1); /* its keeper is one of them */
+}
+
+/* B shows only its record, so nobody can tell what the hint holds. */
+static void test_a_search_for_a_context_waits_for_a_hint_beside_a_record(void **state)
+{
+    struct fixture *f = formed(state);
+    uint32_t request;
+
+    assert_string_equal(put(f, A), "");
+    assert_int_equal(apply(f, A, B, 0, node_rig_id(OLD)), MESSAGE_DONE);
+    request = get_with_purged_context(f, A);
+    assert_string_equal(code(f, request), "no answer");
+    RUN_UNTIL(f, node_rig_code(&f->rig, request))
+    assert_int_equal(node_rig_values(&f->rig, request), 1);
+    assert_int_equal(node_hint_count(node_of(f, B)), 0);
 }
 
 static void test_a_request_of_an_old_epoch_is_refused(void **state)
@@ -314,7 +273,7 @@ static void test_a_request_of_an_old_epoch_is_refused(void **state)
     struct fixture *f = formed(state);
     uint64_t number;
 
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, epoch_of(f, B)->stage == EPOCH_SWITCHING)
     number = epoch_of(f, B)->number;
     assert_int_equal(apply(f, A, B, (number - 2) << 1, 0), MESSAGE_STALE);
@@ -332,7 +291,7 @@ static void test_a_request_waits_for_its_epoch_only_if_owners_change(void **stat
     assert_int_equal(f->rig.last[MESSAGE_APPLIED].outcome, MESSAGE_STALE); /* it never came */
     f->rig.no_exchange = true;
     assert_int_equal(apply(f, A, NEW, 2 << 1 | 1, 0), -1);
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, root_of(f, NEW).count == 1)
 }
 
@@ -419,7 +378,7 @@ static void test_a_new_owner_replaces_a_damaged_record_while_an_owner_is_away(vo
     struct store_status status;
 
     f->rig.no_exchange = true;
-    drain_old(f);
+    drain(f, OLD);
     RUN_UNTIL(f, all_in(f, EPOCH_COPYING) && node_of(f, NEW)->cluster.all_announced)
     assert_string_equal(code(f, node_rig_put(&f->rig, A, key, text("fragile"), NULL)), "");
     node_rig_run(&f->rig, 200);
@@ -456,7 +415,7 @@ static void test_a_late_retry_from_before_a_move_is_not_applied(void **state)
 {
     struct fixture *f = formed(state);
 
-    drain_old(f);
+    drain(f, OLD);
     assert_moved(f, 0); /* enough epochs have passed for a purge */
     name_request(f, 1);
     set_retry(f);
@@ -481,6 +440,7 @@ int main(void)
         TEST(test_a_former_owner_pauses_while_a_record_is_unconfirmed),
         TEST(test_a_hint_for_a_former_owner_goes_to_all_owners),
         TEST(test_a_hint_without_room_for_its_owner_is_refused),
+        TEST(test_a_search_for_a_context_waits_for_a_hint_beside_a_record),
         TEST(test_a_request_of_an_old_epoch_is_refused),
         TEST(test_a_request_waits_for_its_epoch_only_if_owners_change),
         TEST(test_a_request_of_a_far_peer_waits_longer_for_its_epoch),

@@ -122,16 +122,21 @@ static void restart(struct member *member, unsigned loops)
     member->purge = purge_new(&config, epoch);
 }
 
+/* With a region list as its state, the last two members are in the second region. */
 static int start(void **state)
 {
+    const struct region_list *regions = *state;
     const struct layout_parameters parameters = {.n_max = 3, .partitions = 16};
     struct layout_member table[MEMBERS];
     CLEANUP(layout_freep) struct layout *layout = NULL;
 
-    (void)state;
-    for (unsigned i = 0; i < MEMBERS; i++)
-        table[i] = (struct layout_member){.id = i + 1, .weight = 1, .name = {(char)('a' + i)}};
-    assert_int_equal(layout_new(&parameters, 1, table, MEMBERS, &layout), 0);
+    for (unsigned i = 0; i < MEMBERS; i++) {
+        table[i] = (struct layout_member){
+            .id = i + 1, .weight = 1, .region = regions && i >= THIRD, .name = {(char)('a' + i)}};
+    }
+    assert_int_equal(regions ? layout_new_in(regions, &parameters, 1, table, MEMBERS, &layout)
+                             : layout_new(&parameters, 1, table, MEMBERS, &layout),
+                     0);
     epoch = epoch_first(layout);
     due_ms = purged = agreeing = questions = kept = dropped = write_at = 0;
     for (unsigned i = 0; i < MEMBERS; i++) {
@@ -224,6 +229,15 @@ static void test_short_epochs_do_not_shorten_the_delay(void **state)
     for (unsigned i = 0; i < 5; i++)
         assert_int_equal(enter(false, DELAY_MS / 6, true), 0);
     assert_int_equal(epochs(2), ALL);
+}
+
+/* Each epoch lasts for one tick, so it ends between the question about held keys and the next. */
+static void test_a_purge_between_regions_outlasts_short_epochs(void **state)
+{
+    (void)state;
+    for (unsigned ms = 0; ms < 2 * DELAY_MS; ms += 50)
+        (void)enter(false, 50, true);
+    assert_int_equal(purged, ALL);
 }
 
 static void test_a_hint_counts_after_it_went_home(void **state)
@@ -431,9 +445,12 @@ static void test_stripping_follows_a_round_that_erased_nothing(void **state)
 
 int main(void)
 {
+    struct region_list regions = {2, {{.name = "a", .copies = 2}, {.name = "b", .copies = 1}}};
     const struct CMUnitTest tests[] = {
         TEST(test_all_must_have_announced_the_third_epoch),
         TEST(test_short_epochs_do_not_shorten_the_delay),
+        cmocka_unit_test_prestate_setup_teardown(test_a_purge_between_regions_outlasts_short_epochs,
+                                                 start, stop, &regions),
         TEST(test_a_hint_counts_after_it_went_home),
         TEST(test_a_former_owner_must_drop_its_copy),
         TEST(test_a_copy_that_came_late_must_wait),

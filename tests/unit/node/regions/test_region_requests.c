@@ -157,6 +157,50 @@ static void test_registers_need_most_regions(void **state)
     assert_true(says(f, request, "first"));
 }
 
+/* A proposer of another process has prepared this round. */
+static void plant_promise(struct fixture *f, unsigned machine, uint64_t round)
+{
+    const struct epoch *epoch = node_of(f, machine)->cluster.epoch;
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+    CLEANUP(buffer_fini) struct buffer record = {0};
+    struct message message = {
+        .kind = MESSAGE_APPLY, .id = 7, .key = register_name(text("b"), text("k"), room)};
+
+    register_encode(&(struct register_record){.promised = {epoch->number, round, 1}}, &record);
+    message.object = buffer_bytes(&record);
+    cluster_stamp(epoch, &message);
+    say(f, !machine, machine, &message);
+}
+
+/* The rig's links take no time, so each ping would reset the first machine's estimate. */
+static void run_one_round_trip(struct fixture *f)
+{
+    enum { ROUND_TRIP_MS = 100 };
+
+    for (unsigned ms = 0; ms < ROUND_TRIP_MS; ms++) {
+        peer_of(&node_of(f, 0)->peers, node_rig_id(1))->round_trip.ms = ROUND_TRIP_MS;
+        node_rig_run(&f->rig, 1);
+    }
+}
+
+static void test_a_proposer_that_was_outbid_waits_once_for_each_promise(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 1, set_region);
+    uint32_t request;
+
+    f->rig.no_exchange = true;
+    plant_promise(f, 1, 10);
+    request = node_rig_put_register(&f->rig, 0, "k", text("v"));
+    assert_int_equal(node_of(f, 0)->env.counters.register_retries, 1);
+    for (uint64_t round = 20; round <= 30; round += 10) {
+        plant_promise(f, 0, round);
+        run_one_round_trip(f);
+        assert_string_equal(code(f, request), "no answer");
+    }
+    run_one_round_trip(f);
+    assert_string_equal(code(f, request), "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -177,6 +221,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             test_a_delete_does_not_give_up_a_key_that_another_region_may_have, setup, teardown),
         cmocka_unit_test_setup_teardown(test_registers_need_most_regions, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_proposer_that_was_outbid_waits_once_for_each_promise,
+                                        setup, teardown),
     };
 
     if (hash_start() < 0)

@@ -1,0 +1,235 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Changes of members, and hints, in whole nodes of two regions with one copy each. */
+#include "node/status/status.h"
+#include "tests/unit/support/move_fixture.h"
+
+static const char *regions; /* a letter for each machine */
+
+static void set_region(struct node_config *config)
+{
+    config->region[0] = regions[config->node_id - node_rig_id(0)];
+}
+
+static void init(struct fixture *f, const char *letters)
+{
+    regions = letters;
+    memcpy(key, "k", sizeof("k"));
+    node_rig_init(&f->rig, (unsigned)strlen(letters), 1);
+    f->rig.configure = set_region;
+}
+
+static struct fixture *formed(void **state, const char *letters)
+{
+    struct fixture *f = *state;
+
+    init(f, letters);
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 3000);
+    return f;
+}
+
+/* Place 0 is the key's owner in the region, and place 1 its fallback. */
+static unsigned machine_at(struct fixture *f, unsigned region, unsigned place)
+{
+    const struct layout *layout = epoch_of(f, 0)->from;
+    const uint64_t position = ring_position(layout->parameters.ring_seed, text("b"), text(key));
+    struct preflist list;
+
+    layout_preflist(layout, region, layout_partition(layout, position), &list);
+    return (unsigned)(layout->members[list.member[place]].id - node_rig_id(0));
+}
+
+static void put(struct fixture *f)
+{
+    assert_accepted(f, node_rig_put(&f->rig, 0, key, text("the value"), NULL));
+}
+
+/* --- a new owner --- */
+
+static void relay_tombstone(struct fixture *f, unsigned to, uint64_t stamp)
+{
+    CLEANUP(buffer_fini) struct buffer payload = {0};
+    CLEANUP(buffer_fini) struct buffer object = {0};
+
+    rpc_request_encode(
+        &(struct rpc_request){.method = RPC_PUT, .bucket = text("b"), .key = text(key)}, &payload);
+    encode_tombstone(&object);
+    say(f, 0, to,
+        &(struct message){.kind = MESSAGE_RELAY,
+                          .id = 7,
+                          .cluster_id = epoch_of(f, to)->cluster,
+                          .epoch = stamp,
+                          .timeout_ms = TIMEOUT_MS_DEFAULT,
+                          .payload = buffer_bytes(&payload),
+                          .object = buffer_bytes(&object)});
+}
+
+static void hear_nothing(struct fixture *f, unsigned machine, bool cut)
+{
+    for (unsigned i = 0; i < f->rig.count; i++)
+        f->rig.cut[i][machine] = cut;
+    node_rig_release(&f->rig);
+}
+
+/* The write arrives after the former owner has announced the epoch, but before it knows that all
+ * have. It waits for the disk until the handover has erased the record. */
+static void test_handover_waits_for_a_relayed_write_of_the_epoch_before(void **state)
+{
+    struct fixture *f = formed(state, "abb");
+    const unsigned old = machine_at(f, 1, 0), new = machine_at(f, 1, 1);
+    const struct handover *handover = &node_of(f, old)->background.handover;
+
+    put(f);
+    drain(f, old);
+    RUN_UNTIL(f, epoch_of(f, old)->stage == EPOCH_STABLE && epoch_of(f, old)->changed > 1)
+    hear_nothing(f, old, true);
+    node_rig_run(&f->rig, 300);
+    f->rig.machines[old].reads_stall = true;
+    relay_tombstone(f, old, (epoch_of(f, old)->number - 1) << 1 | 1);
+    hear_nothing(f, old, false);
+    RUN_UNTIL(f, root_of(f, old).count == 0)
+    node_rig_run(&f->rig, 1000);
+    f->rig.machines[old].reads_stall = false;
+    node_rig_release(&f->rig);
+    assert_int_equal(root_of(f, old).count, 1);
+    RUN_UNTIL(f, handover->done)
+    assert_int_equal(root_of(f, old).count, 0);
+    assert_int_not_equal(root_of(f, new).count, 0);
+}
+
+static bool drop_questions_of(void *context, unsigned from, unsigned to,
+                              const struct message *message)
+{
+    (void)to;
+    return message->kind != MESSAGE_EXCHANGE || from != *(const unsigned *)context;
+}
+
+/* The owner refuses two writes, and never compares. Its neighbour compares after each. */
+static void test_a_comparison_from_before_a_move_does_not_lower_the_lag(void **state)
+{
+    struct fixture *f = formed(state, "abb");
+    const uint64_t dropped_ms = f->rig.now_ms;
+    static unsigned old;
+
+    old = machine_at(f, 1, 0);
+    f->rig.filter = drop_questions_of;
+    f->rig.filter_context = &old;
+    f->rig.machines[old].busy_us = OVERLOAD_BUSY_US;
+    for (unsigned i = 0; i < 2; i++) {
+        node_of(f, old)->requests.overload.under_way = UINT16_MAX;
+        put(f);
+        node_rig_run(&f->rig, 1000);
+    }
+    assert_int_equal(node_of(f, 0)->env.counters.relay_drops, 2);
+    f->rig.no_exchange = true;
+    drain(f, old);
+    RUN_UNTIL(f, all_in(f, EPOCH_COPYING))
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(replica_region_lag_ms(&node_of(f, 0)->replica, 1),
+                     node_of(f, 0)->env.now_ms - dropped_ms);
+}
+
+/* --- a new region --- */
+
+static void set_region_and_expect_nobody(struct node_config *config)
+{
+    set_region(config);
+    config->expect.count = 0;
+}
+
+/* The new region gets writes, but neither finishes copying nor can hand them over. */
+static struct fixture *adding_b(void **state)
+{
+    struct fixture *f = *state;
+    CLEANUP(buffer_fini) struct buffer command = {0};
+
+    init(f, "ab");
+    f->rig.count = 1;
+    node_rig_form(&f->rig);
+    f->rig.count = 2;
+    f->rig.configure = set_region_and_expect_nobody;
+    node_rig_start(&f->rig, 1);
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    pack_map(&command, 3);
+    pack_str(&command, "action");
+    pack_str(&command, "add");
+    pack_str(&command, "name");
+    pack_str(&command, "b");
+    pack_entry_array(&command, "nodes", 1);
+    pack_str(&command, node_of(f, 1)->env.config.name);
+    assert_accepted(f, node_rig_command(&f->rig, 0, RPC_REGION, buffer_bytes(&command), NULL));
+    RUN_UNTIL(f, epoch_of(f, 1) && all_in(f, EPOCH_COPYING))
+    node_rig_run(&f->rig, 1000);
+    put(f);
+    assert_int_equal(root_of(f, 1).count, 1);
+    return f;
+}
+
+static void test_a_region_that_is_being_added_is_not_searched_for_a_context(void **state)
+{
+    struct fixture *f = adding_b(state);
+
+    assert_accepted(f, get_with_purged_context(f, 0));
+    assert_true(all_in(f, EPOCH_COPYING));
+}
+
+static void test_a_region_whose_addition_was_cancelled_is_not_searched(void **state)
+{
+    struct fixture *f = adding_b(state);
+
+    assert_accepted(f, node_rig_ask(&f->rig, 0, RPC_CANCEL, NULL));
+    RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
+    assert_accepted(f, get_with_purged_context(f, 0));
+    assert_int_equal(epoch_of(f, 0)->from->region_count, 2);
+}
+
+/* --- hints --- */
+
+/* In the first `count` regions the only copy is damaged, and the fallback has a hint for it. */
+static void assert_hints_replace_damaged_copies(void **state, unsigned count)
+{
+    struct fixture *f = formed(state, "aabb");
+
+    put(f);
+    f->rig.no_exchange = true;
+    for (unsigned region = 0; region < count; region++) {
+        const unsigned owner = machine_at(f, region, 0);
+
+        damage(f, owner, "the value");
+        assert_int_equal(apply(f, owner, machine_at(f, region, 1), 0, node_rig_id(owner)),
+                         MESSAGE_DONE);
+    }
+    for (unsigned region = 0; region < count; region++) {
+        RUN_UNTIL(f, node_hint_count(node_of(f, machine_at(f, region, 1))) == 0)
+    }
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, key, NULL)), count == 1);
+}
+
+static void test_a_hint_is_delivered_to_a_damaged_only_copy(void **state)
+{
+    assert_hints_replace_damaged_copies(state, 1);
+}
+
+static void test_hints_are_delivered_when_the_copies_of_all_regions_are_damaged(void **state)
+{
+    assert_hints_replace_damaged_copies(state, 2);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_handover_waits_for_a_relayed_write_of_the_epoch_before),
+        TEST(test_a_comparison_from_before_a_move_does_not_lower_the_lag),
+        TEST(test_a_region_that_is_being_added_is_not_searched_for_a_context),
+        TEST(test_a_region_whose_addition_was_cancelled_is_not_searched),
+        TEST(test_a_hint_is_delivered_to_a_damaged_only_copy),
+        TEST(test_hints_are_delivered_when_the_copies_of_all_regions_are_damaged),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
