@@ -2,7 +2,7 @@
 """A node on an old copy of its data, or on none, finds the present epoch without an operator."""
 import shutil
 
-from harness.cluster import free_block, patiently, run, wait_until, wait_whole
+from harness.cluster import free_block, patiently, run, shoal, shoald, wait_until, wait_whole
 from operations.test_admin import metrics, with_admin
 
 
@@ -105,6 +105,39 @@ def test_an_old_store_is_used_only_where_no_newer_copy_is_left(cluster):
     wait_refilled([old, newer], len(keys) - len(deleted))
     assert 'old-store-kept' in old.log()
     assert [key for key in keys if not patiently(newer.call, 'get', 'b', key)['values']] == deleted
+
+
+def test_last_copies_that_were_set_aside_can_be_exported(cluster):
+    settings = {'n_max': 2, 'segment_bytes': '1 MiB', 'partitions': 16}
+    nodes = old, wiped, other = cluster.start('abc', **settings)
+    keys = [f'k{i}' for i in range(30)]
+    for key in keys:
+        patiently(old.call, 'put', 'b', key, b'v', {'overwrite': True, 'w': 2})
+    back_up(old)
+    pass_epochs(nodes, 4)
+    for node in old, wiped:
+        node.stop()
+    restore(old)
+    wiped.wipe()
+    for node in old, wiped:
+        node.start()
+    wait_until('the store is set aside', lambda: 'store-set-aside' in old.log())
+    pass_epochs(nodes, 1)
+    wait_whole(nodes)
+    assert not all(patiently(other.call, 'get', 'b', key)['values'] for key in keys)
+
+    own_key = cluster.directory / 'own.key'
+    assert shoald('--make-key', own_key).returncode == 0
+    copy = cluster.add('a', cluster_key_file=own_key, **settings)
+    shutil.copytree(next(old.data.glob('store/aside.*')), copy.data / 'store')
+    shutil.copy(old.data / 'identity', copy.data)
+    wait_until('the copy serves', copy.start().serves)
+    removed = shoal('remove', 'b', 'c', '--lost', '--force', '--wait', '--node', copy.address)
+    assert removed.returncode == 0, removed.stderr
+    exported = shoal('export', '--node', copy.address)
+    assert exported.returncode == 0, exported.stderr
+    assert shoal('import', '-', '--node', other.address, stdin=exported.stdout).returncode == 0
+    assert all(other.call('get', 'b', key)['values'] == [b'v'] for key in keys)
 
 
 def test_status_and_metrics_name_the_member_that_is_away(cluster):
