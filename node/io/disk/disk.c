@@ -85,7 +85,7 @@ static int write_segment(struct disk *disk, const struct effect *effect, struct 
         return -EIO;
     segment->unsynced = true;
     r = segment_write(segment, effect->offset, bytes);
-    if (r == 0 && disk->readable)
+    if (r == 0)
         mapped_segment_note(&segment->window, effect->offset, bytes.size);
     if (r == 0 && effect->file < STORE_CHECKPOINT) {
         disk->log_file = effect->file;

@@ -55,7 +55,6 @@ struct disk {
     bool write_failed; /* until the failed write comes again */
     bool in_doubt;     /* a sync failed and nothing was written again yet */
     bool reads_wait;   /* the file system knows no RWF_NOWAIT */
-    bool readable;     /* a read has succeeded: what is written may be read through mappings */
     long waits;        /* pages that this thread had to wait for, when that was looked up */
     double waits_checked;
     uint64_t unmapped_until_us; /* a mapped read has waited: until then none is tried */

@@ -172,7 +172,6 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     }
     if (got < 0 || (uint64_t)got != read->size)
         return false;
-    disk->readable = true;
     mapped_segment_note(&segment->window, read->offset, read->size);
     return true;
 }
