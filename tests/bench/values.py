@@ -147,7 +147,7 @@ def main() -> None:
     parser.add_argument('rows', nargs='*', default=[*map(str, SIZES), 'cold'])
     parser.add_argument('--peers', action='store_true')
     parser.add_argument('--before', type=os.path.abspath)
-    parser.add_argument('--rounds', type=int, default=5)
+    parser.add_argument('--rounds', type=int, default=20)
     arguments = parser.parse_args()
     if not set(arguments.rows) <= {*map(str, SIZES), 'cold'}:
         parser.error(f'the rows are {", ".join(map(str, SIZES))} and cold')
