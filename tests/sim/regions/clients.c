@@ -24,6 +24,11 @@ bool workload_must_serve(const struct workload *workload, const struct rpc_optio
     return workload->faultless && (!workload->regions.has_cuts || is_local(options, method));
 }
 
+bool region_clients_may_batch(const struct workload *workload, const struct rpc_request *request)
+{
+    return workload->regions.local_us_max == 0 || is_local(&request->options, request->method);
+}
+
 void region_clients_widen(struct workload *workload, struct rpc_options *options,
                           enum rpc_method method)
 {

@@ -30,6 +30,8 @@ unsigned workload_targets(const struct workload *workload, const struct workload
 /* Whether such a request may not fail with this error. */
 bool workload_must_serve(const struct workload *workload, const struct rpc_options *options,
                          enum rpc_method method, enum rpc_error error);
+/* Whether it may share a batch with other clients' requests. A batch is as slow as its last key. */
+bool region_clients_may_batch(const struct workload *workload, const struct rpc_request *request);
 
 void region_clients_widen(struct workload *workload, struct rpc_options *options,
                           enum rpc_method method);

@@ -184,7 +184,8 @@ static void submit(struct workload *workload, struct workload_client *client)
     client->sent_us = workload->heap->now_us;
     push(workload, client, WORKLOAD_LATE, op_of(workload, client)->timeout_us + LIBRARY_GRACE_US);
     library_submit(workload->library, &client->request,
-                   (uint64_t)client->index << 32 | client->attempt, draws_batch(workload));
+                   (uint64_t)client->index << 32 | client->attempt,
+                   draws_batch(workload) && region_clients_may_batch(workload, &client->request));
 }
 
 /* Sends the request that is under way, for the first time or again. */
