@@ -9,6 +9,7 @@ TAILQ_HEAD(waiter_queue, waiter);
 
 struct waiting_client {
     uint64_t id;
+    unsigned count;
     struct waiter_queue waiters;
 };
 

@@ -9,6 +9,7 @@ enum {
     RETRY_MS = 1000,
     EXPECTED_BYTES = 1 << 20,    /* of the first answers, so that few reads begin at once */
     ANSWERS_BYTES_MAX = 4 << 20, /* made of one read; further waiters get the next one */
+    MODEST_BYTES = 32 << 10,     /* a client may get so much even while answers pile up */
 };
 
 /* --- answers --- */
@@ -24,7 +25,7 @@ static void remove_waiter(struct waiting *waiting, struct waiter *waiter)
     TAILQ_REMOVE(waiter->last_read ? &waiter->watch->ending : &waiter->watch->waiting, waiter,
                  in_watch);
     TAILQ_REMOVE(&owner->waiters, waiter, in_client);
-    if (TAILQ_EMPTY(&owner->waiters))
+    if (--owner->count == 0)
         mem_free(map_remove(&waiting->by_client, owner->id));
     timers_cancel(&waiting->waiter_timers, &waiter->timer);
     waiting->count--;
@@ -102,10 +103,12 @@ static void answer_waiter(struct waiting *waiting, struct waiter *waiter,
 }
 
 /* A change or an error ends every wait that began before the read. Otherwise the read only answers
- * those whose wait had ended before it. False: too many bytes were sent, and some are left. */
-static bool answer_queue(struct waiting *waiting, struct waiter_queue *queue,
+ * those whose wait had ended before it. A waiter whose answer has no room gets the next read. */
+static void answer_queue(struct waiting *waiting, struct waiter_queue *queue,
                          const struct finding *finding, bool changed)
 {
+    const struct env *env = waiting->env;
+    const uint64_t room = MIN((uint64_t)ANSWERS_BYTES_MAX, env->config.inflight_bytes_max / 16);
     struct waiter *next = TAILQ_FIRST(queue), *waiter;
     uint64_t sent = 0;
 
@@ -115,30 +118,37 @@ static bool answer_queue(struct waiting *waiting, struct waiter_queue *queue,
         next = TAILQ_NEXT(waiter, in_watch);
         if (needs > waiter->watch->reads)
             continue;
-        if (sent >= ANSWERS_BYTES_MAX)
-            return false;
+        if (sent > room) {
+            waiter->watch->is_due = true;
+            return;
+        }
+        if (env->answers_pile_up && waiter->client->count * finding->rest.size > MODEST_BYTES) {
+            waiter->watch->is_due = waiting->holds_answers = true;
+            continue;
+        }
         sent += finding->rest.size;
         answer_waiter(waiting, waiter, finding, changed);
     }
-    return true;
 }
 
 static void take_finding(struct waiting *waiting, struct watch *watch, struct bytes answer)
 {
     struct finding finding = {0};
-    bool changed = false, done = finding_decode(answer, &finding);
+    const bool found = finding_decode(answer, &finding);
+    bool changed = false;
 
-    if (done && !finding.failed) {
+    if (found && !finding.failed) {
         changed = watch->has_version ? finding.version != watch->version : finding.outdates_context;
         if (!changed && !watch->has_version) {
             watch->has_version = true;
             watch->version = finding.version;
         }
     }
-    done = done && answer_queue(waiting, &watch->ending, &finding, changed);
-    if (done && (changed || finding.failed))
-        done = answer_queue(waiting, &watch->waiting, &finding, changed);
-    watch->is_due |= !done;
+    if (found)
+        answer_queue(waiting, &watch->ending, &finding, changed);
+    if (found && (changed || finding.failed))
+        answer_queue(waiting, &watch->waiting, &finding, changed);
+    watch->is_due |= !found;
     watch_plan(waiting, watch, finding.expires_ms);
     watch_free_if_empty(waiting, watch);
 }
@@ -151,6 +161,7 @@ void waiting_reply(struct waiting *waiting, const struct call_for *call,
 
     assert(waiting->reads > 0);
     waiting->reads--;
+    waiting->recent_reads -= waiting->recent_reads > 0;
     waiting->expected_bytes = MAX(answer.size, waiting->expected_bytes / 8 * 7);
     if (watch) {
         watch->call = NULL;
@@ -193,7 +204,7 @@ void waiting_run_timers(struct waiting *waiting)
 
 /* --- admission --- */
 
-/* False: it is admitted. */
+/* Sends the refusal and returns true if the request cannot wait. */
 static bool refuse(struct waiting *waiting, uint64_t client, const struct rpc_request *request)
 {
     const struct env *env = waiting->env;
@@ -238,6 +249,7 @@ void waiting_begin(struct waiting *waiting, struct client *client,
         .client = owner, .watch = watch, .id = request->id, .first_read = watch->reads + 1};
     TAILQ_INSERT_TAIL(&owner->waiters, waiter, in_client);
     TAILQ_INSERT_TAIL(&watch->waiting, waiter, in_watch);
+    owner->count++;
     waiting->count++;
     waiting->bytes += sizeof(*waiter);
     waiting->env->counters.waits++;

@@ -30,6 +30,9 @@ struct waiting {
     unsigned count;          /* of requests */
     uint64_t bytes;
     unsigned reads;          /* under way */
+    unsigned recent_reads;   /* of those, the ones that are not slow */
+    uint64_t read_ms;        /* when the last one began */
+    bool holds_answers;      /* the last reads were in vain, because answers piled up */
     uint64_t expected_bytes; /* of the answer to the next read */
     uint64_t poll_ms;        /* the longest time between two reads of a watch; 0: not known */
     uint64_t renew_ms;       /* when to make all watches subscribe again; 0: they need not */

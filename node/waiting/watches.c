@@ -17,6 +17,7 @@ enum {
     READS_MAX = 256,
     READS_BYTES_MAX = 8 << 20,
     CROWDED_MS = 10,
+    BLOCKED_MS_MAX = 100, /* by slow reads, or by answers that pile up */
 };
 
 static uint64_t slot_of(uint64_t position)
@@ -241,6 +242,8 @@ static bool begin_read(struct waiting *waiting, struct watch *watch)
     watch->reads++;
     watch->read_us = waiting->env->now_us;
     waiting->reads++;
+    waiting->recent_reads++;
+    waiting->read_ms = waiting->env->now_ms;
     waiting->env->counters.wait_reads++;
     return true;
 }
@@ -250,10 +253,10 @@ static bool has_room(const struct waiting *waiting)
 {
     const struct env *env = waiting->env;
 
-    if (env->answers_pile_up && waiting->expected_bytes > READS_BYTES_MAX / READS_MAX)
+    if (env->answers_pile_up && waiting->holds_answers)
         return false;
     return waiting->reads < READS_MAX &&
-           waiting->reads * waiting->expected_bytes <
+           waiting->recent_reads * waiting->expected_bytes <
                MIN((uint64_t)READS_BYTES_MAX, env->config.inflight_bytes_max / 8);
 }
 
@@ -267,6 +270,10 @@ void watches_run(struct waiting *waiting)
         renew_all(waiting);
     while ((timer = timers_pop(&waiting->watch_timers, now_ms)))
         watch_want_read(waiting, CONTAINER_OF(timer, struct watch, timer));
+    if (now_ms >= waiting->read_ms + BLOCKED_MS_MAX) {
+        waiting->recent_reads = 0;
+        waiting->holds_answers = false;
+    }
     while (!TAILQ_EMPTY(&waiting->due) && has_room(waiting))
         if (!begin_read(waiting, TAILQ_FIRST(&waiting->due)))
             break;

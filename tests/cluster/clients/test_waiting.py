@@ -5,6 +5,8 @@ import socket
 import time
 import urllib.request
 
+import msgpack
+
 from clients import test_auth
 from harness import changes
 from harness.cluster import Refused, free_port, located, refused, run, wait_until, wait_whole
@@ -153,6 +155,20 @@ def test_waiters_get_large_values_and_lose_revoked_rights(cluster):
         refused('unauthorized', 'token', client.call, 'ping')
         node.call('put', 'b', 'secret', 'v')
         assert client.receive()[1].code == 'unauthorized'
+
+
+def test_a_client_that_reads_gets_more_answers_than_the_node_can_hold(cluster):
+    node, = cluster.start('a', memory_max='128 MiB')
+    for number in range(60):
+        node.call('put', 'b', f'large-{number}', bytes(1 << 20))
+    node.call('put', 'b', 'medium', bytes(16000))
+    for keys in [f'large-{number}' for number in range(60)], ['medium'] * 4000:
+        with node.connect() as client:
+            for _ in range(100):  # the node now expects small answers
+                client.call('get', 'b', 'absent', {'wait_ms': 0})
+            client.socket.sendall(b''.join(msgpack.packb([0, 1, 'get', ['b', key, {'wait_ms': LONG}]])
+                                           for key in keys))
+            assert all(client.receive()[1]['changed'] for _ in keys)
 
 
 if __name__ == '__main__':

@@ -59,8 +59,10 @@ static void hand_on(struct whole *whole, struct event *event, unsigned first,
 
 void whole_step(struct whole *whole, const struct event *event, struct effects *effects)
 {
-    struct event told = {
-        .now_ms = event->now_ms, .now_us = event->now_us, .wall_ms = event->wall_ms};
+    struct event told = {.now_ms = event->now_ms,
+                         .now_us = event->now_us,
+                         .wall_ms = event->wall_ms,
+                         .answers_pile_up = event->answers_pile_up};
     unsigned first = effects->count;
 
     switch ((int)event->kind) {
