@@ -239,7 +239,7 @@ def restart_all(site, crash):
     for pod in old if crash else []:
         pod.kill()
     with runner.hooks(before_start=lambda _: all_stopped.wait(STEP_S)):
-        site.shell('kubectl -n shoal delete pods --all')
+        site.shell('kubectl -n shoal delete pods --all --wait=false')  # it can hang if a name returns
         site.wait('all run again', lambda: all(runner.pods[pod.name] is not pod for pod in old) and all(
             member.status()['waiting_for'] for member in site.members()))
     runner.dns_is_stale = False
