@@ -72,6 +72,7 @@ void sorted_step(struct replica *replica);
 void sorted_begin_pass(struct replica *replica, struct sorted_index *index);
 /* A damage marker without a name was stored. It may stand for a key of any bucket. */
 void sorted_note_nameless(struct replica *replica, unsigned partition);
+bool sorted_is_idle(const struct replica *replica, const struct sorted_index *index);
 /* The reads under way no longer concern this index. */
 void sorted_abandon(struct replica *replica, const struct sorted_index *index);
 

@@ -9,6 +9,7 @@
 
 enum {
     UNUSED_MS = 24 * 3600 * 1000, /* then an index is dropped */
+    IDLE_MS = 600 * 1000,         /* then it gives way to indexes in use */
     RESAVE_MS = 3600 * 1000,      /* store/state may be so far behind an index's last use */
     SAVE_PAUSE_MS = 5000,
     CHECK_MS = 250,
@@ -130,6 +131,11 @@ struct sorted_index *sorted_use(struct replica *replica, struct bytes bucket)
     return index;
 }
 
+bool sorted_is_idle(const struct replica *replica, const struct sorted_index *index)
+{
+    return replica->env->wall_ms >= index->used_wall_ms + IDLE_MS;
+}
+
 unsigned sorted_percent(const struct sorted_index *index)
 {
     return index->state == SORTED_BUILDING ? (unsigned)((index->position >> 32) * 100 >> 32) : 100;
@@ -179,7 +185,16 @@ struct sorted_index *sorted_lacking(const struct replica *replica, const struct 
                                                                                              : NULL;
 }
 
-/* A new index never displaces others, because two large ones would then build each other out. */
+/* A build displaces only idle indexes. Two large ones in use would evict each other in turn. */
+static void make_room_for(struct replica *replica, struct sorted_index *index)
+{
+    while (index->state == SORTED_BUILDING && spare_bytes(replica) < 0) {
+        struct sorted_index *oldest = replica->sorted.at[oldest_index(&replica->sorted, true)];
+
+        give_up(replica, sorted_is_idle(replica, oldest) ? oldest : index);
+    }
+}
+
 void sorted_add(struct replica *replica, struct sorted_index *index, struct bytes key)
 {
     const uint64_t before = names_memory(&index->names);
@@ -187,8 +202,7 @@ void sorted_add(struct replica *replica, struct sorted_index *index, struct byte
     assert(index->state != SORTED_TOO_LARGE);
     names_add(&index->names, key);
     replica->sorted.bytes += names_memory(&index->names) - before;
-    if (index->state == SORTED_BUILDING && spare_bytes(replica) < 0)
-        give_up(replica, index);
+    make_room_for(replica, index);
 }
 
 struct names_cursor sorted_forget(struct replica *replica, struct sorted_index *index,

@@ -180,26 +180,35 @@ static void step_sweep(struct replica *replica, struct sorted_index *index)
     }
 }
 
-void sorted_step(struct replica *replica)
+/* The next index with work, in turn; NULL: there is none. */
+static struct sorted_index *next_index(struct replica *replica, bool idle)
 {
     struct sorted_indexes *sorted = &replica->sorted;
 
-    assert(sorted_has_work(sorted));
-    for (unsigned i = 0; i < sorted->count && replica->env->phase == NODE_SERVING; i++) {
+    for (unsigned i = 0; i < sorted->count; i++) {
         struct sorted_index *index;
 
         sorted->turn = (sorted->turn + 1) % sorted->count;
         index = sorted->at[sorted->turn];
-        if (index->in_pass) {
-            step_pass(replica, index);
-            return;
-        }
-        if (index->sweep_key.size > 0) {
-            step_sweep(replica, index);
-            return;
-        }
+        if ((index->in_pass || index->sweep_key.size > 0) && sorted_is_idle(replica, index) == idle)
+            return index;
     }
-    sorted->busy = false;
+    return NULL;
+}
+
+void sorted_step(struct replica *replica)
+{
+    struct sorted_index *index = next_index(replica, false);
+
+    assert(sorted_has_work(&replica->sorted));
+    if (!index)
+        index = next_index(replica, true);
+    if (!index || replica->env->phase != NODE_SERVING)
+        replica->sorted.busy = false;
+    else if (index->in_pass)
+        step_pass(replica, index);
+    else
+        step_sweep(replica, index);
 }
 
 void sorted_note_nameless(struct replica *replica, unsigned partition)

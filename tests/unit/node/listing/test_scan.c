@@ -329,6 +329,38 @@ static void test_an_index_gives_way_to_keys_and_the_error_has_its_size(void **st
     assert_string_equal(scan(f, 0), "abcdefghz");
 }
 
+static void test_a_build_displaces_only_an_idle_index(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    struct replica *replica = replica_of(f, 1);
+    struct sorted_index *other = sorted_use(replica, text("other"));
+
+    kill_node(f, 2);
+    sorted_add(replica, other, text("key"));
+    leave_room_for_indexes(f, 1, 7000);
+    assert_scan_fails(f, "memory_full", "for a sorted index");
+    assert_int_equal(other->state, SORTED_READY);
+    other->used_wall_ms -= 600000;
+    node_rig_run(&f->rig, 60000);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_int_equal(other->state, SORTED_TOO_LARGE);
+}
+
+static void test_an_index_in_use_is_built_before_idle_ones(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    struct replica *replica = replica_of(f, 0);
+    struct sorted_index *idle = sorted_use(replica, text("idle"));
+    const struct sorted_index *used = sorted_use(replica, text("used"));
+
+    idle->used_wall_ms -= 600000;
+    while (used->state != SORTED_READY)
+        sorted_step(replica);
+    assert_int_equal(idle->position, 0);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(idle->state, SORTED_READY);
+}
+
 static void test_scans_are_whole_while_owners_change(void **state)
 {
     CLEANUP(buffer_fini) struct buffer weights = {0};
@@ -376,6 +408,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_an_index_gives_way_to_keys_and_the_error_has_its_size,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_build_displaces_only_an_idle_index, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_an_index_in_use_is_built_before_idle_ones, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_scans_are_whole_while_owners_change, setup, teardown),
     };
 
