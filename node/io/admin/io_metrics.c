@@ -145,7 +145,7 @@ void io_metrics_text(const struct io_metrics *metrics, struct buffer *text)
 
     pairs_text(pairs, ARRAY_SIZE(pairs), text);
     exposition_one(text, "shoal_peer_sends_total", EXPOSITION_COUNTER,
-                   "Sends on links with peers. Each has all messages that were ready for its link.",
+                   "Sends on links with peers. Small messages that are ready together share one.",
                    metrics->links.sends);
     exposition_one(text, "shoal_peer_connections", EXPOSITION_GAUGE,
                    "Connections to and from peers.", metrics->link_count);

@@ -13,6 +13,7 @@ static size_t send_now(struct connection *connection, struct bytes bytes)
     transfer_all(NULL, TRANSFER_SEND, &transfer, 1);
     sent = (size_t)MAX(transfer.result, 0);
     connection->set->traffic.sent_bytes += sent;
+    connection->set->traffic.sends++;
     connection->taking |= sent > 0;
     return sent;
 }
