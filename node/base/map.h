@@ -16,6 +16,12 @@ struct map {                  /* all zeroes: empty */
     struct map_entry *at;
 };
 
+/* For numbers that can be 0, such as ring positions. 0 shares the key of 1. */
+static inline uint64_t map_key(uint64_t number)
+{
+    return number ? number : 1;
+}
+
 void *map_get(const struct map *map, uint64_t key); /* NULL: not in it */
 void map_set(struct map *map, uint64_t key, void *value);
 void *map_remove(struct map *map, uint64_t key);         /* what was there, or NULL */

@@ -14,11 +14,6 @@ struct subscription {
     TAILQ_ENTRY(subscription) in_age;
 };
 
-static uint64_t slot_of(uint64_t position)
-{
-    return position ? position : 1;
-}
-
 static void subscribe(struct replica *replica, uint64_t link, uint64_t slot)
 {
     struct subscriptions *all = &replica->subscriptions;
@@ -72,21 +67,21 @@ static void subscribe_at_owners(struct replica *replica, const struct message *r
 
 void subscriptions_add(struct replica *replica, uint64_t link, const struct message *request)
 {
-    subscribe(replica, link, slot_of(request->id));
+    subscribe(replica, link, map_key(request->id));
     if (link & LOCAL_LINK && replica->env->phase == NODE_SERVING && !replica->cluster->is_out)
         subscribe_at_owners(replica, request);
 }
 
 void subscriptions_note_write(struct replica *replica, uint64_t position)
 {
-    if (map_get(&replica->subscriptions.table, slot_of(position)))
+    if (map_get(&replica->subscriptions.table, map_key(position)))
         buffer_append_u64(&replica->subscriptions.changed, position);
 }
 
 static void notify(struct replica *replica, uint64_t position, bool only_local)
 {
     const struct message notice = {.kind = MESSAGE_CHANGED, .id = position};
-    struct subscription *next = map_get(&replica->subscriptions.table, slot_of(position)), *entry;
+    struct subscription *next = map_get(&replica->subscriptions.table, map_key(position)), *entry;
 
     while ((entry = next)) {
         const bool local = entry->link & LOCAL_LINK;

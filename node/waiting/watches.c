@@ -20,11 +20,6 @@ enum {
     BLOCKED_MS_MAX = 100, /* by slow reads, or by answers that pile up */
 };
 
-static uint64_t slot_of(uint64_t position)
-{
-    return position ? position : 1;
-}
-
 static uint32_t timeout_of(const struct node_config *config, const struct rpc_request *request)
 {
     for (unsigned i = 0; i < config->bucket_count; i++) {
@@ -89,10 +84,10 @@ struct watch *watch_for(struct waiting *waiting, const struct rpc_request *reque
         cluster_place(cluster, cluster->epoch, request->bucket, request->key, &place);
     read.id = read.options.wait_ms = 0;
     rpc_request_encode(&read, &encoded);
-    key = map_get(&waiting->by_position, slot_of(place.position));
+    key = map_get(&waiting->by_position, map_key(place.position));
     if (!key) {
         key = mem_alloc(sizeof(*key));
-        map_set(&waiting->by_position, slot_of(place.position), key);
+        map_set(&waiting->by_position, map_key(place.position), key);
     }
     watch = find_equal(key, buffer_bytes(&encoded));
     if (!watch) {
@@ -104,7 +99,7 @@ struct watch *watch_for(struct waiting *waiting, const struct rpc_request *reque
 
 void watch_free_if_empty(struct waiting *waiting, struct watch *watch)
 {
-    const uint64_t slot = slot_of(watch->position);
+    const uint64_t slot = map_key(watch->position);
     const struct watched_key *key = map_get(&waiting->by_position, slot);
 
     if (!TAILQ_EMPTY(&watch->waiting) || !TAILQ_EMPTY(&watch->ending))
@@ -158,7 +153,7 @@ void watch_plan(struct waiting *waiting, struct watch *watch, uint64_t expires_m
 /* A record can be written all the time without a change that a get shows. */
 void waiting_notice(struct waiting *waiting, uint64_t position)
 {
-    const struct watched_key *key = map_get(&waiting->by_position, slot_of(position));
+    const struct watched_key *key = map_get(&waiting->by_position, map_key(position));
     struct watch *watch;
 
     if (!key)

@@ -26,11 +26,6 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
 
 /* --- the table --- */
 
-static uint64_t slot_of(uint64_t position)
-{
-    return position ? position : 1;
-}
-
 static void lock_record(struct requests *requests, struct proposer *proposer)
 {
     proposer->phase = PROPOSER_LOCKS;
@@ -39,7 +34,7 @@ static void lock_record(struct requests *requests, struct proposer *proposer)
 
 static struct proposer *find_or_add(struct requests *requests, const struct store_key *key)
 {
-    struct proposer *first = map_get(&requests->proposers.table, slot_of(key->position));
+    struct proposer *first = map_get(&requests->proposers.table, map_key(key->position));
     struct proposer *proposer = first;
 
     while (proposer && !bytes_equal(proposer->op.key.key, key->key))
@@ -54,7 +49,7 @@ static struct proposer *find_or_add(struct requests *requests, const struct stor
     proposer->op.key.key.data = proposer->name;
     TAILQ_INIT(&proposer->waiting);
     TAILQ_INIT(&proposer->batch);
-    map_set(&requests->proposers.table, slot_of(key->position), proposer);
+    map_set(&requests->proposers.table, map_key(key->position), proposer);
     lock_record(requests, proposer);
     return proposer;
 }
@@ -82,7 +77,7 @@ static void release_buffers(struct requests *requests, struct proposer *proposer
 
 static void remove_proposer(struct requests *requests, struct proposer *proposer)
 {
-    const uint64_t slot = slot_of(proposer->op.key.position);
+    const uint64_t slot = map_key(proposer->op.key.position);
     struct proposer *first = map_remove(&requests->proposers.table, slot), **link = &first;
 
     while (*link != proposer)
