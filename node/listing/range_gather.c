@@ -37,7 +37,8 @@ struct ask {
 struct tally {
     uint8_t tried; /* a bit for each owner */
     uint8_t votes;
-    uint8_t expected, possible; /* the votes with the asks that are not late; with all */
+    uint8_t expected; /* the votes, and the open calls that are not late */
+    uint8_t possible; /* the votes, and all open calls */
 };
 
 struct range_gather {
