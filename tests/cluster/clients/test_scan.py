@@ -134,6 +134,8 @@ def check_tool(address):
         ['ann/0599\t599', 'bob/0000\t600']
     assert [json.loads(line) for line in tool('kinds', '--prefix', 'h', '--values', '--json')] == \
         [{'key': base64.b64encode(b'hits').decode(), 'type': 'counter', 'values': ['NQ==']}]
+    assert shoal('--node', address, 'put', 'odd', 'a\t\\', 'x\nadmin\tforged').returncode == 0
+    assert tool('odd', '--values') == ['a\\x09\\x5c\tx\\x0aadmin\\x09forged'] and tool('odd') == ['a\t\\']
     assert 'empty' in shoal('--node', address, 'scan', '').stderr
     with open('/dev/full', 'w') as full:
         assert subprocess.run([SHOAL, '--node', address, 'scan', 'feed'], stdout=full, timeout=SLOW_S,

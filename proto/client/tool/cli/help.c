@@ -167,9 +167,11 @@ const struct command_text help_commands[] = {
          "records of the bucket for this, also with --prefix; scan does not.\n"},
     [COMMAND_SCAN] =
         {"scan", "BUCKET", 1, 1, "prints keys of a bucket in byte order",
-         "One key on each line; with --values a tab precedes each of its values. With --json\n"
-         "each line is an object with key and values in base64. The first scan of a bucket\n"
-         "waits until the nodes have built its sorted index, which they keep in memory.\n"},
+         "One key on each line, unchanged. With --values a tab precedes each value, and\n"
+         "control characters, backslashes and invalid UTF-8 in keys and values are \\xNN.\n"
+         "With --json each line is an object with key and values in base64: use that for\n"
+         "keys that may contain line ends. The first scan of a bucket waits until the nodes\n"
+         "have built its sorted index, which they keep in memory.\n"},
     [COMMAND_DROP] =
         {"drop", "BUCKET", 1, 1, "deletes all keys of a bucket",
          "Does not ask first. Like del, it removes only the values that it has read:\n"

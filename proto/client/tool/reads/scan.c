@@ -20,12 +20,16 @@ static void print_json(struct shoal_entry entry, enum shoal_type type, bool with
                          values));
 }
 
-static void print_line(struct shoal_entry entry)
+/* A key alone is printed unchanged, as list prints it. */
+static void print_line(struct shoal_entry entry, bool with_values)
 {
-    (void)fwrite(entry.key.data, 1, entry.key.size, stdout);
+    if (with_values)
+        tool_print_escaped(entry.key, "\t\n\\");
+    else
+        (void)fwrite(entry.key.data, 1, entry.key.size, stdout);
     for (struct shoal_value value; shoal_entry_next(&entry, &value);) {
         (void)fputc('\t', stdout);
-        (void)fwrite(value.bytes.data, 1, value.bytes.size, stdout);
+        tool_print_escaped(value.bytes, "\t\n\\");
     }
     (void)fputc('\n', stdout);
 }
@@ -41,7 +45,7 @@ static void print_keys(const struct arguments *arguments, struct shoal_page keys
         if (arguments->json)
             print_json(entry, typed.type, arguments->options.return_body);
         else
-            print_line(entry);
+            print_line(entry, arguments->options.return_body);
     }
 }
 
