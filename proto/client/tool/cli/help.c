@@ -68,6 +68,8 @@ const struct command_text help_commands[] = {
         {"get-many", "BUCKET [KEY...]", 1, ARGUMENTS_POSITIONAL_MAX,
          "prints the values of many keys",
          "The keys are arguments, or the lines of --file; '-' there is standard input.\n"
+         "--file is for text keys: it drops a byte order mark and the CR of a line end.\n"
+         "For other keys, use scan --values or export.\n"
          "Prints a line for each value, in the order of the keys: key, tab, value. Control\n"
          "characters, backslashes and invalid UTF-8 are printed as \\xNN. With --json each\n"
          "key has one line, also if it failed or was not found.\n"
