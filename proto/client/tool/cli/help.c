@@ -73,6 +73,7 @@ const struct command_text help_commands[] = {
          "Prints a line for each value, in the order of the keys: key, tab, value. Control\n"
          "characters, backslashes and invalid UTF-8 are printed as \\xNN. With --json each\n"
          "key has one line, also if it failed or was not found.\n"
+         "A set or map is printed as MessagePack; shoal get shows it readably.\n"
          "Exit code 2: a key failed; else 3: one has siblings; else 1: one was not found.\n"},
     [COMMAND_COUNTER] =
         {"counter", "get|add BUCKET KEY [AMOUNT]", 3, 4, "reads a counter, or adds to it",
@@ -173,7 +174,8 @@ const struct command_text help_commands[] = {
          "control characters, backslashes and invalid UTF-8 in keys and values are \\xNN.\n"
          "With --json each line is an object with key and values in base64: use that for\n"
          "keys that may contain line ends. The first scan of a bucket waits until the nodes\n"
-         "have built its sorted index, which they keep in memory.\n"},
+         "have built its sorted index, which they keep in memory.\n"
+         "A set or map is printed as MessagePack; shoal get shows it readably.\n"},
     [COMMAND_DROP] =
         {"drop", "BUCKET", 1, 1, "deletes all keys of a bucket",
          "Does not ask first. Like del, it removes only the values that it has read:\n"

@@ -34,7 +34,7 @@ static void print_line(struct shoal_entry entry, bool with_values)
     (void)fputc('\n', stdout);
 }
 
-/* A counter, set or map is printed with the value that a get shows. */
+/* A counter, set or map is printed as an untyped get returns it: as digits or as MessagePack. */
 static void print_keys(const struct arguments *arguments, struct shoal_page keys)
 {
     struct shoal_page typed_keys = keys;
