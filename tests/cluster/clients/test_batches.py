@@ -263,6 +263,9 @@ def test_the_tool_uses_batches(cluster):
     tool('get-many', 'b', code=2)
     proxy.node.call('put', 'b', 'large', b'x' * MIB)
     assert len(tool('get-many', 'b', *['large'] * 16, '--json').splitlines()) == 16
+    forget([proxy])
+    tool('get-many', 'absent', *KEYS[:16 + 32 + 64], code=1)
+    assert [len(params[1]) for params in proxy.heard('get_many')] == [16, 32, 64]
     proxy.failing = {b'k2': ['unknown', 'lost', {}]}
     assert tool('get-many', 'b', 'k2', 'k3') == 'k2\tk2;v\nk3\tk3;v\n'
     proxy.hidden = ['methods']

@@ -81,8 +81,10 @@ static void fetch(struct get_many *job)
         tool_complain("a thousand keys have failed in a row; the rest was not asked for");
         job->stopped = true;
     }
+    /* A round at most doubles, because the next values may be much larger than these. */
+    job->wanted = MIN(2 * job->count, (unsigned)KEYS_MAX);
     job->wanted =
-        (unsigned)MIN((uint64_t)job->count * REPLIES_BYTES / bytes + 1, (uint64_t)KEYS_MAX);
+        (unsigned)MIN((uint64_t)job->count * REPLIES_BYTES / bytes + 1, (uint64_t)job->wanted);
     job->count = 0;
     buffer_clear(&job->names);
 }
