@@ -96,6 +96,31 @@ def check_crowds(node):
         assert all(read.values == [b'v'] for read in woken)
 
 
+def check_interruptions(node, proxy):
+    """A Python watch goes on after a cancellation and after an error."""
+    async def tasks():
+        async with shoal.AsyncClient(node.address, **PATIENT) as db:
+            docs = db.bucket('interrupted')
+            watches = [db.watch('interrupted', 'k'), docs.watch('k'), docs.watch_typed('n'),
+                       docs.registers.watch('k')]
+            for watch in watches:
+                await anext(watch)
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(anext(watch), 0.01)
+            await asyncio.gather(docs.put('k', 'v'), docs.add('n', 5), docs.registers.put('k', 'v'))
+            plain, decoded, counter, register = [await anext(watch) for watch in watches]
+            assert plain.values == decoded.values == [b'v'] and (counter.value, register.value) == (5, b'v')
+            assert len([seen async for seen in docs.watch('k', wait_ms=10)]) == 1
+
+    asyncio.run(tasks())
+    with shoal.Client(proxy.address, **PATIENT) as db:
+        watch = db.watch('interrupted', 'k')
+        proxy.faults = {'get': ['bad_request', 'planted', {}]}
+        fails('BadRequest', 'planted', next, watch)
+        proxy.faults = {}
+        assert next(watch).values == [b'v']
+
+
 def test_watches_and_locks_wait_at_new_nodes_and_poll_old_ones(cluster):
     port = free_port()
     node, = cluster.start('a', advertise_client=f'127.0.0.1:{port}', listen_admin=f'127.0.0.1:{free_port()}')
@@ -106,6 +131,7 @@ def test_watches_and_locks_wait_at_new_nodes_and_poll_old_ones(cluster):
                  and params[0] == name and params[1] in (b'k', b'lock')]
         assert len(asked) < 20, f'{name} polls'
     check_crowds(node)
+    check_interruptions(node, proxy)
 
     proxy.hidden, waits = ['limits'], metric(node, 'shoal_waits_total')
     check_all(node, proxy, 'old', '3')

@@ -9,6 +9,7 @@ from ._data_types import convert_fields
 from ._errors import ShoalError
 from ._options import KNOWN, Options, check_options, to_bytes
 from ._reads.many import triples
+from ._reads.watch import map_async
 from ._register_bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes, Entry, Fields,
                      GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
@@ -238,13 +239,12 @@ class AsyncBucket(_Handle):
     async def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
         return self._typed(await self._client.read(self.name, key, **self._options('read', options)))
 
-    async def watch(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedRead]:
-        async for read in self._client.watch(self.name, key, **self._options('watch', options)):
-            yield self._read(read)
+    def watch(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedRead]:
+        return map_async(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
 
-    async def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Typed]:
-        async for seen in self._client.watch_typed(self.name, key, **self._options('watch', options)):
-            yield self._typed(seen)
+    def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Typed]:
+        return map_async(self._typed,
+                         self._client.watch_typed(self.name, key, **self._options('watch', options)))
 
     async def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
         return await self._client.add(self.name, key, amount, **self._options('add', options))

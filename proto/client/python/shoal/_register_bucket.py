@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
 from ._options import KNOWN, Options, check_options
+from ._reads.watch import map_async
 from ._registers import AsyncRegisters, Given, Registers
 from ._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
                      RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
@@ -94,10 +95,9 @@ class AsyncBucketRegisters(_Handle[AsyncRegisters]):
         return self._register(
             await self._registers.get(self._name, key, **self._options('register_get', options)))
 
-    async def watch(self, key: Data,
-                    **options: Unpack[RegisterWatchOptions]) -> AsyncIterator[DecodedRegister]:
-        async for seen in self._registers.watch(self._name, key, **self._options('register_watch', options)):
-            yield self._register(seen)
+    def watch(self, key: Data, **options: Unpack[RegisterWatchOptions]) -> AsyncIterator[DecodedRegister]:
+        return map_async(self._register,
+                         self._registers.watch(self._name, key, **self._options('register_watch', options)))
 
     async def put(self, key: Data, value: Any, **options: Unpack[RegisterPutOptions]) -> Versioned:
         return await self._registers.put(self._name, key, self._encode(value),

@@ -4,7 +4,7 @@ wait, as on an older node, it polls."""
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from copy import copy
-from typing import Any
+from typing import Any, TypeVar
 
 from .._base import BaseClient
 from .._cluster import log
@@ -16,6 +16,7 @@ from .._system import now
 from .._types import Data, Read, Register, Typed
 
 State = Read | Typed | Register
+T = TypeVar('T')
 
 _WAIT_S = 30
 _OUTDATED = 'stale', 'context_expired'
@@ -72,6 +73,28 @@ class Watch:
         return differs
 
 
+class _AsyncCalls(AsyncIterator[T]):
+    """The asynchronous form of iter(call, None). Unlike a generator, it stays usable after an exception
+    or a cancellation."""
+
+    def __init__(self, call: Callable[[], Awaitable[T | None]]) -> None:
+        self._call = call
+        self._ended = False
+
+    async def __anext__(self) -> T:
+        if self._ended or (result := await self._call()) is None:
+            self._ended = True
+            raise StopAsyncIteration
+        return result
+
+
+def map_async(convert: Callable[[Any], T], states: AsyncIterator[Any]) -> AsyncIterator[T]:
+    async def call() -> T:
+        return convert(await anext(states))
+
+    return _AsyncCalls(call)
+
+
 class Changes:
     """The arguments of `watch`, checked at once."""
 
@@ -95,9 +118,7 @@ class Changes:
         self._watch = Watch(get)
 
     def follow(self, run: Callable[[Request], Any]) -> Iterator[Any]:
-        while state := follow(self._watch.next(now() + self._wait_s), run):
-            yield state
+        return iter(lambda: follow(self._watch.next(now() + self._wait_s), run), None)
 
-    async def follow_async(self, run: Callable[[Request], Awaitable[Any]]) -> AsyncIterator[Any]:
-        while state := await follow_async(self._watch.next(now() + self._wait_s), run):
-            yield state
+    def follow_async(self, run: Callable[[Request], Awaitable[Any]]) -> AsyncIterator[Any]:
+        return _AsyncCalls(lambda: follow_async(self._watch.next(now() + self._wait_s), run))
