@@ -52,9 +52,9 @@ SHOAL_MUST_CHECK int shoal_watch_open(struct shoal *shoal,
                                       const struct shoal_watch_request *request,
                                       struct shoal_watch **ret_watch);
 /* The first call reads the key. Each further one waits until the key differs from the last reply
- * (`*ret_changed`), but at most `wait_ms`; negative: without limit. It outlasts temporary failures,
- * so its reply is a failure only if waiting cannot help, or if the time is over. The watch stays
- * usable after a failure. Older nodes are polled. */
+ * (`*ret_changed`), but at most `wait_ms`; negative: without limit. Once a read has succeeded, it
+ * outlasts temporary failures: its reply is then a failure only if waiting cannot help, or if the
+ * time is over. The watch stays usable after a failure. Older nodes are polled. */
 SHOAL_MUST_CHECK int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms,
                                       struct shoal_reply *ret_reply, bool *ret_changed);
 void shoal_watch_close(struct shoal_watch *watch); /* `watch` may be NULL */

@@ -150,8 +150,8 @@ class AsyncClient(BaseClient):
                 yield entry
 
     def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Read]:
-        """Yields the key's values now, and again after each change. It outlasts temporary errors, and
-        ends when nothing has changed for `wait_ms`; by default never."""
+        """Yields the key's values now, and again after each change. Once its first read has succeeded, it
+        outlasts temporary errors. It ends when nothing has changed for `wait_ms`; by default never."""
         return Changes(self, 'watch', bucket, key, options).follow_async(self._run)
 
     def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Typed]:

@@ -120,8 +120,8 @@ class Client(BaseClient):
             yield from scan.take(self._run(scan.next_page(self._request('scan', options))))
 
     def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Read]:
-        """Yields the key's values now, and again after each change. It outlasts temporary errors, and
-        ends when nothing has changed for `wait_ms`; by default never."""
+        """Yields the key's values now, and again after each change. Once its first read has succeeded, it
+        outlasts temporary errors. It ends when nothing has changed for `wait_ms`; by default never."""
         return Changes(self, 'watch', bucket, key, options).follow(self._run)
 
     def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Typed]:

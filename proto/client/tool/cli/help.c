@@ -126,7 +126,8 @@ const struct command_text help_commands[] = {
         {"watch", "BUCKET KEY", 2, 2, "prints a key now, and again after each change",
          "Each line has the key's values in quotes, or 'not found'. A counter, set or map\n"
          "is shown as by shoal get. Scripts use --json, which prints one object a line.\n"
-         "Quick changes may show as one. The command goes on when nodes fail.\n"
+         "Quick changes may show as one. Once its first read has succeeded, the command\n"
+         "goes on when nodes fail.\n"
          "Exit code 0: nothing has changed for --wait-ms; 2: error.\n"},
     [COMMAND_STATUS] =
         {"status", "", 0, 0, "shows one node and the members it knows",
