@@ -172,7 +172,8 @@ int config_read_text(struct config *config, const char *path, const char *text,
 static bool is_others(const char *key)
 {
     static const char *const names[] = {"CONFIG",           "NODES",    "TOKEN_FILE",  "CA_FILE",
-                                        "CERTIFICATE_FILE", "KEY_FILE", "SERVER_NAME", "FAILOVER"};
+                                        "CERTIFICATE_FILE", "KEY_FILE", "SERVER_NAME", "FAILOVER",
+                                        "CLIENT_REGION"};
     const char *port = strstr(key, "_PORT");
 
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {

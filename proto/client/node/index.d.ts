@@ -44,7 +44,7 @@ export interface ClientOptions {
   keyFile?: string;
   /** Verify this name for all nodes, not their hosts. Default: SHOAL_SERVER_NAME. */
   serverName?: string;
-  /** Use only this region. Default: SHOAL_REGION, or that of the first listed node that answers. */
+  /** Use only this region. Default: SHOAL_CLIENT_REGION, or that of the first listed node that answers. */
   region?: string;
   /** Regions to use, in this order, while no node of that one answers. Default: SHOAL_FAILOVER, or none. */
   failover?: string | readonly string[];

@@ -10,7 +10,7 @@ from unittest import mock
 
 from clients import test_node_client
 from clients.test_python_client import shoal
-from harness.cluster import run, shoal as tool, wait_until, wait_whole
+from harness.cluster import run, shoal as tool, shoald, wait_until, wait_whole
 from harness.proxy import WITHHOLD, Proxy
 from harness.regions import delaying, routed_around
 
@@ -23,6 +23,8 @@ class Tool:
     """Has the interface of the Python client."""
 
     def __init__(self, nodes, timeout_ms, **settings):
+        if 'region' in settings:
+            settings['client_region'] = settings.pop('region')
         self.variables = {f'SHOAL_{name.upper()}': it for name, it in {'nodes': nodes, **settings}.items()}
         self.timeout_ms = timeout_ms
         self.registers = types.SimpleNamespace(add=lambda *words: self.call('register', 'add', *words))
@@ -195,9 +197,14 @@ def test_all_clients(cluster):
 
         set_faults(eu, WITHHOLD, 'hello', 'get', 'layout', 'ping')
         for clients in staying, moving:  # it remembers nothing, and its first seed no longer answers
-            clients['tool'].variables['SHOAL_REGION'] = 'eu'
+            clients['tool'].variables['SHOAL_CLIENT_REGION'] = 'eu'
         for_all(lambda name: check_loss(name, staying[name], moving[name], us))
         for_all(lambda name: check_absent_region(name, us))
+
+
+def test_a_node_ignores_the_variable_of_the_clients(_):
+    done = shoald('--print-config', variables={'SHOAL_CLIENT_REGION': 'eu'})
+    assert 'region' in done.stdout and 'SHOAL_CLIENT_REGION' not in done.stdout + done.stderr
 
 
 if __name__ == '__main__':

@@ -67,7 +67,8 @@ export function defaultNodes() {
 }
 
 /** @param {string | string[]} region @param {string | string[]} failover */
-export function parseRegions(region = process.env.SHOAL_REGION ?? '', failover = process.env.SHOAL_FAILOVER ?? '') {
+export function parseRegions(region = process.env.SHOAL_CLIENT_REGION ?? '',
+  failover = process.env.SHOAL_FAILOVER ?? '') {
   const [home, others] = [region, failover]
     .map((names) => String(names).split(',').map((name) => name.trim()).filter(Boolean));
   if (home.length > 1 || others.length > REGIONS_MAX ||

@@ -79,7 +79,7 @@ def parse_regions(region: str | None, failover: str | Iterable[str] | None) -> R
     for setting, given in ('region', region), ('failover', failover):
         if not (given is None or isinstance(given, Iterable)):
             raise TypeError(f"{setting} cannot be {type(given).__name__}; name a region, such as 'us'")
-    home = _listed(os.environ.get('SHOAL_REGION', '') if region is None else region)
+    home = _listed(os.environ.get('SHOAL_CLIENT_REGION', '') if region is None else region)
     others = _listed(os.environ.get('SHOAL_FAILOVER', '') if failover is None else failover)
     if len(home) > 1 or len(others) > _REGIONS_MAX or not all(
             name.isprintable() and len(name.encode()) <= _REGION_BYTES_MAX for name in home + others):

@@ -285,7 +285,7 @@ const struct flag help_flags[] = {
     {"no-route", FLAG_ON, C_ALL, ARGUMENT(no_route), 0, 0, 0, NULL,
      "ask the named nodes themselves, not the owners of the key"},
     {"region", FLAG_TEXT, C_ALL, ARGUMENT(region), 0, 0, 0, "NAME",
-     "use only this region (SHOAL_REGION; that of the first node)"},
+     "use only this region (SHOAL_CLIENT_REGION; that of the first node)"},
     {"failover", FLAG_TEXT, C_ALL, ARGUMENT(failover), 0, 0, 0, "NAME,...",
      "regions to use if no node of that one answers (SHOAL_FAILOVER)"},
     {"token-file", FLAG_TEXT, C_ALL, ARGUMENT(token_file), 0, 0, 0, "FILE",

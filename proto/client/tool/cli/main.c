@@ -245,7 +245,7 @@ static int set_region(const struct tool *tool, bool routes)
 
     if (!routes)
         return shoal_set_region(tool->shoal, region, NULL);
-    return shoal_set_region(tool->shoal, region ? region : getenv("SHOAL_REGION"),
+    return shoal_set_region(tool->shoal, region ? region : getenv("SHOAL_CLIENT_REGION"),
                             failover ? failover : getenv("SHOAL_FAILOVER"));
 }
 
