@@ -4,7 +4,8 @@
 /** A string is stored as UTF-8. */
 export type Data = string | Uint8Array;
 export type Quorum = number | 'one' | 'quorum' | 'all';
-export type RegionQuorum = Quorum | 'local_one' | 'local_quorum' | 'global_quorum' | 'each_quorum';
+export type LocalQuorum = Quorum | 'local_one' | 'local_quorum';
+export type RegionQuorum = LocalQuorum | 'global_quorum' | 'each_quorum';
 /** With a global or each quorum: the other regions that had answered. Only writes have `durable`. */
 export type RegionCounts = Record<string, { owners: number; fallbacks: number; durable?: number }>;
 
@@ -119,7 +120,7 @@ export interface ListOptions {
   values?: boolean;
   /** The protocol's name for `values`. */
   returnBody?: boolean;
-  r?: RegionQuorum;
+  r?: LocalQuorum;
   /** Keys in a page. Default and maximum: 1000. */
   limit?: number;
   /** For each page. */

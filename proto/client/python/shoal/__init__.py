@@ -8,12 +8,12 @@ from ._lock import AsyncLock, Lock
 from ._register_bucket import AsyncBucketRegisters, BucketRegisters, DecodedRegister, DecodedRegisterEntry
 from ._registers import AsyncRegisters, Registers
 from ._sync import Client
-from ._types import (ChangedMap, Entry, Quorum, Read, RegionQuorum, Register, RegisterEntry, Report, Sum,
-                     Typed, Versioned, Written)
+from ._types import (ChangedMap, Entry, LocalQuorum, Quorum, Read, RegionQuorum, Register, RegisterEntry,
+                     Report, Sum, Typed, Versioned, Written)
 
 __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
            'Bucket', 'BucketRegisters', 'ChangedMap', 'Client', 'Codec', 'Conflict', 'ContextExpired',
            'DecodedEntry', 'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry', 'DecodedWritten',
-           'Entry', 'Full', 'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'RegionQuorum', 'Register',
-           'RegisterEntry', 'Registers', 'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge',
+           'Entry', 'Full', 'LocalQuorum', 'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'RegionQuorum',
+           'Register', 'RegisterEntry', 'Registers', 'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge',
            'TooManySiblings', 'Typed', 'Unauthorized', 'Unavailable', 'Versioned', 'Written', 'WrongType']

@@ -9,7 +9,8 @@ from uuid import UUID
 
 Data = bytes | bytearray | memoryview | str
 Quorum = int | Literal['one', 'quorum', 'all']
-RegionQuorum = Quorum | Literal['local_one', 'local_quorum', 'global_quorum', 'each_quorum']
+LocalQuorum = Quorum | Literal['local_one', 'local_quorum']
+RegionQuorum = LocalQuorum | Literal['global_quorum', 'each_quorum']
 RegionCounts = dict[str, dict[str, int]]  # with a global or each quorum: of the other regions
 Answer = dict[str, Any]
 Explanation = list[dict[str, Any]]
@@ -146,7 +147,7 @@ class LockOptions(ExpiryOptions, total=False):
 
 
 class ScanOptions(TimeoutOptions, total=False):
-    r: Quorum | None
+    r: LocalQuorum | None
 
 
 class RegisterWatchOptions(TimeoutOptions, total=False):
@@ -159,7 +160,7 @@ class WatchOptions(ReadOptions, total=False):
 
 
 class ListOptions(TypedDict, total=False):
-    r: RegionQuorum | None
+    r: LocalQuorum | None
     limit: int | None
     return_body: bool | None
     timeout_ms: int | None
