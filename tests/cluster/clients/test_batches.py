@@ -224,6 +224,8 @@ def check_python_only(proxies):
         check_calls(Awaiting(runner, client), 'asyncio', proxies)
         runner.run(client.close())
     with python.Client(proxies[0].address, **PATIENT) as db:
+        for item in ('k',), ('k', b'', b''):
+            fails('TypeError', 'an item must be', db.delete_many, 'b', [item])
         people = db.bucket('people', codec=json, overwrite=True, r=2)
         people.put_many({'ann': {'age': 3}, 'bob': None})
         assert values(people.get_many(['ann', 'bob'])) == [[{'age': 3}], [None]]

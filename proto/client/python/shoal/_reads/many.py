@@ -38,6 +38,8 @@ def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
                 options: Mapping[str, object]) -> Steps[list[Written]]:
     writes = []
     for each in _several(keys):
+        if isinstance(each, tuple) and len(each) != 2:
+            raise TypeError('an item must be a key or (key, context)')
         # A context of None is refused: that delete would remove values that nobody has read.
         key, context = (each[0], _context(each[1])) if isinstance(each, tuple) else (each, None)
         writes.append(Write(to_bytes('key', key, 1, 1024), None, context))
