@@ -8,7 +8,7 @@
 
 #include <inttypes.h>
 
-static void print_quoted(struct shoal_bytes bytes)
+void tool_print_quoted(struct shoal_bytes bytes)
 {
     (void)fputc('"', stdout);
     tool_print_escaped(bytes, "\"\\");
@@ -39,11 +39,11 @@ static void print_part(struct shoal_typed typed, bool of_set)
         if ((item.kind == SHOAL_ITEM_ELEMENT) != of_set)
             continue;
         (void)fputs("  ", stdout);
-        print_quoted(item.name);
+        tool_print_quoted(item.name);
         if (!of_set)
             (void)fputs(": ", stdout);
         if (item.kind == SHOAL_ITEM_VALUE)
-            print_quoted(item.value);
+            tool_print_quoted(item.value);
         else if (item.kind == SHOAL_ITEM_MAP_COUNTER)
             printf("%" PRId64, item.count);
         end_line(item.expires_ms);
@@ -60,7 +60,7 @@ void tool_print_typed(const struct shoal_reply *reply, const struct shoal_typed 
     print_part(*typed, false);
     for (unsigned i = 0; i < reply->value_count; i++) {
         (void)fputs("plain value: ", stdout);
-        print_quoted(reply->values[i]);
+        tool_print_quoted(reply->values[i]);
         end_line(0);
     }
     if (typed->others)

@@ -6,9 +6,9 @@
 static void print_values(const struct shoal_bytes *values, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
-        (void)fputs(i > 0 ? " \"" : "\"", stdout);
-        tool_print_escaped(values[i], "\"\\");
-        (void)fputc('"', stdout);
+        if (i > 0)
+            (void)fputc(' ', stdout);
+        tool_print_quoted(values[i]);
     }
     (void)fputs(count > 0 ? "\n" : "not found\n", stdout);
 }
