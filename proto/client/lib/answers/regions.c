@@ -11,7 +11,7 @@ static bool unpack_reply(const struct shoal_reply *reply, struct unpacked *ret_u
 }
 
 /* A name from the network is shown to people. */
-static void copy_name(const msgpack_object *object, char ret_name[static SHOAL_REGION_SIZE])
+static void copy_printable(const msgpack_object *object, char ret_name[static SHOAL_REGION_SIZE])
 {
     struct bytes name;
 
@@ -38,7 +38,7 @@ struct shoal_regions shoal_regions_of(const struct shoal_reply *reply)
     if (!unpack_reply(reply, &unpacked))
         return found;
     if (reply->failed)
-        copy_name(unpack_find(&unpacked.root, "region"), found.cause);
+        copy_printable(unpack_find(&unpacked.root, "region"), found.cause);
     map = unpack_find(&unpacked.root, "regions");
     if (!map || map->type != MSGPACK_OBJECT_MAP)
         return found;
@@ -46,7 +46,7 @@ struct shoal_regions shoal_regions_of(const struct shoal_reply *reply)
     for (unsigned i = 0; i < found.count; i++) {
         const msgpack_object *counts = &map->via.map.ptr[i].val;
 
-        copy_name(&map->via.map.ptr[i].key, found.at[i].name);
+        copy_printable(&map->via.map.ptr[i].key, found.at[i].name);
         found.at[i].counts = (struct shoal_counts){.owners = find_count(counts, "owners"),
                                                    .fallbacks = find_count(counts, "fallbacks"),
                                                    .unknown = -1,
