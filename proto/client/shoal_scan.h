@@ -44,8 +44,8 @@ struct shoal_scan_request {
     bool reverse;                     /* the highest key first */
     uint32_t limit;                   /* keys in the page; 0: SHOAL_SCAN_LIMIT_MAX */
     struct shoal_options options;     /* r, return_body, timeout_ms */
-    uint64_t tag;                     /* as in struct shoal_request, like the next */
-    bool once;
+    uint64_t tag;                     /* comes back in the reply */
+    bool once;                        /* never repeat it, as in struct shoal_request */
 };
 
 /* As shoal_submit and shoal_call; the reply's method is SHOAL_SCAN. */

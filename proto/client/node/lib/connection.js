@@ -43,7 +43,7 @@ export class Connection {
   lwwBuckets = new Set();
   /** The node knows `wait_ms`. */
   waits = false;
-  /** So long it may owe answers on purpose. */
+  /** When its last waiting get ends. */
   waitsUntil = 0;
   /** @type {Slots<Caller>} */
   #calls = new Slots();

@@ -55,5 +55,5 @@ export function asShoalError(cause) {
   return Object.assign(errorOf('malformed', 'the answer is not what the protocol says'), { cause });
 }
 
-/** The codes of errors that may pass. */
+/** The codes of temporary errors. */
 export const TEMPORARY = ['unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'];

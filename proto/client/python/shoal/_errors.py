@@ -90,7 +90,7 @@ def error_of(code: str, message: str, details: dict[str, Any] | None = None) -> 
     return _CLASSES.get(code, ShoalError)(code, message, details)
 
 
-# The codes of errors that may pass.
+# The codes of temporary errors.
 TEMPORARY = 'unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'
 
 # What reading an answer raises if it does not have the shape that the protocol gives it.

@@ -42,7 +42,7 @@ class Link:
         self.lost = False
         self.methods: frozenset[str] = frozenset()  # that the node has
         self.waits = False  # the node knows `wait_ms`
-        self.waits_until = 0.0  # so long it may owe answers on purpose
+        self.waits_until = 0.0  # when its last waiting get ends
         self.foreign = False  # it was not verified because of the node's region
         self.tells_region = False  # so the node knows the option `regions`
         self.may_be_far = False  # the cluster has several regions; in one, a slow answer means load
@@ -120,7 +120,7 @@ class Link:
             self._round_trip = min(self._round_trip, self.heard_at - asked)
 
     def far_s(self) -> float:
-        """What waits for the node allow for its distance: two round trips."""
+        """Extra time before a far node counts as silent: two round trips."""
         return 2 * self._round_trip if self.may_be_far and self._round_trip >= _NEAR_S else 0
 
     def doubt_clock(self) -> None:

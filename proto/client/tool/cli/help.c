@@ -362,7 +362,7 @@ const struct flag help_flags[] = {
     {"max", FLAG_INTEGER, C_REGISTER, ARGUMENT(max), 0, 0, 0, "NUMBER",
      "add: a higher sum is a conflict"},
     {"wait-ms", FLAG_INTEGER, C_LOCK | C_WATCH, ARGUMENT(wait_ms), 0, 0, UINT64_C(3155760000000),
-     "MS", "wait at most so long for the lock or a change (no limit)"},
+     "MS", "longest wait for the lock or a change; 0: try once (no limit)"},
     {"holder", FLAG_TEXT, C_LOCK, ARGUMENT(holder), 0, 0, 0, "NAME",
      "names this holder in the register (host and process id)"},
 
