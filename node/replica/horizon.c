@@ -54,12 +54,16 @@ bool horizon_is_urgent(const struct replica *replica)
     return replica->unfolded_in != 0 && replica->env->now_ms < replica->env->started_ms + URGENT_MS;
 }
 
-/* What was lost comes back from the owners in this region, and their horizons may be earlier. */
+/* What was lost comes back from the owners in this region, and their horizons may be earlier.
+ * The audit that is under way may have fetched the lost record already, so it no longer counts. */
 void horizon_forget(struct replica *replica)
 {
     const struct layout *layout = replica->cluster->layout;
 
-    if (!layout || layout->region_count == 1 || replica->horizon.epoch == 0)
+    if (!layout || layout->region_count == 1)
+        return;
+    replica->horizon.next = 0;
+    if (replica->horizon.epoch == 0)
         return;
     replica->horizon.epoch = 0;
     replica_save_state(replica, false);

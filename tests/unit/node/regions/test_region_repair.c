@@ -155,6 +155,26 @@ static void test_purging_waits_for_every_region_and_a_loss_ends_the_horizon(void
     assert_int_equal(replica->horizon.epoch, 0);
 }
 
+static void test_a_loss_voids_the_audit_that_is_under_way(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 2, set_short_epochs);
+    const struct horizon *horizon = &node_of(f, 0)->replica.horizon;
+
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k2", text("to be damaged"), NULL)), "");
+    assert_string_equal(code(f, put(f, 0, "k", RPC_QUORUM_EACH)), "");
+    assert_string_equal(code(f, node_rig_delete(&f->rig, 0, "k", NULL)), "");
+    for (unsigned i = 0; i < 6000 && horizon->next == 0; i++)
+        node_rig_run(&f->rig, 10);
+    assert_int_not_equal(horizon->next, 0);
+    assert_int_equal(horizon->epoch, 0);
+    damage(f, 0, "to be damaged");
+    (void)get(f, 0, "k2", RPC_QUORUM_ALL);
+    assert_int_equal(horizon->next, 0);
+    for (unsigned i = 0; i < 600 && horizon->epoch == 0; i++)
+        node_rig_run(&f->rig, 100);
+    assert_int_not_equal(horizon->epoch, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -172,6 +192,8 @@ int main(void)
             test_a_region_that_has_lost_all_disks_does_not_vote_by_itself, setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_purging_waits_for_every_region_and_a_loss_ends_the_horizon, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_loss_voids_the_audit_that_is_under_way, setup,
+                                        teardown),
     };
 
     if (hash_start() < 0)
