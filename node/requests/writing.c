@@ -33,19 +33,21 @@ static void answer_write(struct requests *requests, struct request *request,
                          const struct request *leader)
 {
     const struct write_quorum *write = &leader->write_quorum;
+    const bool wide = rpc_quorum_is_wide(leader->options.w);
     struct buffer *answer = answer_begin(requests, request);
 
     assert(write->outcome == WRITE_OK);
-    pack_map(answer, 3U + request->writing.body_entries + request->options.explain +
-                         (leader->relays != NULL));
+    pack_map(answer, 3U + request->writing.body_entries + request->options.explain + wide);
     pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
     pack_entry_uint(answer, "siblings", request->writing.siblings);
     pack_entry_map(answer, "acks", 3);
     pack_entry_uint(answer, "owners", write->acks.owners);
     pack_entry_uint(answer, "fallbacks", write->acks.fallbacks);
     pack_entry_uint(answer, "durable", write->acks.durable);
-    if (leader->relays)
+    if (wide && leader->relays)
         relays_pack(leader, answer);
+    else if (wide) /* Nothing was stored, so no other region was asked to write. */
+        pack_entry_map(answer, "regions", 0);
     pack_raw(answer, buffer_bytes(&request->body));
     if (request->options.explain)
         explain_write(requests, request, answer);

@@ -201,6 +201,21 @@ static void test_a_proposer_that_was_outbid_waits_once_for_each_promise(void **s
     assert_string_equal(code(f, request), "");
 }
 
+static void test_a_delete_that_finds_nothing_asks_no_region(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 1, set_region);
+    uint32_t request;
+
+    lose_region(f, 1);
+    rpc_options_default(&f->options);
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_EACH);
+    request = node_rig_delete(&f->rig, 0, "k", &f->options);
+    assert_string_equal(code(f, request), "");
+    assert_true(says(f, request, "\xa7regions\x80"));
+    set_quorum(f, RPC_OPTION_R, RPC_QUORUM_EACH);
+    assert_string_equal(code(f, node_rig_delete(&f->rig, 0, "k", &f->options)), "unavailable");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -223,6 +238,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_registers_need_most_regions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_proposer_that_was_outbid_waits_once_for_each_promise,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_delete_that_finds_nothing_asks_no_region, setup,
+                                        teardown),
     };
 
     if (hash_start() < 0)
