@@ -35,7 +35,7 @@
  * - `bytes`, `seconds`: estimates from this node's store and load; nil if it owns nothing.
  * - `balance_percent`: the partitions of the fullest member; 100 is its share by weight.
  * - `zones_shared`: some partition will have two owners in one zone.
- * - `risk`: what force accepts; empty if the plan is safe.
+ * - `risk`: what `force` or `lost` accepts; empty if the plan is safe.
  * - `members`: each has `name`, `region`, `zone`, `weight`, its partitions `before` and `after`,
  * how many it `fetches`, `awaited` (it is away, and the change waits for it), `replaces` (a name,
  * or empty), `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away or

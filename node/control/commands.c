@@ -95,7 +95,7 @@ static void want_plan(struct control *control, const char *method,
     }
     effects_log(control->effects, LOG_INFO, "change-wanted method=%s names=\"%s\" partitions=%u",
                 method, effects_quote(names).text, plan->partitions);
-    if (plan->risk[0]) {
+    if (plan->risk[0] && command->force) {
         effects_log(control->effects, LOG_WARNING, "change-forced method=%s risk=\"%s\"", method,
                     effects_quote(plan->risk).text);
     }

@@ -52,6 +52,8 @@ struct loss loss_of(const struct epoch *epoch, const struct changes *changes)
         loss.staying += stays;
         staying_regions |= (unsigned)stays << layout->members[i].region;
     }
+    for (unsigned i = 0; i < layout->region_count; i++)
+        loss.regions |= ((unsigned)(layout->regions[i].owner_count > 0) << i) & ~staying_regions;
     for (unsigned p = 0; loss.staying < loss.members && p < layout->parameters.partitions; p++)
         count_partition(layout, p, given_up, staying_regions, &loss);
     assert(loss.emptied <= loss.weakened);

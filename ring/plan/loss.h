@@ -12,6 +12,7 @@ struct loss {
     unsigned weakened;
     unsigned emptied; /* of these: they keep none in any region */
     bool forced;      /* an operator has accepted that */
+    unsigned regions; /* those that have served and are given up as a whole, by bit */
 };
 
 struct loss loss_of(const struct epoch *epoch, const struct changes *changes);

@@ -391,28 +391,55 @@ static void check_safety(struct planner *planner, const struct changes *all)
                        input->wanted->count);
     if (loss_is_unsafe(&loss) &&
         (removes || loss.forced > loss_of(input->epoch, input->wanted).forced)) {
-        (void)snprintf(risk, PLAN_TEXT_SIZE,
-                       "%u of %u members stay%s; %u partitions may lose acknowledged writes, %u of "
-                       "them all their data",
-                       loss.staying, loss.members,
-                       2 * loss.staying > loss.members
-                           ? ""
-                           : ", so the others could go on as a second cluster",
-                       loss.weakened, loss.emptied);
+        const int size = snprintf(
+            risk, PLAN_TEXT_SIZE, "%u of %u members stay%s", loss.staying, loss.members,
+            2 * loss.staying > loss.members ? ""
+                                            : ", so the others could go on as a second cluster");
+
+        if (loss.weakened > 0) {
+            (void)snprintf(
+                risk + size, PLAN_TEXT_SIZE - (size_t)size,
+                "; %u partitions may lose acknowledged writes, %u of them all their data",
+                loss.weakened, loss.emptied);
+        }
     }
 }
 
-/* One `force` accepts both risks, so the refusal names both. */
-static void check_risks(struct planner *planner, const char *lack)
+static void add_risk(struct plan *plan, const char *text)
 {
-    char *risk = planner->plan->risk;
-    const size_t size = strlen(risk);
+    const size_t size = strlen(plan->risk);
+
+    (void)snprintf(plan->risk + size, PLAN_TEXT_SIZE - size, "%s%s", size > 0 ? ". Also, " : "",
+                   text);
+}
+
+static void name_lost_regions(struct planner *planner, const struct changes *all)
+{
+    const struct plan_input *input = planner->input;
+    const unsigned lost =
+        loss_of(input->epoch, all).regions & ~loss_of(input->epoch, input->wanted).regions;
+    char text[PLAN_TEXT_SIZE];
+
+    for (unsigned left = lost; left; left &= left - 1) {
+        (void)snprintf(text, sizeof(text),
+                       "writes that only the region %s has are lost; the last lag of its nodes "
+                       "shows how far back they reach",
+                       input->epoch->from->regions[__builtin_ctz(left)].name);
+        add_risk(planner->plan, text);
+    }
+}
+
+/* One `force` accepts all risks, so the refusal names all. The writes of a region that is given up
+ * need no `force`, because `lost` has accepted their loss. */
+static void check_risks(struct planner *planner, const struct changes *all, const char *lack)
+{
+    const bool needs_force = planner->plan->risk[0] || lack[0];
 
     if (lack[0])
-        (void)snprintf(risk + size, PLAN_TEXT_SIZE - size, "%s%s", size > 0 ? ". Also, " : "",
-                       lack);
-    if (risk[0] && !planner->command->force)
-        planner_refuse(planner, "%.220s (--force accepts this)", risk);
+        add_risk(planner->plan, lack);
+    name_lost_regions(planner, all);
+    if (needs_force && !planner->command->force)
+        planner_refuse(planner, "%.220s (--force accepts this)", planner->plan->risk);
 }
 
 /* --- what moves ------------------------------------------------------------------------------ */
@@ -498,7 +525,7 @@ static void make(struct planner *planner)
     if (plan->refusal[0])
         return;
     plan_place(plan, planner->input, planner->command, lack);
-    check_risks(planner, lack);
+    check_risks(planner, &all, lack);
     count_moves(plan, epoch);
     sum_loads(plan);
     describe_members(planner);

@@ -65,7 +65,7 @@ struct plan_input {
 
 struct plan {
     char refusal[PLAN_TEXT_SIZE]; /* not "": nothing else is valid */
-    char risk[PLAN_TEXT_SIZE];    /* what `force` accepts; "": the plan is safe */
+    char risk[PLAN_TEXT_SIZE];    /* what `force` or `lost` accepts; "": the plan is safe */
     struct changes changes;       /* empty: everything is as asked already */
     struct layout *from, *to;     /* the owners now and in the end, with the same indexes */
     unsigned partitions;          /* that get a new owner */

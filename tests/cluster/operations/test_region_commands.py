@@ -124,6 +124,7 @@ def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
         assert words in text, text
 
     assert 'u1 is away' in command(first, 'region remove us', code=2)
+    assert 'RISK: writes that only the region us has' in command(first, 'region remove us --lost --plan')
     assert 'complete' in command(first, 'region remove us --lost --wait')
     assert list(regions(first)) == ['eu']
     wait_until('purging goes on', lambda: first.status()['purge']['memory_left_ms'] == 0)

@@ -217,7 +217,7 @@ static void test_half_of_the_members_are_no_majority_even_with_all_data(void **s
     assert_accepted(ask(&f, PLAN_ADD, "def", 0));
     assert_int_equal(next(&f), EPOCH_COPYING);
     f.dead = 1 << D | 1 << E | 1 << F;
-    assert_says(ask(&f, PLAN_CANCEL, "", 0), "second cluster; 0 partitions");
+    assert_says(ask(&f, PLAN_CANCEL, "", 0), "second cluster (--force");
 }
 
 static void test_a_cancel_gives_up_only_new_nodes_that_are_away(void **state)

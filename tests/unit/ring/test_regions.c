@@ -209,6 +209,7 @@ static void test_a_leaving_region_stops_serving_at_once_and_goes_with_its_member
     add_region(&f, "us", 0, "efg");
     add_region(&f, "ap", 1, "j");
     assert_accepted(ask(&f, REMOVE("us"), "", 0));
+    assert_string_equal(f.plan.risk, "");
     assert_int_equal(next(&f), EPOCH_COPYING);
     assert_false(epoch_region_serves(f.epoch, 1));
     assert_says(ask(&f, MEMBERS(PLAN_ADD), "h", 0), "if it is being removed");
@@ -298,12 +299,14 @@ static void test_giving_up_a_region_needs_a_majority_of_members(void **state)
     add_region(&f, "us", 0, "efg");
     f.dead = bits_of("efg");
     assert_says(ask(&f, REMOVE("us"), "", LOST), "3 of 6 members stay, so the others could go on");
+    assert_says(f.plan.refusal,
+                "second cluster. Also, writes that only the region us has are lost");
     f.dead = 0;
     add_region(&f, "ap", 1, "j");
     assert_says(ask(&f, REMOVE("us"), "", LOST), "is running");
     f.dead = bits_of("efg");
     assert_accepted(ask(&f, REMOVE("us"), "", LOST));
-    assert_string_equal(f.plan.risk, "");
+    assert_says(f.plan.risk, "writes that only the region us has are lost");
     assert_int_equal(next(&f), EPOCH_COPYING);
     assert_false(epoch_has_member(f.epoch, E + 1));
     complete(&f);
