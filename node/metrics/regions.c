@@ -24,7 +24,8 @@ static void traffic_text(const struct counters *c, struct buffer *text)
     exposition_one(text, "shoal_relay_bytes_total", EXPOSITION_COUNTER,
                    "Bytes of the objects in those writes.", c->relay_bytes);
     exposition_one(text, "shoal_relays_dropped_total", EXPOSITION_COUNTER,
-                   "Writes that did not reach another region, which must fetch them by repair.",
+                   "Times that an owner in another region did not confirm a write, or none was "
+                   "left to ask. One write can count several times, even if it arrives.",
                    c->relay_drops);
     exposition_one(text, "shoal_relays_served_total", EXPOSITION_COUNTER,
                    "Writes and reads that this node took from other regions.", c->relays_served);
