@@ -185,7 +185,7 @@ static void answer_layout(struct node *node, struct client_call *call)
 
     /* A client without regions could not route by a layout that has no owners. */
     if (cluster->layout->regions[cluster->region].owner_count == 0 && !other_regions)
-        answer_not_ready(call, "this node's region has no owners: it is being added or removed");
+        answer_not_ready(call, REGION_NOT_SERVING_TEXT);
     else
         status_pack_layout(node, other_regions, result_of(call));
 }

@@ -71,7 +71,8 @@ static inline bool cluster_region_serves(const struct cluster *cluster)
     return cluster->region_serves;
 }
 
-#define REGION_NOT_SERVING_TEXT "this node's region is being added or removed; use another region"
+#define REGION_NOT_SERVING_TEXT                                                                    \
+    "this node's region is being added or removed, or has no weight; use another region"
 
 /* The only way to find the owners of a key. They are those of the home region. */
 void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,

@@ -27,20 +27,34 @@ void regions_pack_serving(const struct node *node, struct buffer *buffer)
     }
 }
 
-static bool is_joining(const struct epoch *epoch, unsigned region)
+struct absence {
+    const char *state, *why;
+};
+
+/* Describes a region that does not serve. */
+static struct absence absence_of(const struct epoch *epoch, unsigned region)
 {
-    return epoch->to->regions[region].owner_count > 0;
+    const struct layout *layout = epoch->to;
+
+    if (layout->regions[region].owner_count > 0) {
+        return (struct absence){
+            "joining", "its region is being added, and takes requests when it has copied the data"};
+    }
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        if (layout->members[i].region == region && !layout->members[i].removed &&
+            !epoch->goals[i].leaving)
+            return (struct absence){
+                "idle", "its region takes no requests while none of its members has a weight"};
+    }
+    return (struct absence){"leaving",
+                            "its region is being removed, and takes no requests any more"};
 }
 
 const char *regions_why_idle(const struct node *node)
 {
     const struct cluster *cluster = &node->cluster;
 
-    if (cluster_region_serves(cluster))
-        return NULL;
-    return is_joining(cluster->epoch, cluster->region)
-               ? "its region is being added, and takes requests when it has copied the data"
-               : "its region is being removed, and takes no requests any more";
+    return cluster_region_serves(cluster) ? NULL : absence_of(cluster->epoch, cluster->region).why;
 }
 
 static struct metrics_region describe(const struct node *node, const struct loop_status *sum,
@@ -79,11 +93,11 @@ void regions_pack(const struct node *node, const struct loop_status *sum, struct
     pack_entry_array(buffer, "regions", layout ? layout->region_count : 0);
     for (unsigned i = 0; layout && i < layout->region_count; i++) {
         const struct metrics_region region = describe(node, sum, i);
-        const char *idle = is_joining(node->cluster.epoch, i) ? "joining" : "leaving";
 
         pack_map(buffer, 7);
         pack_entry_str(buffer, "name", region.name);
-        pack_entry_str(buffer, "state", region.serves ? "serving" : idle);
+        pack_entry_str(buffer, "state",
+                       region.serves ? "serving" : absence_of(node->cluster.epoch, i).state);
         pack_entry_uint(buffer, "copies", region.copies);
         pack_entry_uint(buffer, "owner_count", layout->regions[i].owner_count);
         pack_entry_uint(buffer, "members", region.members);

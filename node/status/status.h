@@ -54,7 +54,7 @@
  *
  * Each **region** has:
  *
- * - `name`, `state`: the state is serving, joining or leaving.
+ * - `name`, `state`: the state is serving, joining, leaving or idle (no member has a weight).
  * - `copies`, `owner_count`: the wanted and the actual number of owners of a partition.
  * - `members`, `members_up`: how many it has, and how many of them answer this node.
  * - `lag_ms`: the age of this node's oldest write that the region may lack; 0 for its own.

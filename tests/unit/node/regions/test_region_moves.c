@@ -217,6 +217,23 @@ static void test_hints_are_delivered_when_the_copies_of_all_regions_are_damaged(
     assert_hints_replace_damaged_copies(state, 2);
 }
 
+static void test_a_region_without_weights_is_not_said_to_leave(void **state)
+{
+    struct fixture *f = formed(state, "ab");
+    CLEANUP(buffer_fini) struct buffer weights = {0};
+
+    pack_map(&weights, 1);
+    pack_str(&weights, node_of(f, 1)->env.config.name);
+    pack_uint(&weights, 0);
+    rpc_options_default(&f->options);
+    f->options.set |= RPC_OPTION_FORCE;
+    f->options.force = true;
+    assert_accepted(f,
+                    node_rig_command(&f->rig, 0, RPC_WEIGHT, buffer_bytes(&weights), &f->options));
+    RUN_UNTIL(f, regions_why_idle(node_of(f, 1)))
+    assert_non_null(strstr(regions_why_idle(node_of(f, 1)), "none of its members has a weight"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -227,6 +244,7 @@ int main(void)
         TEST(test_a_region_whose_addition_was_cancelled_is_not_searched),
         TEST(test_a_hint_is_delivered_to_a_damaged_only_copy),
         TEST(test_hints_are_delivered_when_the_copies_of_all_regions_are_damaged),
+        TEST(test_a_region_without_weights_is_not_said_to_leave),
     };
 
     if (hash_start() < 0)
