@@ -62,14 +62,6 @@ bool epoch_has_member(const struct epoch *epoch, uint64_t id)
     return index >= 0 && !epoch->from->members[index].removed;
 }
 
-bool epoch_changes_regions(const struct epoch *epoch)
-{
-    for (unsigned i = 0; i < epoch->to->region_count; i++)
-        if ((epoch->from->regions[i].owner_count == 0) != (epoch->to->regions[i].owner_count == 0))
-            return true;
-    return false;
-}
-
 bool epoch_region_serves(const struct epoch *epoch, unsigned region)
 {
     assert(region < epoch->to->region_count);

@@ -74,8 +74,6 @@ static inline bool epoch_owns(const struct epoch *epoch, unsigned partition, uns
     return layout_owns(epoch->from, partition, member) || layout_owns(epoch->to, partition, member);
 }
 
-/* Some region has owners in only one layout: it is being added or removed. */
-bool epoch_changes_regions(const struct epoch *epoch);
 /* The region takes requests of clients: it has owners in the layout that reads ask, and in `to`. */
 bool epoch_region_serves(const struct epoch *epoch, unsigned region);
 /* Versions without regions cannot read this epoch. */

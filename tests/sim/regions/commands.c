@@ -15,6 +15,14 @@ unsigned regions_copies(const struct sim_cluster *cluster, const struct layout *
     return region < 0 ? 0 : layout->regions[region].owner_count;
 }
 
+bool epoch_changes_regions(const struct epoch *epoch)
+{
+    for (unsigned i = 0; i < epoch->to->region_count; i++)
+        if ((epoch->from->regions[i].owner_count == 0) != (epoch->to->regions[i].owner_count == 0))
+            return true;
+    return false;
+}
+
 unsigned regions_heirs(const struct sim_cluster *cluster, const struct epoch *epoch)
 {
     unsigned heirs = 0;

@@ -81,6 +81,8 @@ void regions_print(const struct sim_cluster *cluster);
 /* The copies of a site in this layout; 0: it has no owners there. */
 unsigned regions_copies(const struct sim_cluster *cluster, const struct layout *layout,
                         unsigned site);
+/* Some region has owners in only one layout: it is being added or removed. */
+bool epoch_changes_regions(const struct epoch *epoch);
 /* The machines that must copy although they own already, because other copies go away. By bit. */
 unsigned regions_heirs(const struct sim_cluster *cluster, const struct epoch *epoch);
 void regions_note_epoch(struct sim_cluster *cluster, const struct epoch *epoch); /* a node's */

@@ -189,14 +189,12 @@ static void test_a_new_region_serves_when_reads_ask_it_and_moves_nothing_else(vo
     assert_accepted(ask(&f, ADD("us", 2), "efg", 0));
     assert_int_equal(f.plan.changes.count, 0);
     assert_int_equal(next(&f), EPOCH_COPYING);
-    assert_true(epoch_changes_regions(f.epoch));
     assert_same_owners(f.epoch->from, f.epoch->to, "default");
     assert_true(epoch_region_serves(f.epoch, 0));
     assert_false(epoch_region_serves(f.epoch, 1));
     assert_int_equal(next(&f), EPOCH_SWITCHING);
     assert_true(epoch_region_serves(f.epoch, 1));
     assert_int_equal(next(&f), EPOCH_STABLE);
-    assert_false(epoch_changes_regions(f.epoch));
     assert_int_equal(owners_in(f.epoch->to, "us"), 2);
     assert_int_equal(f.epoch->to->owner_count, 5);
 }
@@ -231,7 +229,6 @@ static void test_copies_rise_and_fall_in_one_region_and_wait_for_a_switch(void *
     assert_says(ask(&f, COPIES("us", 5), "", 0), "too few nodes for 5 copies, only 4");
     assert_accepted(ask(&f, COPIES("us", 3), "", 0));
     assert_int_equal(next(&f), EPOCH_COPYING);
-    assert_false(epoch_changes_regions(f.epoch));
     assert_same_owners(f.epoch->from, f.epoch->to, "default");
     assert_int_equal(next(&f), EPOCH_SWITCHING);
     assert_accepted(ask(&f, COPIES("default", 1), "", 0));
