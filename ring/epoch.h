@@ -17,6 +17,10 @@ extern const char *const epoch_stage_names[EPOCH_STAGES];
 
 enum { OUTDATED_EPOCHS = 3 }; /* a key may be purged so many epochs after it was deleted */
 
+/* The refusal while a member lacks a feature. It takes what the feature offers, and that member. */
+#define FEATURE_LACKING_TEXT                                                                       \
+    "%s work once all members have them; upgrade the member %s, or start it if it is down"
+
 enum epoch_outcome { EPOCH_E_MALFORMED = 1 };
 
 /* What operators asked for a member. It differs from `to` while a change is queued. */

@@ -458,15 +458,18 @@ int layout_find_region(const struct layout *layout, const char *name)
     return -1;
 }
 
+void region_append_name(char text[static REGION_LIST_SIZE], const char *name)
+{
+    const size_t size = strlen(text);
+
+    (void)snprintf(text + size, REGION_LIST_SIZE - size, "%s%s", size > 0 ? ", " : "", name);
+}
+
 void layout_list_regions(const struct layout *layout, char ret_text[static REGION_LIST_SIZE])
 {
-    size_t size = 0;
-
     ret_text[0] = '\0';
-    for (unsigned i = 0; i < layout->region_count; i++) {
-        size += (size_t)snprintf(ret_text + size, REGION_LIST_SIZE - size, "%s%s", i ? ", " : "",
-                                 layout->regions[i].name);
-    }
+    for (unsigned i = 0; i < layout->region_count; i++)
+        region_append_name(ret_text, layout->regions[i].name);
 }
 
 void layout_number_zones(const struct layout *layout, unsigned ret_zones[static LAYOUT_MEMBERS_MAX])

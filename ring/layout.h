@@ -149,6 +149,7 @@ static inline const uint16_t *layout_region_owners(const struct layout *layout, 
 /* False: it has only the default region with n_max copies, so versions without regions read it. */
 bool layout_uses_regions(const struct layout *layout);
 int layout_find_region(const struct layout *layout, const char *name); /* the index, or -1 */
+void region_append_name(char text[static REGION_LIST_SIZE], const char *name); /* after a comma */
 void layout_list_regions(const struct layout *layout, char ret_text[static REGION_LIST_SIZE]);
 
 /* For each member, the index of the first member in the same region and zone. */

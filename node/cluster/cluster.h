@@ -138,10 +138,6 @@ static inline const char *cluster_lacks_feature(const struct cluster *cluster, e
     return cluster->lacking[feature];
 }
 
-/* The error message for clients, with what the feature offers and that member's name. */
-#define FEATURE_LACKING_TEXT                                                                       \
-    "%s work once all members have them; upgrade the member %s, or start it if it is down"
-
 /* False: the node is no member, or this node wants it removed. */
 bool cluster_listens_to(const struct cluster *cluster, uint64_t id);
 

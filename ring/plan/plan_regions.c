@@ -7,12 +7,9 @@
 
 static const char *list_regions(const struct table *table, char text[static REGION_LIST_SIZE])
 {
-    size_t size = 0;
-
-    for (unsigned i = 0; i < table->region_count; i++) {
-        size += (size_t)snprintf(text + size, REGION_LIST_SIZE - size, "%s%s", i ? ", " : "",
-                                 table->regions[i].name);
-    }
+    text[0] = '\0';
+    for (unsigned i = 0; i < table->region_count; i++)
+        region_append_name(text, table->regions[i].name);
     return text;
 }
 
@@ -238,10 +235,7 @@ void planner_change_region(struct planner *planner)
     char known[REGION_LIST_SIZE];
 
     if (planner->input->lacks_regions) {
-        planner_refuse(planner,
-                       "regions work once all members have them; upgrade the member %s, or start "
-                       "it if it is down",
-                       planner->input->lacks_regions);
+        planner_refuse(planner, FEATURE_LACKING_TEXT, "regions", planner->input->lacks_regions);
     } else if (command->verb == PLAN_REGION_ADD && region < 0) {
         add_region(planner);
     } else if (command->verb == PLAN_REGION_ADD) {
