@@ -29,8 +29,8 @@ struct coverage {
     const uint64_t *appended; /* the number of the store's last write; may be NULL */
     bool unsettled;
     bool far[LAYOUT_MEMBERS_MAX]; /* the member is in another region */
-    bool region_suffices;         /* this region has a second copy of every acknowledged write */
-    bool loss_is_shared;          /* unless another owner in it has lost data, too */
+    bool region_suffices;         /* this region has at least two owners, and none was given up */
+    bool loss_is_shared;          /* another owner in this region has lost data, too */
 };
 
 void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self);

@@ -50,7 +50,7 @@ void control_tell_first_epoch(struct control *control)
     tell_epoch(control);
 }
 
-/* In one region. */
+/* Whether some region has more than one zone. */
 static bool several_zones(const struct layout *layout)
 {
     unsigned zones[LAYOUT_MEMBERS_MAX], count = 0;

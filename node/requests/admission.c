@@ -55,7 +55,8 @@ static enum rpc_error refuse_value(const struct requests *requests, size_t size,
     return RPC_TOO_LARGE;
 }
 
-/* Why a request is refused; RPC_OK: it is admitted. A relay is, also where clients are not. */
+/* Returns why a request is refused, or RPC_OK. A relay is admitted even while this node refuses
+ * clients because it leaves, or because its region does not serve. */
 static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
                                 uint64_t charge, unsigned times, bool relay, struct why *ret_why)
 {

@@ -16,8 +16,9 @@ struct local_read {
 struct request_reading {
     bool started;            /* request->read_quorum is valid */
     bool hedged;             /* the time to ask one more node has passed */
-    bool expired, decided;   /* with several regions: its time is over; it has an outcome */
-    bool seeks_copy;         /* for a region that has only damaged ones */
+    bool expired;            /* its time is over, so no other region is asked any more */
+    bool decided;            /* it has its outcome, and waits for no other region any more */
+    bool seeks_copy;         /* it is relayed from a region whose copies are all damaged */
     uint32_t silent_leavers; /* drained members that could not be asked, by bit */
     uint64_t hint_for;       /* the read renews a damaged hint for this owner; 0: it does not */
     struct local_read own;

@@ -270,7 +270,8 @@ static bool decide(struct write_quorum *write, const struct write_event *event)
     write->outcome = WRITE_OK;
     if (satisfied(&write->quorum, &now) && (!other->owners || satisfied(other, &there)))
         return true;
-    if (event->kind == WRITE_ACK && write->options.dw == 0) /* it was hoped for already */
+    /* An ack cannot make the quorum hopeless, unless it lacks the sync that `dw` needs. */
+    if (event->kind == WRITE_ACK && write->options.dw == 0)
         return false;
     write->outcome = event->kind == WRITE_DEADLINE ? WRITE_E_TIMEOUT : WRITE_E_UNAVAILABLE;
     return is_hopeless(write, &write->quorum) || (other->owners && is_hopeless(write, other));

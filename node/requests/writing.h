@@ -41,8 +41,8 @@ enum request_next writing_step(struct requests *requests, struct request *reques
 enum request_next writing_lock(struct requests *requests, struct request *request); /* own copy */
 /* The own copy is changed: sends request->object to the other nodes. */
 enum request_next writing_spread(struct requests *requests, struct request *request);
-enum request_next writing_go_on(struct requests *requests,
-                                struct request *request); /* after news */
+/* A quorum has made progress or failed: answers the client if the outcome is now known. */
+enum request_next writing_go_on(struct requests *requests, struct request *request);
 /* Answers with the outcome of the leader's quorums. Most requests are their own leader. */
 void writing_answer(struct requests *requests, struct request *request,
                     const struct request *leader);

@@ -11,7 +11,7 @@ const char *regions_own_name(const struct node *node)
                   : region_name(node->env.config.region);
 }
 
-/* For a region that does not serve. */
+/* Every answer to hello names the regions that take requests. */
 void regions_pack_serving(const struct node *node, struct buffer *buffer)
 {
     const struct epoch *epoch = node->cluster.epoch;
