@@ -37,9 +37,9 @@
  * - `zones_shared`: some partition will have two owners in one zone.
  * - `risk`: what `force` or `lost` accepts; empty if the plan is safe.
  * - `members`: each has `name`, `region`, `zone`, `weight`, its partitions `before` and `after`,
- * how many it `fetches`, `awaited` (it is away, and the change waits for it), `replaces` (a name,
- * or empty), `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away or
- * reports no room), and `full` (others take its new partitions). */
+ *   how many it `fetches`, `awaited` (it is away, and the change waits for it), `replaces` (a name,
+ *   or empty), `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away or
+ *   reports no room), and `full` (others take its new partitions). */
 #pragma once
 
 #include "proto/wire/rpc.h"

@@ -9,8 +9,8 @@
  *
  * **status** [] returns, for all loops together:
  *
- * - `node`, `region`, `zone`, `id`, `cluster`, `cluster_id`, `version`, `limits`, `defaults`: as in
- * hello.
+ * - `node`, `region`, `zone`, `id`, `cluster`, `cluster_id`, `version`, `limits`, `defaults`:
+ *   as in hello.
  * - `commit`: the commit of the build.
  * - `versions`: of the protocols for `clients`, `links` and `gossip`, and of the `store`.
  * - `state`: opening, joining, serving, stopping or removed.
@@ -27,12 +27,12 @@
  * - `purge`: `waiting` (deleted and expired keys, which "keys" leaves out), `waiting_ms` (an upper
  *   bound for the oldest, in this run), `waits_for` (a member or nil), `purged` (since the start),
  *   `waiting_strip` (live keys with old metadata), `suspect` (unconfirmed records),
- * `memory_left_ms` (while purging waits for a member and keys are added: about how long until
- * memory_max is reached; else 0).
+ *   `memory_left_ms` (while purging waits for a member and keys are added: about how long until
+ *   memory_max is reached; else 0).
  * - `hints_pending`, `log_bytes`, `segments`, `corrupt_bytes`: of the store.
  * - `unreadable_keys`: damaged records and damage markers.
- * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or 2
- * KiB for each loop. The admin port shows none.
+ * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or
+ *   2 KiB for each loop. The admin port shows none.
  * - `catching_up`: nil, or why it refills its store.
  * - `register_partitions_waiting`, `registers_wait`: how many of its partitions do not vote on
  *   registers yet; nil, or the cause and the remedy.
