@@ -3,9 +3,11 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
+#include "ring/layout.h"
 
-enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS, NEWEST_MAX = 32 };
+enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS, NEWEST_MAX = 32, RANGE_BITS = 14 };
 
+static_assert(1 << RANGE_BITS >= LAYOUT_PARTITIONS_MAX, "a range lies in one partition");
 static_assert(RECENT_TABLE_IDS % NEWEST_MAX == 0, "a full table has all its ids");
 static_assert(RECENT_TABLE_IDS <= PLACES / 4 * 3, "a free place is a few steps away");
 
@@ -29,7 +31,19 @@ struct recent {
     unsigned count, count_max, newest_count;
     struct place newest[NEWEST_MAX];         /* counted in tables[0], and not yet placed there */
     struct table *tables[RECENT_TABLES_MAX]; /* the newest first: it is being filled */
+    uint16_t handovers[1 << RANGE_BITS];     /* counts them, by the first bits of the position */
 };
+
+/* Ids cannot be removed from the tables. But after a handover they are looked up elsewhere. */
+static uint64_t salted(const struct recent *recent, uint64_t position)
+{
+    return position + recent->handovers[position >> (64 - RANGE_BITS)];
+}
+
+void recent_hand_over(struct recent *recent, uint64_t position)
+{
+    recent->handovers[position >> (64 - RANGE_BITS)]++;
+}
 
 /* Clients choose the id: without a secret, theirs could take the mark of another key's. */
 static uint64_t mark_of(const struct recent *recent, uint64_t position, const struct request_id *id)
@@ -134,7 +148,7 @@ struct recent_put recent_put_of(const struct version *version)
     return put;
 }
 
-void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
+static void add(struct recent *recent, uint64_t position, const struct recent_put *put,
                 uint64_t now_ms)
 {
     uint64_t mark = mark_of(recent, position, &put->id);
@@ -150,13 +164,19 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
     table->count++;
 }
 
+void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
+                uint64_t now_ms)
+{
+    add(recent, salted(recent, position), put, now_ms);
+}
+
 /* The marker of recent_forget. It is stored under the complement of the position, and outlives all
  * earlier ids. */
 static const struct recent_put forgotten;
 
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
 {
-    recent_add(recent, ~position, &forgotten, now_ms);
+    add(recent, ~salted(recent, position), &forgotten, now_ms);
 }
 
 static const struct place *find_mark(const struct recent *recent, uint64_t mark)
@@ -184,13 +204,16 @@ bool recent_forgot(const struct recent *recent, const struct request_id *id, uin
 
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id)
 {
-    return find_mark(recent, mark_of(recent, position, id)) &&
-           !find_mark(recent, mark_of(recent, ~position, &forgotten.id));
+    const uint64_t at = salted(recent, position);
+
+    return find_mark(recent, mark_of(recent, at, id)) &&
+           !find_mark(recent, mark_of(recent, ~at, &forgotten.id));
 }
 
 bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put)
 {
-    const struct place *place = find_mark(recent, mark_of(recent, position, &put->id));
+    const struct place *place =
+        find_mark(recent, mark_of(recent, salted(recent, position), &put->id));
 
     return place && place->variant == put->variant && recent_has(recent, position, &put->id);
 }

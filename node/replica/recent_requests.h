@@ -37,6 +37,9 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
 /* The record at this position was lost. Its ids no longer count, nor do new ones for a while. At
  * worst a retry is applied again. */
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms);
+/* The record at this position has gone to other owners, like the rest of its partition. Its ids so
+ * far no longer count: should the key return, a value that it lacks would look replaced. */
+void recent_hand_over(struct recent *recent, uint64_t position);
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id);
 /* The same for one variant. */
 bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put);

@@ -65,8 +65,10 @@ int replica_erase(struct replica *replica, const struct tree_item *items, unsign
     replica->sorted.erasures += count;
     for (unsigned i = 0; i < count; i++) {
         if (!layout_owns(layout, layout_partition(layout, items[i].position),
-                         (unsigned)replica->cluster->self_member))
+                         (unsigned)replica->cluster->self_member)) {
             store_note_held(replica->store, items[i].position);
+            recent_hand_over(replica->recent, items[i].position);
+        }
     }
     if (r == 0 && write)
         replica->appended = write;

@@ -425,6 +425,27 @@ static void test_a_late_retry_from_before_a_move_is_not_applied(void **state)
     assert_string_equal(put(f, A), "");
 }
 
+/* Otherwise, as an owner once more, it would take a retry that it lacks for a replaced one. */
+static void test_a_former_owner_forgets_the_ids_of_what_it_handed_over(void **state)
+{
+    struct fixture *f = formed(state);
+    struct recent *leaving = node_of(f, OLD)->replica.recent;
+    struct recent *staying = node_of(f, B)->replica.recent;
+    const struct recent_put taken = {.id.bytes = {1}};
+    struct place place;
+
+    cluster_place(&node_of(f, A)->cluster, epoch_of(f, A), text("b"), text(key), &place);
+    assert_string_equal(put(f, A), "");
+    recent_add(leaving, place.position, &taken, f->rig.now_ms);
+    recent_add(staying, place.position, &taken, f->rig.now_ms);
+    drain(f, OLD);
+    assert_moved(f, 1);
+    assert_true(recent_has(staying, place.position, &taken.id));
+    assert_false(recent_has(leaving, place.position, &taken.id));
+    recent_add(leaving, place.position, &taken, f->rig.now_ms);
+    assert_true(recent_has(leaving, place.position, &taken.id));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -433,6 +454,7 @@ int main(void)
         TEST(test_several_offers_are_under_way_and_lost_ones_are_repeated),
         TEST(test_a_record_that_changed_after_the_switch_is_sent_to_one_owner),
         TEST(test_a_late_retry_from_before_a_move_is_not_applied),
+        TEST(test_a_former_owner_forgets_the_ids_of_what_it_handed_over),
         TEST(test_a_write_must_hold_in_the_old_and_the_new_owners),
         TEST(test_an_old_owner_stands_in_for_a_new_one_that_is_down),
         TEST(test_copying_counts_only_after_older_requests_have_ended),
