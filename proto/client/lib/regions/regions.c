@@ -264,7 +264,7 @@ void regions_refuse(const struct client *client, struct link *link)
 
     link->foreign = true;
     if (!link->region_serves) {
-        why = "which is being added or removed";
+        why = "which takes no requests now";
         active = "";
     } else if (!active[0]) {
         why = "and the first listed node has not told its own";

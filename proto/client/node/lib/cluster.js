@@ -394,7 +394,7 @@ export class Cluster {
     const { active } = this.regions;
     const reason = active ? `but this client uses region ${active}` : 'and the first listed node has not told its own';
     return errorOf('unreachable',
-      `${label} is in region ${region}, ${region === active ? 'which is being added or removed' : reason}`);
+      `${label} is in region ${region}, ${region === active ? 'which takes no requests now' : reason}`);
   }
 
   /** @param {Answer} layout */

@@ -210,7 +210,7 @@ class Cluster:
 
     def not_admitted(self, node: Node) -> ShoalError:
         active = self.regions.active
-        reason = ('which is being added or removed' if node.region == active else
+        reason = ('which takes no requests now' if node.region == active else
                   f'but this client uses region {active}' if active else
                   'and the first listed node has not told its own')
         return error_of('unreachable', f'{node.label} is in region {node.region}, {reason}')
