@@ -142,6 +142,17 @@ static bool make_last_write(struct requests *requests, const struct request *req
     return version->stamp != 0;
 }
 
+/* For a last write that has lost. The winner may not know the values that its client has read. */
+static void replace_what_was_read(const struct requests *requests, struct request *request,
+                                  struct object *object)
+{
+    if (!request->options.context.data || request->context.stamp >= requests->replaced.stamp)
+        return;
+    if (request->context.typed)
+        context_keep_plain(&request->context);
+    object_delete(object, &request->context);
+}
+
 void change_add_version(struct requests *requests, struct request *request,
                         struct object_change *change, struct version *version)
 {
@@ -150,8 +161,10 @@ void change_add_version(struct requests *requests, struct request *request,
     assert(!request->writing.was_applied);
     version->request_id = request->writing.name;
     if (request->options.lww) {
-        if (!make_last_write(requests, request, change->object, version))
+        if (!make_last_write(requests, request, change->object, version)) {
+            replace_what_was_read(requests, request, change->object);
             return;
+        }
         replaced = &requests->replaced;
     }
     if (replaced && replaced->typed) /* a plain value replaces no item */

@@ -322,6 +322,26 @@ static void test_a_late_last_write_counts_from_when_it_was_sent(void **state)
     assert_values(f, LWW, 1, "newer");
 }
 
+static void test_a_last_write_that_loses_still_replaces_what_its_client_has_read(void **state)
+{
+    struct fixture *f = four_nodes(state);
+    uint64_t sent_ms;
+    uint32_t get;
+
+    split(f, true);
+    write_at(f, 0, "read", 0, 0);
+    get = done(f, node_rig_get(&f->rig, 0, key, &f->options));
+    sent_ms = f->rig.now_ms;
+    node_rig_run(&f->rig, 20000);
+    write_at(f, 1, "newer", 0, LWW);
+    choose(f, 1, LWW | RPC_OPTION_SENT_MS | RPC_OPTION_CONTEXT);
+    f->options.sent_ms = sent_ms;
+    f->options.context = node_rig_context(&f->rig, get);
+    done(f, send_write(f, 1, "older"));
+    split(f, false);
+    assert_values(f, 0, 1, "newer");
+}
+
 static void test_a_late_attempt_of_a_replaced_last_write_does_not_win(void **state)
 {
     struct fixture *f = four_nodes(state);
@@ -386,6 +406,7 @@ int main(void)
         TEST(test_a_forwarded_delete_is_not_applied_after_its_timeout),
         TEST(test_an_overwrite_is_forwarded_with_a_context),
         TEST(test_a_late_last_write_counts_from_when_it_was_sent),
+        TEST(test_a_last_write_that_loses_still_replaces_what_its_client_has_read),
         TEST(test_a_late_attempt_of_a_replaced_last_write_does_not_win),
         TEST(test_a_repeated_last_write_revives_nothing_older_than_what_it_replaced),
         TEST(test_last_writes_keep_their_order_on_a_key_from_the_future),
