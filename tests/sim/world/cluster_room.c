@@ -5,12 +5,21 @@
 #include "node/machine.h"
 #include "tests/sim/world/cluster.h"
 
-enum { SECOND_US = 1000000, PATIENCE_US = 20 * SECOND_US };
+enum { SECOND_US = 1000000, PATIENCE_US = 20 * SECOND_US, REWRITE_BYTES = 1 << 20 };
 
 static void set_free(struct sim_cluster *cluster, unsigned node, uint64_t bytes)
 {
     cluster->driver.machines[node].knobs.free_bytes = bytes;
     driver_tell_space(&cluster->driver, node);
+}
+
+/* An owner without room to rewrite a record keeps a value that expires. It then refuses the copy
+ * of a former owner, which has to wait for room. */
+static uint64_t draw_free_bytes(struct sim_cluster *cluster)
+{
+    const uint64_t left = faults_draw_space_limit(&cluster->faults);
+
+    return cluster->workload.style.ttl_per_million > 0 ? MAX(left, (uint64_t)REWRITE_BYTES) : left;
 }
 
 static bool owns(const struct layout *layout, uint64_t id, unsigned partition)
@@ -62,7 +71,7 @@ static void check_copies_nothing(struct sim_cluster *cluster, unsigned node)
 bool cluster_grow_when_full(struct sim_cluster *cluster)
 {
     const unsigned members = cluster->driver.members;
-    const uint64_t left = faults_draw_space_limit(&cluster->faults);
+    const uint64_t left = draw_free_bytes(cluster);
     CLEANUP(layout_freep) struct layout *before = layout_ref(cluster->membership.epoch->to);
     unsigned node;
 
