@@ -76,6 +76,7 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     if (peer->loops != member->meta.loops) { /* it has restarted, and this loop may be gone */
         peer->interactive.dial_failures = 0;
         lane_close(peers, &peer->bulk);
+        peer->compared_ms = 0; /* that was about other partitions */
     }
     peer->address = address;
     peer->loops = member->meta.loops;
