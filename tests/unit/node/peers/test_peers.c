@@ -13,12 +13,12 @@ static struct peers peers;
 static struct peer *peer;
 static unsigned hello_takes_ms;
 
-static void meet_peer(void)
+static void meet_peer(uint8_t loops)
 {
     const struct note note = {.kind = NOTE_MEMBER, .id = PEER, .state = GOSSIP_ALIVE};
     CLEANUP(buffer_fini) struct buffer record = {0};
 
-    member_meta_encode(&(struct member_meta){.name = "b", .loops = 1}, &record);
+    member_meta_encode(&(struct member_meta){.name = "b", .loops = loops}, &record);
     peers_member(&peers, cluster_update(&cluster, &note, buffer_bytes(&record)));
     peer = peer_of(&peers, PEER);
 }
@@ -30,7 +30,7 @@ static int setup(void **state)
     env_fixture_init(&env, &effects);
     cluster_init(&cluster, &env);
     peers_init(&peers, &env, &cluster);
-    meet_peer();
+    meet_peer(1);
     return 0;
 }
 
@@ -233,6 +233,16 @@ static void test_a_refusal_names_a_node_that_only_one_side_expects(void **state)
     }
 }
 
+static void test_a_comparison_counts_until_the_peer_has_other_loops(void **state)
+{
+    (void)state;
+    peer->compared_ms = 5;
+    meet_peer(1);
+    assert_int_equal(peer->compared_ms, 5);
+    meet_peer(2);
+    assert_int_equal(peer_find(&peers, PEER, 0)->compared_ms, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -243,6 +253,7 @@ int main(void)
         MODULE_TEST(test_a_stall_of_this_loop_is_no_silence_of_the_peer),
         MODULE_TEST(test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls),
         MODULE_TEST(test_an_abandoned_call_ends_unreported),
+        MODULE_TEST(test_a_comparison_counts_until_the_peer_has_other_loops),
         MODULE_TEST(test_abandoned_calls_take_no_more_than_their_share_of_memory),
         MODULE_TEST(test_a_request_goes_only_to_a_peer_that_has_announced_it),
         MODULE_TEST(test_a_refusal_names_a_node_that_only_one_side_expects),
