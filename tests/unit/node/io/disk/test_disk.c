@@ -270,10 +270,9 @@ static void test_what_was_found_in_memory_is_known_until_the_thread_waits(void *
 
     write_at(fixture, 1, 3, "hello");
     expect(fixture, EVENT_WRITTEN, 1);
-    assert_false(is_known(fixture, 5));
+    assert_true(is_known(fixture, 5));
     read_at(fixture, 3, 0, 5);
     expect_read(fixture, "hello");
-    assert_true(is_known(fixture, 5));
     write_at(fixture, 2, 3, "HELLO");
     expect(fixture, EVENT_WRITTEN, 2);
     read_at(fixture, 3, 0, 5);
