@@ -148,7 +148,7 @@ def test_a_copying_region_is_not_ready_and_a_member_keeps_its_region(cluster):
     wait_until('it copies', new.serves)
     assert ask(new, '/readyz')[0] == 503 and 'region is being added' in new.status()['waiting_for']
     assert regions(new)['ap']['state'] == 'joining'
-    refused('not_ready', 'no owners', new.call, 'layout')
+    refused('not_ready', 'being added', new.call, 'layout')
     assert set(new.call('layout', {'regions': True})['regions']) == {'eu', 'us'}
     assert set(first.call('layout', {'regions': True})['regions']) == {'us'}
     assert 'cancelled' in command(first, 'cancel --wait')
