@@ -142,7 +142,7 @@ def test_a_watch_outlasts_its_nodes(cluster):
     nodes = cluster.start('abc')
     addresses = ','.join(node.address for node in nodes)
     with shoal.Client(addresses, **PATIENT) as db, ThreadPoolExecutor(1) as pool, \
-            watching(nodes[0].address, 'b', 'k') as line:
+            watching(nodes[0].address, 'b', 'k', '--node', nodes[1].address) as line:
         watch = db.watch('b', 'k', wait_ms=int(SLOW_S * 1000))
         assert next(watch).values == [] and line() == 'not found'
         woken = pool.submit(next, watch)
