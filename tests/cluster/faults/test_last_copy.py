@@ -64,6 +64,7 @@ def test_damaged_keys_are_named_and_fail_commands_until_they_are_written(cluster
         result = shoal(*command, '--retry-seconds', 0, *at)
         assert result.returncode == 2 and 'damaged' in result.stderr, result
     assert shoal('list', 'other', *at).stdout == 'k\n'
+    assert shoal('list', 'b', '--prefix', 'key-049', *at).stdout == 'key-049\n'
     result = shoal('get', 'b', 'key-050', *at)
     assert result.returncode == 2 and 'last copy of this key' in result.stderr, result
     assert 'repair --lost' in result.stderr and 'try again' not in result.stderr, result
