@@ -16,7 +16,8 @@ struct walk {
     struct bytes cursor; /* data NULL: at the beginning, or the end */
     uint64_t keys, dropped;
     bool registers;
-    int32_t r; /* 0: the default */
+    const char *prefix; /* NULL: none */
+    int32_t r;          /* 0: the default */
 };
 
 static const char *await(struct fixture *f, uint32_t request)
@@ -48,13 +49,17 @@ static struct fixture *filled(void **state)
 
 static uint32_t ask_page(struct fixture *f, unsigned machine, const struct walk *walk)
 {
-    const struct rpc_options options = {.set = RPC_OPTION_CURSOR | RPC_OPTION_LIMIT |
-                                               RPC_OPTION_REGISTERS | (walk->r ? RPC_OPTION_R : 0),
-                                        .cursor = walk->cursor,
-                                        .limit = LIMIT,
-                                        .registers = walk->registers,
-                                        .r = walk->r};
+    struct rpc_options options = {.set = RPC_OPTION_CURSOR | RPC_OPTION_LIMIT |
+                                         RPC_OPTION_REGISTERS | (walk->r ? RPC_OPTION_R : 0),
+                                  .cursor = walk->cursor,
+                                  .limit = LIMIT,
+                                  .registers = walk->registers,
+                                  .r = walk->r};
 
+    if (walk->prefix) {
+        options.set |= RPC_OPTION_PREFIX;
+        options.prefix = text(walk->prefix);
+    }
     return node_rig_ask(&f->rig, machine, walk->method, &options);
 }
 
@@ -385,6 +390,8 @@ static void test_a_damaged_register_stops_only_listings_of_registers(void **stat
     damage(f, 0, "first value");
     damage(f, 1, "first value");
     assert_int_equal(listed(f, 0), 0);
+    assert_string_equal(
+        walk_on(f, 0, &(struct walk){.method = RPC_LIST, .registers = true, .prefix = "?"}), "");
     assert_string_equal(walk_on(f, 0, &(struct walk){.method = RPC_LIST, .registers = true}),
                         "unavailable");
 }
