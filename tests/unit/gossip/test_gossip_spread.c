@@ -37,15 +37,21 @@ static void test_newer_payload_is_asked_for_until_it_comes(void **state)
     fixture_fini(&f);
 }
 
+/* The only other member, 2, has just been pinged. */
+static void init_with_open_ping(struct fixture *f)
+{
+    fixture_init(f);
+    meet(f, 1);
+    while (find(f, DATAGRAM_PING, 2) == NULL)
+        pass(f, 1);
+}
+
 static void test_far_member_has_a_round_trip_more_to_send_a_payload(void **state)
 {
     struct fixture f;
 
     (void)state;
-    fixture_init(&f);
-    meet(&f, 1);
-    while (find(&f, DATAGRAM_PING, 2) == NULL)
-        pass(&f, 1);
+    init_with_open_ping(&f);
     pass(&f, 150);
     ack_all(&f);
     assert_int_equal(gossip_far_ms(f.gossip, 2), 150);
@@ -64,10 +70,7 @@ static void test_a_pause_during_a_ping_does_not_delay_questions(void **state)
     struct fixture f;
 
     (void)state;
-    fixture_init(&f);
-    meet(&f, 1);
-    while (find(&f, DATAGRAM_PING, 2) == NULL)
-        pass(&f, 1);
+    init_with_open_ping(&f);
     f.now_ms += 300 * SECOND_MS;
     ack_all(&f);
     say_record(&f, 2, with_payload(2, 8, NULL));
