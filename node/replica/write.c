@@ -387,7 +387,7 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     /* A mere copy keeps its bytes, because owners with full disks could not follow a change. */
     trimmed = merged->typed && found && order != OBJECT_EQUAL && trim(replica, merged, &record);
     if (trimmed && object_fits(merged))
-        changed = !found || !bytes_equal(encode(replica, merged), found->object);
+        changed = !bytes_equal(encode(replica, merged), found->object);
     if (merge->target != 0 && !has_target(&record, merge->target)) {
         /* While a partition moves, it can have more owners than a hint can name. */
         if (record.target_count == STORE_TARGETS_MAX)
