@@ -9,9 +9,7 @@
 /* Ids are digests, so no two of them differ only in the loop's bits. */
 uint64_t peer_key(uint64_t id, unsigned loop)
 {
-    uint64_t key = id ^ ((uint64_t)loop << 56);
-
-    return key ? key : 1;
+    return map_key(id ^ ((uint64_t)loop << 56));
 }
 
 struct peer *peer_find(const struct peers *peers, uint64_t id, unsigned loop)
