@@ -16,6 +16,7 @@ from harness.cluster import SHOAL, SLOW_S, environment, run
 ROOT = pathlib.Path(__file__).parents[3]
 FOLDERS = 'deploy', 'gossip', 'node', 'proto', 'repair', 'ring', 'tests'
 WORDS_MAX = 3500
+REFERENCES = 'proto/CLIENT_PROTOCOL.md', 'proto/NODE_PROTOCOL.md'  # They must be complete, so they have no limit.
 RECIPES = 'proto/client/RECIPES.md'
 
 
@@ -72,7 +73,7 @@ def test_the_readme_links_to_every_page(_):
 
 
 def test_no_page_is_too_long(_):
-    long = [page for page in pages() if len(read(page).split()) > WORDS_MAX]
+    long = [page for page in pages() if page not in REFERENCES and len(read(page).split()) > WORDS_MAX]
     assert not long, long
 
 
