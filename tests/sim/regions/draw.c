@@ -69,7 +69,7 @@ void regions_draw(struct sim_cluster *cluster, struct driver_config *config)
     bool is_drawn;
 
     regions->prng.state = options->seed ^ UINT64_C(0x726567696f6e7300);
-    is_drawn = prng_chance(&regions->prng, 166667) && options->seed >= FIXED_SEEDS;
+    is_drawn = prng_chance(&regions->prng, 166667) && !options->no_regions;
     if (!(is_drawn && !options->scripted) && !options->regions)
         return;
     regions->founded = options->regions;

@@ -41,7 +41,7 @@ void types_init(struct sim_cluster *cluster)
     bool is_drawn;
 
     prng->state = cluster->options.seed ^ UINT64_C(0x7479706573000000);
-    is_drawn = prng_chance(prng, 333333) && cluster->options.seed >= FIXED_SEEDS;
+    is_drawn = prng_chance(prng, 333333) && !cluster->options.no_types;
     if (!(is_drawn && !cluster->options.scripted) && !cluster->options.types)
         return;
     cluster->types_checker.enabled = true;

@@ -20,8 +20,8 @@ void waiters_init(struct sim_cluster *cluster)
     const struct cluster_options *options = &cluster->options;
 
     waiters->prng.state = options->seed ^ UINT64_C(0x7761697400000000);
-    waiters->enabled = options->waiters || (draw_below(cluster, 4) == 0 && !options->scripted &&
-                                            options->seed >= FIXED_SEEDS);
+    waiters->enabled = options->waiters ||
+                       (draw_below(cluster, 4) == 0 && !options->scripted && !options->no_waiters);
     waiters->lose_notices = waiters->enabled && draw_below(cluster, 4) == 0;
 }
 

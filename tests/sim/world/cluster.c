@@ -179,6 +179,7 @@ static void draw_style(struct sim_cluster *cluster, struct workload_style *style
     static const uint64_t pauses[] = {2000, 20000, 100000}, sizes[] = {64, 1500, 6000};
     static const uint64_t timeouts[] = {500, 2000, 5000}, keys[] = {3, 4, 6, 12};
     static const uint64_t shared[] = {0, 2, 5};
+    const bool has_some_scans = cluster->options.all_features || cluster->options.seed % 4 == 3;
 
     *style = (struct workload_style){
         .pause_us_max = (uint32_t)pick(&cluster->prng, pauses, ARRAY_SIZE(pauses)),
@@ -195,8 +196,7 @@ static void draw_style(struct sim_cluster *cluster, struct workload_style *style
         .timeout_ms_max = (uint32_t)pick(&cluster->prng, timeouts, ARRAY_SIZE(timeouts)),
         .library_clients = (unsigned)pick(&cluster->prng, shared, ARRAY_SIZE(shared)),
         .ttl_per_million = prng_chance(&cluster->prng, 300000) ? 300000 : 0,
-        .scan_per_million =
-            cluster->options.scans ? 800000 : (cluster->options.seed % 4 == 3) * 300000U,
+        .scan_per_million = cluster->options.scans ? 800000 : has_some_scans * 300000U,
         .mixed_per_million = prng_chance(&cluster->prng, 200000) ? 200000 : 0,
     };
     style->batches = prng_mix(cluster->options.seed) % 5 == 0;

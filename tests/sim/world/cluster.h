@@ -24,22 +24,21 @@ enum {
     CLUSTER_REGISTERS_KIND = CLUSTER_TYPES_KIND + TYPES_EVENTS
 };
 
-/* Mutants rely on the runs of the seeds below this, so these get newer clients only by a flag. */
-enum { FIXED_SEEDS = 1000 };
-
 struct cluster_options {
     uint64_t seed;
-    uint64_t seconds; /* of faults */
-    uint32_t faults;  /* enum fault: what may be drawn; 0: whatever the seed says */
-    unsigned loops;   /* of each node; 0: whatever the seed says */
-    unsigned nodes;   /* 0: whatever the seed says */
-    unsigned n_max;   /* copies; 0: whatever the seed says */
-    unsigned regions; /* not 0: the run has regions, and a scenario begins with so many */
-    bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
-    bool registers;   /* the run has registers; otherwise the seed decides */
-    bool types;       /* the same for counters, sets and maps */
-    bool waiters;     /* the same for requests that wait for a change */
-    bool scans;       /* most gets are scans; otherwise some are, in a quarter of the runs */
+    uint64_t seconds;  /* of faults */
+    uint32_t faults;   /* enum fault: what may be drawn; 0: whatever the seed says */
+    unsigned loops;    /* of each node; 0: whatever the seed says */
+    unsigned nodes;    /* 0: whatever the seed says */
+    unsigned n_max;    /* copies; 0: whatever the seed says */
+    unsigned regions;  /* not 0: the run has regions, and a scenario begins with so many */
+    bool scripted;     /* a scenario: formation is undisturbed, and the last client uses libshoal */
+    bool registers;    /* the run has registers; otherwise the seed decides */
+    bool types;        /* the same for counters, sets and maps */
+    bool waiters;      /* the same for requests that wait for a change */
+    bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
+    bool all_features; /* the run has regions, registers, types, waiters and some scans */
+    bool no_regions, no_types, no_waiters; /* the seed does not add these */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
     bool log;    /* print what the nodes log and store */
 };
