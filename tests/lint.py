@@ -19,7 +19,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-FOLDERS = ['proto', 'ring', 'gossip', 'repair', 'node', 'tests']
+FOLDERS = ['proto', 'ring', 'gossip', 'repair', 'node', 'tests', 'deploy']
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
 LINES_SHOWN = 20  # of what is wrong with one file
 
@@ -44,7 +44,7 @@ def misformatted(files: list[str]) -> list[str]:
 
 def script_checks() -> list[list[str]]:
     """The linters' commands. A script's suffix or first line tells its language."""
-    files = sorted(path for folder in [*FOLDERS, 'deploy', '.ci']
+    files = sorted(path for folder in [*FOLDERS, '.ci']
                    for path in (ROOT / folder).rglob('*')
                    if path.is_file() and 'node_modules' not in path.parts)
     python = [str(path) for path in files if path.suffix == '.py' or path.match('deploy/build')]

@@ -67,6 +67,7 @@ function module(name, below,    each, i) {
         allowed["node/" name] = allowed["node/" name] allowed[each[i]]
 }
 function layer_of(path) {
+    if (path ~ /^deploy\//) return "tests" # its relay is no part of the product either
     if (match(path, /^node\/[a-z]+\//)) return substr(path, 1, RLENGTH - 1)
     if (path ~ /^proto\/client\/io\//) return "proto/client/io"
     if (match(path, /^proto\/client\/(examples|tool)\//)) return substr(path, 1, RLENGTH - 1)
@@ -128,7 +129,7 @@ function check_system_include(path,    library) {
     if (path ~ /^(sys.mman|malloc)[.]h$/ && FILENAME == "proto/base/memory.c") return # where pages come from
     if (path !~ pure && layer !~ /\/io$/) breach(path " outside node/io and proto/client/io")
 }
-FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^tests\/(cluster|bench)\// }
+FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^deploy\/|^tests\/(cluster|bench)\// }
 !comment && /^[ \t]*#[ \t]*include/ {
     match($0, /["<][^">]*/)
     path = substr($0, RSTART + 1, RLENGTH - 1)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash disable=SC2154 # deploy/cluster sets the variables.
 #
-# Part of deploy/cluster: regions, and the delaying relay between them (tests/cluster/wan). A node
+# Part of deploy/cluster: regions, and the delaying relay between them (deploy/local/wan). A node
 # advertises its usual port on 127.0.0.1, where the relay listens. The node itself has that port on
 # its region's address. The files `delay` and `rate` keep the relay's settings.
 
@@ -9,7 +9,7 @@ region_names=(eu us ap sa af)
 
 wan()
 {
-    "$build/tests/cluster/shoal-wan" "$dir/wan.socket" "$@"
+    "$build/deploy/local/wan/shoal-wan" "$dir/wan.socket" "$@"
 }
 
 wan_runs()
@@ -85,7 +85,7 @@ save_wan_options()
 start_wan()
 {
     local left=100
-    setsid "$build/tests/cluster/shoal-wan" "$dir/wan.socket" serve </dev/null >>"$dir/wan.log" 2>&1 &
+    setsid "$build/deploy/local/wan/shoal-wan" "$dir/wan.socket" serve </dev/null >>"$dir/wan.log" 2>&1 &
     disown
     until wan_runs; do
         ((left-- > 0)) || fail "the relay between the regions does not start; see $dir/wan.log"

@@ -1,9 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""What three regions cost, behind the delaying relay: run by `tests/bench/run regions`.
+"""What three regions cost, behind the packet relay: run by `tests/bench/run regions`.
 
-Traffic within a region passes the relay too, without a delay. So does that of the single region in
-the first row. That row needs an idle machine, because nine nodes share its processors.
+The row `local` needs an idle machine, because nine nodes share its processors.
 Prints each figure beside its bounds. Exits with 1 if one misses the required bound."""
 import argparse
 import contextlib
@@ -26,14 +25,13 @@ KEY_SIZE, VALUE_SIZE = 16, 1000  # `shoal bench` makes keys of that size
 
 
 @contextlib.contextmanager
-def formed(*names: str) -> Iterator[tuple[Wan, list[list[Node]]]]:
+def temporary_cluster() -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
         cluster = Cluster(directory)
-        with delaying(cluster, round(ROUND_TRIP_S * 500)) as wan:
-            try:
-                yield wan, wan.form(*names)
-            finally:
-                faults = cluster.end()
+        try:
+            yield cluster
+        finally:
+            faults = cluster.end()
         assert not faults, faults
 
 
@@ -73,14 +71,14 @@ class Bench:
             return figure(name, statistics.median(a / b for a, b in pairs), 'times', 1.3, 1.1,
                           f'{statistics.median(b for _, b in pairs):.0f} us alone')
 
-        with formed('eu') as (_, (alone,)), self.light_load(alone[0]) as one, \
+        with temporary_cluster() as alone, self.light_load(alone.start()[0]) as one, \
                 self.light_load(self.eu) as many:
             for load in one, many:
                 load.run('--mode insert --requests 1000')
             yield compare('p50 of local_quorum over one region alone')
-            self.wan.tell('cut', 'eu')
+            self.wan.cut('eu')
             yield compare('the same during a cut')
-            self.wan.tell('heal')
+            self.wan.heal()
 
     def row_each(self) -> Iterator[bool]:
         def put_s(number: int) -> float:
@@ -123,10 +121,10 @@ class Bench:
         before, batch = max(node.status()['keys'] for node in self.nodes), self.arguments.rate // 2
         with self.writer(self.eu) as one, self.writer(self.ap) as other:
             with repeating(lambda: self.insert(one, batch), lambda: self.insert(other, batch), pace_s=0):
-                self.wan.tell('cut', 'ap')
+                self.wan.cut('ap')
                 time.sleep(self.arguments.cut_seconds)
                 assert len(routed_around(self.ap)) == 6
-                self.wan.tell('heal')
+                self.wan.heal()
                 healed = time.monotonic()
                 self.wait_lag_below(1000)
                 took_s = time.monotonic() - healed
@@ -173,8 +171,8 @@ def main() -> None:
         parser.error(f'there is no row "{name}"; choose from {", ".join(ROWS)}')
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
     met: list[bool] = []
-    with formed('eu', 'us', 'ap') as (wan, regions):
-        bench = Bench(wan, regions, arguments)
+    with temporary_cluster() as cluster, delaying(cluster, ROUND_TRIP_S * 500) as wan:
+        bench = Bench(wan, wan.form('eu', 'us', 'ap'), arguments)
         for name in arguments.rows or ROWS:
             bench.settle()
             met += getattr(bench, f'row_{name}')()

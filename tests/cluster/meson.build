@@ -2,9 +2,8 @@
 # Preloaded, so it has no sanitizer of its own. Benchmarks use it too.
 faults = shared_library('faults', 'harness/faults.c', name_prefix: '', override_options: ['b_sanitize=none'],
   build_by_default: dep_cmocka.found())
-# The delaying relay. deploy/cluster and benchmarks use it too.
-wan = executable('shoal-wan', 'wan/main.c', 'wan/traffic.c', dependencies: [proto_dep, dep_ev],
-  build_by_default: dep_cmocka.found())
+# Benchmarks use it too.
+packet_relay = executable('packet_relay', 'harness/packet_relay.c', build_by_default: dep_cmocka.found())
 if not dep_cmocka.found()
   subdir_done()
 endif
@@ -43,6 +42,7 @@ cluster_tests = {
   'limits': 'what passes a limit is refused',
   'kill': 'kill -9 loses nothing acknowledged',
   'local_cluster': 'the local cluster grows and shrinks',
+  'local_relay': 'the relay between regions delays, limits and cuts',
   'loops': 'loops share a node and answer as one',
   'manual': 'the manual is whole and its examples work',
   'memory': 'a node keeps to memory_max',
@@ -81,7 +81,7 @@ cluster_tests = {
   'top': 'hot keys are shown to those who may see them',
   'verdict': 'the dashboard is healthy only when nothing is stuck',
   'waiting': 'a wait ends with the change',
-  'wan': 'the relay between regions delays, limits and cuts',
+  'wan': 'the packet relay delays, limits, loses and cuts',
   'watch': 'the libraries and the tool follow a key',
   'wipe': 'a wiped node catches up',
 }
@@ -100,7 +100,7 @@ soak_tests = {
 foreach file, claim : cluster_tests
   test(claim, find_program('run'), args: file,
     suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
-    depends: [shoald, shoal, faults, wan, libshoal, libshoal_a], timeout: 120,
+    depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a], timeout: 120,
     workdir: meson.current_source_dir(),
     env: {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS': faults.full_path(),
       'CC': ' '.join(cc.cmd_array()), 'SANITIZE': get_option('b_sanitize'),

@@ -178,14 +178,14 @@ def test_all_clients(cluster):
     with delaying(cluster, 0) as wan, ThreadPoolExecutor(4) as pool, contextlib.ExitStack() as stack:
         stack.enter_context(mock.patch.multiple('shoal._cluster', _RETURN_S=0.5, _PROBE_S=0.2))
         eu, us = form(wan)
-        wan.tell('delay', 75)
+        wan.delay(75)
         seeds = ','.join(proxy.address for proxy in (eu[0], *us))
         staying, moving = connect(), connect(failover='us')
         for_all(lambda name: check_words(name, staying[name], eu, us))
         for_all(lambda name: check_settings(name, eu, us), (check_other_ways_to_name_regions, eu))
         for_all(lambda name: check_short_lock(name, staying[name], eu))
 
-        wan.tell('cut', 'us')
+        wan.cut('us')
         for_all(lambda name: moving[name].get(name, 'k'))
         set_faults(eu, NOT_READY, 'change')
         for_all(lambda name: check_failover(name, moving[name], us))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Regions behind the delaying relay: one is cut off and returns, and regions come and go under load."""
+"""Regions behind the packet relay: one is cut off and returns, and regions come and go under load."""
 import functools
 import itertools
 
@@ -102,7 +102,7 @@ def test_both_sides_of_a_cut_serve_and_every_write_ends_up_everywhere(cluster):
         us('change', 'shared', 'tags', 'set', {'add': ['before eu', 'before ap', 'kept']}, EACH)
         version = ap('register_put', 'shared', 'leader', 'ap', {'if_absent': True})['version']
 
-        wan.tell('cut', 'ap')
+        wan.cut('ap')
         write_on_both_sides(regions[0][1], regions[2][1])  # before the nodes have noticed the cut
         wait_until('both sides notice', lambda: [len(routed_around(node)) for node in nodes] == [
             3] * 6 + [6] * 3)
@@ -114,7 +114,7 @@ def test_both_sides_of_a_cut_serve_and_every_write_ends_up_everywhere(cluster):
         check_advice_during_the_cut(firsts[0], firsts[2])
         assert lag_ms(regions[0][1])['ap'] > 1000 < lag_ms(regions[2][1])['us']
 
-        wan.tell('heal')
+        wan.heal()
         wait_no_lag(nodes)
         for node in firsts:
             check_all_writes(node)

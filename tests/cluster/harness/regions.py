@@ -1,74 +1,157 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Regions behind the delaying relay (tests/cluster/wan), which is taken from the directory BUILD."""
+"""Regions behind the packet relay (packet_relay.c), which is taken from the directory BUILD.
+
+The test moves into a network namespace of its own. There each site, usually a region, has an address on
+loopback for its node ports. Packets from one site to another are routed to a TUN device, which the relay
+reads. Clients, and the nodes of one site, reach each other directly."""
 import contextlib
+import ctypes
+import fcntl
+import itertools
+import mmap
 import os
+import pathlib
+import shutil
 import signal
+import struct
 import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from harness.cluster import (PR_SET_PDEATHSIG, SLOW_S, Cluster, Node, _prctl, environment, free_port,
+from harness.cluster import (PR_SET_PDEATHSIG, SLOW_S, Cluster, Node, Skipped, _prctl, environment, free_port,
                              wait_until, wait_whole)
+
+SITES = 8
+CLONE_NEWNET, TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x40000000, 0x400454ca, 0x1, 0x1000
+ROUTES = '\n'.join([
+    'link set lo up',
+    'link set wan mtu 1500 txqueuelen 20000 up',
+    'route add default dev wan table 1',
+    *(f'rule add pref 1 from 127.1.{site}.1 to 127.1.{site}.1 lookup local' for site in range(SITES)),
+    'rule add pref 2 iif lo from 127.1.0.0/16 to 127.1.0.0/16 lookup 1',
+    'rule add pref 3 lookup local',
+    'rule delete pref 0'])
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class Line(ctypes.Structure):
+    """As in packet_relay.c."""
+    _fields_ = [(name, ctypes.c_uint64) for name in 'delay_ns rate queue_ns loss_ppm cut bytes'.split()]
+
+
+Lines = Line * SITES * SITES  # from, to
 
 
 class Wan:
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, memory: int) -> None:
         self.cluster = cluster
-        self.command = [f'{os.environ["BUILD"]}/tests/cluster/shoal-wan', str(cluster.directory / 'wan')]
-        self.hosts: dict[str, str] = {}  # by region
+        self.sites: list[str] = []
+        self._lines = Lines.from_buffer(mmap.mmap(memory, 0))
 
-    def run(self, *words: object) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([*self.command, *map(str, words)], text=True, capture_output=True,
-                              timeout=SLOW_S, env=environment(), check=False)
+    def _number(self, site: str) -> int:
+        if site not in self.sites:
+            self.sites.append(site)
+        return self.sites.index(site)
 
-    def tell(self, *words: object) -> str:
-        done = self.run(*words)
-        assert done.returncode == 0, done
-        return done.stdout
+    def _set(self, site: str | None = None, **fields: float) -> None:
+        """Changes the lines from and to that site, or all."""
+        for source, target in itertools.permutations(range(SITES), 2):
+            if site is None or self.sites.index(site) in (source, target):
+                for name, value in fields.items():
+                    setattr(self._lines[source][target], name, round(value))
+
+    def delay(self, one_way_ms: float) -> None:
+        self._set(delay_ns=one_way_ms * 1e6)
+
+    def limit(self, bytes_per_s: float, queue_ms: float = 100) -> None:
+        """For each direction between two sites; 0 is no limit."""
+        self._set(rate=bytes_per_s, queue_ns=queue_ms * 1e6)
+
+    def lose(self, share: float) -> None:
+        self._set(loss_ppm=share * 1e6)
+
+    def cut(self, site: str) -> None:
+        self._set(site, cut=1)
+
+    def heal(self) -> None:
+        self._set(cut=0)
 
     def bytes_between(self, source: str, target: str) -> int:
-        return int(self.tell('status').partition(f'bytes {source} {target} ')[2].split()[0])
+        """Those that have arrived, with the headers of IP, TCP and UDP."""
+        return self._lines[self._number(source)][self._number(target)].bytes
 
-    def route(self, region: str, port: int) -> str:
-        """Returns the host that gets what is sent to this port of 127.0.0.1."""
-        host = self.hosts.setdefault(region, f'127.0.{len(self.hosts) + 1}.1')
-        self.tell('route', region, f'127.0.0.1:{port}', f'{host}:{port}')
-        return host
+    def host(self, site: str) -> str:
+        return f'127.1.{self._number(site)}.1'
 
-    def add(self, region: str, name: str, **settings: Any) -> Node:
+    def add(self, region: str, name: str, site: str | None = None, **settings: Any) -> Node:
         """A node that is not started yet."""
-        port = free_port()
-        return self.cluster.add(name, region=region, listen_node=f'{self.route(region, port)}:{port}',
-                                advertise_node=f'127.0.0.1:{port}', **settings)
+        address = f'{self.host(site or region)}:{free_port()}'
+        return self.cluster.add(name, region=region, listen_node=address, advertise_node=address, **settings)
 
     def form(self, *names: str, **settings: Any) -> list[list[Node]]:
-        """Starts regions of three nodes, called eu1 and so on, and waits until all vote."""
+        """Starts regions of three nodes, called eu1 and so on."""
         regions = [[self.add(name, f'{name}{number}', **settings) for number in (1, 2, 3)] for name in names]
-        nodes = [node for region in regions for node in region]
-        for node in nodes:
-            node.settings.update(expect=[each.name for each in nodes],
-                                 seed=[region[0].settings['advertise_node'] for region in regions])
-            node.start()
-        wait_whole(nodes)
-        wait_until('all vote', lambda: not any(status['catching_up'] or status['register_partitions_waiting']
-                                               for status in map(Node.status, nodes)))
+        found(regions)
         return regions
 
 
+def found(regions: list[list[Node]]) -> None:
+    """Starts the nodes of a new cluster, and waits until all vote."""
+    nodes = [node for region in regions for node in region]
+    for node in nodes:
+        node.settings.update(expect=[each.name for each in nodes],
+                             seed=[region[0].settings['listen_node'] for region in regions])
+        node.start()
+    wait_voting(nodes)
+
+
+def wait_voting(nodes: list[Node]) -> None:
+    wait_whole(nodes)
+    wait_until('all vote', lambda: not any(status['catching_up'] or status['register_partitions_waiting']
+                                           for status in map(Node.status, nodes)))
+
+
 @contextlib.contextmanager
-def delaying(cluster: Cluster, delay_ms: int) -> Iterator[Wan]:
-    """The delay is for one way."""
-    wan = Wan(cluster)
-    process = subprocess.Popen([*wan.command, 'serve'], env=environment(),
-                               preexec_fn=lambda: _prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
-    try:
-        wait_until('the relay answers', lambda: wan.run('delay', delay_ms).returncode == 0)
-        yield wan
-        wan.tell('stop')
-        assert process.wait(SLOW_S) == 0
-    finally:
-        process.kill()
-        process.wait()
+def own_network() -> Iterator[int]:
+    """It holds for this thread, and for the threads and processes that it starts. Yields the TUN device."""
+    ip = shutil.which('ip', path=f'{os.environ["PATH"]}:/usr/sbin:/sbin')
+    if not ip or not os.access('/dev/net/tun', os.R_OK | os.W_OK):
+        raise Skipped('the packet relay needs root, /dev/net/tun and iproute2')
+    with open('/proc/thread-self/ns/net', 'rb') as home:
+        if _libc.unshare(CLONE_NEWNET):
+            raise Skipped(f'the packet relay needs root, for a network namespace: '
+                          f'{os.strerror(ctypes.get_errno())}')
+        try:
+            with open('/dev/net/tun', 'r+b', buffering=0) as device:
+                os.set_blocking(device.fileno(), False)
+                fcntl.ioctl(device, TUNSETIFF, struct.pack('16sH22x', b'wan', IFF_TUN | IFF_NO_PI))
+                for name, value in ('wan/route_localnet', 1), ('wan/accept_local', 1), \
+                        ('wan/rp_filter', 0), ('all/rp_filter', 0):
+                    pathlib.Path('/proc/sys/net/ipv4/conf', name).write_text(str(value))
+                subprocess.run([ip, '-batch', '-'], input=ROUTES, text=True, timeout=SLOW_S, check=True)
+                yield device.fileno()
+        finally:
+            if _libc.setns(home.fileno(), CLONE_NEWNET):
+                raise OSError(ctypes.get_errno(), 'cannot return to the first network namespace')
+
+
+@contextlib.contextmanager
+def delaying(cluster: Cluster, delay_ms: float) -> Iterator[Wan]:
+    """The delay is for one way. Nodes that were started in this block cannot be reached after it."""
+    with own_network() as device, open(os.memfd_create('lines'), 'r+b') as memory:
+        memory.truncate(ctypes.sizeof(Lines))
+        wan, descriptors = Wan(cluster, memory.fileno()), (device, memory.fileno())
+        wan.delay(delay_ms)
+        program = f'{os.environ["BUILD"]}/tests/cluster/packet_relay'
+        relay = subprocess.Popen([program, *map(str, descriptors)], pass_fds=descriptors, env=environment(),
+                                 preexec_fn=lambda: _prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
+        try:
+            yield wan
+            assert relay.poll() is None, 'the packet relay ended by itself'
+        finally:
+            relay.kill()
+            relay.wait()
 
 
 def routed_around(node: Node) -> set[str]:

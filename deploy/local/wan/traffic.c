@@ -2,8 +2,8 @@
  *
  * Carries streams and datagrams. A cut is silent, like a broken cable: it loses datagrams, and it
  * stalls streams without closing them. TCP's own losses and congestion are not imitated. */
+#include "deploy/local/wan/wan.h"
 #include "proto/base/memory.h"
-#include "tests/cluster/wan/wan.h"
 
 #include <errno.h>
 #include <netinet/tcp.h>

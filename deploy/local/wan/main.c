@@ -2,7 +2,7 @@
  *
  * The relay's commands. One process serves; each further call hands it a command through a Unix
  * socket, and prints the answer. An answer begins with '0', or with '1' for an error. */
-#include "tests/cluster/wan/wan.h"
+#include "deploy/local/wan/wan.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal-wan, the delaying relay: it makes the nodes of one machine behave like sites that are far
- * apart. deploy/cluster, tests and benchmarks use it. It binds and connects only on loopback.
+ * apart. deploy/cluster uses it. It needs no root, and binds and connects only on loopback.
  *
  * A node listens on its *back* address, whose IP address is its region's alone. It advertises its
  * *front* address, where the relay listens. Nodes send and dial from their back addresses, so the
