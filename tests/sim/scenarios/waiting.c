@@ -47,6 +47,23 @@ static bool waiting_anywhere(struct sim_cluster *cluster)
            wakes(cluster, owner);
 }
 
+static bool waiting_for_a_delete(struct sim_cluster *cluster)
+{
+    struct workload_order order = order_of(owner_at(cluster, 0), RPC_DELETE);
+
+    order.context = &cluster->workload.clients[0].contexts[KEY];
+    return put(cluster, order.node) && park(cluster, stranger(cluster)) && still_waits(cluster) &&
+           succeed(cluster, &order, "a delete") && woken_within(cluster, SOON_US);
+}
+
+/* The two values differ only in the counters of their dots. */
+static bool waiting_for_the_same_writer(struct sim_cluster *cluster)
+{
+    const unsigned owner = owner_at(cluster, 0);
+
+    return put(cluster, owner) && park(cluster, stranger(cluster)) && wakes(cluster, owner);
+}
+
 static bool waiting_without_notices(struct sim_cluster *cluster)
 {
     cluster->waiters.lose_notices = true;
@@ -111,6 +128,8 @@ static bool waiting_while_owners_change(struct sim_cluster *cluster)
 
 const struct scenario scenarios_waiting[] = {
     {"waiting_anywhere", .run = waiting_anywhere},
+    {"waiting_for_a_delete", .run = waiting_for_a_delete},
+    {"waiting_for_the_same_writer", .run = waiting_for_the_same_writer},
     {"waiting_without_notices", .run = waiting_without_notices},
     {"waiting_at_an_owner_that_is_behind", .run = waiting_at_an_owner_that_is_behind},
     {"waiting_for_a_hint", .run = waiting_for_a_hint},
