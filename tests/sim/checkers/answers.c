@@ -90,16 +90,19 @@ bool checker_overlaps(const struct checker *checker, const struct op *write, con
            reach_overlaps(&write->reach, &read->reach, &checker->sites, write->wiped);
 }
 
-/* Which write the read does not know; the slow way. */
-static void find_overlap(struct checker *checker, const struct op *op)
+/* Finds a write that the read does not know, the slow way. False: the read need know none. */
+static bool find_overlap(struct checker *checker, const struct op *op)
 {
     const struct ledger *ledger = &checker->ledger;
+    bool any = false;
 
     for (unsigned i = 0; i < ledger->op_count; i++) {
         const struct op *write = &ledger->ops[i];
 
-        if (!checker_overlaps(checker, write, op) ||
-            checker_covers_write(checker, &op->covers.clock, write))
+        if (!checker_overlaps(checker, write, op))
+            continue;
+        any = true;
+        if (checker_covers_write(checker, &op->covers.clock, write))
             continue;
         checker_broken(checker, 8, (int)op->key,
                        "a read of %d owners by client %u does not know the %s of %s %u at %.6f, "
@@ -108,17 +111,19 @@ static void find_overlap(struct checker *checker, const struct op *op)
                        write->value ? "value" : "client",
                        write->value ? write->value : write->client, (double)write->begin_us / 1e6,
                        write->owners);
-        return;
+        break;
     }
+    return any;
 }
 
 /* R + W > N among owners: the read shows the write, or what came after it. */
 static void check_overlap(struct checker *checker, const struct op *op)
 {
-    checker->overlaps_checked++;
     if (checker->sites.count > 0 ||
         !version_vector_descends(&op->covers.clock, &op->due[op->owners].clock))
-        find_overlap(checker, op);
+        checker->overlaps_checked += find_overlap(checker, op);
+    else
+        checker->overlaps_checked += op->due[op->owners].clock.count > 0;
 }
 
 static unsigned count_bits(unsigned bits)
@@ -230,6 +235,27 @@ static bool prepares_delete_of_lost_key(const struct checker *checker, const str
            clock->at[0].actor.run == 0;
 }
 
+bool checker_discount_outsiders(const struct checker *checker, struct op *read)
+{
+    bool any = false;
+
+    if (!read->outsiders)
+        return true;
+    if (checker->sites.count == 0)
+        return read->owners > (int)count_bits(read->outsiders);
+    for (unsigned site = 0; site < checker->sites.count; site++) {
+        struct reach_counts *at = &read->reach.at[site];
+
+        if (at->owners > count_bits(read->outsiders & checker->sites.machines[site])) {
+            any = true;
+        } else if (at->owners > 0) {
+            at->owners = 0;
+            read->reach.quorum = RPC_QUORUM_LOCAL;
+        }
+    }
+    return any;
+}
+
 static void check_read(struct checker *checker, struct op *op)
 {
     unsigned counted = (unsigned)MAX(op->owners, 0) + (unsigned)MAX(op->fallbacks, 0);
@@ -250,10 +276,8 @@ static void check_read(struct checker *checker, struct op *op)
                        op->owners);
         return;
     }
-    if (op->outsiders && checker->sites.count > 0)
-        return; /* it may have counted them in any region */
-    if (op->outsiders && op->owners <= (int)count_bits(op->outsiders))
-        return; /* perhaps no member has answered */
+    if (!checker_discount_outsiders(checker, op))
+        return;
     version_vector_join(&op->covers.clock, &checker->ledger.key[op->key].purged);
     for (unsigned i = 0;
          i < op->shown_count && op->begin_us > checker->ledger.key[op->key].purged_us; i++)

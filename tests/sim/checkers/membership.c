@@ -181,6 +181,7 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
             check_left_empty(cluster, &cluster->driver.machines[i]);
     membership->entered_us = cluster->heap.now_us;
     membership->ever_listed |= membership->listed;
+    regions_note_removal(cluster);
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         cluster->checker.owners[key] = (uint16_t)owners_of(cluster, epoch_read_layout(epoch), key);
         cluster->first_owner[key] =

@@ -13,6 +13,11 @@ static inline unsigned checker_ever_owners(const struct checker *checker, unsign
 /* False: the values that the read shows break a promise. */
 bool checker_shown(struct checker *checker, const struct op *op);
 
+/* A node that the cluster has left behind may serve in an old epoch, but members ignore it. So this
+ * drops the read's counts of each region in which perhaps no member has answered. False: that holds
+ * for all regions, and the read promises nothing. */
+bool checker_discount_outsiders(const struct checker *checker, struct op *read);
+
 /* Whether the read must know this operation: a write of its key, by R + W > N. */
 bool checker_overlaps(const struct checker *checker, const struct op *write, const struct op *read);
 

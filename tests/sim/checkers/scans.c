@@ -61,7 +61,7 @@ static void check_key(struct checker *checker, struct op read, unsigned key, str
     read.key = key;
     read.shown = seen->values;
     read.shown_count = seen->count;
-    if (!checker_shown(checker, &read) || read.outsiders)
+    if (!checker_shown(checker, &read) || !checker_discount_outsiders(checker, &read))
         return;
     for (unsigned i = 0; i < seen->count && read.begin_us > ledger->key[key].purged_us; i++)
         checker_not_purged(checker, key, seen->values[i], NULL);

@@ -8,6 +8,11 @@ unsigned workload_targets(const struct workload *workload, const struct workload
     return near ? near : workload->targets;
 }
 
+void region_clients_note(uint64_t *until_us, bool lasts, uint64_t over_us)
+{
+    *until_us = lasts ? UINT64_MAX : MIN(*until_us, over_us);
+}
+
 /* A get may have to search other regions for its context. */
 static bool is_local(const struct rpc_options *options, enum rpc_method method)
 {
@@ -17,11 +22,14 @@ static bool is_local(const struct rpc_options *options, enum rpc_method method)
 }
 
 bool workload_must_serve(const struct workload *workload, const struct rpc_options *options,
-                         enum rpc_method method, enum rpc_error error)
+                         enum rpc_method method, enum rpc_error error, uint64_t sent_us)
 {
-    if (error == RPC_STALE && (workload->regions.has_cuts || workload->regions.has_removals))
+    const bool meets_cut = sent_us < workload->regions.cut_until_us;
+    const bool meets_removal = sent_us < workload->regions.removal_until_us;
+
+    if (error == RPC_STALE && options->set & RPC_OPTION_CONTEXT && (meets_cut || meets_removal))
         return false;
-    return workload->faultless && (!workload->regions.has_cuts || is_local(options, method));
+    return workload->faultless && (!meets_cut || is_local(options, method));
 }
 
 bool region_clients_may_batch(const struct workload *workload, const struct rpc_request *request)

@@ -20,16 +20,20 @@ struct region_clients {
     uint32_t roam_per_million;    /* requests before which a client fails over without a reason */
     unsigned failing_over;        /* clients, by bit */
     uint32_t timeout_ms_min;
-    bool has_cuts;         /* so only local requests must succeed without other faults */
-    bool has_removals;     /* so a search for a context may fail while a region hands over */
+    bool has_cuts; /* so only local requests must succeed without other faults */
+    /* Until when a line was cut, and a region was being removed. UINT64_MAX: it still is. */
+    uint64_t cut_until_us, removal_until_us;
     uint64_t local_us_max; /* that a local request may take; 0: any time */
 };
 
 /* The machines that this client asks, by bit. */
 unsigned workload_targets(const struct workload *workload, const struct workload_client *client);
-/* Whether such a request may not fail with this error. */
+/* Updates cut_until_us or removal_until_us. If the cause has ended, its effects end at over_us. */
+void region_clients_note(uint64_t *until_us, bool lasts, uint64_t over_us);
+/* Whether such a request may not fail with this error now. A cut excuses the requests that need
+ * other regions. A removal excuses only `stale`, and only for a request with a context. */
 bool workload_must_serve(const struct workload *workload, const struct rpc_options *options,
-                         enum rpc_method method, enum rpc_error error);
+                         enum rpc_method method, enum rpc_error error, uint64_t sent_us);
 /* Whether it may share a batch with other clients' requests. A batch is as slow as its last key. */
 bool region_clients_may_batch(const struct workload *workload, const struct rpc_request *request);
 

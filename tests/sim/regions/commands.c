@@ -7,6 +7,8 @@
 
 #include <stdio.h>
 
+enum { EPOCH_SPREADS_US = 1000000 }; /* from its first member to all, without faults */
+
 unsigned regions_copies(const struct sim_cluster *cluster, const struct layout *layout,
                         unsigned site)
 {
@@ -47,6 +49,20 @@ void regions_note_epoch(struct sim_cluster *cluster, const struct epoch *epoch)
     }
     sites_note_layout(sites, epoch->number, from);
     sites_note_layout(sites, epoch->number, to);
+}
+
+void regions_note_removal(struct sim_cluster *cluster)
+{
+    const struct sites *sites = &cluster->checker.sites;
+    bool lasts = false;
+
+    for (unsigned site = 0; site < sites->count; site++) {
+        lasts |= cluster->regions.leaving >> site & 1 &&
+                 cluster->membership.listed & sites->machines[site] &&
+                 regions_copies(cluster, cluster->membership.epoch->to, site) == 0;
+    }
+    region_clients_note(&cluster->workload.regions.removal_until_us, lasts,
+                        cluster->heap.now_us + EPOCH_SPREADS_US);
 }
 
 void regions_pack_command(const struct sim_cluster *cluster, const struct command *command,
@@ -204,7 +220,6 @@ static bool change_site(struct sim_cluster *cluster, unsigned site)
 
     if (site != 0 && copies_beside(cluster, site) > 1 && prng_chance(&regions->prng, 600000)) {
         regions->leaving |= 1U << site;
-        cluster->workload.regions.has_removals = true;
         if (may_lose_site(cluster, site) && prng_chance(&regions->prng, 600000)) {
             lose_site(cluster, site);
             return true;

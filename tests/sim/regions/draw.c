@@ -13,6 +13,7 @@ enum {
     SCRIPTED_ROUND_TRIP_US = 100000,
     PATIENT_MS = 3000, /* the timeout of requests that must succeed */
     PAUSE_US_MIN = 40000,
+    RECONNECT_US = 3000000, /* after a cut, until the nodes use the line again */
 };
 
 static uint32_t one_of(struct prng *prng, uint32_t a, uint32_t b, uint32_t c)
@@ -177,11 +178,17 @@ void regions_draw_weather(struct sim_cluster *cluster)
 
 static void set_lines(struct sim_cluster *cluster)
 {
+    bool any = false;
+
     for (unsigned from = 0; from < SITES_MAX; from++) {
-        for (unsigned to = 0; to < SITES_MAX; to++)
+        for (unsigned to = 0; to < SITES_MAX; to++) {
             cluster->network.lines[from][to].cut =
                 cluster->regions.cut_until_us[from][to] > cluster->heap.now_us;
+            any |= cluster->network.lines[from][to].cut;
+        }
     }
+    region_clients_note(&cluster->workload.regions.cut_until_us, any,
+                        cluster->heap.now_us + RECONNECT_US);
     cluster->faults.changed_us = cluster->heap.now_us;
 }
 

@@ -86,6 +86,7 @@ bool epoch_changes_regions(const struct epoch *epoch);
 /* The machines that must copy although they own already, because other copies go away. By bit. */
 unsigned regions_heirs(const struct sim_cluster *cluster, const struct epoch *epoch);
 void regions_note_epoch(struct sim_cluster *cluster, const struct epoch *epoch); /* a node's */
+void regions_note_removal(struct sim_cluster *cluster); /* a new epoch has begun */
 void regions_pack_command(const struct sim_cluster *cluster, const struct command *command,
                           struct buffer *buffer);
 /* Turns a command to add or give up members into one for their region, if it must be. */

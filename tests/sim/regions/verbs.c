@@ -98,6 +98,7 @@ static bool watch(const struct step *step)
 {
     step->cluster->workload.regions =
         (struct region_clients){.has_cuts = step->variant,
+                                .cut_until_us = step->variant ? UINT64_MAX : 0,
                                 .local_us_max = step->command.number * UINT64_C(1000),
                                 .timeout_ms_min = 3000,
                                 .wide_per_million = 200000};

@@ -250,9 +250,12 @@ static void on_error(struct sim_cluster *cluster, struct types_client *client, u
     const bool is_rule = op->method == RPC_PUT
                              ? error == RPC_BAD_REQUEST || error == RPC_TOO_MANY_SIBLINGS
                              : error == RPC_WRONG_TYPE || error == RPC_TOO_LARGE;
+    struct rpc_options options = op->options;
 
-    if ((!is_rule && (workload_must_serve(&cluster->workload, &op->options, op->method, error) ||
-                      error == RPC_BAD_REQUEST)) ||
+    options.set |= client->context.size > 0 ? RPC_OPTION_CONTEXT : 0;
+    if ((!is_rule &&
+         (workload_must_serve(&cluster->workload, &options, op->method, error, client->sent_us) ||
+          error == RPC_BAD_REQUEST)) ||
         (op->method != RPC_GET && !may_apply))
         types_broken(cluster, client->key, "node %u fails a request without a fault: %.*s",
                      client->node, (int)response->message.size, response->message.data);

@@ -107,6 +107,7 @@ const struct op *cluster_call(struct sim_cluster *cluster, const struct workload
 struct cluster_result {
     uint64_t trace;   /* a fingerprint of all that happened */
     unsigned changes; /* of members, completed */
+    unsigned overlaps_checked, acks_checked;
 };
 
 /* 0: every promise was kept. */

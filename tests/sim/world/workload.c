@@ -363,7 +363,7 @@ static void on_failure(struct workload *workload, struct workload_client *client
     (void)snprintf(op->code, sizeof(op->code), "%s", reply->code);
     region_clients_failed(workload, client);
     if (workload_must_serve(workload, &client->request.options, client->request.method,
-                            rpc_error_of(bytes_of_string(op->code))) &&
+                            rpc_error_of(bytes_of_string(op->code)), client->sent_us) &&
         strcmp(op->code, "too_many_siblings") != 0 && strcmp(op->code, "bad_request") != 0) {
         checker_broken(workload->checker, 14, (int)op->key,
                        "a request of client %u fails without a fault: %s: %s", client->index,
