@@ -230,11 +230,11 @@ void cluster_find_survivors(struct sim_cluster *cluster, unsigned node, const st
 
 /* The tree of the running node, and the one that a restart would load, must match the records. */
 static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned partition,
-                       const struct store *reopened, const struct holdings *holdings)
+                       struct inspection *reopened, const struct holdings *holdings)
 {
     const struct tree_sum trees[] = {running_sum(cluster, node, partition),
-                                     partition_sum(cluster, reopened, partition)};
-    struct tree_sum sum = {0};
+                                     partition_sum(cluster, reopened->store, partition)};
+    struct tree_sum sum = overload_read_disk(cluster, node, partition, reopened);
 
     for (unsigned key = 0; key < ALL_KEYS; key++) {
         const struct store_key at = store_key_of(cluster, key);
@@ -279,7 +279,7 @@ static void read_disk(struct sim_cluster *cluster, unsigned node, unsigned loop,
                            node);
     }
     for (unsigned partition = loop; partition < cluster->partitions; partition += machine->loops)
-        check_tree(cluster, node, partition, inspection.store, holdings);
+        check_tree(cluster, node, partition, &inspection, holdings);
 }
 
 /* --- keys ----------------------------------------------------------------------------------- */

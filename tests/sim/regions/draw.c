@@ -37,8 +37,10 @@ static void draw_size(struct sim_cluster *cluster, struct driver_config *config)
                  {2, 3, 0}, {2, 3, 0}, {2, 3, 1}, {2, 3, 2}, {3, 1, 0}, {3, 1, 1}, {3, 1, 3},
                  {3, 2, 0}, {3, 2, 1}, {3, 3, 0}, {4, 1, 1}, {4, 2, 0}, {5, 1, 1}};
     struct sim_regions *regions = &cluster->regions;
-    const uint64_t size = prng_below(&regions->prng, ARRAY_SIZE(sizes));
+    uint64_t size = prng_below(&regions->prng, ARRAY_SIZE(sizes));
 
+    while (cluster->options.overload && (sizes[size].founded == 1 || sizes[size].founded > 3))
+        size = prng_below(&regions->prng, ARRAY_SIZE(sizes));
     regions->founded = sizes[size].founded;
     config->n_max = cluster->options.n_max ? MIN(cluster->options.n_max, 3U) : sizes[size].copies;
     config->nodes = regions->founded * config->n_max + sizes[size].spare;
@@ -63,6 +65,20 @@ static void draw_names(struct sim_cluster *cluster, struct driver_config *config
         config->regions[0] = NULL;
 }
 
+/* Only the lines limit such a run. Its cost grows with their rate. */
+static void draw_overload(struct sim_cluster *cluster, struct driver_config *config)
+{
+    struct sim_overload *overload = &cluster->regions.overload;
+    struct prng *prng = &cluster->regions.prng;
+
+    overload->kind = (enum overload_kind)(cluster->options.seed % OVERLOAD_KINDS);
+    overload->bytes_per_s = one_of(prng, 250000, 500000, 1250000);
+    overload->value_size = one_of(prng, 2000, 4000, 8000);
+    config->wan_rate = 10 << 20;
+    config->repair_bytes_per_s = 0;
+    config->segment_bytes = 1 << 22;
+}
+
 void regions_draw(struct sim_cluster *cluster, struct driver_config *config)
 {
     struct sim_regions *regions = &cluster->regions;
@@ -71,12 +87,14 @@ void regions_draw(struct sim_cluster *cluster, struct driver_config *config)
 
     regions->prng.state = options->seed ^ UINT64_C(0x726567696f6e7300);
     is_drawn = prng_chance(&regions->prng, 166667) && !options->no_regions;
-    if (!(is_drawn && !options->scripted) && !options->regions)
+    if (!(is_drawn && !options->scripted) && !options->regions && !options->overload)
         return;
     regions->founded = options->regions;
     config->nodes_max = DRIVER_NODES;
     if (!options->scripted)
         draw_size(cluster, config);
+    if (options->overload)
+        draw_overload(cluster, config);
     draw_names(cluster, config);
 }
 
@@ -99,6 +117,10 @@ static void draw_line(struct sim_cluster *cluster, unsigned here, unsigned there
     if (!cluster->options.scripted) {
         line.delay_us = (uint32_t)between(prng, ROUND_TRIP_US_MIN, ROUND_TRIP_US_MAX) / 2;
         line.bytes_per_s = one_of(prng, 0, 100 << 20, 4 << 20);
+    }
+    if (cluster->options.overload) {
+        line.bytes_per_s = cluster->regions.overload.bytes_per_s;
+        line.queue_us = one_of(prng, 20000, 100000, 300000);
     }
     cluster->network.lines[here][there] = cluster->network.lines[there][here] = line;
 }
@@ -132,6 +154,12 @@ void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *st
     style->value_size_max = MIN(style->value_size_max, (size_t)1500);
     if (cluster->options.scripted)
         return;
+    if (cluster->options.overload) { /* the other clients add little to the load */
+        regions->weather = REGIONS_OVERLOAD;
+        style->pause_us_max = 400000;
+        style->value_size_max = 64;
+        return;
+    }
     style->pause_us_max = MAX(style->pause_us_max, (uint32_t)PAUSE_US_MIN);
     regions->weather = weathers[prng_below(&regions->prng, ARRAY_SIZE(weathers))];
     if (cluster->options.faults != 0)
@@ -276,6 +304,8 @@ void regions_event(struct sim_cluster *cluster, const struct heap_event *event)
 {
     if (event->kind == CLUSTER_REGIONS_KIND + REGIONS_MEND) {
         set_lines(cluster);
+    } else if (event->kind == CLUSTER_REGIONS_KIND + REGIONS_WRITE) {
+        overload_event(cluster);
     } else if (cluster->regions.running) {
         draw_cut(cluster);
         plan_cut(cluster);
@@ -289,7 +319,8 @@ uint64_t regions_far_us(const struct sim_cluster *cluster)
 
 void regions_print(const struct sim_cluster *cluster)
 {
-    static const char *const weathers[] = {"stormy", "calm", "only cuts", "only commands"};
+    static const char *const weathers[] = {"stormy", "calm", "only cuts", "only commands",
+                                           "overload"};
     const struct sim_regions *regions = &cluster->regions;
 
     if (regions->founded > 0) {
@@ -298,5 +329,15 @@ void regions_print(const struct sim_cluster *cluster)
                regions->founded, weathers[regions->weather],
                (unsigned long long)cluster->driver.config.wan_rate, regions->cuts, regions->changes,
                regions->lags_checked);
+    }
+    if (regions->weather == REGIONS_OVERLOAD) {
+        static const char *const kinds[] = {"a cut", "wide writes", "local writes"};
+        const struct network_line *line = &cluster->network.lines[0][1];
+
+        printf("  overload: by %s, %u writes of %zu bytes; %llu bytes/s, round trip %u ms, queue "
+               "%u ms\n",
+               kinds[regions->overload.kind], regions->overload.answered,
+               regions->overload.value_size, (unsigned long long)line->bytes_per_s,
+               line->delay_us / 500, line->queue_us / 1000);
     }
 }

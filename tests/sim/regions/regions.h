@@ -12,9 +12,10 @@
  *  - a loop reports less lag than the age of its oldest write that no node of the region has had */
 #pragma once
 
+#include "tests/sim/regions/overload.h"
 #include "tests/sim/world/operator.h"
 
-enum regions_event { REGIONS_CUT, REGIONS_MEND, REGIONS_EVENTS };
+enum regions_event { REGIONS_CUT, REGIONS_MEND, REGIONS_WRITE, REGIONS_EVENTS };
 
 /* What goes wrong in a run. */
 enum regions_weather {
@@ -22,6 +23,7 @@ enum regions_weather {
     REGIONS_CALM,     /* nothing, and the members stay */
     REGIONS_CUTS,     /* only cuts */
     REGIONS_COMMANDS, /* nothing, but members and regions change */
+    REGIONS_OVERLOAD, /* the lines are overloaded once (overload.h) */
 };
 
 struct regions_write { /* that a loop has coordinated */
@@ -47,6 +49,7 @@ struct sim_regions {
         copies[SITES_MAX]; /* that a site is added with, or the fewest asked for; 0: unchanged */
     uint64_t cut_until_us[SITES_MAX][SITES_MAX];
     int32_t quorum; /* of a script's requests; 0: as the step says */
+    struct sim_overload overload;
     /* watch.c */
     bool watches_calm;
     unsigned closed; /* machines whose region is not known to serve on all their loops, by bit */

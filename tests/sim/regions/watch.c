@@ -327,6 +327,7 @@ void regions_on_step(struct sim_cluster *cluster, const struct driver_part *part
 
 void regions_watch_fini(struct sim_regions *regions)
 {
+    overload_fini(&regions->overload);
     for (unsigned i = 0; i < DRIVER_NODES * DRIVER_LOOPS_MAX; i++) {
         struct regions_loop *loop = &regions->loops[i / DRIVER_LOOPS_MAX][i % DRIVER_LOOPS_MAX];
 

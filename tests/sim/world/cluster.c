@@ -45,6 +45,10 @@ static void on_stored(void *context, unsigned machine, const struct store_record
         register_checker_stored(cluster, machine, record, write);
         return;
     }
+    if (overload_has_key(&record->key)) {
+        overload_on_stored(cluster, machine, &record->key);
+        return;
+    }
     if (typed_key >= 0) {
         if (types_checker_stored(cluster, machine, (unsigned)typed_key, record->object))
             types_notice_applied(cluster, machine);
@@ -260,7 +264,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     uint32_t enabled;
 
     *cluster = (struct sim_cluster){.options = *options, .prng = {.state = options->seed}};
-    network_init(&cluster->network, &cluster->heap, WAITERS_ENDPOINT + 1,
+    network_init(&cluster->network, &cluster->heap, OVERLOAD_ENDPOINT + 1,
                  prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     draw_driver(cluster, &config);
@@ -338,6 +342,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
             types_network(cluster, &arrived);
         else if (arrived.at == WAITERS_ENDPOINT)
             waiters_network(cluster, &arrived);
+        else if (arrived.at == OVERLOAD_ENDPOINT)
+            overload_network(cluster, &arrived);
         else
             workload_network(&cluster->workload, &arrived);
     } else if (event->kind < DRIVER_KIND_END) {

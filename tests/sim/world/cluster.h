@@ -37,6 +37,7 @@ struct cluster_options {
     bool types;        /* the same for counters, sets and maps */
     bool waiters;      /* the same for requests that wait for a change */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
+    bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool all_features; /* the run has regions, registers, types, waiters and some scans */
     bool no_regions, no_types, no_waiters; /* the seed does not add these */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */

@@ -2,34 +2,12 @@
 #include "tests/sim/world/network.h"
 
 #include "proto/base/memory.h"
+#include "tests/sim/world/network_line.h"
 
 enum {
     RETRANSMIT_FIRST_US = 200000, /* Linux's minimum; doubled at each try */
     RETRANSMIT_LAST_US = 2000000,
     RETRANSMIT_TRIES_MAX = 7,
-};
-
-enum packet_kind {
-    PACKET_DATAGRAM,
-    PACKET_SYN,
-    PACKET_SYN_ACK,
-    PACKET_DATA,
-    PACKET_FIN,
-    PACKET_RESET, /* in order, after the data: what a kernel sends for a process that ended */
-    PACKET_BROKEN /* not sent: tells its own side */
-};
-
-/* The heap's `data`. A packet of a flow is in the heap only while it is the flow's first. */
-struct network_packet {
-    LIST_ENTRY(network_packet) in_network; /* all of the network's packets */
-    struct network_packet *behind;         /* the next of its flow */
-    enum packet_kind kind;
-    unsigned from, to;
-    network_stream stream;
-    unsigned side; /* which side of the stream sent it */
-    uint64_t due_us;
-    size_t size;
-    uint8_t bytes[];
 };
 
 void network_init(struct network *network, struct heap *heap, unsigned endpoints, uint64_t seed)
@@ -61,6 +39,8 @@ void network_fini(struct network *network)
         next = LIST_NEXT(packet, in_network);
         mem_free(packet);
     }
+    for (unsigned i = 0; i < NETWORK_SITES * NETWORK_SITES; i++)
+        buffer_fini(&network->lines[i / NETWORK_SITES][i % NETWORK_SITES].turns);
     mem_free(network->conditions);
     mem_free(network->down);
     mem_free(network->streams);
@@ -113,34 +93,11 @@ bool network_is_down(const struct network *network, unsigned endpoint)
     return network->down[endpoint] != 0;
 }
 
-/* NULL: the two endpoints are near each other. */
-static struct network_line *line_between(struct network *network, unsigned from, unsigned to)
-{
-    const unsigned here = network->sites[from], there = network->sites[to];
-
-    if (here == there || here == NETWORK_ANYWHERE || there == NETWORK_ANYWHERE)
-        return NULL;
-    return &network->lines[here][there];
-}
-
 static bool is_blocked(struct network *network, unsigned from, unsigned to)
 {
     const struct network_line *line = line_between(network, from, to);
 
     return network_between(network, from, to)->blocked || (line && line->cut);
-}
-
-/* When these bytes have crossed their line, behind all that was sent before. */
-static uint64_t cross_us(struct network *network, unsigned from, unsigned to, size_t size)
-{
-    struct network_line *line = line_between(network, from, to);
-
-    if (!line)
-        return network->heap->now_us;
-    line->busy_until_us = MAX(line->busy_until_us, network->heap->now_us);
-    if (line->bytes_per_s > 0)
-        line->busy_until_us += size * UINT64_C(1000000) / line->bytes_per_s;
-    return line->busy_until_us + line->delay_us;
 }
 
 static struct network_packet *packet_new(struct network *network, enum packet_kind kind,
@@ -164,7 +121,7 @@ static void packet_free(struct network_packet *packet)
     mem_free(packet);
 }
 
-static void packet_schedule(struct network *network, struct network_packet *packet, uint64_t at_us)
+void packet_schedule(struct network *network, struct network_packet *packet, uint64_t at_us)
 {
     heap_push(network->heap,
               (struct heap_event){
@@ -186,19 +143,22 @@ static uint64_t draw_delay_us(struct network *network, const struct network_cond
 void network_send(struct network *network, unsigned from, unsigned to, struct bytes bytes)
 {
     const struct network_conditions *conditions = network_between(network, from, to);
+    struct network_line *line = line_between(network, from, to);
     unsigned copies = 1;
 
     assert(!network_is_down(network, from));
 
     network->sent_datagrams[from]++;
     network->sent_bytes[from] += bytes.size;
-    if (is_blocked(network, from, to) || prng_chance(&network->prng, conditions->loss_per_million))
+    if (is_blocked(network, from, to) ||
+        prng_chance(&network->prng, conditions->loss_per_million) ||
+        line_drops_datagram(network, line))
         return;
     if (prng_chance(&network->prng, conditions->repeat_per_million))
         copies = 2;
     for (unsigned i = 0; i < copies; i++) {
         packet_schedule(network, packet_new(network, PACKET_DATAGRAM, from, to, bytes),
-                        cross_us(network, from, to, bytes.size) +
+                        line_cross_us(network, line, bytes.size) +
                             draw_delay_us(network, conditions));
     }
 }
@@ -234,25 +194,24 @@ static void flow_send(struct network *network, network_stream stream, unsigned s
     unsigned to = state->endpoint[1 - side];
     const struct network_conditions *conditions = network_between(network, from, to);
     struct network_packet *packet = packet_new(network, kind, from, to, bytes);
-    uint64_t due_us = cross_us(network, from, to, bytes.size) + draw_delay_us(network, conditions);
 
+    packet->delay_us = draw_delay_us(network, conditions);
     for (unsigned tries = 0; tries < RETRANSMIT_TRIES_MAX; tries++) {
         if (!prng_chance(&network->prng, conditions->loss_per_million))
             break;
-        due_us += retransmit_us(tries);
+        packet->delay_us += retransmit_us(tries);
     }
     packet->stream = stream;
     packet->side = side;
-    packet->due_us = MAX(due_us, flow->last_us);
-    flow->last_us = packet->due_us;
     flow->unsent += bytes.size;
-    if (flow->first == NULL) {
+    if (flow->first == NULL)
         flow->first = packet;
-        packet_schedule(network, packet, packet->due_us);
-    } else {
+    else
         flow->last->behind = packet;
-    }
     flow->last = packet;
+    if (flow->waiting == NULL)
+        flow->waiting = packet;
+    line_offer(network, flow);
 }
 
 /* The first packet of a flow has arrived, or is lost for good: the next one's turn. The packet
@@ -269,11 +228,11 @@ static void flow_advance(struct network *network, struct network_flow *flow)
     flow->first = next;
     if (next == NULL)
         flow->last = NULL;
-    else
+    else if (next != flow->waiting)
         packet_schedule(network, next, MAX(next->due_us, network->heap->now_us));
 }
 
-/* Drops what a side sent and was not delivered. The first packet stays in the heap, disowned. */
+/* Drops what a side sent and was not delivered. A packet in the heap stays there, disowned. */
 static void flow_drop(struct network_flow *flow)
 {
     struct network_packet *packet;
@@ -282,13 +241,15 @@ static void flow_drop(struct network_flow *flow)
         return;
     packet = flow->first->behind;
     flow->first->behind = NULL;
+    if (flow->first == flow->waiting && !flow->backs_off)
+        packet_free(flow->first);
     while (packet != NULL) {
         struct network_packet *behind = packet->behind;
 
         packet_free(packet);
         packet = behind;
     }
-    *flow = (struct network_flow){.last_us = flow->last_us};
+    *flow = (struct network_flow){.last_us = flow->last_us, .has_turn = flow->has_turn};
 }
 
 /* Tells one side, in a moment, that its stream broke. */
@@ -414,6 +375,7 @@ static void packet_stall(struct network *network, struct network_packet *packet)
     if (now_us - flow->stalled_since_us < network->stream_timeout_us) {
         packet_schedule(network, packet, now_us + retransmit_us(flow->tries));
         flow->tries++;
+        line_take_back(network, flow);
         return;
     }
     flow_drop(flow);
@@ -500,6 +462,11 @@ static enum network_event_kind packet_arrival(struct network *network,
         packet_stall(network, packet);
         return NETWORK_NOTHING;
     }
+    if (flow->backs_off) {
+        flow->backs_off = false;
+        line_offer(network, flow);
+        return NETWORK_NOTHING;
+    }
     flow_advance(network, flow);
     network->delivered = packet;
     return stream_arrival(network, packet);
@@ -513,6 +480,11 @@ void network_deliver(struct network *network, const struct heap_event *event,
     assert(network_owns(event));
 
     packet_free(TAKE(network->delivered));
+    if (event->kind == NETWORK_KIND_ROOM) {
+        *ret_event = (struct network_event){.kind = NETWORK_NOTHING};
+        line_on_room(network, event);
+        return;
+    }
     *ret_event = (struct network_event){.at = packet->to, .from = packet->from};
     if (packet->kind != PACKET_DATAGRAM) {
         ret_event->stream = packet->stream;

@@ -14,9 +14,10 @@
  *
  * A process with several sockets is either several endpoints or one endpoint with several `tag`s.
  * Endpoints may stand at sites. All traffic from one site to another shares a line, which adds its
- * own delay, has a bandwidth, and can be cut.
- * Not modelled: bandwidth within a site, half-closed streams, lost acknowledgements of a stream (a
- * stream's direction stalls only while that direction is blocked; connecting needs both). */
+ * own delay, has a rate and a queue (network_line.c), and can be cut.
+ * Not modelled: slow start, bandwidth within a site, half-closed streams, lost acknowledgements of
+ * a stream (a stream's direction stalls only while that direction is blocked; connecting needs
+ * both). */
 #pragma once
 
 #include "proto/base/prng.h"
@@ -45,8 +46,11 @@ enum { NETWORK_SITES = 5, NETWORK_ANYWHERE = NETWORK_SITES /* near every site */
 struct network_line { /* from one site to another */
     uint32_t delay_us;
     uint64_t bytes_per_s; /* 0: no limit */
+    uint32_t queue_us;    /* the delay of its full queue; 0: no limit */
     bool cut;
-    uint64_t busy_until_us; /* it has sent all that it was given by then */
+    uint64_t carried_bytes;
+    uint64_t busy_until_us; /* it has sent its queue by then */
+    struct buffer turns;    /* the flows that wait for room in the queue */
 };
 
 enum network_down {
@@ -83,6 +87,10 @@ struct network_flow { /* one direction of a stream; private */
     uint64_t last_us;          /* when the last packet queued is due */
     uint64_t stalled_since_us; /* 0: not stalled */
     unsigned tries;
+    struct network_packet *waiting; /* the first that has not wholly entered the line */
+    size_t entered;                 /* bytes of that one */
+    bool has_turn;                  /* it is in the line's `turns` */
+    bool backs_off;                 /* nothing enters until the first packet's time in the heap */
 };
 
 struct network_stream_state { /* private; [0] is the side that connected */

@@ -315,6 +315,36 @@ static void test_line_delays_queues_and_is_cut(void **state)
     fixture_fini(&f);
 }
 
+/* The line sends a segment of 1,448 bytes a second, and its queue is full with two. */
+static void test_full_line_is_shared_and_a_cut_costs_its_queue(void **state)
+{
+    static const uint8_t large[20 * 1448];
+    struct fixture f;
+    struct network_line *line = &f.network.lines[0][1];
+    network_stream bulk, small;
+
+    (void)state;
+    fixture_init(&f);
+    f.network.sites[0] = f.network.sites[1] = 0;
+    f.network.sites[2] = 1;
+    *line = (struct network_line){.bytes_per_s = 1448, .queue_us = SECOND_US};
+    bulk = network_connect(&f.network, 0, 2, 0);
+    small = network_connect(&f.network, 1, 2, 0);
+    (void)run(&f, SECOND_US);
+    network_write(&f.network, bulk, 0, bytes_of(large, sizeof(large)));
+    network_write(&f.network, small, 1, text("a"));
+    assert_string_equal(run(&f, 3 * SECOND_US), "");
+    assert_string_equal(run(&f, 5 * SECOND_US), "2ba;");
+    assert_string_equal(run(&f, 20 * SECOND_US), "");
+    line->cut = true;
+    assert_string_equal(run(&f, 22 * SECOND_US), "");
+    line->cut = false;
+    assert_string_equal(run(&f, 42 * SECOND_US), "");
+    assert_string_equal(run(&f, 44 * SECOND_US), "2b;");
+    assert_int_equal(line->carried_bytes, 2 * sizeof(large) + 1);
+    fixture_fini(&f);
+}
+
 static void test_same_seed_same_trace(void **state)
 {
     (void)state;
@@ -337,6 +367,7 @@ int main(void)
         cmocka_unit_test(test_machine_without_power_is_silent_and_forgets),
         cmocka_unit_test(test_broken_stream_loses_what_is_under_way),
         cmocka_unit_test(test_line_delays_queues_and_is_cut),
+        cmocka_unit_test(test_full_line_is_shared_and_a_cut_costs_its_queue),
         cmocka_unit_test(test_same_seed_same_trace),
     };
 
