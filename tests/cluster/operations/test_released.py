@@ -4,16 +4,19 @@
 Each folder in corpus/ is named after a commit and is never changed. It has the data directories of
 three nodes, their throwaway cluster key, and the values that clients must find (expected.json, in
 base64). node2 has no checkpoint. node3 was down during the last puts and deletes. export.jsonl, where
-there is one, is that version's export from before node3 went down."""
+there is one, is that version's export from before node3 went down.
+
+The latest also has registers and data types, and node4 with the only copy in the region `far`."""
 import base64
 import json
+import operator
 import pathlib
 import tarfile
 
 from harness.cluster import free_block, patiently, refused, run, shoal, shoald, wait_until, wait_whole
 
 CORPUS = pathlib.Path(__file__).parents[1] / 'corpus'
-RELEASES = FIRST, FIRST_WITH_EXPORT = CORPUS / '7dc81ca', CORPUS / '6925da1'
+RELEASES = FIRST, FIRST_WITH_EXPORT, WITH_REGIONS = [CORPUS / it for it in ('7dc81ca', '6925da1', '7520a05')]
 
 
 def expected(release):
@@ -24,8 +27,11 @@ def unpacked(cluster, release=FIRST):
     key_file = cluster.directory / f'{release.name}.key'
     key_file.write_bytes((release / 'cluster.key').read_bytes())
     key_file.chmod(0o400)
-    nodes = cluster.add_group(['node1', 'node2', 'node3'], ['z1', 'z2', 'z3'], partitions=16,
-                              segment_bytes='1 MiB', cluster_key_file=key_file)
+    settings = {'partitions': 16, 'segment_bytes': '1 MiB', 'cluster_key_file': key_file}
+    nodes = cluster.add_group(['node1', 'node2', 'node3'], ['z1', 'z2', 'z3'], **settings)
+    if release == WITH_REGIONS:
+        seeds = nodes[0].settings['seed']
+        nodes.append(cluster.add('node4', zone='z4', region='far', seed=seeds, **settings))
     for node in nodes:
         with tarfile.open(release / f'{node.name}.tar.xz') as archive:
             archive.extractall(node.directory)
@@ -51,6 +57,22 @@ def check_values(node, options, release=FIRST, keys=None):
             (release.name, node.name, each['note'], each['key'])
 
 
+def check_types(node, options):
+    for each in expected(WITH_REGIONS)['data_types']:
+        answer = node.call('get', each['bucket'], each['key'], {'typed': True, **options})
+        shown = json.loads(json.dumps({name: answer[name] for name in each['entries']}, default=bytes.decode))
+        assert shown == each['entries'], (node.name, each, answer)
+
+
+def check_registers(node, fits):
+    """`fits` compares a register's version with the one that it had in the release."""
+    for each in expected(WITH_REGIONS)['registers']:
+        answer = patiently(node.call, 'register_get', each['bucket'], each['key'])
+        assert answer['value'] == each['value'].encode(), (node.name, each, answer)
+        assert fits(answer['version'], each['version']), (node.name, each, answer)
+        assert bool(answer.get('expires_ms')) == ('expires' in each['note']), (node.name, each, answer)
+
+
 def test_clients_find_every_value_and_an_old_context_still_works(cluster):
     for release in RELEASES:
         nodes = unpacked(cluster, release)
@@ -65,16 +87,48 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
         assert nodes[1].call('get', 'plain', 'k0', {'r': 'all'})['values'] == [b'new']
 
 
+def test_registers_and_data_types_of_two_regions_are_found_and_changed(cluster):
+    nodes = first, *_, far = unpacked(cluster, WITH_REGIONS)
+    start(nodes)
+    assert {each['name']: each['copies'] for each in far.status()['regions']} == {'default': 3, 'far': 1}
+    for node in nodes:
+        check_registers(node, operator.eq)
+        check_types(node, {'r': 'all'})
+
+    name, gone = expected(WITH_REGIONS)['registers'][0], expected(WITH_REGIONS)['deleted_register']
+    patiently(far.call, 'register_put', name['bucket'], name['key'], 'third', {'if_match': name['version']})
+    assert patiently(far.call, 'register_add', 'registers', 'sum', 1)['value'] == 211
+    again = patiently(first.call, 'register_put', gone['bucket'], gone['key'], 'back', {'if_absent': True})
+    assert again['version'] > gone['next_version_above']
+
+    for key, *change in (('counter', 'counter', {'add': 1}), ('reset', 'counter', {'add': 1}),
+                         ('set', 'set', {'add': ['d'], 'remove': ['a']}),
+                         ('map', 'map', {'remove': ['city'], 'add': {'visits': 1}})):
+        far.call('change', 'types', key, *change, {'w': 'each_quorum'})
+    counter, reset, items, fields = (first.call('get', 'types', key, {'typed': True, 'r': 'all'})
+                                     for key in ('counter', 'reset', 'set', 'map'))
+    assert (counter['value'], reset['value'], items['elements']) == (151, 4, [b'c', b'd'])
+    assert (fields['fields'], fields['counters']) == ([], [[b'visits', 9]])
+
+
 def test_a_store_is_whole_without_its_peers_and_with_more_loops(cluster):
     for release in RELEASES:
-        for node in unpacked(cluster, release)[:2]:
+        first, second, _, *far = unpacked(cluster, release)
+        nodes = [first, second, *far]  # at new addresses, so they do not find each other
+        for node in nodes:
             node.client_port = free_block(2)
             node.settings.update(listen_client=node.address, loop_port_step=1,
                                  listen_node=f'127.0.0.1:{free_block(2)}')
-            for loops in 1, 2:
+        for loops in 1, 2:
+            for node in nodes:
                 node.settings['loops'] = loops
-                start([node])
+                node.start()
+            for node in nodes:
+                wait_whole([node])
                 check_values(node, {'r': 1}, release)
+                if release == WITH_REGIONS:
+                    check_types(node, {'r': 1})
+                assert sum(not each['routed_around'] for each in node.status()['members']) == 1
                 node.kill()
 
 
@@ -114,19 +168,22 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
 
 
 def exported_keys(text):
-    """With the expiry in hours: an import moves it by the time that its put takes."""
+    """With the expiry in hours: an import moves it by the time that its put takes. It also raises the
+    versions of registers."""
     lines = [json.loads(line) for line in text.split('\n')[1:-2]]
     for line in lines:
         del line['check']
-        for value in line['values']:
+        if 'register_version' in line:
+            line['register_version'] = 0
+        for value in line.get('values', []):
             value['expires_ms'] = value.get('expires_ms', 0) // 3600000
-        line['values'].sort(key=repr)
+        line.get('values', []).sort(key=repr)
     return sorted(lines, key=repr)
 
 
-def test_an_export_file_imports_whole(cluster):
-    release = FIRST_WITH_EXPORT
+def import_whole(cluster, release):
     nodes = cluster.start('abc')
+    wait_until('it has all features', lambda: 'types' in nodes[0].call('hello')['features'])
     imported = shoal('import', release / 'export.jsonl', '--json', '--node', nodes[0].address)
     assert imported.returncode == 0, imported
     in_file = exported_keys((release / 'export.jsonl').read_text())
@@ -134,6 +191,17 @@ def test_an_export_file_imports_whole(cluster):
     check_values(nodes[1], {'r': 'all'}, release, [
         each for each in expected(release)['keys'] if 'while node3 was down' not in each['note']])
     assert exported_keys(shoal('export', '--node', nodes[2].address).stdout) == in_file
+    return nodes[1]
+
+
+def test_an_export_file_imports_whole(cluster):
+    import_whole(cluster, FIRST_WITH_EXPORT)
+
+
+def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
+    node = import_whole(cluster, WITH_REGIONS)
+    check_registers(node, operator.gt)
+    check_types(node, {'r': 'all'})
 
 
 if __name__ == '__main__':
