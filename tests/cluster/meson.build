@@ -97,15 +97,17 @@ soak_tests = {
   'overload': 'ten times too much load is refused early',
   'soak': 'half a minute of trouble passes',
 }
+cluster_env = {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS': faults.full_path(),
+  'CC': ' '.join(cc.cmd_array()), 'SANITIZE': get_option('b_sanitize'), 'BUILD': meson.project_build_root()}
 foreach file, claim : cluster_tests
   test(claim, find_program('run'), args: file,
     suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
     depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a], timeout: 120,
-    workdir: meson.current_source_dir(),
-    env: {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS': faults.full_path(),
-      'CC': ' '.join(cc.cmd_array()), 'SANITIZE': get_option('b_sanitize'),
-      'BUILD': meson.project_build_root()})
+    workdir: meson.current_source_dir(), env: cluster_env)
 endforeach
+# tests/run builds the last release beside other suites, and runs this afterwards.
+test('the last release works beside this one', find_program('run'), args: 'upgrade', suite: 'upgrade',
+  depends: [shoald, shoal, libshoal], timeout: 120, workdir: meson.current_source_dir(), env: cluster_env)
 foreach file, claim : soak_tests
   test(claim, find_program('run'), args: file, suite: 'soak',
     depends: [shoald, shoal, faults], is_parallel: false, timeout: 120, workdir: meson.current_source_dir(),

@@ -52,11 +52,11 @@ def camel_case(options):
 
 class Client:
     """The Node.js client in a process of its own, with the interface of the Python client."""
+    script = pathlib.Path(__file__).with_name('node_client.mjs')
 
     def __init__(self, nodes, **options):
         self.process = subprocess.Popen(
-            ['node', pathlib.Path(__file__).with_name('node_client.mjs'),
-             json.dumps([nodes, camel_case(options)])],
+            ['node', self.script, json.dumps([nodes, camel_case(options)])],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.inboxes = {}  # by thread
         self.registers = types.SimpleNamespace(

@@ -60,8 +60,8 @@ def repeating(*steps, pace_s=0.02):
             yield counts
         finally:
             over.set()
-    for thread in threads:
-        thread.result()
+            for thread in threads:  # also if the block has failed, because this may be the cause
+                thread.result()
 
 
 @contextlib.contextmanager

@@ -228,6 +228,7 @@ def shoal(*arguments, variables=None, stdin='', timeout=SLOW_S):
 
 class Node:
     """One shoald. `settings` are lines of its configuration; a list stands for several lines."""
+    program = SHOALD
     token = None  # that connect() shows
     files_max = None  # descriptors that it may have
     forbidden = None  # a system call
@@ -269,7 +270,7 @@ class Node:
         config = self.write_config()
         with open(self.log_path, 'ab') as log:
             self.process = subprocess.Popen(
-                [SHOALD, '--config', config, *flags], stdin=subprocess.DEVNULL, stdout=log,
+                [self.program, '--config', config, *flags], stdin=subprocess.DEVNULL, stdout=log,
                 stderr=log, env={**environment(), **self.variables}, preexec_fn=self._prepare)
         self.fate = None
         return self

@@ -1,0 +1,248 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The real nodes and clients of the last release (harness/last_release.py) work beside today's."""
+import contextlib
+import functools
+import importlib.util
+import itertools
+import os
+import re
+import sys
+
+from clients import test_libshoal, test_node_client
+from clients.test_python_client import shoal
+from harness import last_release, register_history, soak_faults
+from harness.changes import command, filled, repeating
+from harness.cluster import SHOALD, Skipped, patiently, run, wait_until
+from harness.regions import found, lag_ms
+
+TIMEOUT_MS = 30000
+HOUR_MS = 3600000
+EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False}
+FEATURE_H = last_release.ROOT / 'node/base/feature.h'
+FEATURES = set(re.findall(r'\[FEATURE_\w+\] = "(\w+)"', FEATURE_H.read_text()))
+
+
+@functools.cache
+def old_tree():
+    tree = last_release.built(os.environ['BUILD'])
+    if not tree:
+        raise Skipped(f"git's history with the commit {last_release.COMMIT[:7]} is missing")
+    return tree
+
+
+def old_python():
+    spec = importlib.util.spec_from_file_location('old', old_tree() / 'proto/client/python/shoal/__init__.py')
+    sys.modules['old'] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(sys.modules['old'])
+    return sys.modules['old'].Client
+
+
+def old_node_js():
+    return type('Client', (test_node_client.Client,),
+                {'script': old_tree() / 'tests/cluster/clients/node_client.mjs'})
+
+
+def start_regions(cluster, *names, count=3, new=()):
+    """The nodes are of the last release, but for those that `new` names."""
+    regions = [[cluster.add(f'{name}{number + 1}', region=name, n_max=count, partitions=16, loops=1)
+                for number in range(count)] for name in names]
+    for node in itertools.chain(*regions):
+        if node.name not in new:
+            node.program = old_tree() / 'build' / last_release.SHOALD
+    found(regions)
+    return regions
+
+
+def wait_settled(nodes):
+    soak_faults.wait_recovered(nodes)
+    wait_until('no region lags', lambda: not any(any(lag_ms(node).values()) for node in nodes), 60)
+
+
+def wait_features(nodes):
+    wait_until(f'all have {FEATURES}',
+               lambda: all(FEATURES <= set(node.call('hello')['features']) for node in nodes))
+
+
+class User:
+    """A program with a client library. All users change the same keys, each with names of its own.
+    Only an increment may fail, because a library cannot repeat it."""
+
+    def __init__(self, number, db):
+        self.name, self.unit, self.db = f'user{number}', 1 << 15 * number, db
+        self.rounds = self.counted = self.unsure = self.added = 0
+
+    def increment(self, call, *arguments, **options):
+        try:
+            call(*arguments, **options)
+            return 1
+        except Exception as error:  # each library has classes of its own
+            assert getattr(error, 'may_apply', False), error
+            self.unsure += 1
+            return 0
+
+    def step(self):
+        db, new, old = self.db, f'{self.name}-{self.rounds}', f'{self.name}-{self.rounds - 1}'
+        db.put('plain', new, new, ttl_ms=HOUR_MS)
+        db.put('plain', self.name, new, lww=True)
+        db.registers.add('shared', 'sum', 1)
+        db.change_set('shared', 'set', add=[new], remove=[old])
+        db.change_map('shared', 'map', set={new: new}, remove=[old, f'count of {old}'])
+        self.added += self.increment(db.change_map, 'shared', 'map',
+                                     add={self.name: 1, f'count of {new}': 1})
+        self.counted += self.increment(db.add, 'shared', 'counter', self.unit)
+        self.rounds += 1
+
+    def check(self, db):
+        def own(names):
+            return [name for name in names if name.startswith(f'{self.name}-'.encode())]
+
+        names = [f'{self.name}-{number}'.encode() for number in range(self.rounds)]
+        answers = db.get_many('plain', [*names, self.name], **EVERY_OWNER)
+        assert [answer.values for answer in answers] == [[name] for name in names + names[-1:]]
+        counter, items, fields = (db.read('shared', key, **EVERY_OWNER).value
+                                  for key in ('counter', 'set', 'map'))
+        assert own(items) == own(fields) == names[-1:], (names[-1], items, fields)
+        assert self.counted <= counter // self.unit % (1 << 15) <= self.counted + self.unsure
+        assert self.added <= fields[self.name.encode()] <= self.added + self.unsure
+        assert sum(name.startswith(f'count of {self.name}'.encode()) for name in fields) <= 1 + self.unsure
+        assert self.unsure < self.rounds / 2
+
+
+def take_turn(db, tokens):
+    """A second holder would add its token between the two."""
+    with db.lock('locks', 'turns', ttl_ms=TIMEOUT_MS) as lock:
+        tokens.append(lock.token)
+        db.registers.add('locks', 'count', 1)
+        tokens.append(lock.token)
+
+
+@contextlib.contextmanager
+def writing(writers):
+    for writer in writers:
+        writer.start()
+    try:
+        yield
+    finally:
+        for writer in writers:
+            writer.over.set()
+        for writer in writers:
+            writer.join()
+    assert not any(writer.fault for writer in writers), [writer.fault for writer in writers]
+
+
+def roll(nodes, wait_rounds):
+    """The regions take turns, so that both have both versions. One region's nodes leave no checkpoint."""
+    for node in itertools.chain(*zip(nodes[:3], nodes[3:])):
+        wait_rounds()
+        if node in nodes[:3]:
+            node.stop()
+        else:
+            node.kill()
+        wait_rounds()
+        node.program = SHOALD
+        node.start()
+        soak_faults.wait_recovered(nodes)
+        assert node.name in command(nodes[-1], 'status')  # the last node to be upgraded
+    wait_features(nodes)
+    wait_rounds()
+
+
+def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster):
+    def connect(client, region):
+        return stack.enter_context(client(','.join(node.address for node in region), timeout_ms=TIMEOUT_MS))
+
+    def wait_rounds():
+        before = list(counts)
+        wait_until('all users go on', lambda: all(now >= then + 2 for now, then in zip(counts, before)), 60)
+
+    regions = eu, us = start_regions(cluster, 'eu', 'us')
+    keys, registers, tokens = filled(eu[0], 100), register_history.Registers(eu[0]), []
+    wait_settled(cluster.nodes)
+    assert command(eu[0], 'export').count('"bucket"') == len(keys) + registers.LIVE
+    writers = [soak_faults.Writer(eu, keys[:50]), soak_faults.Writer(us, keys[50:]),
+               *(register_history.Writer(region, registers.histories) for region in regions)]
+    with contextlib.ExitStack() as stack:
+        old, new = connect(old_python(), eu), connect(shoal.Client, us)
+        users = [User(number, db) for number, db in enumerate(
+            [old, new, connect(old_node_js(), us), connect(test_node_client.Client, eu)])]
+        steps = [user.step for user in users]
+        steps += [functools.partial(take_turn, db, tokens) for db in (old, new)]
+        with old.lock('locks', 'held', ttl_ms=TIMEOUT_MS // 2) as held, writing(writers), \
+                repeating(*steps, pace_s=0.05) as counts:
+            roll(cluster.nodes, wait_rounds)
+            assert new.registers.get('locks', 'held').version >= held.token and not held.lost
+
+        wait_settled(cluster.nodes)
+        for user, db in itertools.product(users, (old, new)):
+            user.check(db)
+        assert int(old.registers.get('shared', 'sum').value) == sum(user.rounds for user in users)
+        assert tokens[::2] == tokens[1::2] == sorted(set(tokens)), tokens
+        assert int(new.registers.get('locks', 'count').value) == len(tokens) // 2
+    assert all(writer.acked for writer in writers[:2]) and registers.end_round(us[0])
+    patiently(eu[0].call, 'hold', HOUR_MS)  # a purge would make replicas differ for a moment
+    for region in regions:
+        soak_faults.check_replicas(region[0], keys)
+
+
+def write_all_kinds(node, bucket):
+    """Returns the reads that show these writes, each with a part of its answer."""
+    keys = [f'k{number}' for number in range(40)]
+    writes = [*(('put', bucket, key, bytes(3000), {'ttl_ms': HOUR_MS}) for key in keys),
+              ('change', bucket, 'counter', 'counter', {'add': 7}),
+              ('change', bucket, 'map', 'map', {'add': {'kept': 1, 'removed': 1}}),
+              ('change', bucket, 'map', 'map', {'remove': ['removed']}), ('delete', bucket, 'k0')]
+    for write in writes:
+        patiently(node.call, *write)
+    return [*((bucket, key, 'values', [bytes(3000)]) for key in keys[1:]), (bucket, 'k0', 'values', []),
+            (bucket, 'counter', 'value', 7), (bucket, 'map', 'counters', [[b'kept', 1]])]
+
+
+def check_reads(node, reads, **options):
+    for bucket, key, name, value in reads:
+        answer = node.call('get', bucket, key, {'typed': True, **options})
+        assert answer[name] == value, (node.name, bucket, key, answer)
+
+
+def test_each_version_repairs_itself_from_the_other(cluster):
+    """Between regions there are no hints, and each has one node. So only repair can bring the data."""
+    (old,), (new,) = start_regions(cluster, 'eu', 'us', count=1, new=['us1'])
+    reads = []
+    for away, other in (old, new), (new, old):
+        away.stop()
+        reads += write_all_kinds(other, f'without {away.name}')
+        away.start()
+        wait_settled(cluster.nodes)
+        check_reads(away, reads)
+
+
+def test_a_wiped_node_catches_up_from_the_other_version(cluster):
+    for new in ['eu1'], ['us2', 'us3']:
+        (wiped, *others), = start_regions(cluster, new[0][:2], new=new)
+        reads = write_all_kinds(others[0], 'b')
+        version = patiently(others[0].call, 'register_put', 'b', 'r', 'v')['version']
+        wiped.stop()
+        wiped.wipe()
+        soak_faults.wait_recovered([wiped.start(), *others])
+        others[0].stop()
+        answer = patiently(wiped.call, 'register_get', 'b', 'r')
+        assert (answer['value'], answer['version']) == (b'v', version)
+        others[1].stop()
+        check_reads(wiped, reads, r=1)
+
+
+def test_a_c_program_of_the_last_release_works_with_both_libraries_and_both_nodes(cluster):
+    """It is compiled once, with the old headers. The loader takes the library by its soname."""
+    headers, program = old_tree() / 'proto/client', cluster.directory / 'program'
+    old_library = old_tree() / 'build' / last_release.LIBSHOAL
+    test_libshoal.execute(*test_libshoal.CC, *test_libshoal.FLAGS, '-I', headers, '-o', program,
+                          old_tree() / 'tests/cluster/clients/libshoal_user.c', old_library)
+    libraries = f'{os.environ["BUILD"]}/proto/client', str(old_library.parent)
+    for library, region, new in zip(libraries, ('eu', 'us'), ([], ['us1', 'us2', 'us3'])):
+        (node, *_), = start_regions(cluster, region, new=new)
+        wait_until('it has data types', lambda node=node: 'types' in node.call('hello')['features'])
+        for part in 'options', 'modify', 'locks', 'types', 'batches':
+            test_libshoal.execute(program, part, node.address, variables={'LD_LIBRARY_PATH': library})
+
+
+if __name__ == '__main__':
+    run(globals())
