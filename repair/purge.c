@@ -118,9 +118,11 @@ static bool leads(const struct purge *purge, unsigned partition)
 {
     const struct layout *layout = purge->layout;
     const struct layout_region *region = &layout->regions[partition % layout->region_count];
+    const int place = tree_place(layout, purge_self(purge), partition);
 
-    return tree_place(layout, purge_self(purge), partition) ==
-           (region->owner_count > 0 ? (int)region->owner_first : 0);
+    if (purge->leads_all && purge->kind == PURGE_ERASE)
+        return place >= 0;
+    return place == (region->owner_count > 0 ? (int)region->owner_first : 0);
 }
 
 static void begin_step(struct purge *purge, enum purge_step step)
@@ -454,6 +456,10 @@ static bool has_round(struct purge *purge, enum purge_kind kind)
     if (round->epoch == purge->k || waiting(purge, kind) == 0 ||
         purge->now_ms < round->begun_ms + period_ms(purge))
         return false;
+    if (kind == PURGE_ERASE) {
+        purge->leads_all = round->epoch < purge->lead_all_k;
+        purge->held_known &= !purge->leads_all; /* it is known only for the partitions led then */
+    }
     *round = (struct purge_round){.running = true, .epoch = purge->k, .begun_ms = purge->now_ms};
     purge->blocked &= kind != PURGE_ERASE;
     return true;

@@ -39,6 +39,11 @@ struct purge_cut purge_delayed_cut(const struct purge *purge)
     return (struct purge_cut){purge_delayed(purge).sequence, purge_wall_ms(purge)};
 }
 
+void purge_lead_all(struct purge *purge)
+{
+    purge->lead_all_k = purge->epoch->number + 1;
+}
+
 struct tree_owner purge_self(const struct purge *purge)
 {
     const int member = layout_find(purge->layout, purge->config.id);

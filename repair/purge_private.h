@@ -51,6 +51,9 @@ struct purge {
     struct purge_search oldest; /* for keys that have waited since `oldest_ms` */
     uint64_t oldest_ms, oldest_next_ms;
 
+    uint64_t lead_all_k; /* this loop leads all its partitions up to a round with this k */
+    bool leads_all;      /* in the present round */
+
     uint64_t k;           /* of the questions */
     bool held_known;      /* for k: */
     uint64_t earliest_ms; /* of the members' wall clocks */

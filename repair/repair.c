@@ -324,6 +324,11 @@ bool repair_votes(const struct repair *repair, unsigned partition)
     return !repair->coverage.partitions[partition].recovering;
 }
 
+bool repair_must_fetch(const struct repair *repair, unsigned partition)
+{
+    return !repair_votes(repair, partition) || repair->coverage.partitions[partition].uncopied;
+}
+
 bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t synced)
 {
     const struct coverage_partition *own = &repair->coverage.partitions[partition];

@@ -109,6 +109,8 @@ static inline bool repair_asks_far(unsigned number)
 }
 
 bool repair_votes(const struct repair *repair, unsigned partition);
+/* Whether the partition is being refilled, or copied to this loop. */
+bool repair_must_fetch(const struct repair *repair, unsigned partition);
 bool repair_all_vote(const struct repair *repair);
 /* Whether the partition is not doubted, and the records fetched for that are within `synced`. */
 bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t synced);

@@ -160,6 +160,8 @@ void anti_entropy_question(struct background *background, uint64_t link,
     struct exchange_answer answer = {0};
 
     assert(message->kind == MESSAGE_EXCHANGE);
+    if (message->flags & MESSAGE_HOLDS_BACK && background->purge)
+        purge_lead_all(background->purge);
     if (background->replica->repair && background_works(background) &&
         cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
         background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2 &&
@@ -261,6 +263,8 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     else if ((outcome == 0 || outcome == STORE_E_ABSENT) &&
              !replica_may_fetch(background->replica, &merge, found))
         outcome = STORE_E_FULL;
+    else if (outcome == STORE_E_ABSENT && headroom_holds_back(background->replica, &merge))
+        outcome = REPLICA_E_MEMORY;
     else if (outcome == STORE_E_UNREADABLE)
         outcome = replace_damaged(background, &merge);
     else if (outcome == 0 || outcome == STORE_E_ABSENT)
@@ -343,6 +347,7 @@ static bool ask_partner(struct background *background, const struct repair_effec
     if (!background_works(background) || !exchange_link(peer) || peer->loops != partner.loops)
         return false;
     background->env->counters.repair_tree_bytes += effects->question.size;
+    message.flags |= headroom_has_held_back(background->replica) ? MESSAGE_HOLDS_BACK : 0;
     cluster_stamp(background->cluster->epoch, &message);
     question->call =
         peers_call(background->peers, peer, (struct call_for){CALL_EXCHANGE, peer, effects->number},
@@ -454,6 +459,7 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
     for (unsigned number = 0; number < REPAIR_QUESTIONS_MAX; number++)
         time_out_question(background, number);
     votes_tick(background->replica);
+    headroom_tick(background->replica);
     lag_tick(background->replica);
 }
 

@@ -2,6 +2,7 @@
 replica_lib = static_library('replica',
   'damaged_names.c',
   'durability.c',
+  'headroom.c',
   'hint_intake.c',
   'store_files.c',
   'horizon.c',

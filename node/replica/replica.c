@@ -19,6 +19,7 @@ void replica_enter_epoch(struct replica *replica)
 {
     horizon_enter_epoch(replica);
     late_retries_enter_epoch(replica);
+    replica->headroom.taken = 0;
 }
 
 uint64_t replica_memory(const struct replica *replica)

@@ -95,6 +95,13 @@ struct trust {
 struct drops {
     uint64_t first_ms, last_ms; /* 0: there are none */
     uint64_t ask_ms;            /* when the region's owners are next asked to compare */
+    bool age_unknown;           /* some may be older than `first_ms` */
+};
+
+/* The last part of the keys' memory, which anti-entropy leaves to clients. */
+struct headroom {
+    uint64_t taken;   /* keys that anti-entropy has put there in this epoch */
+    uint64_t held_ms; /* when it last held a record back; 0: there has been room since */
 };
 
 /* When this loop last agreed to purge a key. */
@@ -179,6 +186,8 @@ struct replica {
 
     struct drops drops[REGIONS_MAX]; /* lag.c */
     uint64_t owners_since_ms;        /* a comparison before then was about other partitions */
+    bool hints_unrelayed;            /* the hints may have writes that other regions lack */
+    struct headroom headroom;
     struct sorted_indexes sorted;
     struct trust trust;
     struct subscriptions subscriptions;
@@ -384,6 +393,13 @@ void votes_told_older(struct replica *replica, struct bytes peer_name);
 /* Whether reads may switch to the new owners as far as this loop is concerned. */
 bool votes_copied(const struct replica *replica);
 void votes_tick(struct replica *replica);
+
+/* --- memory that anti-entropy leaves to clients (headroom.c) --- */
+
+/* Whether a fetched record must not be stored now. */
+bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge);
+bool headroom_has_held_back(const struct replica *replica); /* lately */
+void headroom_tick(struct replica *replica);
 
 /* --- what other regions lack (lag.c) --- */
 

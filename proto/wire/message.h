@@ -55,7 +55,7 @@ enum {
         (LAYOUT, 12, F(id), F(cluster_id) | F(payload)))                                           \
     /* The payloads are those of repair/exchange.h. The reply's timeout_ms asks for a pause. */    \
     ROW(exchange, BULK, 1 << 0,                                                                    \
-        (EXCHANGE, 13, F(id) | F(cluster_id) | F(payload), F(epoch)),                              \
+        (EXCHANGE, 13, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags)),                   \
         (EXCHANGED, 14, F(id), F(outcome) | F(flags) | F(timeout_ms) | F(payload)))                \
     /* The payloads are those of repair/purge.h. */                                                \
     ROW(purge, BULK, 0,                                                                            \
@@ -152,6 +152,9 @@ enum message_flag {
     MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender may lack what the asker has lost */
     MESSAGE_FIGURES = 1 << 24,    /* PING: the report should end with the dashboard's figures */
     MESSAGE_AGREED = 1 << 26,     /* JOINED: the sender has the same record, or the same promise */
+    MESSAGE_HOLDS_BACK =
+        1 << 29, /* EXCHANGE: the sender lacks memory for the receiver's dead keys */
+    MESSAGE_UNRELAYED = 1 << 30, /* APPLY, with HANDOFF: other regions may lack this write */
 };
 
 /* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of

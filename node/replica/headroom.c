@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps anti-entropy from filling the memory that clients need. After a cut, each side has dead
+ * keys that the other lacks, and all of them together may not fit. They need not cross: their
+ * owners can purge them where they are. A comparison in which a record was held back does not
+ * count. */
+#include "node/replica/private.h"
+
+enum {
+    HEADROOM_PART = 6,    /* of the keys' memory; the index grows by an eighth at a time */
+    ALLOWANCE_PART = 128, /* of the keys: so many may be fetched into the headroom in an epoch */
+    TOLD_MS = 30000,      /* longer than the pause between two comparisons with one partner */
+};
+
+static uint64_t fetch_limit(const struct replica *replica)
+{
+    const uint64_t limit = replica->env->limits.key_bytes;
+
+    return limit - limit / HEADROOM_PART;
+}
+
+static bool is_dead(const struct replica *replica, const struct replica_merge *merge)
+{
+    struct object_outlook outlook;
+    struct register_record record;
+
+    if (store_key_is_register(merge->key))
+        return register_decode(merge->object, &record) && !register_has_value(&record);
+    return object_outlook(merge->object, &outlook) &&
+           (outlook.deleted || outlook.end_ms <= replica->env->wall_ms);
+}
+
+static bool purge_will_free_headroom(const struct replica *replica,
+                                     const struct store_status *store)
+{
+    const uint64_t bytes_each = store_key_memory(replica->store) / MAX(store->keys, UINT64_C(1));
+
+    return replica->cluster->epoch->stage == EPOCH_STABLE && !replica->peers->clocks.some_away &&
+           (store->keys - store->dead_keys) * bytes_each < fetch_limit(replica);
+}
+
+/* Purging waits for a partition that is being refilled or copied, so that one cannot wait for it.
+ */
+bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge)
+{
+    const uint64_t used = store_key_memory(replica->store);
+    struct headroom *headroom = &replica->headroom;
+    struct store_status store;
+
+    if (used <= fetch_limit(replica) || replica_is_marker(merge->object) ||
+        store_size(replica->store, merge->key) > 0 ||
+        repair_must_fetch(replica->repair, merge->key->partition))
+        return false;
+    store_status(replica->store, &store);
+    if (used <= replica->env->limits.key_bytes) {
+        if (!is_dead(replica, merge) && !purge_will_free_headroom(replica, &store))
+            return false;
+        if (headroom->taken < store.keys / ALLOWANCE_PART) {
+            headroom->taken++;
+            return false;
+        }
+    }
+    headroom->held_ms = replica->env->now_ms;
+    return true;
+}
+
+bool headroom_has_held_back(const struct replica *replica)
+{
+    return replica->headroom.held_ms != 0 &&
+           replica->env->now_ms < replica->headroom.held_ms + TOLD_MS;
+}
+
+/* After a comparison that could store nothing, anti-entropy rests for up to ten minutes. */
+void headroom_tick(struct replica *replica)
+{
+    if (replica->headroom.held_ms == 0 || store_key_memory(replica->store) > fetch_limit(replica))
+        return;
+    replica->headroom.held_ms = 0;
+    votes_note(replica, (struct repair_event){.kind = REPAIR_ROOM});
+}
