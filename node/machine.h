@@ -30,10 +30,10 @@ struct node {
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */
-    struct growth growth;                /* of the keys, while purging waits */
-    struct room room;                    /* as the control was told last */
-    uint64_t reload_ms;                  /* the next `reload` not before */
-    bool asks_control;                   /* a NOTE_COMMAND has no answer yet */
+    struct memory_forecast forecast;
+    struct room room;   /* as the control was told last */
+    uint64_t reload_ms; /* the next `reload` not before */
+    bool asks_control;  /* a NOTE_COMMAND has no answer yet */
     struct {
         uint64_t asked_ms;
         unsigned turn; /* who is asked for the layout next */

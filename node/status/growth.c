@@ -16,13 +16,16 @@ void growth_note(struct growth *growth, uint64_t now_ms, uint64_t keys)
         *growth = (struct growth){growth->newer, mark};
 }
 
-uint64_t growth_left_ms(const struct growth *growth, uint64_t now_ms, uint64_t keys, uint64_t room)
+double growth_rate(const struct growth *growth, uint64_t now_ms, uint64_t keys)
 {
     const struct growth_mark *since = &growth->older;
-    double left_ms;
 
     if (since->at_ms == 0 || now_ms < since->at_ms + FIRST_MS || keys <= since->keys)
         return 0;
-    left_ms = (double)room * (double)(now_ms - since->at_ms) / (double)(keys - since->keys);
-    return MAX((uint64_t)MIN(left_ms, LEFT_MS_MAX), UINT64_C(1));
+    return (double)(keys - since->keys) / (double)(now_ms - since->at_ms);
+}
+
+uint64_t growth_left_ms(double rate, double room)
+{
+    return rate > 0 ? 1 + (uint64_t)MIN(MAX(room, 0.) / rate, LEFT_MS_MAX) : 0;
 }

@@ -6,7 +6,7 @@
 
 #include <stdint.h>
 
-/* All zeroes: purging does not wait. */
+/* All zeroes: nothing is measured. */
 struct growth {
     struct growth_mark {
         uint64_t at_ms, keys;
@@ -15,6 +15,16 @@ struct growth {
 
 /* The rate is that since the first call, and later that of the last 30 to 60 minutes. */
 void growth_note(struct growth *growth, uint64_t now_ms, uint64_t keys);
-/* The time until `room` more keys have come; at least 1. 0: they do not grow, or it is too early to
- * say. */
-uint64_t growth_left_ms(const struct growth *growth, uint64_t now_ms, uint64_t keys, uint64_t room);
+/* Keys a millisecond. 0: they do not grow, or it is too early to say. */
+double growth_rate(const struct growth *growth, uint64_t now_ms, uint64_t keys);
+/* The time until `room` more keys have come; at least 1. 0: the rate is 0. */
+uint64_t growth_left_ms(double rate, double room);
+
+/* The state of memory_forecast.c. */
+struct memory_forecast {
+    struct growth waiting;   /* of the keys, while purging waits */
+    struct growth connected; /* of the keys that clients add, while all regions answer */
+    double connected_rate;   /* its rate at `connected_ms` */
+    uint64_t connected_ms;   /* when all regions last answered */
+    double share_away;
+};

@@ -53,34 +53,14 @@ uint64_t loops_purge_waiting_ms(const struct node *node, const struct loop_statu
                                   : 0;
 }
 
-/* The claim of the keys reaches memory_max when new ones are refused. */
-static uint64_t memory_left_ms(const struct node *node, uint64_t keys)
-{
-    enum { KEY_BYTES = 60, KEYS = 1000 }; /* the most that the index takes for a key */
-    const struct node_config *config = &node->env.config;
-    uint64_t claimed;
-
-    if (config->memory_max == 0)
-        return 0;
-    claimed = buffer_limits_key_claim(config, store_key_memory(node->replica.store));
-    return growth_left_ms(&node->growth, node->env.now_ms, keys,
-                          (config->memory_max - MIN(claimed, config->memory_max)) * KEYS /
-                              buffer_limits_key_claim(config, (uint64_t)KEYS * KEY_BYTES));
-}
-
 static void follow_growth(struct node *node)
 {
-    struct purge_status purge = {0};
-    struct store_status store;
+    struct purge_status purge;
 
-    if (node->replica.store)
-        purge = purging_status(&node->background);
-    if (purge_blocker(node, &purge) == 0) {
-        node->growth = (struct growth){0};
+    if (!node->replica.store)
         return;
-    }
-    store_status(node->replica.store, &store);
-    growth_note(&node->growth, node->env.now_ms, store.keys);
+    purge = purging_status(&node->background);
+    memory_forecast_tick(node, purge_blocker(node, &purge) != 0);
 }
 
 static void observe_store(const struct node *node, struct loop_status *status)
@@ -94,7 +74,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     assert(store.dead_keys <= store.keys);
     status->keys = store.keys - store.dead_keys;
     observe_purging(node, status);
-    status->memory_left_ms = memory_left_ms(node, store.keys);
+    status->memory_left_ms = memory_forecast_ms(node, store.keys);
     status->live_bytes = store.live_bytes;
     status->log_bytes = store.log_bytes;
     status->segments = store.segments;

@@ -28,7 +28,7 @@
  *   bound for the oldest, in this run), `waits_for` (a member or nil), `purged` (since the start),
  *   `waiting_strip` (live keys with old metadata), `suspect` (unconfirmed records),
  *   `memory_left_ms` (while purging waits for a member and keys are added: about how long until
- *   memory_max is reached; else 0).
+ *   memory_max is reached, with the keys that will arrive from regions that are away; else 0).
  * - `hints_pending`, `log_bytes`, `segments`, `corrupt_bytes`: of the store.
  * - `unreadable_keys`: damaged records and damage markers.
  * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or
@@ -149,6 +149,10 @@ const char *regions_why_idle(const struct node *node);
 void regions_observe(const struct node *node, struct metrics *metrics);
 void regions_pack(const struct node *node, const struct loop_status *sum,
                   struct buffer *buffer); /* an entry of a map */
+
+/* memory_forecast.c; both need a store */
+void memory_forecast_tick(struct node *node, bool purging_waits);
+uint64_t memory_forecast_ms(const struct node *node, uint64_t keys); /* 0: there is no estimate */
 
 /* damaged_keys.c */
 void damaged_keys_observe(const struct node *node, struct loop_status *status);
