@@ -61,7 +61,7 @@ struct question {
 /* What a pass over the ring does with the records that are left. The last one is repeated. */
 enum handover_pass { HANDOVER_COMPARE, HANDOVER_SEND_TO_ONE, HANDOVER_SEND_TO_ALL };
 
-enum { HANDOVER_BATCHES = 4 };
+enum { HANDOVER_BATCHES_NEAR = 4, HANDOVER_BATCHES = 64 };
 
 struct handover {
     struct handover_batch *batches[HANDOVER_BATCHES]; /* under way, or NULL */

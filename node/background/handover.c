@@ -8,7 +8,8 @@
  * version. So the second pass sends each to one owner, and offers the hash of the merged object to
  * all. Further passes send the rest to all owners.
  *
- * Several batches are under way, because each waits for a sync at the owners.
+ * Several batches are under way, because each waits for a sync at the owners. A batch stays within
+ * one partition, so far more are needed if each also takes a round trip to another region.
  *
  * Nothing is stored about the progress: after a restart the index shows what remains. */
 #include "node/background/private.h"
@@ -18,6 +19,7 @@
 enum {
     RETRY_MS = 500,
     COMPARED_PER_RECORD = 32, /* comparing and erasing so many costs as much as moving a record */
+    FAR_BYTES = 256 << 10,    /* under way, up to which more batches go to another region */
 };
 
 /* One range that is offered or sent. */
@@ -25,6 +27,7 @@ struct handover_batch {
     struct background *background;
     struct epoch *epoch;
     uint64_t first, last; /* positions of the range */
+    uint64_t bytes;       /* of its offer or its records */
     unsigned number, waiting;
     enum handover_pass pass;
     bool failed, offered;
@@ -247,17 +250,26 @@ static uint64_t send_records(struct background *background, struct handover_batc
 }
 
 /* HANDOVER_BATCHES: no batch may begin. The next pass waits for all batches of this one. */
-static unsigned free_number(const struct handover *handover)
+static unsigned free_number(const struct background *background)
 {
-    unsigned number = HANDOVER_BATCHES;
+    const struct cluster *cluster = background->cluster;
+    const struct handover *handover = &background->handover;
+    const bool far = cluster_home_region(cluster, cluster->epoch) != cluster->region;
+    unsigned number = HANDOVER_BATCHES, under_way = 0;
+    uint64_t bytes = 0;
 
     for (unsigned i = 0; i < HANDOVER_BATCHES; i++) {
-        if (!handover->batches[i])
+        if (handover->batches[i]) {
+            under_way++;
+            bytes += handover->batches[i]->bytes;
+        } else {
             number = i;
-        else if (handover->pass_ends)
-            return HANDOVER_BATCHES;
+        }
     }
-    return number;
+    if (under_way > 0 && handover->pass_ends)
+        return HANDOVER_BATCHES;
+    return under_way < HANDOVER_BATCHES_NEAR || (far && bytes < FAR_BYTES) ? number
+                                                                           : HANDOVER_BATCHES;
 }
 
 static void begin_handover_batch(struct background *background, unsigned partition)
@@ -271,7 +283,7 @@ static void begin_handover_batch(struct background *background, unsigned partiti
     uint64_t bytes = 0;
 
     assert(cluster_settled(background->cluster)); /* else an older write could still arrive */
-    batch->number = free_number(handover);
+    batch->number = free_number(background);
     assert(batch->number < HANDOVER_BATCHES);
     handover->batches[batch->number] = batch;
     batch->background = background;
@@ -283,6 +295,7 @@ static void begin_handover_batch(struct background *background, unsigned partiti
     move_on(handover, batch->last);
     if (reads > 0)
         bytes = send_records(background, batch, partition);
+    batch->bytes = bytes + batch->offer.count * UINT64_C(16);
     handover->wake_ms =
         env->now_ms + budget_spend(&env->budget, env->now_ms,
                                    1 + batch->offer.count / (reads ? 1 : COMPARED_PER_RECORD),
@@ -295,7 +308,7 @@ uint64_t handover_wake_ms(const struct background *background)
     const struct handover *handover = &background->handover;
 
     if (handover->done || !background_works(background) || !cluster_settled(background->cluster) ||
-        free_number(handover) == HANDOVER_BATCHES)
+        free_number(background) == HANDOVER_BATCHES)
         return UINT64_MAX;
     return MAX(handover->wake_ms, background->env->now_ms);
 }
