@@ -393,6 +393,35 @@ bool repair_any_behind(const struct repair *repair)
     return repair->coverage.recovering > 0 || repair->coverage.stale > 0;
 }
 
+void repair_note_root(struct repair *repair, const struct tree_view *view, uint64_t bytes_more)
+{
+    uint64_t shared = 0, bytes;
+
+    if (repair->coverage.recovering + repair->coverage.uncopied == 0)
+        repair->partition_bytes = 0;
+    if (repair->coverage.recovering + repair->coverage.uncopied == 0 || bytes_more == 0)
+        return;
+    for (unsigned p = 0; p < view->layout->parameters.partitions; p++)
+        shared += tree_shared(view, p);
+    bytes = tree_sum(view, (struct tree_range){0}).bytes + bytes_more;
+    repair->partition_bytes = MAX(repair->partition_bytes, bytes / MAX(shared, UINT64_C(1)));
+}
+
+/* Keys are spread evenly, so each partition is expected to grow to the same size. */
+static uint64_t bytes_to_fetch(const struct repair *repair)
+{
+    const struct tree_source *source = &repair->near.exchange.view.source;
+    uint64_t expected = 0, held = 0;
+
+    for (unsigned p = 0; p < repair->owners.parameters.partitions; p++) {
+        if (!repair_must_fetch(repair, p))
+            continue;
+        expected += repair->partition_bytes;
+        held += source->sum(source->context, tree_partition(&repair->owners, p)).bytes;
+    }
+    return expected - MIN(expected, held);
+}
+
 static uint64_t bytes_behind(const struct repair *repair, const struct turns *turns)
 {
     uint64_t bytes = 0;
@@ -423,7 +452,9 @@ void repair_status(const struct repair *repair, struct repair_status *ret_status
         status.demanded += oldest_ms < repair->demanded_ms;
         status.compared_ms = MIN(status.compared_ms, MAX(oldest_ms, repair->started_ms));
     }
-    if (repair_lacks_data(repair))
+    if (coverage->recovering + coverage->uncopied > 0)
+        status.behind_bytes = bytes_to_fetch(repair);
+    else if (repair_lacks_data(repair))
         status.behind_bytes =
             bytes_behind(repair, &repair->near) + bytes_behind(repair, &repair->far);
     assert(status.recovering <= status.behind);

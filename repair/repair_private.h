@@ -55,6 +55,7 @@ struct repair {
     const uint8_t *good_copies;
     struct turns near, far;
     uint64_t now_ms, wake_ms, started_ms, demanded_ms, behind_since_ms;
+    uint64_t partition_bytes; /* while this loop lacks data: the mean at the fullest partner */
     enum repair_audit audit;
     uint64_t audit_ms; /* when it began */
     unsigned audited;  /* the partitions below this one are done */
@@ -77,6 +78,9 @@ static inline bool repair_lacks_data(const struct repair *repair)
 {
     return repair_any_behind(repair) || repair->coverage.uncopied > 0;
 }
+
+/* A partner's root has this many bytes more than this loop's. */
+void repair_note_root(struct repair *repair, const struct tree_view *view, uint64_t bytes_more);
 
 /* turns.c. The numbers of questions in events and effects are those of the repair. */
 void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects);

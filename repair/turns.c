@@ -208,6 +208,7 @@ static bool take_root(struct repair *repair, struct turns *turns, struct bytes a
                          turns->begun_ms);
         }
     }
+    repair_note_root(repair, &turns->exchange.view, root.bytes_more);
     partner->differing = root.differing;
     partner->bytes_more = root.bytes_more / (unsigned)MAX(__builtin_popcount(root.differing), 1);
     end_partner_turn(repair, turns);

@@ -12,6 +12,11 @@
 
 struct handoff_item;
 
+struct fetch_rate {
+    uint64_t bytes, at_ms; /* of the store; all zeroes: it fetches nothing */
+    double grown, took_ms; /* sums in which each earlier step counts less */
+};
+
 struct reporting {
     struct loop_report own;
     struct buffer behind; /* a bit for each partition without a good copy here */
@@ -25,6 +30,7 @@ struct reporting {
     uint64_t fetched_settled;               /* the counter before the present catch-up */
     uint64_t settles_ms;
     struct countdown fetching, handing_over;
+    struct fetch_rate rate;
     struct buffer figures; /* of this node, for the peers that ask */
     uint64_t watched_ms;   /* when a dashboard last wanted the members' figures; 0: never */
 };

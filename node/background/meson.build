@@ -8,5 +8,6 @@ background_lib = static_library('background',
   'purging.c',
   'reclaiming.c',
   'repair_status.c',
+  'time_left.c',
   dependencies: [replica_dep])
 background_dep = declare_dependency(link_with: background_lib, dependencies: [replica_dep])

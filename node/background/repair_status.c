@@ -147,15 +147,6 @@ static void examine_partition(struct background *background, unsigned partition)
     }
 }
 
-static void estimate_time(struct reporting *reporting, uint64_t now_ms)
-{
-    uint64_t *own = reporting->own.report.of;
-
-    own[REPORT_LEFT_MS] =
-        countdown_ms(&reporting->fetching, own[REPORT_BEHIND] + own[REPORT_UNCOPIED], now_ms) +
-        countdown_ms(&reporting->handing_over, own[REPORT_HANDOVER_KEYS], now_ms);
-}
-
 static void take_report(struct background *background)
 {
     struct reporting *reporting = &background->reporting;
@@ -193,7 +184,7 @@ static void take_report(struct background *background)
         .demanded_ms = reporting->own.demanded_ms,
         .given_up_ms = reporting->own.given_up_ms,
         .valid = true};
-    estimate_time(reporting, background->env->now_ms);
+    time_left_report(background);
     buffer_clear(&reporting->behind);
     if (cluster->is_out) /* it has closed its links, and knows nothing of the copies */
         return;
@@ -559,11 +550,13 @@ void repair_status_pack_member(const struct background *background, uint64_t id,
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, ARRAY_SIZE(names) + 6);
+    pack_map(buffer, ARRAY_SIZE(names) + 8);
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++)
         pack_entry_uint(buffer, names[i], report.of[i]);
     pack_entry_uint(buffer, "incoming", report.of[REPORT_INCOMING]);
     pack_entry_uint(buffer, "uncopied", report.of[REPORT_UNCOPIED]);
+    pack_entry_uint(buffer, "copied_bytes", report.of[REPORT_COPIED_BYTES]);
+    pack_entry_uint(buffer, "bytes_per_s", report.of[REPORT_BYTES_PER_S]);
     pack_entry_uint(buffer, "handover_keys", report.of[REPORT_HANDOVER_KEYS]);
     pack_entry_uint(buffer, "left_ms", report.of[REPORT_LEFT_MS]);
     pack_entry_uint(buffer, "damaged", report.of[REPORT_DAMAGED]);

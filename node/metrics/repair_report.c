@@ -21,6 +21,7 @@ void repair_report_age(struct repair_report *report, uint64_t passed_ms)
 void repair_report_encode(const struct repair_report *report, struct bytes behind,
                           struct bytes figures, struct buffer *buffer)
 {
+    const bool copies = report->of[REPORT_COPIED_BYTES] || report->of[REPORT_BYTES_PER_S];
     unsigned mask = 0;
 
     for (unsigned i = 0; i < REPORT_DAMAGED; i++)
@@ -30,12 +31,14 @@ void repair_report_encode(const struct repair_report *report, struct bytes behin
         buffer_append_u64(buffer, report->of[__builtin_ctz(mask)]);
     buffer_append_u16(buffer, (uint16_t)behind.size);
     buffer_append(buffer, behind.data, behind.size);
-    if (report->of[REPORT_DAMAGED] || figures.size > 0)
+    if (report->of[REPORT_DAMAGED] || figures.size > 0 || copies)
         buffer_append_u64(buffer, report->of[REPORT_DAMAGED]);
-    if (figures.size > 0) {
+    if (figures.size > 0 || copies) {
         buffer_append_u32(buffer, (uint32_t)figures.size);
         buffer_append(buffer, figures.data, figures.size);
     }
+    for (unsigned i = REPORT_COPIED_BYTES; copies && i < REPORT_FIELDS; i++)
+        buffer_append_u64(buffer, report->of[i]);
 }
 
 bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
@@ -51,5 +54,8 @@ bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
         ret_report->of[REPORT_DAMAGED] = reader_u64(&reader);
     *ret_figures =
         reader_bytes(&reader, reader.rest.size >= sizeof(uint32_t) ? reader_u32(&reader) : 0);
+    for (unsigned i = REPORT_COPIED_BYTES;
+         i < REPORT_FIELDS && reader.rest.size >= sizeof(uint64_t); i++)
+        ret_report->of[i] = reader_u64(&reader);
     return !reader.failed;
 }

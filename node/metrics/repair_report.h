@@ -8,8 +8,9 @@
  *     size u16, bytes    bit p % 8 of byte p / 8: the answering loop owns partition p and has no
  *                        good copy of it; missing bytes are 0
  *     damaged u64        left out if it is 0 and nothing follows
- *     size u32, bytes    the figures (node/io/admin/figures.h), only if the ping asked for them;
- *                        later versions may append more */
+ *     size u32, bytes    the figures (node/io/admin/figures.h), only if the ping asked for them
+ *     two u64            the copied bytes and the rate; left out if both are 0. Later versions may
+ *                        append more */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -34,6 +35,8 @@ enum report_field {
     REPORT_HANDOVER_KEYS,
     REPORT_LEFT_MS, /* until it has fetched and handed over all, of its slowest loop; 0: unknown */
     REPORT_DAMAGED, /* unreadable records and damage markers */
+    REPORT_COPIED_BYTES, /* that it has of the incoming partitions */
+    REPORT_BYTES_PER_S,  /* at which it copies or refills */
     REPORT_FIELDS,
 };
 

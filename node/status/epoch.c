@@ -22,16 +22,31 @@ static const char *advice_for(const struct epoch_waiting *waiting)
     return advice[waiting->what];
 }
 
+/* Unfinished copies count in proportion to their bytes, but never as all. */
+static uint64_t copies_fetched(const struct epoch_progress *progress, const uint64_t *sum)
+{
+    const uint64_t copies = progress->copies, whole = sum[REPORT_INCOMING] - sum[REPORT_UNCOPIED];
+    const uint64_t done = sum[REPORT_COPIED_BYTES], left = sum[REPORT_BEHIND_BYTES];
+    const uint64_t reported = MIN(sum[REPORT_INCOMING], copies);
+
+    if (progress->stage != EPOCH_COPYING || whole >= copies)
+        return copies;
+    if (left == 0 || reported == 0)
+        return whole;
+    return MAX(whole, (uint64_t)((double)(reported - 1) * (double)done / (double)(done + left)));
+}
+
 static void pack_moves(const struct node *node, struct buffer *buffer)
 {
-    const struct epoch_progress *progress = &node->progress;
+    const bool copies = node->progress.stage == EPOCH_COPYING && node->progress.copies > 0;
     struct repair_report sum;
     const bool reported = repair_status_of_cluster(&node->background, &sum);
-    const uint64_t copied = sum.of[REPORT_INCOMING] - sum.of[REPORT_UNCOPIED];
 
-    pack_entry_uint(buffer, "copied",
-                    progress->stage == EPOCH_COPYING ? MIN(copied, (uint64_t)progress->copies)
-                                                     : progress->copies);
+    pack_entry_uint(buffer, "copied", copies_fetched(&node->progress, sum.of));
+    pack_entry_uint(buffer, "copied_bytes", sum.of[REPORT_COPIED_BYTES]);
+    pack_entry_uint(buffer, "left_bytes", copies ? sum.of[REPORT_BEHIND_BYTES] : 0);
+    pack_entry_uint(buffer, "bytes_per_s", copies ? sum.of[REPORT_BYTES_PER_S] : 0);
+    pack_entry_uint(buffer, "left_ms", copies ? sum.of[REPORT_LEFT_MS] : 0);
     pack_entry_uint(buffer, "handover_keys", sum.of[REPORT_HANDOVER_KEYS]);
     pack_entry_bool(buffer, "reported", reported);
 }

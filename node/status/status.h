@@ -92,6 +92,8 @@
  *   repair or the start. The first includes a catch-up from the 2 s before the repair.
  * - `stalled_loops`: loops whose disk is full or has failed.
  * - `incoming`, `uncopied`: partitions that it gets while copying, and those still to fetch.
+ * - `copied_bytes`: what it has of the incoming partitions.
+ * - `bytes_per_s`: how fast it has lately copied or refilled.
  * - `handover_keys`: keys of partitions that it no longer owns.
  * - `left_ms`: about how long fetching and handover will take; 0 if done or unknown.
  * - `waits_for`: nil, or an owner that it cannot ask.
@@ -101,8 +103,11 @@
  * - `number`, `stage`, `age_ms`: see ring/README.md. The age never exceeds the node's uptime.
  * - `changing`: a change of members is wanted, queued or under way.
  * - `copies`, `copied`: copies of partitions that new owners must fetch, and have fetched.
+ *   Unfinished copies count in proportion to their bytes.
+ * - `copied_bytes`, `left_bytes`: what the new owners have fetched, and about how much is left.
+ * - `bytes_per_s`, `left_ms`: their rate together, and the time that the slowest member needs.
  * - `handover_keys`: keys that former owners must still hand over.
- * - `reported`: the last two numbers include every member's report of this stage.
+ * - `reported`: the numbers above include every member's report of this stage.
  * - `wanted`: how many changes still lack some member's agreement.
  * - `needs_force`: removals from different nodes are unsafe together; repeat one with force.
  * - `held_ms`: how much longer a hold lasts.

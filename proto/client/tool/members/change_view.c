@@ -175,14 +175,43 @@ json_t *change_obstacles(const json_t *status)
     return obstacles;
 }
 
+static void print_size(long long bytes)
+{
+    static const char *const units[] = {"KiB", "MiB", "GiB", "TiB"};
+    double size = (double)bytes / 1024;
+    unsigned unit = 0;
+
+    for (; size >= 1024 && unit + 1 < ARRAY_SIZE(units); unit++)
+        size /= 1024;
+    printf("%.1f %s", size, units[unit]);
+}
+
+/* `moves` is a report or the epoch. */
+static void print_bytes_copied(const json_t *moves, long long left)
+{
+    print_size(number(moves, "copied_bytes"));
+    if (left > 0) {
+        printf(" of about ");
+        print_size(number(moves, "copied_bytes") + left);
+    }
+    if (number(moves, "bytes_per_s") > 0) {
+        printf(", at ");
+        print_size(number(moves, "bytes_per_s"));
+        printf("/s");
+    }
+}
+
 static void print_moves(const json_t *member)
 {
     const json_t *report = json_object_get(member, "repair");
     const long long incoming = number(report, "incoming");
 
     if (incoming > 0) {
-        printf("  copying        %s has %lld of %lld new partitions",
-               json_get_string(member, "name"), incoming - number(report, "uncopied"), incoming);
+        printf("  copying        %s has ", json_get_string(member, "name"));
+        if (number(report, "copied_bytes") > 0 && number(report, "uncopied") > 0)
+            print_bytes_copied(report, number(report, "behind_bytes"));
+        else
+            printf("%lld of %lld new partitions", incoming - number(report, "uncopied"), incoming);
         tool_print_time_left(member);
         (void)fputc('\n', stdout);
     }
@@ -233,6 +262,13 @@ void change_print_status(const json_t *status, const json_t *members)
     if (number(epoch, "held_ms") > 0)
         printf("; held for %s more", tool_duration(number(epoch, "held_ms"), time));
     (void)fputc('\n', stdout);
+    if (number(epoch, "copied_bytes") > 0) {
+        printf("  copying        all new owners have ");
+        print_bytes_copied(epoch, number(epoch, "left_bytes"));
+        if (number(epoch, "left_ms") > 0)
+            printf(", about %s left", tool_duration(number(epoch, "left_ms") + 999, time));
+        (void)fputc('\n', stdout);
+    }
     JSON_EACH (member, members)
         print_moves(member);
     print_obstacles(status);
