@@ -210,6 +210,7 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
 
         if (batch->pass == HANDOVER_SEND_TO_ONE) /* the offer waits for the sync */
             message.flags = MESSAGE_HANDOFF | MESSAGE_ITEM_HASH;
+        message.flags |= MESSAGE_UNRELAYED;
         call_owners(background,
                     (struct call_for){.kind = CALL_HANDOVER, .owner = batch, .target = index},
                     &message);

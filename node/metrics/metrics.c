@@ -22,6 +22,14 @@ static void add_words(void *sum, const void *part, size_t size)
         to[i] += from[i];
 }
 
+static void add_link(struct region_link *sum, const struct region_link *part)
+{
+    sum->round_trip_ms = MAX(sum->round_trip_ms, part->round_trip_ms);
+    sum->queue_ms = MAX(sum->queue_ms, part->queue_ms);
+    sum->sent_bytes_per_s += part->sent_bytes_per_s;
+    sum->fetched_bytes_per_s += part->fetched_bytes_per_s;
+}
+
 void loop_status_add(struct loop_status *sum, const struct loop_status *part)
 {
     add_words(sum, part, offsetof(struct loop_status, space_limit));
@@ -32,8 +40,11 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
     if (sum->memory_left_ms == 0 ||
         (part->memory_left_ms && part->memory_left_ms < sum->memory_left_ms))
         sum->memory_left_ms = part->memory_left_ms;
-    for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++)
+    for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++) {
         sum->region_lag_ms[i] = MAX(sum->region_lag_ms[i], part->region_lag_ms[i]);
+        add_link(&sum->region_links[i], &part->region_links[i]);
+    }
+    sum->region_lag_unknown |= part->region_lag_unknown;
     sum->space_limit = MAX(sum->space_limit, part->space_limit);
     sum->doubt = MAX(sum->doubt, part->doubt);
     for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)

@@ -21,6 +21,12 @@ enum member_setting {
 };
 extern const char *const member_setting_names[MEMBER_SETTINGS];
 
+/* The link to another region, as in node/peers/paths.h. */
+struct region_link {
+    uint64_t round_trip_ms, queue_ms;               /* the highest of the loops */
+    uint64_t sent_bytes_per_s, fetched_bytes_per_s; /* their sum */
+};
+
 /* The present state of one loop, or the sum over a node's loops. `status` and the metrics show it.
  */
 struct loop_status {
@@ -39,11 +45,13 @@ struct loop_status {
     uint64_t doubted;                      /* partitions that do not vote on registers */
     struct report_copies copies;
     /* These do not. */
-    uint64_t space_limit;                            /* enum store_space_limit */
-    uint64_t doubt;                                  /* enum doubt */
-    uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
-    uint64_t memory_left_ms;                         /* while purging waits; 0: no estimate */
-    uint64_t region_lag_ms[REGIONS_MAX];             /* by the index of the region */
+    uint64_t space_limit;                   /* enum store_space_limit */
+    uint64_t doubt;                         /* enum doubt */
+    uint64_t purge_since_ms, purge_blocker; /* as in struct purge_status */
+    uint64_t memory_left_ms;                /* while purging waits; 0: no estimate */
+    uint64_t region_lag_ms[REGIONS_MAX];    /* by the index of the region */
+    uint64_t region_lag_unknown;            /* a bit for each region */
+    struct region_link region_links[REGIONS_MAX];
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     struct loop_report reporting;

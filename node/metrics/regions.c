@@ -7,6 +7,7 @@ static uint64_t region_value(const struct metrics *metrics, unsigned index, unsi
 {
     const struct metrics_region *region = &metrics->regions[index];
     const uint64_t values[] = {metrics->load.region_lag_ms[index] * 1000,
+                               !(metrics->load.region_lag_unknown >> index & 1),
                                region->own,
                                region->serves,
                                region->copies,
@@ -44,9 +45,13 @@ void metrics_regions_text(const struct metrics *metrics, struct buffer *text)
         {"shoal_region_lag_seconds",
          "Age of this node's oldest write that the region may lack; 0 for its own.",
          EXPOSITION_MICROSECONDS},
+        {"shoal_region_lag_known",
+         "0 if the region may also lack older writes than the lag says, whose age is not known.",
+         EXPOSITION_NUMBER},
         {"shoal_region_own", "1 for the region that this node is in.", EXPOSITION_NUMBER},
         {"shoal_region_serving",
-         "1 if the region takes requests; 0 while it is added or removed, or has no weight.",
+         "1 if the region is meant to take requests; 0 while it is added or removed, or has no "
+         "weight.",
          EXPOSITION_NUMBER},
         {"shoal_region_copies", "Copies of each key that the region is to have.",
          EXPOSITION_NUMBER},

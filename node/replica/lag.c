@@ -3,7 +3,10 @@
  * Knows how far each other region is behind this loop's writes. A write that a relay has not taken
  * is dropped, and never sent again. Instead the region's owners are asked to compare with this loop
  * until a majority of each partition's owners has done so since the last drop. Only durations cross
- * the link, so the clocks need not agree. */
+ * the link, so the clocks need not agree.
+ *
+ * The times of drops are neither stored nor passed on. So the lag is unknown while this loop has
+ * writes from an earlier run, from former owners or from fallbacks that may not have crossed. */
 #include "node/replica/private.h"
 
 enum { ASK_MS = 250 };
@@ -19,8 +22,10 @@ static void note_drop(struct drops *drops, uint64_t at_ms)
 void lag_start(struct replica *replica)
 {
     const struct cluster *cluster = replica->cluster;
-    struct drops all = {0};
+    struct drops all = {.age_unknown = true};
 
+    if (replica->owners_since_ms == 0)
+        replica->hints_unrelayed = store_hints_count(replica->store, 0) > 0;
     replica->owners_since_ms = replica->env->now_ms;
     note_drop(&all, replica->env->now_ms);
     for (unsigned i = 0; i < REGIONS_MAX; i++) {
@@ -31,6 +36,16 @@ void lag_start(struct replica *replica)
         const bool is_other = i < cluster->layout->region_count && i != cluster->region;
 
         replica->drops[i] = is_other ? all : (struct drops){0};
+    }
+}
+
+void lag_inherit(struct replica *replica)
+{
+    for (unsigned i = 0; i < replica->cluster->layout->region_count; i++) {
+        if (i == replica->cluster->region)
+            continue;
+        note_drop(&replica->drops[i], replica->env->now_ms);
+        replica->drops[i].age_unknown = true;
     }
 }
 
@@ -109,6 +124,8 @@ static void ask_to_compare(struct replica *replica, unsigned region)
 
 void lag_tick(struct replica *replica)
 {
+    if (replica->hints_unrelayed && store_hints_count(replica->store, 0) == 0)
+        replica->hints_unrelayed = false;
     for (unsigned region = 0; region < replica->cluster->layout->region_count; region++) {
         struct drops *drops = &replica->drops[region];
 
@@ -180,4 +197,11 @@ uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region)
             since_ms = MIN(since_ms, oldest_relay_ms(peer));
     }
     return now_ms - MIN(now_ms, since_ms);
+}
+
+/* A loop that has lost data gets its own earlier writes back from the other owners. */
+bool lag_is_known(const struct replica *replica, unsigned region)
+{
+    return replica->repair && !replica->catching_up && !replica->hints_unrelayed &&
+           !replica->drops[region].age_unknown;
 }

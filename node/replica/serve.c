@@ -114,6 +114,8 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
         r = replica_merge(replica, &merge, record);
     if (merge.changed)
         replica_remember_news(replica, &op->key, 0);
+    if (apply->flags & MESSAGE_UNRELAYED && r == 0)
+        lag_inherit(replica);
     if (replace && r == 0) { /* it may lack what the damaged one took */
         recent_forget(replica->recent, op->key.position, replica->env->now_ms);
         horizon_forget(replica);

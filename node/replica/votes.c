@@ -205,6 +205,7 @@ static void end_recovery(struct replica *replica)
     replica->outdated_below = 0;
     store_forgive(replica->store);
     set_lost_history(replica, false);
+    lag_inherit(replica);
     effects_log(replica->env->effects, LOG_INFO, "caught-up loop=%u", replica->env->config.loop);
 }
 

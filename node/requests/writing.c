@@ -296,6 +296,8 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
     write_quorum_init(&request->write_quorum, &options, &request->place.list,
                       (unsigned)request->place.self, down);
     request->writing.started = true;
+    if (relays && !place_is_own(&request->place))
+        requests->replica->hints_unrelayed = true;
     request_wait_for_disk(requests, request, request->dw > 0);
     if (relays && rpc_quorum_is_wide(request->options.w))
         relays_write(requests, request);

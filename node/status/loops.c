@@ -2,6 +2,7 @@
  *
  * Each loop gathers its numbers and tells them to the other loops, so that any loop can answer
  * `status` for the whole node. */
+#include "node/peers/paths.h"
 #include "node/status/status.h"
 
 /* The members of which this loop cannot reach a loop that it needs. */
@@ -61,6 +62,18 @@ static void follow_growth(struct node *node)
         return;
     purge = purging_status(&node->background);
     memory_forecast_tick(node, purge_blocker(node, &purge) != 0);
+}
+
+static void observe_regions(const struct node *node, struct loop_status *status)
+{
+    for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->region_count; i++) {
+        const struct path_figures path = path_figures(&node->peers, i);
+
+        status->region_lag_ms[i] = replica_region_lag_ms(&node->replica, i);
+        status->region_lag_unknown |= (uint64_t)!regions_lag_is_known(node, i) << i;
+        status->region_links[i] = (struct region_link){
+            path.round_trip_ms, path.queue_ms, path.sent_bytes_per_s, path.fetched_bytes_per_s};
+    }
 }
 
 static void observe_store(const struct node *node, struct loop_status *status)
@@ -125,8 +138,7 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->machine_crashed = node->replica.machine_crashed;
     memcpy(status->catching_up, node->replica.catching_up_why, sizeof(status->catching_up));
     mark_routed_around(node, status->routed_around);
-    for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->region_count; i++)
-        status->region_lag_ms[i] = replica_region_lag_ms(&node->replica, i);
+    observe_regions(node, status);
     observe_store(node, status);
 }
 

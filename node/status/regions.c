@@ -77,6 +77,22 @@ static struct metrics_region describe(const struct node *node, const struct loop
     return region;
 }
 
+/* A former owner may have the only copy of a write until it has handed that over. */
+bool regions_lag_is_known(const struct node *node, unsigned region)
+{
+    return region == node->cluster.region ||
+           (lag_is_known(&node->replica, region) &&
+            node->background.reporting.own.report.of[REPORT_HANDOVER_KEYS] == 0);
+}
+
+static const char *state_of(const struct node *node, const struct metrics_region *region,
+                            unsigned index)
+{
+    if (!region->serves)
+        return absence_of(node->cluster.epoch, index).state;
+    return region->members_up > 0 ? "serving" : "away";
+}
+
 void regions_observe(const struct node *node, struct metrics *metrics)
 {
     metrics->region_count = node->cluster.layout ? node->cluster.layout->region_count : 0;
@@ -94,14 +110,18 @@ void regions_pack(const struct node *node, const struct loop_status *sum, struct
     for (unsigned i = 0; layout && i < layout->region_count; i++) {
         const struct metrics_region region = describe(node, sum, i);
 
-        pack_map(buffer, 7);
+        pack_map(buffer, 12);
         pack_entry_str(buffer, "name", region.name);
-        pack_entry_str(buffer, "state",
-                       region.serves ? "serving" : absence_of(node->cluster.epoch, i).state);
+        pack_entry_str(buffer, "state", state_of(node, &region, i));
         pack_entry_uint(buffer, "copies", region.copies);
         pack_entry_uint(buffer, "owner_count", layout->regions[i].owner_count);
         pack_entry_uint(buffer, "members", region.members);
         pack_entry_uint(buffer, "members_up", region.members_up);
         pack_entry_uint(buffer, "lag_ms", sum->region_lag_ms[i]);
+        pack_entry_bool(buffer, "lag_known", !(sum->region_lag_unknown >> i & 1));
+        pack_entry_uint(buffer, "round_trip_ms", sum->region_links[i].round_trip_ms);
+        pack_entry_uint(buffer, "queue_ms", sum->region_links[i].queue_ms);
+        pack_entry_uint(buffer, "sent_bytes_per_s", sum->region_links[i].sent_bytes_per_s);
+        pack_entry_uint(buffer, "fetched_bytes_per_s", sum->region_links[i].fetched_bytes_per_s);
     }
 }

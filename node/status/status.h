@@ -54,10 +54,14 @@
  *
  * Each **region** has:
  *
- * - `name`, `state`: the state is serving, joining, leaving or idle (no member has a weight).
+ * - `name`, `state`: the state is serving, away (it should serve, but no member answers this
+ *   node), joining, leaving or idle (no member has a weight).
  * - `copies`, `owner_count`: the wanted and the actual number of owners of a partition.
  * - `members`, `members_up`: how many it has, and how many of them answer this node.
  * - `lag_ms`: the age of this node's oldest write that the region may lack; 0 for its own.
+ * - `lag_known`: if false, the region may also lack older writes, whose age is not known.
+ * - `round_trip_ms`, `queue_ms`: of the link to it without queues, and how long a write waits.
+ * - `sent_bytes_per_s`, `fetched_bytes_per_s`: this node's requests to it, and repair from it.
  *
  * Each **member** has:
  *
@@ -151,6 +155,8 @@ void regions_pack_serving(const struct node *node, struct buffer *buffer); /* na
 const char *regions_own_name(const struct node *node);
 /* What a member waits for while its region takes no requests. NULL: it takes them. */
 const char *regions_why_idle(const struct node *node);
+/* False: the region may lack writes of this loop that are older than its lag. */
+bool regions_lag_is_known(const struct node *node, unsigned region);
 void regions_observe(const struct node *node, struct metrics *metrics);
 void regions_pack(const struct node *node, const struct loop_status *sum,
                   struct buffer *buffer); /* an entry of a map */

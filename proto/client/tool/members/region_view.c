@@ -89,6 +89,8 @@ static void print_region(const json_t *region, bool own)
            json_get_number(region, "members"));
     if (own)
         puts("; this node is in it");
+    else if (json_is_false(json_object_get(region, "lag_known")))
+        printf("; lag unknown, at least %s\n", tool_duration(lag_ms, time));
     else if (lag_ms < LAG_EXACT_MS)
         printf("; lag %.2f s\n", (double)lag_ms / 1000);
     else
