@@ -108,20 +108,37 @@ static bool is_present(const struct known_member *member, uint64_t now_ms)
            now_ms < member->recent.end_ms + FIGURES_OLD_MS;
 }
 
+static void pack_links(const uint64_t *gauges, struct buffer *packed)
+{
+    static const char *const names[] = {"members_up",          "round_trip_ms", "sent_bytes_per_s",
+                                        "fetched_bytes_per_s", "queue_ms",      "lag_ms",
+                                        "lag_unknown"};
+
+    static_assert(ARRAY_SIZE(names) == FIGURES_LINK_GAUGES, "a name for each gauge");
+    pack_entry_array(packed, "links", REGIONS_MAX);
+    for (unsigned region = 0; region < REGIONS_MAX; region++) {
+        pack_map(packed, FIGURES_LINK_GAUGES);
+        for (unsigned i = 0; i < FIGURES_LINK_GAUGES; i++)
+            pack_entry_uint(packed, names[i], *gauges++);
+    }
+}
+
 static void pack_member(const struct known_member *member, uint64_t now_ms, struct buffer *packed)
 {
     static const char *const names[] = {
-        "keys",      "disk_bytes",    "disk_free_bytes",  "memory_bytes",  "memory_max",
-        "hints",     "purge_waiting", "purge_waiting_ms", "move_still_ms", "hints_still_ms",
-        "disk_full", "disk_failed",   "damaged",          "tokens_stale",  "registers_waiting"};
+        "keys",          "disk_bytes",     "disk_free_bytes",   "memory_bytes",
+        "memory_max",    "hints",          "purge_waiting",     "purge_waiting_ms",
+        "move_still_ms", "hints_still_ms", "disk_full",         "disk_failed",
+        "damaged",       "tokens_stale",   "registers_waiting", "layout_version"};
 
-    static_assert(ARRAY_SIZE(names) == FIGURES_GAUGES, "a name for each gauge");
-    timeline_pack_interval(&member->recent, now_ms, FIGURES_GAUGES + 3, packed);
+    static_assert(ARRAY_SIZE(names) == GAUGE_LINKS, "a name for each gauge");
+    timeline_pack_interval(&member->recent, now_ms, GAUGE_LINKS + 4, packed);
     pack_entry_uint(packed, "id", member->id);
     pack_entry_bool(packed, "present", is_present(member, now_ms));
     pack_entry_str(packed, "admin", member->head.admin);
-    for (unsigned i = 0; i < FIGURES_GAUGES; i++)
+    for (unsigned i = 0; i < GAUGE_LINKS; i++)
         pack_entry_uint(packed, names[i], member->head.gauges[i]);
+    pack_links(&member->head.gauges[GAUGE_LINKS], packed);
 }
 
 /* The present members' intervals differ in length, so each is scaled to the same long one. That

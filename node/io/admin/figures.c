@@ -25,6 +25,19 @@ static uint64_t deliverable_hints(const struct metrics *metrics)
     return hints;
 }
 
+static void set_link(uint64_t *gauges, const struct metrics *metrics, unsigned region)
+{
+    const struct region_link *link = &metrics->load.region_links[region];
+
+    gauges[LINK_MEMBERS_UP] = metrics->regions[region].members_up;
+    gauges[LINK_ROUND_TRIP_MS] = link->round_trip_ms;
+    gauges[LINK_SENT_BYTES_PER_S] = link->sent_bytes_per_s;
+    gauges[LINK_FETCHED_BYTES_PER_S] = link->fetched_bytes_per_s;
+    gauges[LINK_QUEUE_MS] = link->queue_ms;
+    gauges[LINK_LAG_MS] = metrics->load.region_lag_ms[region];
+    gauges[LINK_LAG_UNKNOWN] = metrics->load.region_lag_unknown >> region & 1;
+}
+
 void figures_add(struct figures *figures, const struct metrics *metrics, uint64_t disk_bytes,
                  uint64_t disk_free_bytes, uint64_t now_ms)
 {
@@ -50,9 +63,12 @@ void figures_add(struct figures *figures, const struct metrics *metrics, uint64_
         [GAUGE_DISK_FAILED] = load->disk_failed > 0,
         [GAUGE_DAMAGED] = load->unreadable_keys > 0 || load->corrupt_bytes > 0,
         [GAUGE_TOKENS_STALE] = metrics->tokens_stale,
-        [GAUGE_REGISTERS_WAITING] = load->doubted};
+        [GAUGE_REGISTERS_WAITING] = load->doubted,
+        [GAUGE_LAYOUT_VERSION] = metrics->layout_version};
 
     memcpy(figures->gauges, gauges, sizeof(gauges));
+    for (unsigned i = 0; i < metrics->region_count; i++)
+        set_link(&figures->gauges[GAUGE_LINKS + i * FIGURES_LINK_GAUGES], metrics, i);
     if (figures->timeline.count == 0)
         figures->started_ms = now_ms;
     figures->handed_over += figures->handover_keys - MIN(handover_keys, figures->handover_keys);

@@ -23,6 +23,18 @@
 #include "node/io/admin/timeline.h"
 #include "proto/base/address.h"
 
+/* What a node says of one region. The number of these is on the wire. */
+enum figures_link {
+    LINK_MEMBERS_UP,
+    LINK_ROUND_TRIP_MS,
+    LINK_SENT_BYTES_PER_S,
+    LINK_FETCHED_BYTES_PER_S,
+    LINK_QUEUE_MS,
+    LINK_LAG_MS,
+    LINK_LAG_UNKNOWN,
+    FIGURES_LINK_GAUGES,
+};
+
 /* The numbers are on the wire: only append. */
 enum figures_gauge {
     GAUGE_KEYS,
@@ -40,7 +52,9 @@ enum figures_gauge {
     GAUGE_DAMAGED,
     GAUGE_TOKENS_STALE,
     GAUGE_REGISTERS_WAITING, /* partitions that do not vote on registers */
-    FIGURES_GAUGES,
+    GAUGE_LAYOUT_VERSION,    /* which gives the regions their indexes */
+    GAUGE_LINKS,             /* enum figures_link for each region */
+    FIGURES_GAUGES = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES,
 };
 
 /* Of this node. All zeroes is empty. */

@@ -27,6 +27,7 @@ void timeline_add(struct timeline *timeline, const struct counters *counters, ui
         }
         of[COUNT_TIMEOUTS] += by_code[RPC_TIMEOUT];
         of[COUNT_OVERLOADED] += by_code[RPC_OVERLOADED];
+        of[COUNT_UNAVAILABLE] += by_code[RPC_UNAVAILABLE] + by_code[RPC_INCOMPLETE];
         for (unsigned i = 0; i <= histogram_time.count; i++)
             buckets[i] += counters->request_us[metrics_data_method(method)].buckets[i];
     }
@@ -81,11 +82,12 @@ void timeline_pack_interval(const struct timeline_interval *interval, uint64_t n
     const uint64_t *of = interval->counts.of;
 
     static_assert(ARRAY_SIZE(names) == COUNT_GET_US, "a name for each count");
-    pack_map(packed, ARRAY_SIZE(names) + 6 + more);
+    pack_map(packed, ARRAY_SIZE(names) + 7 + more);
     pack_entry_uint(packed, "age_ms", now_ms - MIN(interval->end_ms, now_ms));
     pack_entry_uint(packed, "ms", interval->ms);
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++)
         pack_entry_uint(packed, names[i], of[i]);
+    pack_entry_uint(packed, "unavailable", of[COUNT_UNAVAILABLE]);
     pack_entry_uint(packed, "get_p50_us", percentile(&of[COUNT_GET_US], 50));
     pack_entry_uint(packed, "get_p99_us", percentile(&of[COUNT_GET_US], 99));
     pack_entry_uint(packed, "write_p50_us", percentile(&of[COUNT_WRITE_US], 50));

@@ -21,7 +21,8 @@ enum timeline_count {
     COUNT_HANDED_OVER,   /* keys of former partitions that are gone */
     COUNT_GET_US,        /* the buckets of histogram_time */
     COUNT_WRITE_US = COUNT_GET_US + HISTOGRAM_BOUNDS_MAX + 1,
-    TIMELINE_COUNTS = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1,
+    COUNT_UNAVAILABLE = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1, /* or `incomplete` */
+    TIMELINE_COUNTS,
 };
 
 /* The counts of several intervals, or of several nodes, add up. */

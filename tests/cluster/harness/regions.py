@@ -74,6 +74,10 @@ class Wan:
     def cut(self, site: str) -> None:
         self._set(site, cut=1)
 
+    def cut_between(self, one: str, other: str) -> None:
+        for source, target in itertools.permutations(map(self._number, (one, other))):
+            self._lines[source][target].cut = 1
+
     def heal(self) -> None:
         self._set(cut=0)
 

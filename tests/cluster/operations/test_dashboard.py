@@ -90,6 +90,7 @@ def check_changed_answers(page):
     page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
     page.wait_for('#movement', 'All owners answer')
     page.wait_for('#regions', f'{MARKUP}\n80\xa0ms lag\nserving · 3 copies · 3 of 3 nodes up')
+    page.wait_for('#links', f'{MARKUP} → default\tno figures')
     page.check('regions')
     page.execute_script('Response.prototype.json = realJson')
 

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 
 from harness.cluster import Skipped, free_block, free_port, run, shoal, wait_until, wait_whole
+from harness.regions import delaying, found
 from operations.test_admin import ROOT, ask, with_admin
 
 SOURCE = ROOT / 'node/io/admin/dashboard'
@@ -12,6 +13,12 @@ ARRIVES = 4
 AWAY = "member.state = 'dead'"
 CHANGE = 'status.epoch.changing = true; status.epoch.waits_for = [{name: "b", advice: "do so", %s}]'
 REGION = 'status.regions.push({...status.regions[0], name: "u;s", %s})'
+# Node b is in the region us. `link` is what it says of a third region.
+LINK = '''member.region = "us";
+    status.regions.push(...["us", "ap"].map((name) => ({...status.regions[0], name})));
+    for (const {links} of cluster.figures) for (const each of links) each.members_up = 3;
+    const link = has.links[2]; %s'''
+FAIL = 'Object.assign(cluster.recent, {ms: 1e4, gets: 1e5, %s})'
 # A change to a healthy answer of node a, in which `member` and `has` are of node b; the title; some words.
 CASES = [
     ('', 'Healthy', 'nothing is stuck'),
@@ -42,6 +49,14 @@ CASES = [
     (REGION % 'lag_ms: 61e3', 'Needs attention', 'writes of the last 1\xa0min 1\xa0s'),
     (REGION % 'members_up: 0', 'Alarm', "shoal region remove 'u;s' --lost"),
     (REGION % 'copies: 5', 'Needs attention', 'too few nodes for 5 copies'),
+    (LINK % 'link.queue_ms = 900; link.lag_unknown = 1', 'Healthy', ''),
+    (LINK % 'link.members_up = 0', 'Alarm', 'us and ap cannot reach each other'),
+    (LINK % 'link.members_up = 0; has.layout_version++', 'Healthy', ''),
+    (LINK % 'link.queue_ms = 1500', 'Needs attention', 'from us to ap is full'),
+    (LINK % 'link.lag_ms = 61e3', 'Needs attention', 'ap may lack the writes in us'),
+    (FAIL % 'errors: 1e5', 'Healthy', ''),
+    (FAIL % 'writes: 50, unavailable: 50', 'Needs attention', '5 requests a second failed with unavailable'),
+    (FAIL % 'timeouts: 4e3, overloaded: 4e3', 'Alarm', 'failed with timeout or overloaded'),
     ('status.purge.memory_left_ms = 9e7', 'Healthy', ''),
     ('status.purge.memory_left_ms = 72e5', 'Alarm', 'memory lasts about 2\xa0h'),
     (CHANGE % 'reason: "copy", for_ms: 1e7', 'Healthy', 'in progress'),
@@ -59,7 +74,7 @@ def answer_of(node):
 
 
 def evaluated(answer, expression):
-    code = ''.join((SOURCE / name).read_text() for name in ('elements.js', 'cluster.js', 'ring.js'))
+    code = ''.join((SOURCE / f'{name}.js').read_text() for name in ('elements', 'cluster', 'links', 'ring'))
     code += f'const real = {json.dumps(answer)}; console.log(JSON.stringify({expression}));'
     return json.loads(subprocess.check_output(['node', '-'], input=code, text=True))
 
@@ -146,6 +161,33 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
     wait_for_events(first, 'c', 'down')
     nodes[2].start()
     wait_for_events(first, 'c', 'down', 'back')
+
+
+def links_of(node):
+    links = evaluated(answer_of(node), 'linksOf(real)')
+    return {(link['from']['name'], link['to']['name']): link for link in links}
+
+
+def test_the_dashboard_shows_a_cut_between_two_other_regions(cluster):
+    if not shutil.which('node'):
+        raise Skipped('needs Node.js')
+    with delaying(cluster, 20) as wan:
+        ports = {name: free_port() for name in ('eu', 'us', 'ap')}
+        eu, us, _ = nodes = [wan.add(name, name, n_max=1, listen_admin=f'127.0.0.1:{port}')
+                             for name, port in ports.items()]
+        eu.admin_port = ports['eu']
+        found([[node] for node in nodes])
+        wait_until('all links are measured', lambda: all(
+            link['round_trip_ms'] >= 30 and link['lag_known'] for link in links_of(eu).values()))
+        wan.cut_between('us', 'ap')
+        wait_until('us knows', lambda: {each['name']: each['state'] for each in us.status()['regions']} == {
+            'eu': 'serving', 'us': 'serving', 'ap': 'away'})
+        us.call('put', 'b', 'k', 'v')
+        wait_until('eu shows the cut', lambda: {('us', 'ap'), ('ap', 'us')} == {
+            ends for ends, link in links_of(eu).items() if link['cut']})
+        wait_until('eu shows the lag of us', lambda: links_of(eu)['us', 'ap']['lag_ms'] > 0)
+        title, text = evaluated(answer_of(eu), 'verdictOf(real).slice(1)')
+        assert title == 'Alarm' and str(text).count('cannot reach each other') == 1, text
 
 
 if __name__ == '__main__':

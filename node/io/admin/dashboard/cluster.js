@@ -7,6 +7,7 @@ const PURGE_BLOCKED_MS = 900_000;
 const PURGE_STALLED_MS = 21_600_000;
 const LAG_MS = 60_000;
 const MEMORY_LEFT_MS = 86_400_000;
+const FAILING_SHARE = 0.05; // of the requests, and at least one a second, is an alarm
 
 /** Leaves out former members. Gossip remembers a replaced node as a dead stray. @param {Status} status */
 const membersOf = (status) => status.members
@@ -59,8 +60,24 @@ function gaugesOf(answer, member) {
   };
 }
 
+/**
+ * Requests that the cluster has failed; a client's own mistakes do not count.
+ * @param {Answer} answer @param {boolean} many whether to speak of an alarm, or of a warning @param {Member} [self]
+ */
+function failures({ cluster: { recent } }, many, self) {
+  const causes = { timeout: recent.timeouts, unavailable: recent.unavailable, overloaded: recent.overloaded };
+  const failed = causes.timeout + causes.unavailable + causes.overloaded;
+  const rate = 1000 * failed / recent.ms;
+  const codes = Object.entries(causes).flatMap(([code, count]) => (count ? code : []));
+  return applying([[failed && many === (rate >= 1 && failed >= FAILING_SHARE * (recent.gets + recent.writes)),
+    `In the last 10 s, ${rounded(rate)} requests a second failed with ${codes.join(' or ')}. `
+      + 'The nodes\' logs name the causes. To see the load:', command('top', self)]]);
+}
+
 /** @param {Answer} answer @param {Member} [self] */
 const alarms = (answer, self) => [
+  ...failures(answer, true, self),
+  ...linkAlarms(answer, self),
   ...applying([
     [answer.not_ready, `This node is not ready: ${answer.not_ready}.`, command('status', self)],
     [answer.status.alone, 'No other machine answers: this node is probably cut off. Check its network.',
@@ -159,14 +176,16 @@ function memberWarnings(answer, member, self) {
 /** @param {Region} region @param {Member} [self] @param {boolean} [several] the cluster has other regions */
 const regionWarnings = ({ name, state, copies, owner_count: owners, members_up: up, lag_ms: lag }, self, several) => (
   applying([
-    [up && lag > LAG_MS, `The region ${name} may lack this node's writes of the last ${elapsed(lag)}. `
-      + 'Check the network and wan_rate, and follow its repair:', command('repair --wait', self)],
+    [up && state === 'serving' && lag > LAG_MS, `The region ${name} may lack this node's writes of the last ${elapsed(lag)}. `
+      + 'Check the link, and follow its repair:', command('repair --wait', self)],
     [several && state === 'serving' && owners < copies, `The region ${name} has too few nodes for ${copies} copies.`,
       command('add NEW --wait', self)],
   ]));
 
 /** @param {Answer} answer @param {Member} [self] */
 const warnings = (answer, self) => [
+  ...failures(answer, false, self),
+  ...linkWarnings(answer, self),
   ...answer.status.regions.flatMap((region) => regionWarnings(region, self, answer.status.regions.length > 1)),
   ...membersOf(answer.status).flatMap((member) => memberWarnings(answer, member, self)),
   ...applying([

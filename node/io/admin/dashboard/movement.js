@@ -33,12 +33,19 @@ function recovery(answer, member) {
     repair.waits_for && `waits for ${repair.waits_for}`), 1 - repair.behind / repair.partitions);
 }
 
+/** Older members report no bytes. @param {Answer} answer @param {Epoch} epoch */
+function copyPace(answer, { copied_bytes: done, left_bytes: left, bytes_per_s: rate, left_ms: leftMs }) {
+  if (!done || !left) return clusterPace(answer);
+  return facts(`${bytes(done)} of about ${bytes(done + left)}`, `${bytes(rate)}/s`,
+    leftMs ? `about ${elapsed(Math.max(leftMs, 1000))} left` : 'time left unknown');
+}
+
 /** @param {Answer} answer @param {Epoch} epoch */
 function memberChange(answer, epoch) {
   const waits = epoch.waits_for.length > 0 && `waits for ${epoch.waits_for.map(({ name }) => name).join(', ')}`;
   if (epoch.stage === 'copying') {
     return task('Member change: new owners fetch their data',
-      facts(`${exact(epoch.copied)} of ${exact(epoch.copies)} partition copies done`, clusterPace(answer), waits),
+      facts(`${exact(epoch.copied)} of ${exact(epoch.copies)} partition copies done`, copyPace(answer, epoch), waits),
       epoch.copies > 0 ? epoch.copied / epoch.copies : undefined);
   }
   if (epoch.stage === 'switching') return task('Member change: reads move to the new owners', facts(waits));

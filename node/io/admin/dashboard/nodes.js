@@ -61,9 +61,9 @@ function showRegions({ status }) {
   byId('regions-section').hidden = status.regions.length < 2;
   show('regions', ...status.regions.map((region) => {
     const { name, state, copies, members, members_up: up, lag_ms: lag } = region;
-    const behind = lag < LAG_MS ? duration(1000 * lag) : elapsed(lag);
+    const behind = region.lag_known ? `${lagText(region)} lag` : `lag ${lagText(region)}`;
     const tone = up < members || lag > LAG_MS ? 'warn' : '';
-    return tile(name, name === status.region ? 'this region' : `${behind} lag`,
+    return tile(name, name === status.region ? 'this region' : behind,
       facts(state, `${copies} ${copies === 1 ? 'copy' : 'copies'}`, `${up} of ${counted(members, 'node')} up`),
       up ? tone : 'bad');
   }));

@@ -79,6 +79,7 @@ function showAnswer(answer) {
   showCluster(answer);
   for (const chart of clusterCharts) chart.update(answer.cluster.history);
   showRegions(answer);
+  showLinks(answer);
   showNodes(answer);
   showRing(answer);
   showMovement(answer);

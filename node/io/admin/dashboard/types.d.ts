@@ -14,13 +14,15 @@ type Member = Texts<'name' | 'region' | 'zone' | 'address' | 'state' | 'version'
     differs: string[];
     repair: null | { waits_for: string | null } & Numbers<'partitions' | 'uncopied' | 'behind'
       | 'recovering' | 'behind_bytes' | 'behind_ms' | 'stalled_loops' | 'failed' | 'damaged'
-      | 'incoming' | 'handover_keys' | 'left_ms'>;
+      | 'incoming' | 'handover_keys' | 'left_ms' | 'copied_bytes' | 'bytes_per_s'>;
   };
 
-type Region = Texts<'name' | 'state'> & Numbers<'copies' | 'owner_count' | 'members' | 'members_up' | 'lag_ms'>;
+type Region = Texts<'name' | 'state'> & Numbers<'copies' | 'owner_count' | 'members' | 'members_up' | 'lag_ms'>
+  & Flags<'lag_known'>;
 
 type Epoch = Texts<'stage'>
   & Numbers<'number' | 'copies' | 'copied' | 'handover_keys' | 'held_ms'>
+  & Numbers<'copied_bytes' | 'left_bytes' | 'bytes_per_s' | 'left_ms'>
   & Flags<'changing' | 'needs_force'>
   & { goals: unknown[]; waits_for: (Texts<'name' | 'reason' | 'advice'> & Numbers<'for_ms'> & Flags<'full'>)[] };
 
@@ -32,7 +34,7 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
   & {
     id: unknown;
     tokens_error: string | null;
-    layout: null | Numbers<'partitions'> & Flags<'zones_shared'>;
+    layout: null | Numbers<'partitions' | 'version'> & Flags<'zones_shared'>;
     tls: Numbers<'expires_ms' | 'days_left'> & { error: string | null };
     epoch: Epoch | null;
     purge: Numbers<'waiting' | 'purged' | 'memory_left_ms'> & { waits_for: string | null };
@@ -41,13 +43,18 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
   };
 
 type Interval = Numbers<'age_ms' | 'ms' | 'gets' | 'writes' | 'errors' | 'timeouts' | 'overloaded'
-  | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
+  | 'unavailable' | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
+
+/** What one node says of one region. */
+type LinkReport = Numbers<'members_up' | 'round_trip_ms' | 'sent_bytes_per_s' | 'fetched_bytes_per_s' | 'queue_ms'
+  | 'lag_ms' | 'lag_unknown'>;
 
 /** One node's last 10 s (node/io/admin/figures.h). They are `present` if it answers, and they are not old. */
 type Figures = Interval & Texts<'admin'> & Flags<'present'> & { id: unknown }
   & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max' | 'hints'>
   & Numbers<'purge_waiting_ms' | 'move_still_ms' | 'hints_still_ms' | 'registers_waiting'>
-  & Numbers<'disk_full' | 'disk_failed' | 'damaged' | 'tokens_stale'>;
+  & Numbers<'disk_full' | 'disk_failed' | 'damaged' | 'tokens_stale' | 'layout_version'>
+  & { links: LinkReport[] };
 
 type Usage = Numbers<'gets' | 'writes' | 'mean_us' | 'max_us'>;
 
@@ -66,6 +73,10 @@ type Answer = Numbers<'disk_bytes' | 'disk_free_bytes'> & {
 };
 
 type Tone = 'good' | 'busy' | 'warn' | 'bad';
+
+/** From one region to another. It is `whole` if each member that reports reaches all members there. */
+type Link = Numbers<'round_trip_ms' | 'bytes_per_s' | 'queue_ms' | 'lag_ms'>
+  & Flags<'reported' | 'cut' | 'whole' | 'lag_known'> & { from: Region; to: Region };
 
 /** A line of the verdict. */
 type Line = [text: string, command?: string];

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// The links between regions, from the figures of the members at both ends.
+
+const QUEUE_MS = 1000; // writes that wait so long for a link make wide requests time out
+
+/**
+ * What each member of a region reports about the region with this index. Undefined for a member without figures,
+ * and for one that has another layout, in which the index may name another region.
+ * @param {Answer} answer @param {string} region @param {number} index
+ */
+const reportsOf = (answer, region, index) => membersOf(answer.status)
+  .filter((member) => member.region === region && !member.stray)
+  .map((member) => figuresOf(answer, member))
+  .map((figures) => (figures?.layout_version === answer.status.layout?.version ? figures?.links[index] : undefined));
+
+/** One for each direction. @param {Answer} answer @returns {Link[]} */
+function linksOf(answer) {
+  const { regions } = answer.status;
+  return regions.flatMap((from, fromIndex) => regions.flatMap((to, toIndex) => {
+    if (from === to) return [];
+    const all = reportsOf(answer, from.name, toIndex);
+    const known = all.flatMap((report) => report ?? []);
+    const most = (/** @type {keyof LinkReport} */ field) => Math.max(0, ...known.map((report) => report[field]));
+    const fetched = reportsOf(answer, to.name, fromIndex).map((report) => report?.fetched_bytes_per_s ?? 0);
+    return {
+      from,
+      to,
+      reported: known.length > 0,
+      cut: known.length > 0 && !most('members_up'),
+      whole: known.every((report) => report.members_up >= to.members),
+      round_trip_ms: most('round_trip_ms'),
+      bytes_per_s: [...known.map((report) => report.sent_bytes_per_s), ...fetched].reduce((a, b) => a + b, 0),
+      queue_ms: most('queue_ms'),
+      lag_ms: most('lag_ms'),
+      lag_known: known.length === all.length && !most('lag_unknown'),
+    };
+  }));
+}
+
+/** @param {{ lag_ms: number, lag_known: boolean }} of */
+function lagText({ lag_ms: lag, lag_known: known }) {
+  const time = lag < LAG_MS ? duration(1000 * lag) : elapsed(lag);
+  if (known) return time;
+  return lag >= 1000 ? `unknown, over ${time}` : 'unknown';
+}
+
+/** A cut that concerns this node's region shows in its own status. @param {Answer} answer @param {Member} [self] */
+const linkAlarms = (answer, self) => linksOf(answer).flatMap(({ from, to, cut }, i, links) => applying([[
+  cut && to.members_up && ![from.name, to.name].includes(answer.status.region)
+    && !links.slice(0, i).some((back) => back.cut && back.from === to && back.to === from),
+  `The regions ${from.name} and ${to.name} cannot reach each other, although both answer here. `
+    + 'each_quorum fails in both. Check the network between them, then:', command('status', self)]]));
+
+/** @param {Answer} answer @param {Member} [self] */
+const linkWarnings = (answer, self) => linksOf(answer).flatMap(({ from, to, cut, ...link }) => applying([
+  [!cut && link.queue_ms >= QUEUE_MS, `The link from ${from.name} to ${to.name} is full: writes wait `
+    + `${duration(1000 * link.queue_ms)}. Write less, or get a faster link. See who writes:`, command('top', self)],
+  [!cut && link.lag_ms > LAG_MS && to.state === 'serving' && !(from.name === answer.status.region && to.lag_ms > LAG_MS),
+    `The region ${to.name} may lack the writes in ${from.name} of the last ${elapsed(link.lag_ms)}. `
+    + 'Check the link, and follow its repair:', command('repair --wait', self)],
+]));
+
+/** @param {Link} link @returns {[Tone, string]} */
+function linkState({ reported, cut, whole, queue_ms: queue, lag_ms: lag }) {
+  if (!reported) return ['warn', 'no figures'];
+  if (cut) return ['bad', 'cut'];
+  if (queue >= QUEUE_MS) return ['warn', 'full'];
+  if (!whole) return ['warn', 'partly up'];
+  return lag > LAG_MS ? ['warn', 'lags'] : ['good', 'up'];
+}
+
+/** @param {Answer} answer */
+function showLinks(answer) {
+  const headings = ['link', 'state', 'round trip', 'rate', 'queue', 'lag'];
+  const rows = linksOf(answer).map((link) => {
+    const [tone, state] = linkState(link);
+    const measured = [timeOrDash(1000 * link.round_trip_ms), `${bytes(link.bytes_per_s)}/s`,
+      `${rounded(link.queue_ms)}\u00a0ms`].map((text) => (link.reported && !link.cut ? text : '–'));
+    return element('tr', element('td', element('b', `${link.from.name} → ${link.to.name}`)),
+      element(`td.${tone}`, element('span.state', state)),
+      ...[...measured, lagText(link)].map((text) => element('td', text)));
+  });
+  show('links', element('table', element('thead', element('tr', ...headings.map((text) => element('th', text)))),
+    element('tbody', ...rows)));
+}
