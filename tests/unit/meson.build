@@ -20,7 +20,7 @@ foreach name : [
   'register_requests', 'repair_status', 'split_retry', 'store_files', 'trust', 'data_types']
   unit_tests += {'node/' + name: node_rig_dep}
 endforeach
-foreach name : ['region_requests', 'region_repair', 'region_moves']
+foreach name : ['region_requests', 'region_repair', 'region_moves', 'region_memory']
   unit_tests += {'node/regions/' + name: node_rig_dep}
 endforeach
 unit_tests += {'node/listing/scan': node_rig_dep, 'node/store/store_names': store_dep}

@@ -4,6 +4,8 @@
 #include "node/status/status.h"
 #include "tests/unit/support/move_fixture.h"
 
+#include <stdio.h>
+
 static const char *regions; /* a letter for each machine */
 
 static void set_region(struct node_config *config)
@@ -130,6 +132,125 @@ static void test_a_comparison_from_before_a_move_does_not_lower_the_lag(void **s
                      node_of(f, 0)->env.now_ms - dropped_ms);
 }
 
+/* Until the second region has a write, some node of the first has a lag that covers it, or an
+ * unknown one. */
+static void assert_lag_covers(struct fixture *f, uint64_t written_ms)
+{
+    bool covered = false;
+
+    for (unsigned i = 0; regions[i] == 'a'; i++) {
+        const struct node *node = node_of(f, i);
+
+        covered |= !regions_lag_is_known(node, 1) ||
+                   replica_region_lag_ms(&node->replica, 1) >= node->env.now_ms - written_ms;
+    }
+    assert_true(covered || root_of(f, 2).count > 0);
+}
+
+static bool lag_is_over(struct fixture *f, unsigned machine)
+{
+    return regions_lag_is_known(node_of(f, machine), 1) &&
+           replica_region_lag_ms(&node_of(f, machine)->replica, 1) == 0;
+}
+
+static void follow_lag(struct fixture *f, uint64_t written_ms, unsigned ms)
+{
+    for (unsigned i = 0; i < ms / 10; i++) {
+        node_rig_run(&f->rig, 10);
+        assert_lag_covers(f, written_ms);
+    }
+}
+
+static bool refuses_hints;
+
+static bool drop_hints(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context;
+    (void)from;
+    (void)to;
+    return !(refuses_hints && message->kind == MESSAGE_APPLY);
+}
+
+static void refuse_next_relay(struct fixture *f, unsigned machine)
+{
+    f->rig.machines[machine].busy_us = OVERLOAD_BUSY_US;
+    node_of(f, machine)->requests.overload.under_way = UINT16_MAX;
+}
+
+/* The write is refused in the second region, and its only copy is then a hint. */
+static uint64_t write_at_fallback(struct fixture *f, unsigned owner, unsigned fallback)
+{
+    uint64_t written_ms;
+
+    node_rig_kill(&f->rig, owner);
+    node_rig_run(&f->rig, 10000);
+    refuse_next_relay(f, 2);
+    rpc_options_default(&f->options);
+    set_quorum(f, RPC_OPTION_PW, 0);
+    written_ms = f->rig.now_ms;
+    assert_accepted(f, node_rig_put(&f->rig, fallback, key, text("the value"), &f->options));
+    assert_int_equal(node_hint_count(node_of(f, fallback)), 1);
+    assert_int_equal(root_of(f, 2).count, 0);
+    return written_ms;
+}
+
+static void assert_lag_follows_a_hint(void **state, bool restarts)
+{
+    struct fixture *f = formed(state, "aab");
+    const unsigned owner = machine_at(f, 0, 0), fallback = machine_at(f, 0, 1);
+    const uint64_t written_ms = write_at_fallback(f, owner, fallback);
+
+    refuses_hints = true;
+    f->rig.filter = drop_hints;
+    node_rig_run(&f->rig, 1000);
+    if (restarts) {
+        node_rig_kill(&f->rig, fallback);
+        node_rig_start(&f->rig, fallback);
+    }
+    node_rig_start(&f->rig, owner);
+    node_rig_run(&f->rig, 3000);
+    RUN_UNTIL(f, lag_is_over(f, owner))
+    follow_lag(f, written_ms, 1000);
+    assert_int_equal(root_of(f, 2).count, 0);
+    refuses_hints = false;
+    follow_lag(f, written_ms, SOON_MS);
+    assert_int_equal(root_of(f, 2).count, 1);
+    assert_true(lag_is_over(f, owner) && lag_is_over(f, fallback));
+}
+
+static void test_the_lag_is_unknown_until_the_write_of_a_fallback_has_crossed(void **state)
+{
+    assert_lag_follows_a_hint(state, false);
+}
+
+static void test_the_lag_is_unknown_after_a_start_with_hints(void **state)
+{
+    assert_lag_follows_a_hint(state, true);
+}
+
+static void test_the_lag_of_a_new_owner_is_unknown_until_the_region_has_compared(void **state)
+{
+    struct fixture *f = formed(state, "aab");
+    const unsigned old = machine_at(f, 0, 0), new = machine_at(f, 0, 1);
+    static unsigned far = 2;
+
+    assert_true(lag_is_over(f, new));
+    f->rig.filter = drop_questions_of;
+    f->rig.filter_context = &far;
+    refuse_next_relay(f, far);
+    put(f);
+    drain(f, old);
+    RUN_UNTIL(f, root_of(f, old).count == 0)
+    node_rig_run(&f->rig, 2000);
+    assert_int_equal(root_of(f, 2).count, 0);
+    assert_false(regions_lag_is_known(node_of(f, new), 1));
+    f->rig.filter = NULL;
+    node_rig_kill(&f->rig, far); /* it would wait for the swallowed question for ever */
+    node_rig_start(&f->rig, far);
+    RUN_UNTIL(f, lag_is_over(f, new))
+    assert_int_equal(root_of(f, 2).count, 1);
+}
+
 /* --- a new region --- */
 
 static void set_region_and_expect_nobody(struct node_config *config)
@@ -183,6 +304,77 @@ static void test_a_region_whose_addition_was_cancelled_is_not_searched(void **st
     RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
     assert_accepted(f, get_with_purged_context(f, 0));
     assert_int_equal(epoch_of(f, 0)->from->region_count, 2);
+}
+
+static void set_region_and_slow_rate(struct node_config *config)
+{
+    set_region_and_expect_nobody(config);
+    config->wan_rate = 100 << 10;
+}
+
+static int64_t epoch_number(struct fixture *f, const char *name)
+{
+    return node_rig_number(&f->rig, node_rig_status(&f->rig, 0), "epoch", name);
+}
+
+static void put_many(struct fixture *f, unsigned count, size_t size)
+{
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        assert_accepted(f, node_rig_put(&f->rig, 0, key, bytes_of(f->big, size), NULL));
+    }
+}
+
+static void test_status_shows_the_bytes_the_rate_and_the_time_of_a_copy(void **state)
+{
+    struct fixture *f = adding_b(state);
+    int64_t all, copies, left_ms;
+    uint64_t half_ms;
+
+    node_rig_kill(&f->rig, 1);
+    put_many(f, 1500, 1000);
+    all = (int64_t)root_of(f, 0).bytes;
+    f->rig.configure = set_region_and_slow_rate;
+    f->rig.no_exchange = false;
+    node_rig_start(&f->rig, 1);
+    node_rig_run(&f->rig, 1000);
+    RUN_UNTIL(f, (int64_t)root_of(f, 1).bytes >= all / 2)
+    half_ms = f->rig.now_ms;
+    copies = epoch_number(f, "copies");
+    left_ms = epoch_number(f, "left_ms");
+    assert_in_range(epoch_number(f, "copied"), copies * 35 / 100, copies * 55 / 100);
+    assert_in_range(epoch_number(f, "copied_bytes"), all * 35 / 100, all * 55 / 100);
+    assert_in_range(epoch_number(f, "copied_bytes") + epoch_number(f, "left_bytes"), all * 99 / 100,
+                    all * 101 / 100);
+    assert_in_range(epoch_number(f, "bytes_per_s"), 70 << 10, 130 << 10);
+    RUN_UNTIL(f, (int64_t)root_of(f, 1).bytes == all)
+    assert_in_range(left_ms, (f->rig.now_ms - half_ms) * 2 / 3, (f->rig.now_ms - half_ms) * 3 / 2);
+}
+
+static bool count_offers(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    const bool offers =
+        message->kind == MESSAGE_EXCHANGE && message->payload.data[0] == EXCHANGE_OFFER;
+
+    (void)from;
+    (void)to;
+    *(unsigned *)context += offers;
+    return !offers;
+}
+
+static void test_a_region_that_leaves_offers_many_partitions_in_one_round_trip(void **state)
+{
+    struct fixture *f = adding_b(state);
+    static unsigned offers;
+
+    put_many(f, 200, 10);
+    f->rig.no_exchange = false;
+    f->rig.filter = count_offers;
+    f->rig.filter_context = &offers;
+    assert_accepted(f, node_rig_ask(&f->rig, 0, RPC_CANCEL, NULL));
+    RUN_UNTIL(f, offers > 0)
+    node_rig_run(&f->rig, 1000);
+    assert_in_range(offers, MIN(epoch_of(f, 0)->from->parameters.partitions, 64U) * 3 / 4, 64);
 }
 
 /* --- hints --- */
@@ -240,6 +432,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_handover_waits_for_a_relayed_write_of_the_epoch_before),
         TEST(test_a_comparison_from_before_a_move_does_not_lower_the_lag),
+        TEST(test_the_lag_is_unknown_until_the_write_of_a_fallback_has_crossed),
+        TEST(test_the_lag_is_unknown_after_a_start_with_hints),
+        TEST(test_the_lag_of_a_new_owner_is_unknown_until_the_region_has_compared),
+        TEST(test_status_shows_the_bytes_the_rate_and_the_time_of_a_copy),
+        TEST(test_a_region_that_leaves_offers_many_partitions_in_one_round_trip),
         TEST(test_a_region_that_is_being_added_is_not_searched_for_a_context),
         TEST(test_a_region_whose_addition_was_cancelled_is_not_searched),
         TEST(test_a_hint_is_delivered_to_a_damaged_only_copy),
