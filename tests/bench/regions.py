@@ -1,12 +1,14 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""What three regions cost, behind the packet relay: run by `tests/bench/run regions`.
+"""What regions cost that are 150 ms apart, behind the packet relay: run by `tests/bench/run regions`.
 
-The row `local` needs an idle machine, because nine nodes share its processors.
+The first rows have three regions, and links without a limit. The others (links.py) have one narrow link,
+and run once for each share of lost packets. The rows `local` and `copy` need an idle machine.
 Prints each figure beside its bounds. Exits with 1 if one misses the required bound."""
 import argparse
 import contextlib
 import itertools
+import pathlib
 import signal
 import statistics
 import sys
@@ -16,8 +18,9 @@ from collections.abc import Iterator
 
 from steady_load import Load  # first, because it adds the folder of the harness to the path
 from harness.changes import repeating
-from harness.cluster import Cluster, Node, wait_until, wait_whole
+from harness.cluster import Cluster, Node, Skipped, wait_until, wait_whole
 from harness.regions import Wan, delaying, lag_ms, routed_around
+from links import Links
 from repair import PATIENCE_S, figure
 
 ROUND_TRIP_S = 0.15
@@ -105,7 +108,7 @@ class Bench:
                      statistics.quantiles(times, n=100, method='inclusive')[-1], 's', 1, 0.15)
 
     def row_bytes(self) -> Iterator[bool]:
-        """In both directions, with gossip and at least one comparison of all partitions."""
+        """In both directions, with headers, gossip and at least one comparison of all partitions."""
         def crossed() -> int:
             return self.wan.bytes_between('eu', 'us') + self.wan.bytes_between('us', 'eu')
 
@@ -151,7 +154,27 @@ class Bench:
         yield figure(f'members suspected or silent in {seconds} s', alarms() - before, '', 0, 0)
 
 
-ROWS = [name.removeprefix('row_') for name in vars(Bench) if name.startswith('row_')]
+def rows_of(bench: type) -> list[str]:
+    return [name.removeprefix('row_') for name in vars(bench) if name.startswith('row_')]
+
+
+ROWS = rows_of(Bench) + rows_of(Links)
+
+
+def measure(rows: list[str], arguments: argparse.Namespace) -> Iterator[bool]:
+    if wide := [name for name in rows if name in rows_of(Bench)]:
+        with temporary_cluster() as cluster, delaying(cluster, ROUND_TRIP_S * 500) as wan:
+            bench = Bench(wan, wan.form('eu', 'us', 'ap'), arguments)
+            for name in wide:
+                bench.settle()
+                yield from getattr(bench, f'row_{name}')()
+    control = pathlib.Path('/proc/sys/net/ipv4/tcp_congestion_control').read_text().strip()
+    for percent, name in itertools.product(arguments.loss or [0, 1], rows):
+        if name in rows_of(Links):
+            print(f'# {name}, with {percent:g} % loss and {control}', flush=True)
+            with temporary_cluster() as cluster, delaying(cluster, ROUND_TRIP_S * 500) as wan:
+                wan.lose(percent / 100)
+                yield from getattr(Links(wan, arguments), f'row_{name}')()
 
 
 def main() -> None:
@@ -166,16 +189,21 @@ def main() -> None:
     parser.add_argument('--cut-seconds', type=int, default=30, help='converge (%(default)s)')
     parser.add_argument('--quiet-seconds', type=int, default=40,
                         help='quiet (%(default)s); the published figure takes 600')
+    parser.add_argument('--loss', type=float, action='append', metavar='PERCENT',
+                        help='of the packets on the narrow link; may be repeated (0 and 1)')
+    parser.add_argument('--mbit', type=float, default=10, help='the rate of the narrow link (%(default)s)')
+    parser.add_argument('--copy-mbit', type=float, default=200, help='that for copy, remove (%(default)s)')
+    parser.add_argument('--wan-rate', help="the nodes' setting, behind the narrow link (their default)")
+    parser.add_argument('--gap-seconds', type=int, default=30,
+                        help='gap: how long it is watched at most (%(default)s)')
     arguments = parser.parse_args()
     for name in set(arguments.rows) - set(ROWS):
         parser.error(f'there is no row "{name}"; choose from {", ".join(ROWS)}')
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
-    met: list[bool] = []
-    with temporary_cluster() as cluster, delaying(cluster, ROUND_TRIP_S * 500) as wan:
-        bench = Bench(wan, wan.form('eu', 'us', 'ap'), arguments)
-        for name in arguments.rows or ROWS:
-            bench.settle()
-            met += getattr(bench, f'row_{name}')()
+    try:
+        met = list(measure(arguments.rows or ROWS, arguments))
+    except Skipped as reason:
+        sys.exit(str(reason))
     sys.exit(0 if all(met) else 1)
 
 
