@@ -13,7 +13,8 @@ enum {
     SCRIPTED_ROUND_TRIP_US = 100000,
     PATIENT_MS = 3000, /* the timeout of requests that must succeed */
     PAUSE_US_MIN = 40000,
-    RECONNECT_US = 3000000, /* after a cut, until the nodes use the line again */
+    LINE_RATE_MIN = 1250000, /* in bytes a second, without a fault */
+    RECONNECT_US = 3000000,  /* after a cut, until the nodes use the line again */
 };
 
 static uint32_t one_of(struct prng *prng, uint32_t a, uint32_t b, uint32_t c)
@@ -116,12 +117,11 @@ static void draw_line(struct sim_cluster *cluster, unsigned here, unsigned there
 
     if (!cluster->options.scripted) {
         line.delay_us = (uint32_t)between(prng, ROUND_TRIP_US_MIN, ROUND_TRIP_US_MAX) / 2;
-        line.bytes_per_s = one_of(prng, 0, 100 << 20, 4 << 20);
-    }
-    if (cluster->options.overload) {
-        line.bytes_per_s = cluster->regions.overload.bytes_per_s;
+        line.bytes_per_s = one_of(prng, 100 << 20, 4 << 20, LINE_RATE_MIN);
         line.queue_us = one_of(prng, 20000, 100000, 300000);
     }
+    if (cluster->options.overload)
+        line.bytes_per_s = cluster->regions.overload.bytes_per_s;
     cluster->network.lines[here][there] = cluster->network.lines[there][here] = line;
 }
 
@@ -276,10 +276,23 @@ static void plan_cut(struct sim_cluster *cluster)
                  CLUSTER_REGIONS_KIND + REGIONS_CUT, 0, 0);
 }
 
+/* The clients and repair can fill such a line. This fault ends with the others. */
+static void slow_lines_down(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < SITES_MAX * SITES_MAX; i++) {
+        cluster->network.lines[i / SITES_MAX][i % SITES_MAX].bytes_per_s =
+            one_of(&cluster->regions.prng, 60000, 125000, 250000);
+    }
+}
+
 void regions_start(struct sim_cluster *cluster)
 {
     struct sim_regions *regions = &cluster->regions;
 
+    regions->has_slow_lines = regions->founded > 0 && regions->weather == REGIONS_STORMY &&
+                              prng_chance(&regions->prng, 333333);
+    if (regions->has_slow_lines)
+        slow_lines_down(cluster);
     regions->running = true;
     regions->watches_calm = regions->weather == REGIONS_CALM;
     if (regions->weather == REGIONS_CALM || regions->weather == REGIONS_CUTS)
@@ -293,9 +306,11 @@ void regions_stop(struct sim_cluster *cluster)
     cluster->regions.running = false;
     for (unsigned i = 0; i < SITES_MAX * SITES_MAX; i++) {
         uint64_t *until_us = &cluster->regions.cut_until_us[i / SITES_MAX][i % SITES_MAX];
+        struct network_line *line = &cluster->network.lines[i / SITES_MAX][i % SITES_MAX];
 
         if (*until_us != cluster->faults.wakes_us)
             *until_us = 0;
+        line->bytes_per_s = MAX(line->bytes_per_s, (uint64_t)LINE_RATE_MIN);
     }
     set_lines(cluster);
 }
@@ -324,9 +339,11 @@ void regions_print(const struct sim_cluster *cluster)
     const struct sim_regions *regions = &cluster->regions;
 
     if (regions->founded > 0) {
-        printf("  regions: %u at first, %s, wan_rate %llu, %u cuts, %u added or removed, %u lags "
+        printf("  regions: %u at first, %s%s, wan_rate %llu, %u cuts, %u "
+               "added or removed, %u lags "
                "checked\n",
                regions->founded, weathers[regions->weather],
+               regions->has_slow_lines ? ", slow lines" : "",
                (unsigned long long)cluster->driver.config.wan_rate, regions->cuts, regions->changes,
                regions->lags_checked);
     }

@@ -43,7 +43,7 @@ struct sim_regions {
     struct prng prng;
     unsigned founded; /* the first sites form the cluster; 0: the run has no regions */
     enum regions_weather weather;
-    bool has_cuts, has_commands, running;
+    bool has_cuts, has_commands, has_slow_lines, running;
     unsigned leaving; /* sites that the operator has asked to remove, by bit */
     unsigned
         copies[SITES_MAX]; /* that a site is added with, or the fewest asked for; 0: unchanged */

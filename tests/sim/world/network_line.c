@@ -5,7 +5,11 @@
  */
 #include "tests/sim/world/network_line.h"
 
-enum { SEGMENT_SIZE = 1448, FULL_LOSS_PER_MILLION = 20000 };
+enum {
+    SEGMENT_SIZE = 1448,
+    FULL_LOSS_PER_MILLION = 20000, /* of datagrams, while streams fill the queue */
+    DATAGRAMS_US = 100000,         /* by which datagrams may lengthen a full queue */
+};
 
 struct turn {
     network_stream stream;
@@ -34,7 +38,11 @@ uint64_t line_cross_us(struct network *network, struct network_line *line, size_
 
 bool line_drops_datagram(struct network *network, const struct network_line *line)
 {
-    return line && line->turns.size > 0 && prng_chance(&network->prng, FULL_LOSS_PER_MILLION);
+    if (!line || line->queue_us == 0)
+        return false;
+    if (line->busy_until_us > network->heap->now_us + line->queue_us + DATAGRAMS_US)
+        return true;
+    return line->turns.size > 0 && prng_chance(&network->prng, FULL_LOSS_PER_MILLION);
 }
 
 /* Lets up to so many bytes of the flow enter the line. */
