@@ -88,7 +88,16 @@ static unsigned flags_for(const struct announcements *announcements, uint64_t pe
     return namesake >= 0 && !epoch->from->members[namesake].removed ? ANNOUNCES_NAMESAKE : 0;
 }
 
-static void announce(const struct announcements *announcements, const struct contact *contact)
+/* An answer asks for no answer in turn, once the two know each other. Otherwise each announcement
+ * would go back and forth for as long as news comes faster than a round trip. */
+static bool asks_for_answer(const struct announcements *announcements,
+                            const struct contact *contact, bool due)
+{
+    return contact->acknowledged < announcements->sequence && (due || contact->acknowledged == 0);
+}
+
+static void announce(const struct announcements *announcements, const struct contact *contact,
+                     bool due)
 {
     const struct announcement *own = &announcements->own;
     CLEANUP(buffer_fini) struct buffer message = {0};
@@ -102,7 +111,7 @@ static void announce(const struct announcements *announcements, const struct con
     for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
         buffer_append_u64(&message, numbers[i]);
     buffer_append_u8(&message, (uint8_t)(own->flags | flags_for(announcements, contact->id)));
-    buffer_append_u8(&message, contact->acknowledged < announcements->sequence);
+    buffer_append_u8(&message, asks_for_answer(announcements, contact, due));
     room_encode(&own->room, &message);
     announcements->send(announcements->context, contact->id, buffer_bytes(&message));
 }
@@ -170,7 +179,7 @@ static uint64_t flush_contact(const struct announcements *announcements, struct 
     bool due = behind && now_ms >= contact->retry_ms;
 
     if (due || contact->owed)
-        announce(announcements, contact);
+        announce(announcements, contact, due);
     if (due)
         contact->retry_ms = now_ms + patience_ms(announcements, contact->id, contact->tries++);
     contact->owed = false;

@@ -85,11 +85,64 @@ static void test_an_epoch_is_fetched_from_a_near_peer_while_that_answers(void **
     }
 }
 
+static void queue_message(void *context, uint64_t peer, struct bytes message)
+{
+    (void)peer;
+    buffer_append_u32(context, (uint32_t)message.size);
+    buffer_append(context, message.data, message.size);
+}
+
+/* Two peers have news in each step, and a message takes a step. */
+static void test_news_faster_than_a_round_trip_causes_no_storm(void **state)
+{
+    struct agreement agreements[2] = {{.self = SELF}, {.self = FAR}};
+    struct announcements ends[2];
+    struct buffer sent[2] = {0};
+
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        ends[i] = (struct announcements){.agreement = &agreements[i],
+                                         .prng = {i + 1},
+                                         .run = i + 1,
+                                         .context = &sent[i],
+                                         .send = queue_message,
+                                         .name_of = name_of,
+                                         .far_ms = far_ms};
+        announcements_meet(&ends[i], agreements[!i].self, true);
+    }
+    for (unsigned step = 1; step <= 40; step++) {
+        const struct announcement own = {.wanted = step};
+        struct buffer arrived[2] = {sent[1], sent[0]};
+
+        sent[0] = sent[1] = (struct buffer){0};
+        for (unsigned i = 0; i < 2; i++) {
+            struct reader reader = {.rest = buffer_bytes(&arrived[i])};
+            unsigned count = 0;
+
+            (void)announcements_flush(&ends[i], &own, NOW_MS + step);
+            for (; reader.rest.size > 0; count++) {
+                announcements_receive(&ends[i], agreements[!i].self,
+                                      reader_bytes(&reader, reader_u32(&reader)), NOW_MS + step);
+                (void)announcements_flush(&ends[i], &own, NOW_MS + step);
+            }
+            if (step > 10) /* the news, and the answer to the other's */
+                assert_int_equal(count, 2);
+            buffer_fini(&arrived[i]);
+        }
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        buffer_fini(&sent[i]);
+        announcements_fini(&ends[i]);
+        agreement_fini(&agreements[i]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_far_peer_has_a_round_trip_more_to_acknowledge),
         cmocka_unit_test(test_an_epoch_is_fetched_from_a_near_peer_while_that_answers),
+        cmocka_unit_test(test_news_faster_than_a_round_trip_causes_no_storm),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
