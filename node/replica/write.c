@@ -96,6 +96,22 @@ static unsigned minters(const struct object *object, struct actor mint)
            (version_vector_counter(&object->clock, twin_of(mint, TWIN_COUNTERS)) > 0 ? 4U : 0);
 }
 
+static int empty_register(struct replica *replica, const struct store_record *found,
+                          uint64_t wall_ms)
+{
+    struct buffer *emptied = &replica->env->scratch;
+    struct register_record record;
+
+    if (!register_decode(found->object, &record))
+        return STORE_E_UNREADABLE;
+    buffer_clear(emptied);
+    if (!register_empty(&record, wall_ms, emptied))
+        return STORE_E_ABSENT;
+    if (!store_has_room_to_reclaim(replica->store, emptied->size))
+        return STORE_E_FULL;
+    return replica_write_register(replica, &found->key, buffer_bytes(emptied));
+}
+
 int replica_strip(struct replica *replica, const struct store_record *found, uint64_t wall_ms)
 {
     struct object *object = &replica->local;
@@ -103,6 +119,8 @@ int replica_strip(struct replica *replica, const struct store_record *found, uin
     unsigned minted;
 
     assert(found->key.space == STORE_OWN);
+    if (register_is_record(found->object))
+        return empty_register(replica, found, wall_ms);
     if (!object_decode(object, found->object) || object->version_count == 0)
         return STORE_E_UNREADABLE;
     minted = minters(object, record.mint);
@@ -127,6 +145,8 @@ int replica_reclaim(struct replica *replica, const struct store_record *found, u
     /* A former owner erases records without their locks, so this one may be gone by now. */
     if (store_size(replica->store, &found->key) == 0)
         return STORE_E_ABSENT;
+    if (register_is_record(found->object))
+        return empty_register(replica, found, wall_ms);
     if (!object_decode(object, found->object))
         return STORE_E_UNREADABLE;
     if (!object_reclaim(object, wall_ms)) {

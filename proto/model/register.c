@@ -40,7 +40,9 @@ int register_compare_stamps(const struct register_record *a, const struct regist
 {
     const int order = ballot_compare(a->ballot, b->ballot);
 
-    return order != 0 ? order : compare_numbers(a->step, b->step);
+    if (order != 0 || a->step != b->step)
+        return order != 0 ? order : compare_numbers(a->step, b->step);
+    return register_has_value(b) - register_has_value(a);
 }
 
 bool register_settled(const struct register_record *record)
@@ -119,6 +121,22 @@ bool register_has_value(const struct register_record *record)
     return register_view_of(record->state, &view) && view.has_value;
 }
 
+bool register_empty(const struct register_record *record, uint64_t wall_ms, struct buffer *buffer)
+{
+    struct register_record head = *record;
+    struct register_view view;
+
+    if (!register_view_of(record->state, &view) || view.expires_ms == 0 ||
+        view.expires_ms > wall_ms)
+        return false;
+    head.state = view.value = bytes_of(NULL, 0);
+    view.has_value = false;
+    view.expires_ms = 0;
+    register_encode(&head, buffer);
+    register_view_encode(&view, buffer);
+    return true;
+}
+
 bool register_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
 {
     struct register_record record;
@@ -129,7 +147,9 @@ bool register_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
         return false;
     if (!view.ahead && (!view.has_value || view.expires_ms != 0))
         end_ms = MAX(view.expires_ms, register_latest_id_ms(view.forgotten_ms, view.receipts));
-    *ret_outlook = (struct object_outlook){
-        .deleted = !view.has_value, .end_ms = end_ms, .expiry_ms = UINT64_MAX};
+    *ret_outlook =
+        (struct object_outlook){.deleted = !view.has_value,
+                                .end_ms = end_ms,
+                                .expiry_ms = view.expires_ms ? view.expires_ms : UINT64_MAX};
     return true;
 }

@@ -41,7 +41,8 @@ static inline bool register_is_record(struct bytes bytes)
 }
 
 int ballot_compare(struct ballot a, struct ballot b);
-/* Compares the stamps: ballot, then step. One stamp names one state. */
+/* Compares the stamps: ballot, then step. One stamp names one state, and what register_empty makes
+ * of that state, which counts as higher. */
 int register_compare_stamps(const struct register_record *a, const struct register_record *b);
 /* Whether no ballot was promised after that of the state. */
 bool register_settled(const struct register_record *record);
@@ -53,7 +54,10 @@ void register_encode(const struct register_record *record, struct buffer *buffer
 MUST_CHECK bool register_decode(struct bytes bytes, struct register_record *ret_record);
 bool register_has_value(const struct register_record *record); /* it may have expired */
 
-/* As object_outlook. A register has no surplus, and no node may drop its expired value alone. So
- * only `deleted` and `end_ms` tell something. By `end_ms` the value has expired and all request ids
- * have passed; it is UINT64_MAX also if a purge would let the version fall. */
+/* Appends the record without its value, if that had expired by `wall_ms`. False: it had not. */
+MUST_CHECK bool register_empty(const struct register_record *record, uint64_t wall_ms,
+                               struct buffer *buffer);
+
+/* As object_outlook; a register has no surplus. By `end_ms` the value has expired and all request
+ * ids have passed; it is UINT64_MAX also if a purge would let the version fall. */
 MUST_CHECK bool register_outlook(struct bytes bytes, struct object_outlook *ret_outlook);

@@ -28,6 +28,27 @@ bool register_view_of(struct bytes encoded, struct register_view *ret_view)
            (ret_view->has_value || (ret_view->value.size == 0 && ret_view->expires_ms == 0));
 }
 
+void register_view_encode(const struct register_view *view, struct buffer *buffer)
+{
+    assert(view->value.size <= UINT32_MAX);
+    buffer_append_u8(buffer, (view->has_value ? FLAG_VALUE : 0) | (view->ahead ? FLAG_AHEAD : 0));
+    buffer_append_u64(buffer, view->version);
+    buffer_append_u64(buffer, view->expires_ms);
+    buffer_append_u64(buffer, view->forgotten_ms);
+    buffer_append_u8(buffer, (uint8_t)(view->receipts.size / sizeof(struct receipt)));
+    buffer_append(buffer, view->receipts.data, view->receipts.size);
+    buffer_append_u32(buffer, (uint32_t)view->value.size);
+    buffer_append(buffer, view->value.data, view->value.size);
+}
+
+/* The exporting cluster has gone on giving out versions, and so may have an earlier import of the
+ * same file. Writes and epochs of a minute raise a version by less than one in a microsecond, so
+ * the time in microseconds is above all of those. The gap serves where the file is ahead of it. */
+uint64_t register_import_floor(uint64_t version, uint64_t wall_ms)
+{
+    return MIN(MAX(version + REGISTER_IMPORT_GAP, wall_ms * 1000), REGISTER_AFTER_VERSION_MAX);
+}
+
 /* --- receipts --- */
 
 static uint64_t time_of(const struct receipt *receipt)
@@ -273,16 +294,16 @@ struct register_outcome register_state_apply(struct register_state *state,
 void register_state_save(struct register_state *state, const struct register_rules *rules,
                          struct buffer *buffer)
 {
-    assert(rules->receipts_max <= UINT8_MAX && state->value.size <= UINT32_MAX);
+    assert(rules->receipts_max <= UINT8_MAX);
     forget_receipts(state, rules);
-    buffer_append_u8(buffer, (state->has_value ? FLAG_VALUE : 0) | (state->ahead ? FLAG_AHEAD : 0));
-    buffer_append_u64(buffer, state->version);
-    buffer_append_u64(buffer, state->expires_ms);
-    buffer_append_u64(buffer, state->forgotten_ms);
-    buffer_append_u8(buffer, (uint8_t)(state->receipts.size / sizeof(struct receipt)));
-    buffer_append(buffer, state->receipts.data, state->receipts.size);
-    buffer_append_u32(buffer, (uint32_t)state->value.size);
-    buffer_append(buffer, state->value.data, state->value.size);
+    register_view_encode(&(struct register_view){.has_value = state->has_value,
+                                                 .ahead = state->ahead,
+                                                 .version = state->version,
+                                                 .expires_ms = state->expires_ms,
+                                                 .forgotten_ms = state->forgotten_ms,
+                                                 .receipts = buffer_bytes(&state->receipts),
+                                                 .value = state->value},
+                         buffer);
 }
 
 void register_state_fini(struct register_state *state)

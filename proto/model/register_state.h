@@ -14,7 +14,9 @@ enum {
     REGISTER_EPOCH_VERSIONS = 1 << 24,
     REGISTER_ID_AHEAD_MS = 60000,
 };
-#define REGISTER_VERSION_MAX ((UINT64_C(1) << 53) - 1) /* exact as a double */
+#define REGISTER_VERSION_MAX       ((UINT64_C(1) << 53) - 1) /* exact as a double */
+#define REGISTER_AFTER_VERSION_MAX (UINT64_C(1) << 52)
+#define REGISTER_IMPORT_GAP        (UINT64_C(1) << 32)
 
 enum register_action {
     REGISTER_GET,
@@ -86,6 +88,9 @@ struct register_view {
     struct bytes receipts, value;
 };
 MUST_CHECK bool register_view_of(struct bytes encoded, struct register_view *ret_view);
+void register_view_encode(const struct register_view *view, struct buffer *buffer);
+/* The `after_version` with which an import writes a register that has `version` in the file. */
+uint64_t register_import_floor(uint64_t version, uint64_t wall_ms);
 /* The time of the latest request id that the state has seen. */
 uint64_t register_latest_id_ms(uint64_t forgotten_ms, struct bytes receipts);
 

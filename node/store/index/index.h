@@ -42,7 +42,7 @@ enum entry_flag {
 };
 
 /* No flag is left for registers. One that can be purged has ENTRY_DELETED without ENTRY_ENDS, and
- * also ENTRY_SURPLUS if it has a value until `due_s`. Any other looks like a key without expiry. */
+ * also ENTRY_SURPLUS if it has a value until `due_s`. Any other looks like a key that stays. */
 enum {
     ENTRY_DEAD_REGISTER = ENTRY_DELETED,
     ENTRY_EXPIRING_REGISTER = ENTRY_DELETED | ENTRY_SURPLUS

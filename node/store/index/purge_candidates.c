@@ -37,15 +37,21 @@ static bool is_register(const struct entry *entry)
     return (entry->flags & (ENTRY_DELETED | ENTRY_ENDS)) == ENTRY_DELETED;
 }
 
-/* A register that may never be purged waits for nothing, even if it has no value. */
+/* A register that may never be purged waits for nothing, even if it has no value. If its value
+ * expires, it is stripped like a key with an expired sibling. */
 static void describe_register(struct entry *entry, struct bytes object)
 {
+    const uint64_t never_ms = (NEVER - 1) * UINT64_C(1000);
     struct object_outlook outlook;
 
-    if (!register_outlook(object, &outlook) || outlook.end_ms >= (NEVER - 1) * UINT64_C(1000))
+    if (!register_outlook(object, &outlook))
         return;
-    entry->flags |= outlook.deleted ? ENTRY_DEAD_REGISTER : ENTRY_EXPIRING_REGISTER;
-    entry->due_s = (uint32_t)((outlook.end_ms + 999) / 1000);
+    if (outlook.end_ms < never_ms) {
+        entry->flags |= outlook.deleted ? ENTRY_DEAD_REGISTER : ENTRY_EXPIRING_REGISTER;
+        entry->due_s = (uint32_t)((outlook.end_ms + 999) / 1000);
+    } else if (outlook.expiry_ms < never_ms) {
+        entry->due_s = (uint32_t)((outlook.expiry_ms + 999) / 1000);
+    }
 }
 
 void store_candidates_describe(struct entry *entry, struct bytes object)
@@ -165,6 +171,13 @@ void store_candidates_count(struct store *store, const struct entry *entry, bool
         range->due_s = MIN(range->due_s, entry->due_s);
         candidates->due_s = MIN(candidates->due_s, entry->due_s);
     }
+}
+
+void store_candidates_review(struct store *store, struct entry *entry, struct bytes object)
+{
+    store_candidates_count(store, entry, false);
+    store_candidates_describe(entry, object);
+    store_candidates_count(store, entry, true);
 }
 
 /* --- Time --- */

@@ -51,8 +51,8 @@ struct store_candidates {
 /* The record can be read, and has the bytes of an expired value. */
 static inline bool candidates_has_expired(const struct entry *entry)
 {
-    return (entry->flags & (ENTRY_DUE | ENTRY_DELETED | ENTRY_UNREADABLE | ENTRY_UNCONFIRMED)) ==
-           ENTRY_DUE;
+    return (entry->flags & (ENTRY_DUE | ENTRY_UNREADABLE | ENTRY_UNCONFIRMED)) == ENTRY_DUE &&
+           (entry->flags & ENTRY_EXPIRING_REGISTER) != ENTRY_DELETED;
 }
 
 void store_candidates_reset(struct store_candidates *candidates);
@@ -61,3 +61,5 @@ void store_candidates_fini(struct store_candidates *candidates);
 void store_candidates_describe(struct entry *entry, struct bytes object);
 /* The entry came into the index, or leaves it. */
 void store_candidates_count(struct store *store, const struct entry *entry, bool added);
+/* Describes an entry of the index anew. */
+void store_candidates_review(struct store *store, struct entry *entry, struct bytes object);

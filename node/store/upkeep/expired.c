@@ -145,9 +145,7 @@ void store_note_unexpired(struct store *store, const struct store_record *record
     struct entry *entry = store_state_find(store, &record->key);
 
     assert(entry);
-    store_candidates_count(store, entry, false);
-    store_candidates_describe(entry, record->object);
-    store_candidates_count(store, entry, true);
+    store_candidates_review(store, entry, record->object);
 }
 
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size)

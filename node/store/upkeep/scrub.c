@@ -105,6 +105,9 @@ static void check_record(struct store *store, struct segment *segment, const str
     else if (entry->hash != tree_hash(entry->position, record->object) ||
              (entry->flags & ENTRY_UNREADABLE))
         store_state_rehash(store, entry, record->object);
+    /* The checkpoints of older versions lack the expiry of a register that cannot be purged. */
+    else if (entry->due_s == UINT32_MAX && register_is_record(record->object))
+        store_candidates_review(store, entry, record->object);
 }
 
 /* False: the segment is done. */

@@ -1,7 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Expired values give their disk space back, also while nothing can be purged."""
 import contextlib
+import json
+import re
+import time
 
+import msgpack
+
+from clients.test_listing import imported, tool
 from harness.cluster import Refused, mounted, run, shoal, wait_until, wait_whole
 from operations.test_admin import metrics, started
 from operations.test_purge import FAST, restart, wait_purged
@@ -83,6 +89,43 @@ def test_a_member_that_returns_with_the_old_bytes_loses_them(cluster):
     wait_whole(nodes)
     wait_until('the copies are equal', lambda: c.status()['bytes'] == a.status()['bytes'] < 1000)
     assert c.call('get', BUCKET, 'siblings', {'r': 'all'})['values'] == [b'stays']
+
+
+def put_every_kind(node, ttl_ms):
+    """About 20 KB of each kind."""
+    ttl = {'ttl_ms': ttl_ms}
+    wait_until('registers work', lambda: node.call('register_put', BUCKET, 'register', LARGE, ttl))
+    node.call('put', BUCKET, 'plain', LARGE, ttl)
+    node.call('put', BUCKET, 'last', LARGE, {'lww': True, **ttl})
+    names = [b'%0200d' % number for number in range(100)]
+    node.call('change', BUCKET, 'set', 'set', msgpack.packb({'add': names}), ttl)
+    node.call('change', BUCKET, 'map', 'map', msgpack.packb({'set': dict.fromkeys(names, b'v')}), ttl)
+    node.call('change', BUCKET, 'counters', 'map', msgpack.packb({'add': dict.fromkeys(names, 1)}), ttl)
+
+
+def test_imported_values_free_their_bytes_after_repair_handover_and_restart(cluster):
+    source, = cluster.add_group('x')
+    wait_whole([source.start()])
+    put_every_kind(source, 10 ** 11)
+    lines = [{name: value for name, value in json.loads(line).items() if name != 'check'}
+             for line in tool(source, 'export').stdout.splitlines()]
+    nodes = a, b, c = started(cluster, **NO_PURGE)
+    c.stop()
+    soon = f'"expires_ms": {time.time_ns() // 10 ** 6 + 3000}'
+    text = ''.join(re.sub(r'"expires_ms": \d+', soon, json.dumps(line)) + '\n'
+                   for line in [*lines[:-1], {'end': True}])
+    assert sum(imported(a, text).values()) == 6
+    wait_whole([a, b, c.start()])  # c gets them by hints and by repair
+    d = cluster.add('d', seed=a.settings['seed'], **NO_PURGE).start()
+    wait_until('d is added', lambda: shoal('add', 'd', '--node', a.address).returncode == 0)
+    wait_whole([*nodes, d])
+    for node in *nodes, d:
+        node.stop()
+        node.settings.update(FAST)
+    for node in b, c, d:
+        wait_until(f'{node.name} serves', node.start().serves)
+    for node in b, c, d:
+        wait_until(f'{node.name} has freed the bytes', lambda: node.status()['bytes'] < 5000)
 
 
 def test_an_expired_last_write_beside_a_live_value_is_stripped(cluster):

@@ -96,6 +96,22 @@ def line_of(key, version, *values):
     return {'bucket': 'b', 'key': key, 'register_version': version, 'values': list(values)}
 
 
+def test_an_import_is_above_the_versions_that_followed_the_export(cluster):
+    nodes = old, new, newer = [cluster.add_group(name, partitions=16)[0].start() for name in 'abc']
+    for node in nodes:
+        with_registers([node])
+    put(old, 'b', 'k', 'exported')
+    put(old, 'b', 'high', 'exported', {'after_version': (1 << 52) - HIGH})
+    text = tool(old, 'export').stdout
+    a_year = 365 * 24 * 60 << 24  # of epochs
+    latest = put(old, 'b', 'k', 'later', {'after_version': get(old, 'k')['version'] + a_year})
+    for node in new, newer:  # the second import is also above what followed the first
+        assert imported(node, text) == {'stored': 2}
+        assert get(node, 'k')['version'] > latest
+        assert get(node, 'high')['version'] > get(old, 'high')['version'] + 10 ** 9
+        latest = put(node, 'b', 'k', 'later')
+
+
 def test_versions_do_not_fall_after_an_import(cluster):
     source = cluster.add_group('abc', partitions=16)
     new, = cluster.add_group('x', partitions=16, value_bytes_max=1024, **{'[bucket b]\nttl_ms': HOUR_MS * 9})
@@ -134,7 +150,7 @@ def test_versions_do_not_fall_after_an_import(cluster):
     assert [get(new, key)['value'] for key in ('count', 'held', 'free')] == [b'7', b'ann', b'bob']
     assert get(new, 'count')['version'] > live[b'b', b'count']['version']
 
-    edited = file_of(line_of('count', 2 * HIGH, {'value': '7'}), line_of('top', (1 << 52) + 1, {'value': ''}),
+    edited = file_of(line_of('count', 1 << 52, {'value': '7'}), line_of('top', (1 << 52) + 1, {'value': ''}),
                      line_of('large', 1, {'value': 'v' * 2000}),
                      line_of('late', HIGH, {'value': '', 'expires_ms': 1}))
     assert imported(new, edited, code=2) == {'kept': 1, 'lower_versions': 1, 'refused': 2, 'expired': 1}

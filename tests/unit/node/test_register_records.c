@@ -3,6 +3,7 @@
  * What whole nodes do with the records of registers, apart from requests: merging, comparing,
  * handing over, purging and replacing damage. The tests plant each record with an APPLY. */
 #include "node/peers/private.h"
+#include "node/store/private.h"
 #include "proto/crypto/identity.h"
 #include "proto/model/register_state.h"
 #include "tests/unit/node/machine_fixture.h"
@@ -278,19 +279,39 @@ static void test_a_register_that_is_ahead_stays_and_turns_no_epochs(void **state
     assert_int_equal(node_of(f, A)->cluster.epoch->number, epoch);
 }
 
-static void test_no_node_reclaims_an_expired_value_alone(void **state)
+static void test_an_owner_empties_an_expired_state_alone(void **state)
 {
     struct fixture *f = formed(state, 3);
-    const struct planted expired = {.step = 1, .value = "v", .expires_ms = 1};
-    uint64_t reads;
+    const struct planted lease = {
+        .step = 1, .value = "v", .expires_ms = node_rig_wall_ms(&f->rig) + 2 * DELAY_MS};
+    const struct planted emptied = {.step = 1}, renewed = {.step = 2, .value = "v"};
 
-    plant_all(f, expired);
+    plant_all(f, lease);
     node_rig_kill(&f->rig, C);
-    node_rig_run(&f->rig, 1000);
-    reads = node_of(f, A)->replica.next_tag;
-    node_rig_run(&f->rig, 3 * DELAY_MS);
-    assert_true(holds(f, A, expired));
-    assert_int_equal(node_of(f, A)->replica.next_tag, reads);
+    node_rig_run(&f->rig, 2 * DELAY_MS - 100);
+    assert_true(holds(f, A, lease));
+    RUN_UNTIL(f, holds(f, A, emptied))
+    plant(f, A, lease);
+    assert_true(holds(f, A, emptied));
+    plant(f, A, renewed);
+    assert_true(holds(f, A, renewed));
+}
+
+static void test_the_scrub_finds_an_expiry_that_an_older_checkpoint_lacks(void **state)
+{
+    struct fixture *f = formed(state, 3);
+    const uint64_t expires_ms = node_rig_wall_ms(&f->rig) + DELAY_MS;
+
+    plant_all(f,
+              (struct planted){.step = 1, .value = "v", .expires_ms = expires_ms, .ahead = true});
+    for (unsigned i = A; i <= C; i++) {
+        struct store_index *index = &node_of(f, i)->replica.store->index;
+        struct index_cursor cursor = store_index_from(index, 0);
+
+        store_index_next(index, &cursor)->due_s = UINT32_MAX;
+    }
+    node_rig_run(&f->rig, 4 * DELAY_MS);
+    RUN_UNTIL(f, all_hold(f, ((struct planted){.step = 1, .ahead = true})))
 }
 
 static void test_only_anti_entropy_replaces_damage_and_takes_the_vote_first(void **state)
@@ -398,22 +419,27 @@ static bool keep_d_behind(void *context, unsigned from, unsigned to, const struc
            message->payload.data[0] == EXCHANGE_OFFER;
 }
 
-/* Gives the register a name that A, B and D own, and asks to drain D. */
-static void plant_and_drain(struct fixture *f, struct planted at_d, struct planted at_others)
+static void drain_d(struct fixture *f)
 {
     CLEANUP(buffer_fini) struct buffer weights = {0};
 
+    pack_map(&weights, 1);
+    pack_str(&weights, node_of(f, D)->env.config.name);
+    pack_uint(&weights, 0);
+    (void)node_rig_command(&f->rig, A, RPC_WEIGHT, buffer_bytes(&weights), NULL);
+}
+
+/* Gives the register a name that A, B and D own, and asks to drain D. */
+static void plant_and_drain(struct fixture *f, struct planted at_d, struct planted at_others)
+{
     for (uint8_t salt = 0; layout_owns(node_of(f, C)->cluster.layout, place_of_name(f).partition,
                                        (unsigned)node_of(f, C)->cluster.self_member);
          salt++)
         name = register_name(text("jobs"), bytes_of(&salt, 1), name_room);
-    pack_map(&weights, 1);
-    pack_str(&weights, node_of(f, D)->env.config.name);
-    pack_uint(&weights, 0);
     f->rig.filter = keep_d_behind;
     plant(f, D, at_d);
     plant(f, A, at_others);
-    (void)node_rig_command(&f->rig, A, RPC_WEIGHT, buffer_bytes(&weights), NULL);
+    drain_d(f);
 }
 
 static void test_a_former_owner_erases_a_record_that_the_owners_have_overtaken(void **state)
@@ -425,6 +451,27 @@ static void test_a_former_owner_erases_a_record_that_the_owners_have_overtaken(v
     RUN_UNTIL(f, root_of(f, D).count == 0)
     assert_true(all_hold(f, newer));
     assert_int_not_equal(node_of(f, D)->env.counters.handover_records, 0);
+}
+
+/* A former owner may still hand over a failed write, so equal copies on all owners do not do. */
+static void test_the_first_read_after_a_change_of_owners_takes_the_ballot(void **state)
+{
+    enum { PREPARES = 1 };
+    struct fixture *f = formed(state, 4);
+    const struct planted planted = {.step = 1, .value = "v"};
+    uint64_t prepares = 0;
+
+    name = register_name(text("b"), text("k"), name_room);
+    drain_d(f);
+    RUN_UNTIL(f, node_of(f, A)->cluster.epoch->stage != EPOCH_STABLE)
+    RUN_UNTIL(f, node_of(f, A)->cluster.epoch->stage == EPOCH_STABLE)
+    node_rig_run(&f->rig, 1000);
+    plant_all(f, planted); /* with a ballot of the first epoch */
+    for (unsigned i = A; i <= C; i++)
+        assert_string_equal(code(f, node_rig_ask(&f->rig, i, RPC_REGISTER_GET, &f->options)), "");
+    for (unsigned i = A; i <= C; i++)
+        prepares += node_of(f, i)->env.counters.register_rounds[PREPARES];
+    assert_int_equal(prepares, 1);
 }
 
 static void test_a_former_owner_keeps_a_record_that_an_older_version_cannot_take(void **state)
@@ -470,12 +517,14 @@ int main(void)
         TEST(test_full_memory_refuses_only_the_value_of_a_new_register),
         TEST(test_dead_registers_are_purged_after_twice_the_delay),
         TEST(test_a_register_that_is_ahead_stays_and_turns_no_epochs),
-        TEST(test_no_node_reclaims_an_expired_value_alone),
+        TEST(test_an_owner_empties_an_expired_state_alone),
+        TEST(test_the_scrub_finds_an_expiry_that_an_older_checkpoint_lacks),
         TEST(test_only_anti_entropy_replaces_damage_and_takes_the_vote_first),
         TEST(test_status_names_damage_only_to_tokens_for_the_bucket),
         TEST(test_a_damaged_record_that_no_other_owner_had_goes_away),
         TEST(test_the_loss_of_the_last_copy_shows_until_it_is_given_up),
         TEST(test_a_former_owner_erases_a_record_that_the_owners_have_overtaken),
+        TEST(test_the_first_read_after_a_change_of_owners_takes_the_ballot),
         TEST(test_a_former_owner_keeps_a_record_that_an_older_version_cannot_take),
         TEST(test_an_older_version_gets_no_register_and_does_not_catch_up),
     };

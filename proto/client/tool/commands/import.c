@@ -4,15 +4,15 @@
  * nodes can take it. For each key it reads the values that are there, checks that the missing ones
  * fit, and puts them one after another. So a second run writes only what the first one left.
  *
- * A register is written on the condition that it is absent, with a version above the file's. After
- * a conflict it is only read, for the report. import_types.c has the steps for data types. */
+ * A register is written on the condition that it is absent, with a version far above the file's.
+ * After a conflict it is only read, for the report. import_types.c has the steps for data types. */
 #include "proto/base/memory.h"
 #include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/commands/import_items.h"
 #include "proto/client/tool/commands/import_job.h"
-#include "proto/model/register.h"
+#include "proto/model/register_state.h"
 #include "proto/wire/rpc.h"
 
 #include <inttypes.h>
@@ -110,7 +110,7 @@ static int submit_register(const struct import *import, const struct job *job)
 
     if (request.method != SHOAL_REGISTER_GET) {
         request.options.condition = SHOAL_IF_MATCH; /* of version 0: it is absent */
-        request.options.after_version = key->version;
+        request.options.after_version = register_import_floor(key->version, unix_now_ms());
     }
     if (request.method == SHOAL_REGISTER_PUT) {
         request.value = key->values[0].bytes;
