@@ -13,6 +13,11 @@ struct after replica_after_register(const struct replica *replica, const struct 
                                    : (struct after){0};
 }
 
+uint64_t replica_ballot_run(const struct replica *replica)
+{
+    return replica->run + replica->vote_losses;
+}
+
 int replica_register_outcome(const struct replica *replica, const struct replica_op *op,
                              int outcome)
 {
@@ -98,6 +103,8 @@ struct after join_serve(struct replica *replica, const struct replica_op *op, in
     }
     if (replica_votes_on_registers(replica, &op->key))
         reply->flags |= MESSAGE_CAUGHT_UP;
+    if (join.record.size == 0)
+        reply->incarnation = replica_ballot_run(replica);
     /* Also in a read: a power loss must not take back what a client has seen. */
     return replica_after_register(replica, &op->key);
 }

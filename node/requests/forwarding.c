@@ -326,6 +326,9 @@ enum request_next forwarding_lost(struct requests *requests, struct request *req
     request->forwarding.lost = true;
     if (request_repeatable(request) && requests->env->now_ms < request->deadline_ms)
         return REQUEST_FORWARDS;
+    /* A client without an id reads the register next, so the write must be over by then. */
+    if (request_on_register(request) && requests->env->now_ms < request->deadline_ms)
+        return REQUEST_WAITS;
     return request_fail(requests, request, RPC_UNKNOWN, &RPC_MAY_APPLY(true),
                         "the owner that coordinates this request was lost before it answered; it "
                         "may have been done");

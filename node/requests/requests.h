@@ -25,10 +25,8 @@ struct proposers {
     struct map table; /* by position: struct proposer */
     struct timers timers;
     TAILQ_HEAD(, proposer) unsynced; /* they wait until their own record is synced */
-    uint64_t last_round;    /* the highest round of a ballot that this loop has used or seen */
-    uint64_t last_given_up; /* it no longer holds the ballots up to this round */
-    uint64_t vote_losses;   /* of the replica, when they were last given up */
-    uint64_t held;          /* their part of env->request_bytes */
+    uint64_t last_round; /* the highest round of a ballot that this loop has used or seen */
+    uint64_t held;       /* their part of env->request_bytes */
 
     /* Memory that each step uses anew. */
     struct register_state state;

@@ -68,7 +68,8 @@ enum {
     /* A round of a register. The objects are records of proto/model/register.h. */                \
     ROW(join, INTERACTIVE, MESSAGE_FEATURE_REGISTERS,                                              \
         (JOIN, 19, F(id) | F(cluster_id) | F(key), F(object) | F(predecessor) | F(epoch)),         \
-        (JOINED, 20, F(id) | F(outcome), F(flags) | F(cluster_id) | F(store_id) | F(object)))  \
+        (JOINED, 20, F(id) | F(outcome),                                                           \
+         F(flags) | F(cluster_id) | F(store_id) | F(object) | F(incarnation)))                     \
     /* A subscription, whose id is a ring position. It is no call: the reply comes only if a       \
      * record changes there. Between local loops the request has the record's name. */             \
     ROW(watch, INTERACTIVE, 1 << 7,                                                                \

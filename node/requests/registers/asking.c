@@ -16,6 +16,10 @@ static void ask(struct requests *requests, struct proposer *proposer, owner_bits
                            .key = proposer->op.key.key,
                            .object = record,
                            .predecessor = proposer->predecessor};
+    /* A proposal must not outlive a killed process that has not written it. */
+    const struct after written = proposer->round.kind == ROUND_ACCEPT
+                                     ? replica_after(requests->replica, false)
+                                     : (struct after){0};
 
     cluster_stamp(proposer->place.epoch, &join);
     proposer->unasked &= ~owners;
@@ -26,7 +30,7 @@ static void ask(struct requests *requests, struct proposer *proposer, owner_bits
         if (peer_usable(peer)) {
             proposer->calls[owner] =
                 peers_call(requests->peers, peer, (struct call_for){CALL_JOIN, proposer, owner},
-                           &join, (struct after){0});
+                           &join, written);
         }
         if (!proposer->calls[owner])
             round_refusal(&proposer->round, owner,
@@ -117,18 +121,18 @@ static void count_own_reply(struct proposer *proposer)
     round_reply(&proposer->round, (unsigned)proposer->place.self, true, true);
 }
 
-void asking_begin(struct requests *requests, struct proposer *proposer, enum round_kind kind,
-                  struct bytes record)
+void asking_begin(struct requests *requests, struct proposer *proposer, struct bytes record)
 {
+    const enum round_kind kind = proposer->round.kind;
+    const bool few_suffice = kind == ROUND_READ && !proposer->round.awaits_holder;
     const struct after own = replica_after_register(requests->replica, &proposer->op.key);
 
     proposer->phase = PROPOSER_ASKS;
     proposer->round_us = requests->env->now_us;
     requests->env->counters.register_rounds[kind]++;
-    round_init(&proposer->round, kind, &proposer->voters);
     proposer->unasked = proposer->round.open & ~owner_bit((unsigned)proposer->place.self);
-    ask(requests, proposer,
-        kind == ROUND_READ ? enough_owners(requests, proposer) : proposer->unasked, record);
+    ask(requests, proposer, few_suffice ? enough_owners(requests, proposer) : proposer->unasked,
+        record);
     proposer->own_write = own.write;
     if (own.write == 0) {
         count_own_reply(proposer);
@@ -214,6 +218,7 @@ void requests_joined(struct requests *requests, const struct call_for *call,
     } else {
         round_reply(round, call->target, reply->flags & MESSAGE_AGREED,
                     reply->flags & MESSAGE_CAUGHT_UP);
+        round_note_run(round, call->target, reply->incarnation);
     }
     proposer_step(requests, proposer);
 }

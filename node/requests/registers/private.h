@@ -79,8 +79,7 @@ void batch_fail_without_quorum(struct requests *requests, struct proposer *propo
 /* asking.c */
 void asking_find_voters(const struct requests *requests, struct proposer *proposer);
 bool asking_reaches_quorum(const struct requests *requests, const struct proposer *proposer);
-/* This node has stored `record` already. It is empty for a read. */
-void asking_begin(struct requests *requests, struct proposer *proposer, enum round_kind kind,
-                  struct bytes record);
+/* After round_init. This node has stored `record` already. It is empty for a read. */
+void asking_begin(struct requests *requests, struct proposer *proposer, struct bytes record);
 void asking_widen(struct requests *requests, struct proposer *proposer); /* to all owners */
 void asking_end(struct requests *requests, struct proposer *proposer);

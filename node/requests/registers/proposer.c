@@ -2,7 +2,8 @@
  *
  * Takes each batch of a register through its rounds:
  *
- *   1. A batch that changes nothing needs a read round: a quorum has the same, settled record.
+ *   1. A batch that changes nothing needs a read round: a quorum has the same, settled record,
+ *      and no failed write can follow that record.
  *   2. Otherwise, or if that fails, the proposer prepares a ballot, unless it still holds one.
  *   3. It applies the batch to the newest state, and has the result accepted.
  *
@@ -12,7 +13,7 @@
 
 enum {
     WIDEN_MS = 10,      /* then a read asks all owners */
-    OBJECTION_MS = 20,  /* after one objection, the other replies may take this long */
+    OBJECTION_MS = 20,  /* once a round is in doubt, the other replies may take this long */
     NO_QUORUM_MS = 200, /* an owner that has just started or entered an epoch is ready by then */
     PAUSE_MS_MAX = 250,
     PAUSE_ROUND_TRIPS = 4, /* to other regions, on top of that */
@@ -92,17 +93,11 @@ static void remove_proposer(struct requests *requests, struct proposer *proposer
 
 static void begin_turn(struct requests *requests, struct proposer *proposer)
 {
-    struct proposers *proposers = &requests->proposers;
-
     cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), bytes_of(NULL, 0),
                   proposer->op.key.key, &proposer->place);
     asking_find_voters(requests, proposer);
     proposer->began_ms = requests->env->now_ms;
     proposer->vote_losses = requests->replica->vote_losses;
-    /* After a loss the own record may be an older one, and its next step may have been used. */
-    if (proposers->vote_losses != proposer->vote_losses)
-        proposers->last_given_up = proposers->last_round;
-    proposers->vote_losses = proposer->vote_losses;
     batch_take(proposer);
 }
 
@@ -158,7 +153,7 @@ static bool should_yield(const struct requests *requests, const struct proposer 
 {
     return proposer->far_ms > 0 && !register_settled(own) &&
            ballot_compare(own->promised, proposer->yielded_to) > 0 &&
-           own->promised.run != requests->replica->run;
+           own->promised.run != replica_ballot_run(requests->replica);
 }
 
 static void yield(struct requests *requests, struct proposer *proposer, struct ballot promised)
@@ -196,7 +191,24 @@ static bool write_own(struct requests *requests, struct proposer *proposer, stru
 static void begin_round(struct requests *requests, struct proposer *proposer, enum round_kind kind,
                         struct bytes record)
 {
-    asking_begin(requests, proposer, kind, record);
+    round_init(&proposer->round, kind, &proposer->voters);
+    asking_begin(requests, proposer, record);
+    proposer_step(requests, proposer);
+}
+
+/* The holder of the record's ballot may have proposed a further state, which reached no majority.
+ * If the read ignored that state, it could take effect at any later time. */
+static void begin_read(struct requests *requests, struct proposer *proposer,
+                       const struct register_record *own)
+{
+    const struct epoch *epoch = proposer->place.epoch;
+
+    round_init(&proposer->round, ROUND_READ, &proposer->voters);
+    if (own->step > 0 && own->ballot.run != replica_ballot_run(requests->replica)) {
+        round_await_holder(&proposer->round, own->ballot.run,
+                           epoch->stage == EPOCH_STABLE && own->ballot.epoch >= epoch->changed);
+    }
+    asking_begin(requests, proposer, bytes_of(NULL, 0));
     if (proposer->unasked) {
         timers_set(&requests->proposers.timers, &proposer->timer,
                    requests->env->now_ms + WIDEN_MS + 2 * proposer->far_ms);
@@ -214,7 +226,7 @@ static void prepare(struct requests *requests, struct proposer *proposer,
     proposers->last_round = MAX(proposers->last_round, own->promised.round) + 1;
     proposer->ballot = (struct ballot){.epoch = proposer->place.epoch->number,
                                        .round = proposers->last_round,
-                                       .run = requests->replica->run};
+                                       .run = replica_ballot_run(requests->replica)};
     proposer->outbid = false;
     promise = (struct register_record){.promised = proposer->ballot};
     if (!register_join(own, &promise)) { /* its promise is of an epoch that has not begun here */
@@ -260,8 +272,8 @@ static void propose_after_prepare(struct requests *requests, struct proposer *pr
 static bool holds_ballot(const struct requests *requests, const struct proposer *proposer,
                          const struct register_record *own)
 {
-    return register_settled(own) && own->ballot.run == requests->replica->run &&
-           own->ballot.round > requests->proposers.last_given_up && !proposer->outbid;
+    return register_settled(own) && own->ballot.run == replica_ballot_run(requests->replica) &&
+           !proposer->outbid;
 }
 
 /* A copy with a higher promise may have come by anti-entropy, and so proves no acceptance. */
@@ -328,7 +340,7 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         batch_has_only_losers(requests, proposer))
         linger(requests, proposer);
     else if (begins && !changes && may_read(proposer, &own, found != NULL))
-        begin_round(requests, proposer, ROUND_READ, bytes_of(NULL, 0));
+        begin_read(requests, proposer, &own);
     else if (holds_ballot(requests, proposer, &own))
         propose(requests, proposer, &own);
     else if (should_yield(requests, proposer, &own))
@@ -399,7 +411,7 @@ void proposer_step(struct requests *requests, struct proposer *proposer)
     result = round_result(round);
     if (result != ROUND_OPEN) {
         end_round(requests, proposer, result);
-    } else if ((round->objected & ~round->without_vote) && proposer->timer.place == 0) {
+    } else if (proposer->timer.place == 0 && round_is_in_doubt(round)) {
         timers_set(&requests->proposers.timers, &proposer->timer,
                    requests->env->now_ms + OBJECTION_MS + proposer->far_ms);
     }

@@ -58,6 +58,22 @@ void round_reply(struct round *round, unsigned owner, bool agrees, bool votes)
     round->objected |= agrees ? 0 : bit;
 }
 
+void round_await_holder(struct round *round, uint64_t run, bool all_suffice)
+{
+    assert(round->kind == ROUND_READ);
+    round->awaits_holder = true;
+    round->holder_run = run;
+    round->all_suffice = all_suffice;
+}
+
+void round_note_run(struct round *round, unsigned owner, uint64_t run)
+{
+    if (!round->awaits_holder || run == 0 || run != round->holder_run)
+        return;
+    round->holder_objects = !(round->agreed & owner_bit(owner));
+    round->awaits_holder = round->holder_objects;
+}
+
 static unsigned count_of(owner_bits owners)
 {
     unsigned count = 0;
@@ -99,10 +115,27 @@ bool round_is_quorum(const struct round *round, owner_bits owners)
            (!voters->moves || is_majority_in_most(owners, voters->other, voters->region_count));
 }
 
+bool round_is_in_doubt(const struct round *round)
+{
+    return (round->objected & ~round->without_vote) ||
+           (round->awaits_holder && round_is_quorum(round, round->agreed));
+}
+
+static enum round_result result_without_holder(const struct round *round)
+{
+    const owner_bits all = owner_bit(round->voters->count) - 1;
+
+    if (round->all_suffice && (round->agreed & ~round->without_vote) == all)
+        return ROUND_AGREED;
+    return round->open ? ROUND_OPEN : ROUND_REJECTED;
+}
+
 enum round_result round_result(const struct round *round)
 {
+    if (round->holder_objects)
+        return ROUND_REJECTED;
     if (round_is_quorum(round, round->agreed))
-        return ROUND_AGREED;
+        return round->awaits_holder ? result_without_holder(round) : ROUND_AGREED;
     if (round_is_quorum(round, round->agreed | round->open))
         return ROUND_OPEN;
     return round_is_quorum(round, round->agreed | round->open | round->objected) ? ROUND_REJECTED

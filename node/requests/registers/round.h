@@ -49,14 +49,25 @@ struct round {
     owner_bits open;             /* they may still reply */
     owner_bits agreed, objected;
     owner_bits without_vote;
+    bool awaits_holder; /* see round_await_holder */
+    bool all_suffice, holder_objects;
+    uint64_t holder_run;
     unsigned last;                /* the owner that has replied last */
     uint8_t refusals[VOTERS_MAX]; /* enum message_outcome; MESSAGE_ABSENT: it does not vote */
 };
 
 void round_init(struct round *round, enum round_kind kind, const struct voters *voters);
+/* The read also needs the agreement of the process with this `run`, which has all that it has
+ * proposed. With `all_suffice`, only the present owners can have its proposals, so the agreement of
+ * all of them will do instead. */
+void round_await_holder(struct round *round, uint64_t run, bool all_suffice);
+/* After round_reply: the `run` of the ballots that this owner holds; 0: it has not told. */
+void round_note_run(struct round *round, unsigned owner, uint64_t run);
 void round_reply(struct round *round, unsigned owner, bool agrees, bool votes);
 /* MESSAGE_DONE: the owner cannot be reached. */
 void round_refusal(struct round *round, unsigned owner, enum message_outcome outcome);
 /* Whether these owners are enough, unless more of them turn out to have no vote. */
 bool round_is_quorum(const struct round *round, owner_bits owners);
+/* For an open round: it depends on owners that a quorum would not have to wait for. */
+bool round_is_in_doubt(const struct round *round);
 enum round_result round_result(const struct round *round);

@@ -72,6 +72,23 @@ static void test_a_forwarded_request_leaves_a_frozen_proposer(void **state)
     assert_true(node_rig_number(&f->rig, request, "version", NULL) > 0);
 }
 
+/* The owner may only be cut off, and can propose the write until its timeout. */
+static void test_a_lost_write_without_an_id_fails_at_its_timeout(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint32_t request;
+
+    f->options.set |= RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 1000;
+    f->rig.machines[first].frozen = true;
+    request = node_rig_ask(&f->rig, second, RPC_REGISTER_PUT, &f->options);
+    node_rig_kill(&f->rig, first);
+    node_rig_run(&f->rig, 900);
+    assert_null(node_rig_code(&f->rig, request));
+    node_rig_run(&f->rig, 200);
+    assert_string_equal(code(f, request), "unknown");
+}
+
 static void log_slow_requests(struct node_config *config)
 {
     config->slow_request_ms = 100;
@@ -246,6 +263,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_forwarded_request_leaves_a_frozen_proposer),
+        TEST(test_a_lost_write_without_an_id_fails_at_its_timeout),
         TEST(test_the_slow_log_names_the_owner_that_a_round_waited_for),
         TEST(test_a_batch_answers_only_some_gets_of_a_large_value),
         TEST(test_each_write_answers_the_oldest_loser_of_a_race),
