@@ -105,6 +105,17 @@ void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
     }
 }
 
+void register_checker_applied(struct sim_cluster *cluster, const struct request_id *id)
+{
+    for (unsigned key = 0; key < REGISTER_KEYS; key++) {
+        struct register_key *held = &cluster->register_checker.keys[key];
+        const uintptr_t number = (uintptr_t)map_get(&held->writes, name_of(id));
+
+        if (number > 0 && request_id_compare(&held->history.ops[number - 1].id, id) == 0)
+            held->history.ops[number - 1].applied_us = cluster->heap.now_us;
+    }
+}
+
 /* Whether the register may have forgotten the receipts of ids as old as this one. */
 static bool may_be_forgotten(const struct sim_cluster *cluster, const struct history *history,
                              const struct history_op *op)
@@ -136,6 +147,20 @@ static bool may_be_forgotten(const struct sim_cluster *cluster, const struct his
 
 /* --- answers -------------------------------------------------------------------------------- */
 
+/* Whether cuts may have kept the client's latest attempt from most regions. While members change, a
+ * cut also keeps epochs from the nodes. */
+static bool is_cut_off(const struct sim_cluster *cluster, const struct register_client *client)
+{
+    const unsigned here = cluster->driver.machines[client->node].site;
+    unsigned reached = 0;
+
+    if (client->sent_us >= cluster->workload.regions.cut_until_us)
+        return false;
+    for (unsigned site = 0; site < cluster->regions.founded; site++)
+        reached += !regions_were_cut(cluster, here, site, client->sent_us);
+    return cluster->regions.has_commands || 2 * reached <= cluster->regions.founded;
+}
+
 static void check_failure(struct sim_cluster *cluster, unsigned key, const struct history_op *op,
                           const struct register_answer *answer)
 {
@@ -146,7 +171,8 @@ static void check_failure(struct sim_cluster *cluster, unsigned key, const struc
                         op->caller);
     if (answer->error == RPC_STALE && op->attempts > 1)
         register_broken(cluster, key, "a retry of caller %u is told `stale`", op->caller);
-    if (answer->after_ms == 0 && cluster->workload.faultless && !cluster->workload.regions.has_cuts)
+    if (answer->after_ms == 0 && cluster->workload.faultless &&
+        !is_cut_off(cluster, &cluster->registers.clients[op->caller]))
         register_broken(cluster, key, "a request of caller %u fails without a fault: %.*s",
                         op->caller, (int)answer->message.size, (const char *)answer->message.data);
 }
@@ -174,6 +200,26 @@ void register_checker_answered(struct sim_cluster *cluster, unsigned key, unsign
                                2 * op->version + (wrote && op->method == RPC_REGISTER_DELETE));
 }
 
+void register_checker_resume(struct sim_cluster *cluster, unsigned key, struct history_op put)
+{
+    struct register_checker *checker = &cluster->register_checker;
+    struct register_key *held = &checker->keys[key];
+
+    for (unsigned i = 0; i < held->history.count; i++) {
+        const struct history_op *op = &held->history.ops[i];
+
+        checker->excused_before +=
+            op->begin_us >= held->excused_us && op->caller != HISTORY_OBSERVER;
+    }
+    held->history.count = 0;
+    map_fini(&held->writes);
+    held->writes = (struct map){0};
+    put.after_version = put.version - 1;
+    (void)history_add(&held->history, &put);
+    held->shown_rank = 2 * put.version;
+    held->purged_version = held->excused_us = held->losers = 0;
+}
+
 bool register_checker_histories(struct sim_cluster *cluster)
 {
     struct register_checker *checker = &cluster->register_checker;
@@ -182,7 +228,8 @@ bool register_checker_histories(struct sim_cluster *cluster)
         .clocks_us = (uint64_t)(checker->ahead_ms - checker->behind_ms) * 1000,
         .epoch_versions = epoch_versions ? epoch_versions : REGISTER_EPOCH_VERSIONS};
 
-    checker->unknown = checker->excused = 0;
+    checker->unknown = 0;
+    checker->excused = checker->excused_before;
     for (unsigned key = 0; key < REGISTER_KEYS; key++) {
         const struct history *history = &checker->keys[key].history;
         const struct history_op *op;

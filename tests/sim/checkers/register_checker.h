@@ -5,15 +5,19 @@
  *  - its history is not linearizable, a version falls, or a value expires at a wrong time
  *  - one request id takes effect twice, or takes effect although its client was told otherwise
  *  - a retry loses its outcome within the limits of time and receipts
- *  - one stamp names two states
+ *  - a failed write takes effect after a later request has missed it
+ *  - an import gives out a version that the exporting cluster has given out, too
+ *  - one stamp names two states, or an owner empties a state that has not expired
  *  - a client is shown a version that no majority has synced
  *  - some quorum could show a state that was replaced
- *  - after the faults it is not usable, its copies differ, or it stays although it is deleted
+ *  - after the faults it is not usable, its copies differ, it keeps the bytes of an expired value,
+ *    or it stays although it is deleted
+ *  - without other faults, a request fails although its region reaches most regions
  *
  * Some faults exceed what registers tolerate: a second loss of data before the first is repaired,
  * the loss of the only copy, damage that leaves no trace, or a clock that is far
- * behind after a purge. From then on the affected key is *excused*, and only its stamps and its end
- * are checked. */
+ * behind after a purge. From then on the affected key is *excused*, and only its stamps are
+ * checked. The excuse ends when the cluster is quiet again. */
 #pragma once
 
 #include "node/base/map.h"
@@ -50,11 +54,12 @@ struct register_key {
     uint8_t name[REGISTER_NAME_SIZE_MAX];
     struct store_key at;
     struct history history;
-    struct map writes; /* by a hash of the request id: the index in the history, plus 1 */
-    struct map stamps; /* by a hash of the stamp: a hash of the state */
+    struct map writes;  /* by a hash of the request id: the index in the history, plus 1 */
+    struct map stamps;  /* by a hash of the stamp: a hash of the state */
+    struct map emptied; /* by a hash of the stamp and of its emptied state: the expiry */
     struct register_copy copies[DRIVER_NODES];
-    struct register_record chosen; /* the stamp of the last state that a get could show */
-    uint64_t shown_rank;           /* the highest that a client saw, or could have seen */
+    uint64_t chosen;     /* a hash of the stamp of the last state that a get could show */
+    uint64_t shown_rank; /* the highest that a client saw, or could have seen */
     uint64_t purged_version;
     uint64_t purged_ms;  /* the latest request id or expiry in a purged record */
     unsigned losers;     /* owners whose loss of data is not repaired yet, by bit */
@@ -68,6 +73,7 @@ struct register_checker {
     int64_t ids_ahead_ms;        /* the same for request ids */
     /* what the run was worth */
     unsigned requests, unknown, states, purges, excused;
+    unsigned excused_before; /* requests of histories that have ended */
 };
 
 struct register_answer {
@@ -96,6 +102,10 @@ void register_checker_answered(struct sim_cluster *cluster, unsigned key, unsign
 /* A get could show this state now. It becomes part of the history. */
 void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
                              const struct register_view *view);
+/* A proposer has applied the write with this id. */
+void register_checker_applied(struct sim_cluster *cluster, const struct request_id *id);
+/* Ends the key's excuse. Its history begins anew with this put, which has just succeeded. */
+void register_checker_resume(struct sim_cluster *cluster, unsigned key, struct history_op put);
 bool register_checker_histories(struct sim_cluster *cluster); /* false: one is not linearizable */
 
 /* From the driver (register_copies.c). */

@@ -30,6 +30,7 @@ void register_checker_fini(struct register_checker *checker)
         history_fini(&held->history);
         map_fini(&held->writes);
         map_fini(&held->stamps);
+        map_fini(&held->emptied);
         for (unsigned i = 0; i < DRIVER_NODES; i++) {
             buffer_fini(&held->copies[i].bytes);
             buffer_fini(&held->copies[i].unsynced);
@@ -63,6 +64,17 @@ static unsigned count_of(unsigned machines)
 static uint64_t rank_of(const struct register_key *held, const struct register_view *view)
 {
     return 2 * (view->version ? view->version : held->purged_version) + !view->has_value;
+}
+
+static uint64_t stamp_of(const struct register_record *record)
+{
+    return tree_hash(record->step, bytes_of(&record->ballot, sizeof(record->ballot))) | 1;
+}
+
+/* When the value expired that an owner has taken out of this record. 0: none has. */
+static uint64_t emptied_ms(const struct register_key *held, const struct register_record *record)
+{
+    return (uintptr_t)map_get(&held->emptied, tree_hash(stamp_of(record), record->state) | 1);
 }
 
 static bool is_running(const struct sim_cluster *cluster, const struct register_key *held,
@@ -232,10 +244,10 @@ static void try_quorums(struct sim_cluster *cluster, unsigned key, unsigned prop
                         " from the nodes of mask %x, but version %" PRIu64 "%s was shown",
                         proposer, top->view.version, machines & not_newer, held->shown_rank / 2,
                         held->shown_rank % 2 ? " without a value" : "");
-    } else if (top->record.step > 0 && register_compare_stamps(&top->record, &held->chosen) != 0 &&
+    } else if (top->record.step > 0 && stamp_of(&top->record) != held->chosen &&
+               emptied_ms(held, &top->record) == 0 &&
                is_quorum(cluster, held, proposer, machines & agreeing)) {
-        held->chosen =
-            (struct register_record){.ballot = top->record.ballot, .step = top->record.step};
+        held->chosen = stamp_of(&top->record);
         held->shown_rank = rank;
         register_checker_chosen(cluster, key, &top->view);
     }
@@ -321,6 +333,35 @@ static void print_record(const struct sim_cluster *cluster, unsigned machine, un
     printf("\n");
 }
 
+/* A stamp names one state, which an owner may empty once the value has expired. */
+static void check_stamp(struct sim_cluster *cluster, unsigned machine, unsigned key,
+                        const struct register_record *record, const struct register_view *view)
+{
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    struct register_key *held = &cluster->register_checker.keys[key];
+    const uint64_t stamp = stamp_of(record), expired_ms = emptied_ms(held, record);
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map holds a number */
+    void *state = (void *)(uintptr_t)(tree_hash(0, record->state) | 1);
+    const void *known = map_get(&held->stamps, stamp);
+    struct register_view emptied = *view;
+
+    if (expired_ms >
+        driver_wall_ms(&cluster->driver) + (uint64_t)cluster->register_checker.ahead_ms + 1)
+        register_broken(cluster, key, "node %u empties a value that has not expired", machine);
+    if (known && known != state && expired_ms == 0)
+        register_broken(cluster, key, "node %u stores a second state under one stamp", machine);
+    if (known)
+        return;
+    map_set(&held->stamps, stamp, state);
+    if (view->expires_ms == 0)
+        return;
+    emptied.has_value = false;
+    emptied.expires_ms = emptied.value.size = 0;
+    register_view_encode(&emptied, &bytes);
+    map_set(&held->emptied, tree_hash(stamp, buffer_bytes(&bytes)) | 1,
+            (void *)(uintptr_t)view->expires_ms); /* NOLINT(performance-no-int-to-ptr) */
+}
+
 void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
                              const struct store_record *stored, uint64_t write)
 {
@@ -328,22 +369,13 @@ void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
     struct register_view view;
     const unsigned key = identify(cluster, stored, &record, &view);
     struct register_key *held = &cluster->register_checker.keys[key];
-    uint64_t stamp;
-    void *state, *known;
 
     if (key == REGISTER_KEYS)
         return;
     print_record(cluster, machine, key, "stores", &record);
     buffer_append_u64(&held->copies[machine].unsynced, write);
     buffer_append_u64(&held->copies[machine].unsynced, rank_of(held, &view));
-    stamp = tree_hash(record.step, bytes_of(&record.ballot, sizeof(record.ballot))) | 1;
-    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map holds a number */
-    state = (void *)(uintptr_t)(tree_hash(0, record.state) | 1);
-    known = map_get(&held->stamps, stamp);
-    if (known && known != state)
-        register_broken(cluster, key, "node %u stores a second state under one stamp", machine);
-    if (!known)
-        map_set(&held->stamps, stamp, state);
+    check_stamp(cluster, machine, key, &record, &view);
     registers_notice_stored(cluster);
 }
 

@@ -41,6 +41,21 @@ static bool give_up_if_lost(struct sim_cluster *cluster, unsigned key)
     return cluster_run(cluster, cluster->heap.now_us + 2 * SECOND_US) && cluster_quiet(cluster);
 }
 
+/* The faults are over, so an excused register must be right again from its next put on. */
+static bool end_excuse(struct sim_cluster *cluster, unsigned key)
+{
+    const struct register_key *held = &cluster->register_checker.keys[key];
+
+    if (!held->excused_us)
+        return true;
+    if (!succeeds(cluster, key, register_owner(cluster, key, 0), RPC_REGISTER_PUT) ||
+        !register_checker_histories(cluster))
+        return false;
+    register_checker_resume(cluster, key,
+                            held->history.ops[cluster->registers.clients[REGISTER_CLIENTS - 1].op]);
+    return true;
+}
+
 /* The first register is deleted, the second keeps a value, and the last is only read. */
 static bool use(struct sim_cluster *cluster, unsigned key)
 {
@@ -70,28 +85,49 @@ static bool lingers(const struct sim_cluster *cluster, unsigned key, uint64_t wa
     return false;
 }
 
-bool register_checker_end(struct sim_cluster *cluster)
+/* Whether a member has the bytes of a value that had expired by this time, also of an import. */
+static bool keeps_expired(const struct sim_cluster *cluster, unsigned key, uint64_t wall_ms)
 {
-    const unsigned keys = cluster->register_checker.enabled ? cluster->registers.style.keys : 0;
-    uint64_t wall_ms, until_us;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const struct register_view *view = &cluster->register_checker.keys[key].copies[i].view;
 
-    cluster->registers.style.held_per_million = cluster->registers.style.hasty_per_million = 0;
-    cluster->registers.style.rival_per_million = 0;
-    for (unsigned key = 0; key < keys; key++)
-        if (!give_up_if_lost(cluster, key) || !use(cluster, key))
-            return false;
-    if (!register_checker_histories(cluster))
-        return false;
-    wall_ms = driver_wall_ms(&cluster->driver);
-    until_us =
+        if (driver_is_member(&cluster->driver, i) && view->expires_ms > 0 &&
+            view->expires_ms <= wall_ms)
+            return true;
+    }
+    return false;
+}
+
+static bool await_none(struct sim_cluster *cluster, unsigned keys,
+                       bool (*has)(const struct sim_cluster *, unsigned, uint64_t),
+                       const char *complaint)
+{
+    const uint64_t wall_ms = driver_wall_ms(&cluster->driver);
+    const uint64_t until_us =
         cluster->heap.now_us + cluster->driver.config.purge_delay_ms * UINT64_C(2000) + PATIENCE_US;
+
     for (unsigned key = 0; key < keys; key++) {
-        while (lingers(cluster, key, wall_ms) &&
+        while (has(cluster, key, wall_ms) &&
                cluster_run(cluster, MAX(heap_next_us(&cluster->heap),
                                         cluster->heap.now_us + SECOND_US / 10))) {
             if (cluster->heap.now_us > until_us)
-                register_broken(cluster, key, "a dead record was not purged");
+                register_broken(cluster, key, "%s", complaint);
         }
     }
     return !cluster->checker.failed;
+}
+
+bool register_checker_end(struct sim_cluster *cluster)
+{
+    const unsigned keys = cluster->register_checker.enabled ? cluster->registers.style.keys : 0;
+
+    cluster->registers.style.held_per_million = cluster->registers.style.hasty_per_million = 0;
+    cluster->registers.style.rival_per_million = 0;
+    if (!await_none(cluster, keys, keeps_expired, "an expired value keeps its bytes"))
+        return false;
+    for (unsigned key = 0; key < keys; key++)
+        if (!give_up_if_lost(cluster, key) || !end_excuse(cluster, key) || !use(cluster, key))
+            return false;
+    return register_checker_histories(cluster) &&
+           await_none(cluster, keys, lingers, "a dead record was not purged");
 }

@@ -13,7 +13,7 @@ enum { HISTORY_OBSERVER = 99 }; /* the caller of the gets that the checker adds 
 enum history_condition { HISTORY_ALWAYS, HISTORY_IF_ABSENT, HISTORY_IF_EXISTS, HISTORY_IF_MATCH };
 
 enum history_outcome {
-    HISTORY_UNKNOWN, /* a write may happen at any later time, or never */
+    HISTORY_UNKNOWN, /* a write may happen later, or never; see `applied_us` */
     HISTORY_DONE,
     HISTORY_CONFLICT,
     HISTORY_NO_SUM,  /* an add found a value that is no number, or an overflow */
@@ -31,12 +31,16 @@ struct history_op {
     enum rpc_method method;
     enum history_condition condition;
     uint64_t match, ttl_ms, after_version;
+    uint64_t rival_version; /* of an import: the exporting cluster has given out this one since */
     int64_t amount, min, max;
     struct history_value value; /* that it puts, is shown, or gets as its sum */
     struct request_id id;
     bool has_id;
     unsigned attempts;
     uint64_t begin_us, end_us; /* `end_us`: HISTORY_NEVER while the outcome is unknown */
+    /* When a proposer last applied this write; 0: that is not known. If the write takes effect, it
+     * comes before each request that begins later. So such a request settles a failed write. */
+    uint64_t applied_us;
     enum history_outcome outcome;
     enum rpc_error error; /* of the latest attempt */
     /* The version that it wrote or was shown; 0: absent. With an unknown outcome, it comes from a

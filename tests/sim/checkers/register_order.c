@@ -7,6 +7,7 @@
  *  2. Each write must fit the state before it.
  *  3. Each request gets a place in that order, and no place may lie before that of a request which
  *     had ended earlier. An absent key shows no version, so it takes the first place that fits.
+ *  4. No place may lie before that of a failed write which had been proposed earlier.
  *
  * A write with an unknown outcome can hide only where the versions have a gap. There, the state is
  * widened to all that such writes could have made of it. */
@@ -240,6 +241,8 @@ static bool apply_writer(struct check *check, struct state *state, const struct 
         return fail(check, op, "a write succeeds that does not fit the state before it");
     if (state->version <= op->after_version)
         return fail(check, op, "a write's version does not exceed after_version");
+    if (state->version <= op->rival_version)
+        return fail(check, op, "an import repeats a version of the exporting cluster");
     if (!fits_absence && !before->after.may_exist)
         before->after.absent_from_us = HISTORY_NEVER;
     *made = (struct contents){true, true, op->value, earliest_expiry_us(check, op),
@@ -378,6 +381,29 @@ static bool find_place(struct check *check, const struct history_op *op, unsigne
     return fits_place(check, op, *place) || fail(check, op, "an answer does not fit its version");
 }
 
+/* A request that begins after a failed write either sees that write, or rules it out for good. */
+static bool check_settled(struct check *check, const unsigned *places)
+{
+    for (unsigned i = 0; i < check->op_count; i++) {
+        const struct history_op *failed = &check->ops[i];
+
+        if (failed->outcome != HISTORY_UNKNOWN || !has_written(failed) || failed->applied_us == 0)
+            continue;
+        for (unsigned j = i + 1; j < check->op_count; j++) {
+            const struct history_op *op = &check->ops[j];
+            unsigned place = places[i];
+
+            if (op->begin_us <= failed->applied_us || op->caller == HISTORY_OBSERVER ||
+                op->outcome == HISTORY_REFUSED || op->outcome == HISTORY_UNKNOWN)
+                continue;
+            if (places[j] < place && !find_place(check, op, &place))
+                return fail(check, op,
+                            "a failed write takes effect after a request that missed it");
+        }
+    }
+    return true;
+}
+
 struct ending {
     uint64_t at_us;
     unsigned op;
@@ -410,7 +436,7 @@ static bool place_ops(struct check *check)
         if (!find_place(check, op, &places[i]))
             return false;
     }
-    return true;
+    return check_settled(check, places);
 }
 
 const char *history_check(const struct history *history, const struct history_limits *limits,

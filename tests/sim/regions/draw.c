@@ -233,9 +233,22 @@ void regions_cut(struct sim_cluster *cluster, unsigned from, unsigned to, uint64
                (double)cluster->heap.now_us / 1e6, from, to, (double)until_us / 1e6);
 }
 
+bool regions_were_cut(const struct sim_cluster *cluster, unsigned a, unsigned b, uint64_t since_us)
+{
+    const uint64_t until_us =
+        MAX(cluster->regions.cut_until_us[a][b], cluster->regions.cut_until_us[b][a]);
+
+    return a != b && until_us > since_us - MIN(since_us, (uint64_t)RECONNECT_US);
+}
+
 void regions_mend(struct sim_cluster *cluster)
 {
-    memset(cluster->regions.cut_until_us, 0, sizeof(cluster->regions.cut_until_us));
+    for (unsigned from = 0; from < SITES_MAX; from++) {
+        uint64_t *until_us = cluster->regions.cut_until_us[from];
+
+        for (unsigned to = 0; to < SITES_MAX; to++)
+            until_us[to] = MIN(until_us[to], cluster->heap.now_us);
+    }
     set_lines(cluster);
 }
 
@@ -309,7 +322,7 @@ void regions_stop(struct sim_cluster *cluster)
         struct network_line *line = &cluster->network.lines[i / SITES_MAX][i % SITES_MAX];
 
         if (*until_us != cluster->faults.wakes_us)
-            *until_us = 0;
+            *until_us = MIN(*until_us, cluster->heap.now_us);
         line->bytes_per_s = MAX(line->bytes_per_s, (uint64_t)LINE_RATE_MIN);
     }
     set_lines(cluster);

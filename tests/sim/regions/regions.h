@@ -74,6 +74,8 @@ void regions_start(struct sim_cluster *cluster);
 void regions_stop(struct sim_cluster *cluster); /* a very long cut lasts until faults.wakes_us */
 /* One direction is cut until then, or for longer if it was so before. */
 void regions_cut(struct sim_cluster *cluster, unsigned from, unsigned to, uint64_t until_us);
+/* Whether a cut in either direction may have hindered these two sites since that time. */
+bool regions_were_cut(const struct sim_cluster *cluster, unsigned a, unsigned b, uint64_t since_us);
 void regions_mend(struct sim_cluster *cluster); /* all cuts */
 void regions_event(struct sim_cluster *cluster, const struct heap_event *event);
 /* The time between two comparisons with an owner in another region; 0 in a run without regions. */

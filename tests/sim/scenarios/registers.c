@@ -3,7 +3,59 @@
  * Races between the rounds of a register that random runs seldom meet. Here A, B and C are the
  * register's owners, and an owner proposes the requests that it gets. The checkers judge every
  * record and answer, so most scripts need no expectation of their own. */
+#include "node/machine.h"
 #include "tests/sim/scenarios/scenario.h"
+
+static const struct register_copy *copy_of(const struct step *step)
+{
+    return &step->cluster->register_checker.keys[0].copies[step->node];
+}
+
+static bool succeeds(const struct step *step, struct register_order *order)
+{
+    const struct history_op *op;
+
+    order->node = step->node;
+    if (!cluster_run(step->cluster, step->cluster->heap.now_us + 1000))
+        return false;
+    registers_issue(step->cluster, order);
+    op = registers_await(step->cluster, order->client);
+    return op && op->outcome == HISTORY_DONE;
+}
+
+static bool import(const struct step *step)
+{
+    struct register_order order = registers_order(step->cluster, 0, 0, RPC_REGISTER_PUT);
+
+    order.op.ttl_ms = step->command.number;
+    registers_as_import(step->cluster, REGISTER_EPOCH_VERSIONS * UINT64_C(1000), &order.op);
+    return succeeds(step, &order);
+}
+
+static bool read_at_once(const struct step *step)
+{
+    struct register_order order = registers_order(step->cluster, 0, 0, RPC_REGISTER_GET);
+    const uint64_t *rounds = copy_of(step)->part->node->env.counters.register_rounds;
+    const uint64_t before = rounds[0] + rounds[1] + rounds[2];
+
+    return succeeds(step, &order) && rounds[0] + rounds[1] + rounds[2] == before + 1;
+}
+
+static bool is_emptied(const struct step *step)
+{
+    return copy_of(step)->record.step > 0 && !copy_of(step)->view.has_value;
+}
+
+static bool await_emptied(const struct step *step)
+{
+    return script_await(step, is_emptied);
+}
+
+const struct verb register_verbs[REGISTER_VERBS] = {
+    {"import", import, 0},             /* the number is its ttl */
+    {"read_at_once", read_at_once, 0}, /* the subject needs one round, and so writes nothing */
+    {"emptied", await_emptied, 0},     /* its record has lost the value */
+};
 
 /* B writes with C, and A does not hear of it. */
 #define A_IS_OUTBID  "A write; B hold_joins A; B C hold_repair A; B write;"
@@ -11,6 +63,8 @@
 #define B_IS_HALFWAY "B hold_accepts A C; B hold_repair A C; B begin_write; wait 30;"
 /* A and B have a write that C lacks, and A is down. */
 #define C_LAGS       "A hold_joins C; A B hold_repair C; A write; A kill;"
+/* Only A has a write that has failed. */
+#define A_FAILS      "A write; wait 30; A hold_accepts B C; A hold_repair B C; A try_write;"
 #define ALL_READ     "let_go; end_load; A B C read;"
 /* A and B have a write, and one of them is still syncing it. */
 #define B_READS_EARLY                                                                              \
@@ -73,6 +127,27 @@ const struct scenario scenarios_registers[] = {
                "B hold_joins C; B write;" ALL_READ},
     {"registers_proposal_outlives_timeout",
      .script = "A write; A hold_accepts B C; A try_write;" ALL_READ},
+    {"registers_read_settles_failed_write",
+     .script = A_FAILS "A kill; wait 2000; B read; A start; let_go; wait 5000;" ALL_READ},
+    {"registers_read_beside_silent_holder",
+     .script = A_FAILS "A hold_replies B C; B read; let_go; wait 5000;" ALL_READ},
+    {"registers_read_beside_restarted_holder",
+     .script = A_FAILS "A kill; A start; wait 2000; B read; let_go; wait 5000;" ALL_READ},
+    {"registers_reads_write_nothing",
+     .script = "A write; wait 30; A B C read_at_once; C kill; wait 2000; A B read_at_once;"
+               "C start; A kill; A start; wait 3000; A B C read_at_once;"},
+    {"registers_expire_while_member_is_away",
+     .script = "A write 300; wait 30; C kill; A B emptied; C start; wait 2000;" ALL_READ},
+    {"registers_expire_without_majority",
+     .script = "A write 300; wait 30; B kill; A emptied; B start; wait 2000; A B read;",
+     .copies = 2},
+    {"registers_import_expires", .script = "A import 300; A B C emptied; A write;" ALL_READ},
+    {"registers_import_expires_while_member_is_away",
+     .script = "A import 300; wait 30; C kill; A B emptied; C start; C emptied;" ALL_READ},
+    /* C has missed the renewal, so its emptied state must lose. */
+    {"registers_emptied_state_was_renewed",
+     .script = "A write 500; wait 30; A hold_joins C; A B hold_repair C; A write; D kill;"
+               "C emptied; let_go; D start; wait 5000;" ALL_READ},
     {"registers_first_attempt_after_refusal",
      .script = "A write; C freeze_ms 400; C begin_create; abandon; B repeat; A erase; wait "
                "500;" ALL_READ},

@@ -39,6 +39,8 @@ struct verb {
     unsigned variant;
 };
 
+enum { REGISTER_VERBS = 3 };
+extern const struct verb register_verbs[REGISTER_VERBS];
 extern const struct verb region_verbs[]; /* a NULL name ends them */
 
 bool script_run(struct sim_cluster *cluster, const char *script);

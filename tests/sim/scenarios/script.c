@@ -513,7 +513,9 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
     const struct verb *verb = verbs;
 
     while (!bytes_equal(name, bytes_of_string(verb->name))) {
-        verb = verb + 1 == verbs + ARRAY_SIZE(verbs) ? region_verbs : verb + 1;
+        verb = verb + 1 == verbs + ARRAY_SIZE(verbs) ? register_verbs : verb + 1;
+        if (verb == register_verbs + REGISTER_VERBS)
+            verb = region_verbs;
         if (!verb->name)
             return false;
     }

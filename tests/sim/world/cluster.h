@@ -109,6 +109,7 @@ struct cluster_result {
     uint64_t trace;   /* a fingerprint of all that happened */
     unsigned changes; /* of members, completed */
     unsigned overlaps_checked, acks_checked;
+    unsigned register_requests, registers_excused;
 };
 
 /* 0: every promise was kept. */

@@ -45,6 +45,24 @@ bool doubted_target_down(const struct requests *requests, const struct request *
             prng_chance(&running->registers.prng, running->registers.style.rival_per_million));
 }
 
+struct register_outcome
+real_state_apply(struct register_state *state, const struct register_request *request,
+                 const struct register_rules *rules) __asm__("__real_register_state_apply");
+struct register_outcome
+watched_state_apply(struct register_state *state, const struct register_request *request,
+                    const struct register_rules *rules) __asm__("__wrap_register_state_apply");
+
+struct register_outcome watched_state_apply(struct register_state *state,
+                                            const struct register_request *request,
+                                            const struct register_rules *rules)
+{
+    const struct register_outcome outcome = real_state_apply(state, request, rules);
+
+    if (running && outcome.changed)
+        register_checker_applied(running, &request->id);
+    return outcome;
+}
+
 /* enum register_hold */
 static unsigned kinds_of(struct bytes content)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/world/cluster.h"
 
-enum { VALUE_STEP = 1000000, PHASE_US = 250000, PHASES = 14 };
+enum { VALUE_STEP = 1000000, PHASE_US = 250000, PHASES = 14, MONTH_EPOCHS = 30 * 24 * 60 };
 
 static uint32_t one_of(struct prng *prng, uint32_t a, uint32_t b, uint32_t c)
 {
@@ -23,7 +23,7 @@ static void draw_style(struct sim_cluster *cluster, struct registers_style *styl
     style->held_per_million = one_of(prng, 0, 50000, 200000);
     style->bare_per_million = one_of(prng, 0, 0, 100000);
     style->strike_per_million = one_of(prng, 0, 1000, 5000);
-    style->imports = prng_chance(prng, 100000);
+    style->imports = prng_chance(prng, 250000);
 }
 
 void registers_init(struct sim_cluster *cluster)
@@ -142,6 +142,32 @@ static void draw_amount(struct prng *prng, int64_t seen, struct history_op *op)
         op->max = seen + 3;
 }
 
+/* The exporting cluster has gone on writing, for up to a month of epochs. */
+void registers_as_import(struct sim_cluster *cluster, uint64_t version, struct history_op *op)
+{
+    struct prng *prng = &cluster->registers.prng;
+    const uint64_t wall_ms = driver_wall_ms(&cluster->driver);
+    const bool is_ahead = version / 1000 + 1 >= wall_ms - MONTH_EPOCHS * UINT64_C(60000);
+
+    op->after_version = register_import_floor(version, wall_ms);
+    op->rival_version =
+        version + one_of(prng, 1, 100, 1000000) +
+        (is_ahead ? 0 : one_of(prng, 0, 1, MONTH_EPOCHS) * (uint64_t)REGISTER_EPOCH_VERSIONS);
+}
+
+/* Only a put overwrites. A file comes from this cluster, or from an older one. */
+static void draw_import(struct sim_cluster *cluster, uint64_t seen, struct history_op *op)
+{
+    struct prng *prng = &cluster->registers.prng;
+    const bool overwrites = op->method == RPC_REGISTER_PUT && prng_chance(prng, 500000);
+
+    op->condition = overwrites ? HISTORY_ALWAYS : HISTORY_IF_MATCH;
+    op->match = 0;
+    if (op->method == RPC_REGISTER_PUT)
+        op->ttl_ms = one_of(prng, 0, 30, 300);
+    registers_as_import(cluster, prng_chance(prng, 500000) ? seen + 1 : prng_next(prng) >> 22, op);
+}
+
 static void draw_write(struct sim_cluster *cluster, struct register_order *order)
 {
     const struct registers_style *style = &cluster->registers.style;
@@ -156,10 +182,12 @@ static void draw_write(struct sim_cluster *cluster, struct register_order *order
         op->ttl_ms = one_of(prng, 1, 30, one_of(prng, 300, 300, 2000));
     if (op->method == RPC_REGISTER_ADD)
         draw_amount(prng, client->seen[order->key].number, op);
-    if (op->method != RPC_REGISTER_PUT)
+    op->value.is_text = op->method == RPC_REGISTER_PUT && prng_chance(prng, 150000);
+    if (!style->imports || (op->method != RPC_REGISTER_PUT && op->method != RPC_REGISTER_DELETE))
         return;
-    op->value.is_text = prng_chance(prng, 150000);
-    if (style->imports && prng_chance(prng, 50000))
+    if (prng_chance(prng, 50000))
+        draw_import(cluster, client->seen[order->key].version, op);
+    else if (prng_chance(prng, 30000))
         op->after_version = client->seen[order->key].version + one_of(prng, 0, 100, 1U << 25);
 }
 

@@ -38,7 +38,7 @@ struct registers_style {
     uint32_t held_per_million;   /* attempts that arrive after their retry */
     uint32_t bare_per_million;   /* writes without an id */
     uint32_t strike_per_million; /* stored records that bring the next fault forward */
-    bool imports;                /* some puts have after_version */
+    bool imports;                /* some writes are imports, or have after_version */
 };
 
 struct register_client {
@@ -100,6 +100,8 @@ struct register_order {
 /* A request with an id and without a condition. */
 struct register_order registers_order(struct sim_cluster *cluster, unsigned client, unsigned key,
                                       enum rpc_method method);
+/* Makes this put or delete one of `shoal import`, for a file with this version. */
+void registers_as_import(struct sim_cluster *cluster, uint64_t version, struct history_op *op);
 /* A put to this key; with REGISTER_KEYS, any request to any key. */
 void registers_draw(struct sim_cluster *cluster, unsigned client, unsigned key,
                     struct register_order *ret_order);

@@ -111,6 +111,24 @@ static void test_an_expiry_is_on_time_and_final(void **state)
     MISFITS(SLOW_LEASE, GET(4, 1, 0), ABSENT(5), OP(6, TOUCH, DONE, .version = 2));
 }
 
+static void test_a_later_request_settles_a_failed_write(void **state)
+{
+    (void)state;
+#define FAILED(applied_s)                                                                          \
+    OP(2, PUT, UNKNOWN, .version = 2, .value.number = 8, .applied_us = (applied_s)*SECOND_US)
+    FITS(PUT(1, 1, 7), FAILED(5), GET(4, 1, 7), GET(6, 2, 8));
+    MISFITS(PUT(1, 1, 7), FAILED(3), GET(4, 1, 7), GET(6, 2, 8));
+    FITS(OP(1, DELETE, DONE, .version = 1), FAILED(5), ABSENT(4), GET(6, 2, 8));
+    MISFITS(OP(1, DELETE, DONE, .version = 1), FAILED(3), ABSENT(4), GET(6, 2, 8));
+}
+
+static void test_an_import_is_above_the_versions_of_its_source(void **state)
+{
+    (void)state;
+    FITS(OP(1, PUT, DONE, .version = 8, .after_version = 7, .rival_version = 7));
+    MISFITS(OP(1, PUT, DONE, .version = 8, .after_version = 7, .rival_version = 8));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +137,8 @@ int main(void)
         cmocka_unit_test(test_conditions_and_sums),
         cmocka_unit_test(test_an_unanswered_write_happens_later_and_once),
         cmocka_unit_test(test_an_expiry_is_on_time_and_final),
+        cmocka_unit_test(test_a_later_request_settles_a_failed_write),
+        cmocka_unit_test(test_an_import_is_above_the_versions_of_its_source),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
