@@ -9,6 +9,7 @@
 enum {
     HEADROOM_PART = 6,    /* of the keys' memory; the index grows by an eighth at a time */
     ALLOWANCE_PART = 128, /* of the keys: so many may be fetched into the headroom in an epoch */
+    GROWTH_PART = 32,     /* but none if so few more would make the index grow */
     TOLD_MS = 30000,      /* longer than the pause between two comparisons with one partner */
 };
 
@@ -55,7 +56,8 @@ bool headroom_holds_back(struct replica *replica, const struct replica_merge *me
     if (used <= replica->env->limits.key_bytes) {
         if (!is_dead(replica, merge) && !purge_will_free_headroom(replica, &store))
             return false;
-        if (headroom->taken < store.keys / ALLOWANCE_PART) {
+        if (headroom->taken < store.keys / ALLOWANCE_PART &&
+            store_keys_until_growth(replica->store) > store.keys / GROWTH_PART) {
             headroom->taken++;
             return false;
         }

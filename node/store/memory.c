@@ -10,6 +10,14 @@ uint64_t store_key_memory(const struct store *store)
            (sizeof(struct candidates_range) << store->candidates.bits);
 }
 
+/* A small index has no table, and grows shard by shard. */
+uint64_t store_keys_until_growth(const struct store *store)
+{
+    const struct store_index *index = &store->index;
+
+    return index->table.at ? index->full - MIN(index->full, index->count) : UINT64_MAX;
+}
+
 uint64_t store_memory(const struct store *store)
 {
     return store_key_memory(store) + store_writer_unsynced(&store->writer) +

@@ -312,6 +312,8 @@ void store_status(const struct store *store, struct store_status *ret_status);
  * buffer. */
 uint64_t store_memory(const struct store *store);
 uint64_t store_key_memory(const struct store *store); /* only the first two */
+/* So many keys can be added before the index grows by an eighth. */
+uint64_t store_keys_until_growth(const struct store *store);
 /* Call it between steps: it may free the record that store_read showed last. */
 void store_limit_memory(struct store *store, struct store_memory_limits limits);
 /* True: so much is unsynced that further writes should wait for the sync, which is under way. */
