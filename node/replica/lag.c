@@ -24,8 +24,10 @@ void lag_start(struct replica *replica)
     const struct cluster *cluster = replica->cluster;
     struct drops all = {.age_unknown = true};
 
-    if (replica->owners_since_ms == 0)
+    if (replica->owners_since_ms == 0) {
         replica->hints_unrelayed = store_hints_count(replica->store, 0) > 0;
+        replica->started_behind = repair_any_behind(replica->repair);
+    }
     replica->owners_since_ms = replica->env->now_ms;
     note_drop(&all, replica->env->now_ms);
     for (unsigned i = 0; i < REGIONS_MAX; i++) {
@@ -126,6 +128,10 @@ void lag_tick(struct replica *replica)
 {
     if (replica->hints_unrelayed && store_hints_count(replica->store, 0) == 0)
         replica->hints_unrelayed = false;
+    if (replica->started_behind && !repair_any_behind(replica->repair)) {
+        replica->started_behind = false;
+        lag_inherit(replica);
+    }
     for (unsigned region = 0; region < replica->cluster->layout->region_count; region++) {
         struct drops *drops = &replica->drops[region];
 
@@ -199,9 +205,10 @@ uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region)
     return now_ms - MIN(now_ms, since_ms);
 }
 
-/* A loop that has lost data gets its own earlier writes back from the other owners. */
+/* After a crash or a loss of data, a loop gets its own earlier writes back from the other owners.
+ */
 bool lag_is_known(const struct replica *replica, unsigned region)
 {
-    return replica->repair && !replica->catching_up && !replica->hints_unrelayed &&
-           !replica->drops[region].age_unknown;
+    return replica->repair && !replica->catching_up && !replica->started_behind &&
+           !replica->hints_unrelayed && !replica->drops[region].age_unknown;
 }

@@ -187,6 +187,7 @@ struct replica {
     struct drops drops[REGIONS_MAX]; /* lag.c */
     uint64_t owners_since_ms;        /* a comparison before then was about other partitions */
     bool hints_unrelayed;            /* the hints may have writes that other regions lack */
+    bool started_behind;             /* and has not caught up in its region yet */
     struct headroom headroom;
     struct sorted_indexes sorted;
     struct trust trust;

@@ -58,6 +58,32 @@ static void test_a_refused_write_is_fetched_at_once(void **state)
     assert_int_equal(lag_of(f, 0, 1), 0);
 }
 
+static bool drop_questions_of_first(void *context, unsigned from, unsigned to,
+                                    const struct message *message)
+{
+    (void)context;
+    (void)to;
+    return message->kind != MESSAGE_EXCHANGE || from != 0;
+}
+
+/* A crash may have taken a write from the node that the other owners in its region still have. */
+static void test_the_lag_is_unknown_until_a_restarted_node_has_caught_up(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 2, set_region);
+
+    node_rig_kill(&f->rig, 0);
+    f->rig.filter = drop_questions_of_first;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 5000);
+    assert_int_equal(lag_of(f, 0, 1), 0);
+    assert_false(lag_is_known(&node_of(f, 0)->replica, 1));
+    node_rig_kill(&f->rig, 0);
+    f->rig.filter = NULL;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 5000);
+    assert_true(lag_is_known(&node_of(f, 0)->replica, 1));
+}
+
 static void set_slow_rate(struct node_config *config)
 {
     set_region(config);
@@ -182,6 +208,8 @@ int main(void)
             test_the_lag_counts_from_the_oldest_write_until_the_region_has_compared, setup,
             teardown),
         cmocka_unit_test_setup_teardown(test_a_refused_write_is_fetched_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_the_lag_is_unknown_until_a_restarted_node_has_caught_up, setup, teardown),
         cmocka_unit_test_setup_teardown(test_repair_between_regions_obeys_its_rate, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_replaced_disk_votes_while_another_region_is_away,
