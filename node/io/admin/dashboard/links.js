@@ -39,7 +39,7 @@ function linksOf(answer) {
 
 /** @param {{ lag_ms: number, lag_known: boolean }} of */
 function lagText({ lag_ms: lag, lag_known: known }) {
-  const time = lag < LAG_MS ? duration(1000 * lag) : elapsed(lag);
+  const time = lag < LAG_MS ? scaled(lag, { ms: 1, s: 1e3 }) : elapsed(lag);
   if (known) return time;
   return lag >= 1000 ? `unknown, over ${time}` : 'unknown';
 }
