@@ -151,8 +151,7 @@ static const char *why_missing(const struct requests *requests, const struct req
         return "cannot be reached";
     switch (request->proposing.refusals[owner]) {
     case MESSAGE_ABSENT:
-        return "must first compare its data with all other owners (see its status, and shoald "
-               "--trust-store)";
+        return "must first compare its data with all other owners (see its status)";
     case MESSAGE_UNREADABLE:
         return "cannot read its copy";
     case MESSAGE_OVERLOADED:
@@ -193,8 +192,10 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
         const size_t size = strlen(missing);
 
         details.region = layout->regions[__builtin_ctz(left)].name;
-        (void)snprintf(missing + size, sizeof(missing) - size, "; region %s cannot be reached",
-                       details.region);
+        (void)snprintf(
+            missing + size, sizeof(missing) - size, "; region %s%s cannot be reached",
+            details.region,
+            layout->regions[__builtin_ctz(left)].owner_count ? "" : ", which is being added,");
     }
     return request_fail(
         requests, request, error, &details, "this register needs %d of its %u owners%s%s%s",

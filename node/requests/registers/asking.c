@@ -77,7 +77,7 @@ unsigned proposing_missing_regions(const struct requests *requests, const struct
     voters_init(&voters, place);
     reachable = reachable_owners(requests, place, &voters);
     for (unsigned i = 0; i < voters.region_count; i++) {
-        if (i != place->region && voters.asked[i] && !voters_carry_region(&voters, reachable, i))
+        if (i != place->region && voters_miss_region(&voters, reachable, i))
             regions |= 1U << i;
     }
     return regions;

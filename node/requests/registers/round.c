@@ -88,9 +88,10 @@ static bool is_majority(owner_bits some, owner_bits all)
     return 2 * count_of(some & all) > count_of(all);
 }
 
-bool voters_carry_region(const struct voters *voters, owner_bits owners, unsigned region)
+bool voters_miss_region(const struct voters *voters, owner_bits owners, unsigned region)
 {
-    return is_majority(owners, voters->asked[region]);
+    return (voters->asked[region] && !is_majority(owners, voters->asked[region])) ||
+           (voters->other[region] && !is_majority(owners, voters->other[region]));
 }
 
 /* Two such sets have a region in common, and an owner in it. */

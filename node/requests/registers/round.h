@@ -31,8 +31,8 @@ struct voters {
 };
 
 void voters_init(struct voters *voters, const struct place *place);
-/* Whether these are most of the region's owners that reads ask. */
-bool voters_carry_region(const struct voters *voters, owner_bits owners, unsigned region);
+/* Whether these are not most of the region's owners, in a layout in which it has some. */
+bool voters_miss_region(const struct voters *voters, owner_bits owners, unsigned region);
 
 enum round_kind { ROUND_READ, ROUND_PREPARE, ROUND_ACCEPT };
 
