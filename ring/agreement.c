@@ -65,8 +65,10 @@ static bool is_partner(const struct agreement *agreement, const struct heard *pe
 /* Counts of the other members. */
 struct tally {
     unsigned members, announced;
+    unsigned current; /* heard from in this run, and in no other later epoch */
     unsigned established, established_here; /* they joined earlier; those now in this epoch */
     unsigned staying, heard;                /* all below count only members that stay */
+    unsigned wanting;                       /* exactly this node's changes */
     unsigned agreed, ready;                 /* to this node's changes */
     unsigned quiet;                         /* in this epoch, and wanting nothing */
     bool told_all, rival;                   /* rival: one is in another epoch that is not earlier */
@@ -83,6 +85,7 @@ static void tally_member(const struct agreement *agreement, const struct layout_
 
     tally->members++;
     tally->announced += here && said->flags & ANNOUNCES_EPOCH;
+    tally->current += here || (said && said->number < epoch->number);
     tally->established += established;
     tally->established_here += established && here;
     if (changes_remove(&agreement->wanted, member->id))
@@ -95,6 +98,7 @@ static void tally_member(const struct agreement *agreement, const struct layout_
         return;
     }
     tally->quiet += said->wanted == 0;
+    tally->wanting += said->wanted == agreement->wanted.digest;
     tally->told_all |= (said->flags & ANNOUNCES_ALL) != 0;
     tally->agreed += said->flags & ANNOUNCES_CHANGES && said->wanted == agreement->wanted.digest;
     tally->ready += (said->flags & ANNOUNCES_READY) != 0;
@@ -122,6 +126,14 @@ bool agreement_heard_all(const struct agreement *agreement)
 bool agreement_some_ready(const struct agreement *agreement)
 {
     return tally_of(agreement).ready > 0;
+}
+
+/* An earlier run may have agreed. Members forget that when they answer this one. */
+bool agreement_may_keep(const struct agreement *agreement)
+{
+    const struct tally tally = tally_of(agreement);
+
+    return agreement->backed == 0 && tally.current == tally.members;
 }
 
 /* --- what this node announces ---------------------------------------------------------------- */
@@ -157,6 +169,8 @@ struct announcement agreement_announcement(const struct agreement *agreement)
     own.flags = ANNOUNCES_EPOCH | (agreement->all_announced ? ANNOUNCES_ALL : 0) |
                 (agreement->ready == epoch->number ? ANNOUNCES_READY : 0);
     if (agreement->awaits_links)
+        return own;
+    if (agreement->backed != own.wanted && changes_remove_any(&agreement->wanted))
         return own;
     /* This run may have begun on an old copy of the data directory. So it agrees to nothing while a
      * member could still count on what an earlier run announced. */
@@ -206,6 +220,7 @@ static void enter(struct agreement *agreement, struct epoch *epoch)
     epoch_free(agreement->epoch);
     agreement->epoch = epoch_ref(epoch);
     agreement->all_announced = false;
+    agreement->backed = 0;
     changes_subtract(&agreement->wanted, &epoch->changes);
     check_force(agreement);
     for (unsigned i = 0; i < agreement->heard_count; i++)
@@ -388,6 +403,9 @@ void agreement_step(struct agreement *agreement)
     }
     if (agreement->ended == agreement->epoch->number)
         agreement->all_announced |= tally.announced == tally.members || tally.told_all;
+    if (tally.wanting == tally.staying && !agreement->needs_force &&
+        changes_remove_any(&agreement->wanted))
+        agreement->backed = agreement->wanted.digest;
     if (ahead)
         follow(agreement, ahead);
     else if (may_end(agreement, &tally))

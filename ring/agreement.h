@@ -40,6 +40,9 @@ struct agreement {
     struct changes wanted;
     bool needs_force;   /* `wanted` removes too many members */
     bool all_announced; /* every member has announced `epoch` */
+    /* The digest of the last changes with a removal that all who stay have wanted, in this epoch
+     * and run; 0: there were none. This node agrees to no other removals. */
+    uint64_t backed;
 
     /* What the rest of the node has done. The caller sets these. */
     uint64_t ended;    /* the epoch that it may announce */
@@ -85,6 +88,8 @@ bool agreement_stays(const struct agreement *agreement,
                      uint64_t id); /* a member, and not removed by `wanted` */
 bool agreement_heard_all(const struct agreement *agreement);  /* that stay */
 bool agreement_some_ready(const struct agreement *agreement); /* of the others that stay */
+/* Whether this node may want CHANGE_KEEP: it has agreed to no removal in this epoch. */
+bool agreement_may_keep(const struct agreement *agreement);
 /* Lists the other members that `wanted` removes as u64. Returns the list's digest; 0: empty. */
 uint64_t agreement_ignored(const struct agreement *agreement, struct buffer *ids);
 

@@ -60,7 +60,7 @@ static bool is_valid(const struct change *change)
                change->name[0] != '\0';
     if (change->kind == CHANGE_REGION)
         return change->value <= LAYOUT_OWNERS_MAX;
-    return change->kind >= CHANGE_ADD && change->kind <= CHANGE_FULL;
+    return change->kind >= CHANGE_ADD && change->kind <= CHANGE_KEEP;
 }
 
 void changes_fini(struct changes *changes)
@@ -114,10 +114,28 @@ bool change_removes(const struct change *change)
     return change->kind == CHANGE_REMOVE || change->kind == CHANGE_REPLACE;
 }
 
+bool changes_remove_at(const struct changes *changes, unsigned index)
+{
+    if (!change_removes(&changes->at[index]))
+        return false;
+    for (unsigned i = index + 1; i < changes->count; i++)
+        if (changes->at[i].kind == CHANGE_KEEP && changes->at[i].id == changes->at[index].id)
+            return false;
+    return true;
+}
+
 bool changes_remove(const struct changes *changes, uint64_t id)
 {
     for (unsigned i = 0; i < changes->count; i++)
-        if (changes->at[i].id == id && change_removes(&changes->at[i]))
+        if (changes->at[i].id == id && changes_remove_at(changes, i))
+            return true;
+    return false;
+}
+
+bool changes_remove_any(const struct changes *changes)
+{
+    for (unsigned i = 0; i < changes->count; i++)
+        if (changes_remove_at(changes, i))
             return true;
     return false;
 }

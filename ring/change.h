@@ -17,6 +17,7 @@ enum change_kind {
     CHANGE_HOLD,    /* value = Unix time in ms until which the epoch must not end */
     CHANGE_FULL,    /* id; value 1: it gets no new partitions in this change. 0: it does again */
     CHANGE_REGION,  /* region, which may be new; value = its copies. 0: all its members DRAIN */
+    CHANGE_KEEP,    /* id: its earlier removals in this set do not count (agreement_may_keep) */
 };
 
 struct change {
@@ -44,7 +45,10 @@ void changes_subtract(struct changes *changes, const struct changes *other);
 uint64_t changes_next_rev(const struct changes *changes);
 
 bool change_removes(const struct change *change); /* REMOVE or REPLACE */
+/* Whether the change at this index is a removal that no later one takes back. */
+bool changes_remove_at(const struct changes *changes, unsigned index);
 bool changes_remove(const struct changes *changes, uint64_t id);
+bool changes_remove_any(const struct changes *changes);
 
 void changes_encode(const struct changes *changes, struct buffer *buffer);
 /* Reads into an empty set, which the caller ends even if the reader fails. */

@@ -28,6 +28,7 @@ struct epoch_progress {
     uint64_t entered_ms;    /* monotonic, as the times below; at the earliest this node's start */
     unsigned wanted;        /* changes that are not in an epoch yet */
     bool needs_force;       /* they remove too many members */
+    bool may_keep;          /* a cancel would take their removals back */
     unsigned goal_count;
     struct progress_goal { /* of a member that the change is about */
         char name[NODE_NAME_SIZE_MAX + 1];
@@ -38,8 +39,7 @@ struct epoch_progress {
     struct epoch_waiting {
         uint64_t id, since_ms;
         enum epoch_wait what;
-        bool joining; /* a cancel would remove it */
-        bool full;    /* it has no room for what it must copy */
+        bool full; /* it has no room for what it must copy */
         char name[NODE_NAME_SIZE_MAX + 1];
     } waiting[LAYOUT_MEMBERS_MAX];
 };

@@ -198,8 +198,9 @@ static void apply(struct table *table, const struct change *change)
     case CHANGE_REGION:
         set_region(table, change);
         break;
-    case CHANGE_LEAVE:
-        break; /* comes last: another change may keep the member */
+    case CHANGE_LEAVE: /* comes last: another change may keep the member */
+    case CHANGE_KEEP:
+        break;
     }
 }
 
@@ -286,8 +287,10 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
         row->goal = epoch->goals[i];
     }
     copy_regions(table, epoch);
-    for (unsigned i = 0; i < changes->count; i++)
-        apply(table, &changes->at[i]);
+    for (unsigned i = 0; i < changes->count; i++) {
+        if (!change_removes(&changes->at[i]) || changes_remove_at(changes, i))
+            apply(table, &changes->at[i]);
+    }
     keep_an_owner(table);
     for (unsigned i = 0; i < changes->count; i++) {
         struct table_row *row = member_row(table, changes->at[i].id);

@@ -2,7 +2,7 @@
  *
  * The member table of an epoch, as a copy that changes can be applied to. Operators may ask for
  * changes at several nodes at once, so any set of them must give a valid table: a change that no
- * longer fits is skipped. Only a removal always takes effect. */
+ * longer fits is skipped. A removal takes effect unless a later change keeps the member. */
 #pragma once
 
 #include "ring/epoch.h"

@@ -19,7 +19,8 @@ struct fetch_rate {
 
 struct reporting {
     struct loop_report own;
-    struct buffer behind; /* a bit for each partition without a good copy here */
+    struct buffer behind; /* the bits for this loop's partitions, as in repair_report.h */
+    bool lacks_votes;     /* some of them do not vote on registers, or some record is damaged */
     struct map told;      /* link: what the peer said in its last pong */
     uint64_t taken_ms;
     bool was_behind;                        /* at that time */
@@ -62,6 +63,7 @@ struct partner {
 struct question {
     struct call *call;   /* NULL: there is none with this number */
     struct epoch *epoch; /* in which it was asked */
+    bool old_damage;     /* the markers in its answer may stand for purged keys */
 };
 
 /* What a pass over the ring does with the records that are left. The last one is repeated. */

@@ -7,6 +7,7 @@ background_lib = static_library('background',
   'hint_redirect.c',
   'purging.c',
   'reclaiming.c',
+  'register_votes.c',
   'repair_status.c',
   'time_left.c',
   dependencies: [replica_dep])

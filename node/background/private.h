@@ -11,6 +11,18 @@ static inline bool background_works(const struct background *background)
            !background->replica->disk_stalled;
 }
 
+static inline bool has_bit(const struct buffer *bits, unsigned index)
+{
+    return index / 8 < bits->size && bits->data[index / 8] >> index % 8 & 1;
+}
+
+static inline void set_bit(struct buffer *bits, unsigned index)
+{
+    while (bits->size <= index / 8)
+        buffer_append_u8(bits, 0);
+    bits->data[index / 8] |= (uint8_t)(1U << index % 8);
+}
+
 void handover_restart(struct background *background);
 uint64_t handover_wake_ms(const struct background *background);
 void handover_wake(struct background *background);
@@ -44,3 +56,11 @@ void time_left_report(struct background *background); /* completes the loop's ne
 
 void repair_status_tick(struct background *background);
 void repair_status_fini(struct background *background);
+/* The bits of repair_report.h from this loop's survey or the member's last pong; NULL: unknown. */
+const struct buffer *repair_status_bits(const struct background *background, unsigned member,
+                                        unsigned partition);
+
+/* Adds this loop's votes on registers to its survey, and the partitions without a majority. */
+void register_votes_examine(struct background *background);
+/* Whether these bits of a pong show a partition that is behind, and not only missing votes. */
+bool register_votes_also_behind(const struct background *background, struct bytes bits);

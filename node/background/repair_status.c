@@ -26,18 +26,6 @@ struct report_peer {
     uint64_t figures_due_ms; /* they are not asked for earlier */
 };
 
-static bool has_bit(const struct buffer *bits, unsigned index)
-{
-    return index / 8 < bits->size && bits->data[index / 8] >> index % 8 & 1;
-}
-
-static void set_bit(struct buffer *bits, unsigned index)
-{
-    while (bits->size <= index / 8)
-        buffer_append_u8(bits, 0);
-    bits->data[index / 8] |= (uint8_t)(1U << index % 8);
-}
-
 static bool compares(const struct peer *peer)
 {
     return peer_serves(peer, MESSAGE_EXCHANGE);
@@ -93,6 +81,17 @@ enum copy repair_status_copy(const struct background *background, unsigned membe
         behind = is_catching_up(background, peer);
     }
     return behind ? COPY_BEHIND : COPY_GOOD;
+}
+
+const struct buffer *repair_status_bits(const struct background *background, unsigned member,
+                                        unsigned partition)
+{
+    const struct report_peer *told =
+        told_by(background, peer_for_partition(background->peers, member, partition));
+
+    if ((int)member == background->cluster->self_member)
+        return &background->reporting.behind;
+    return told ? &told->behind : NULL;
 }
 
 static uint64_t keys_of(const struct background *background, unsigned partition)
@@ -191,6 +190,7 @@ static void take_report(struct background *background)
     for (unsigned p = background->env->config.loop;
          p < background->cluster->layout->parameters.partitions; p += background->env->config.loops)
         examine_partition(background, p);
+    register_votes_examine(background);
 }
 
 /* --- all loops --- */
@@ -243,8 +243,8 @@ static void examine_own(struct background *background)
 {
     struct reporting *reporting = &background->reporting;
     const uint64_t *own = reporting->own.report.of;
-    const bool busy =
-        own[REPORT_BEHIND] || own[REPORT_UNCOMPARED] || moves_data(&reporting->own.report);
+    const bool busy = own[REPORT_BEHIND] || own[REPORT_UNCOMPARED] || reporting->lacks_votes ||
+                      moves_data(&reporting->own.report);
 
     if (!background->replica->repair)
         return;
@@ -368,8 +368,8 @@ static bool ping_due(const struct background *background, const struct peer *pee
     if (told->report.of[REPORT_CHANGED] != last_change(background))
         return !cluster_is_stray(background->cluster, peer->id);
     return background->env->now_ms >= told->at_ms + ASK_MS &&
-           (moves_data(&told->report) || peer->behind || told->report.of[REPORT_BEHIND] ||
-            told->report.of[REPORT_STALLED_LOOPS]);
+           (moves_data(&told->report) || peer->behind || told->behind.size > 0 ||
+            told->report.of[REPORT_BEHIND] || told->report.of[REPORT_STALLED_LOOPS]);
 }
 
 static void ask_for_report(struct background *background, struct peer *peer)
@@ -481,7 +481,7 @@ void repair_status_pong(struct background *background, struct peer *peer,
         told->figures.clock_offset_ms = told->at_ms - pong->clock_ms;
     }
     /* A peer that shares no partition says so only here. */
-    peer_set_behind(peer, behind.size > 0);
+    peer_set_behind(peer, register_votes_also_behind(background, behind));
     if (demand && demand->stage != REPORT_WANTED && demand->link == peer->interactive.link)
         demand->stage = told->report.of[REPORT_UNCOMPARED] ? REPORT_RUNNING : REPORT_DONE;
 }

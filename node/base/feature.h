@@ -8,7 +8,13 @@
 #include <stdint.h>
 
 /* A feature's number is its bit in member records, so append new ones. */
-enum feature { FEATURE_REGISTERS, FEATURE_TYPES, FEATURE_REGIONS, FEATURE_COUNT };
+enum feature {
+    FEATURE_REGISTERS,
+    FEATURE_TYPES,
+    FEATURE_REGIONS,
+    FEATURE_CANCEL_REMOVAL,
+    FEATURE_COUNT
+};
 
 enum { FEATURES_KNOWN = (1 << FEATURE_COUNT) - 1 }; /* sets of features have a bit for each */
 
@@ -17,7 +23,8 @@ static inline const char *feature_name(enum feature feature)
 {
     static const char *const names[FEATURE_COUNT] = {[FEATURE_REGISTERS] = "registers",
                                                      [FEATURE_TYPES] = "types",
-                                                     [FEATURE_REGIONS] = "regions"};
+                                                     [FEATURE_REGIONS] = "regions",
+                                                     [FEATURE_CANCEL_REMOVAL] = "cancel_removal"};
 
     return names[feature];
 }

@@ -20,7 +20,7 @@ enum {
 enum note_kind {
     /* a loop to the control */
     NOTE_HELLO = 1, /* what its store says: HAS_STATE, incarnation, store_id */
-    NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, DRAINED, ENDED, CLEAN; tokens_digest */
+    NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, UNCOMPARED, DRAINED, ENDED, CLEAN; tokens_digest */
     NOTE_LEARNED,   /* bytes = a layout that a peer sent */
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
@@ -65,6 +65,7 @@ enum note_flag {
     NOTE_DRAINED = 1 << 4,
     NOTE_ENDED = 1 << 5,
     NOTE_CLEAN = 1 << 6,
+    NOTE_UNCOMPARED = 1 << 7, /* some partitions do not vote on registers, or it has damage */
     NOTE_SERVING = 1 << 8,
     NOTE_TWIN = 1 << 9,
     NOTE_OUT = 1 << 10,    /* removed, or its data is outdated: it serves no more in this run */

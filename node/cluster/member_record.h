@@ -34,12 +34,14 @@ enum member_flag {
     MEMBER_SERVING = 1 << 0,     /* answers requests */
     MEMBER_CATCHING_UP = 1 << 1, /* some of its partitions do not vote */
     MEMBER_STOPPING = 1 << 2,
-    MEMBER_EPOCHS = 1 << 3,  /* it takes announcements */
-    MEMBER_JOIN = 1 << 4,    /* it asks to be added */
-    MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
-    MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch; otherwise it cannot be added */
-    MEMBER_ROOM = 1 << 7,    /* it reports its room, and knows the marks for full members */
-    MEMBER_REGION = 1 << 8,  /* its settings name a region */
+    MEMBER_EPOCHS = 1 << 3,     /* it takes announcements */
+    MEMBER_JOIN = 1 << 4,       /* it asks to be added */
+    MEMBER_REMOVED = 1 << 5,    /* it knows that it was removed, and refuses all links */
+    MEMBER_DATES = 1 << 6,      /* its contexts carry an epoch; otherwise it cannot be added */
+    MEMBER_ROOM = 1 << 7,       /* it reports its room, and knows the marks for full members */
+    MEMBER_REGION = 1 << 8,     /* its settings name a region */
+    MEMBER_UNCOMPARED = 1 << 9, /* some partitions do not vote on registers, or it has damage */
+    MEMBER_ASIDE = 1 << 10,     /* it has a store that was set aside */
 };
 
 /* The upper bits of the flags hold two sets of features: the node's, and its cluster's. */

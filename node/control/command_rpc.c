@@ -211,6 +211,7 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
 
     assert(index < plan->to->member_count);
     map = pack_map_begin(buffer);
+    pack_entry_uint(buffer, "id", member->id);
     pack_entry_str(buffer, "name", member->name);
     pack_entry_str(buffer, "region", plan->to->regions[member->region].name);
     pack_entry_str(buffer, "zone", member->zone);
@@ -256,6 +257,7 @@ void command_pack_plan(const struct plan *plan, const struct command_sample *sam
     pack_entry_uint(buffer, "balance_percent", plan->balance_percent);
     pack_entry_bool(buffer, "zones_shared", plan->to->zones_shared);
     pack_entry_str(buffer, "risk", plan->risk);
+    pack_entry_str(buffer, "warning", plan->warning);
     pack_entry_array(buffer, "members", plan->to->member_count);
     for (unsigned i = 0; i < plan->to->member_count; i++)
         pack_planned_member(plan, i, buffer);

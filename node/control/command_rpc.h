@@ -15,13 +15,14 @@
  * "copies" (with `copies`) and "remove". With the option `lost`, "remove" gives the region up.
  *
  * Both names of `replace` may be equal. After `cancel`, nodes that were being added leave, and are
- * given up if they are away within 30 s; a member that was given up stays so. A hold lasts at most
- * seven days, and 0 ends it.
+ * given up if they are away within 30 s. It takes a removal back until all members that stay have
+ * wanted that. A hold lasts at most seven days, and 0 ends it.
  *
  * The option `plan` only shows the plan. With `lost`, `remove` gives the members up at once. An
  * impossible or unsafe request is `refused`, and `force`, which is logged, accepts its risk. That
- * is needed to give up a running member, half of the members or half of a partition's owners, and
- * to leave fewer nodes than copies.
+ * is needed to give up a running member or a region, and to leave fewer nodes than copies. It is
+ * also needed to give up any member, unless most members stay and answer, and most owners of each
+ * of its partitions stay, answer and have kept their data.
  *
  * The node answers when it has synced the change, which is complete when `changing` is false in its
  * status. A request during copying joins that change; one during switching is queued.
@@ -35,11 +36,12 @@
  * - `bytes`, `seconds`: estimates from this node's store and load; nil if it owns nothing.
  * - `balance_percent`: the partitions of the fullest member; 100 is its share by weight.
  * - `zones_shared`: some partition will have two owners in one zone.
- * - `risk`: what `force` or `lost` accepts; empty if the plan is safe.
- * - `members`: each has `name`, `region`, `zone`, `weight`, its partitions `before` and `after`,
- *   how many it `fetches`, `awaited` (it is away, and the change waits for it), `replaces` (a name,
- *   or empty), `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away or
- *   reports no room), and `full` (others take its new partitions). */
+ * - `risk`: what `force` accepts; empty if the plan is safe.
+ * - `warning`: a consequence that loses no data, or empty.
+ * - `members`: each has `id`, `name`, `region`, `zone`, `weight`, its partitions `before` and
+ * `after`, how many it `fetches`, `awaited` (it is away, and the change waits for it), `replaces`
+ * (a name, or empty), `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away
+ * or reports no room), and `full` (others take its new partitions). */
 #pragma once
 
 #include "proto/wire/rpc.h"

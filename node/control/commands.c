@@ -41,15 +41,18 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
                                .differs = meta->partitions != control->config.partitions ||
                                           meta->n_max != control->config.n_max,
                                .catching_up = meta->flags & MEMBER_CATCHING_UP,
+                               .uncompared = meta->flags & MEMBER_UNCOMPARED ||
+                                             !(meta->flags & (MEMBER_SERVING | MEMBER_STOPPING)),
+                               .suspect = member.state != GOSSIP_ALIVE,
                                .room = control_room(control, member.id)};
     }
     return nodes;
 }
 
 /* A member may have gone back to an older version since the cluster got the feature. */
-static const char *find_without_regions(const struct control *control)
+static const char *find_without(const struct control *control, enum feature feature)
 {
-    const uint32_t bit = feature_bit(FEATURE_REGIONS);
+    const uint32_t bit = feature_bit(feature);
 
     for (unsigned i = 0; i < control->layout->member_count; i++) {
         const struct layout_member *member = &control->layout->members[i];
@@ -61,6 +64,14 @@ static const char *find_without_regions(const struct control *control)
     return NULL;
 }
 
+bool control_may_keep(const struct control *control)
+{
+    return control->features & feature_bit(FEATURE_CANCEL_REMOVAL) &&
+           !find_without(control, FEATURE_CANCEL_REMOVAL) &&
+           changes_remove_any(&control->agreement.wanted) &&
+           agreement_may_keep(&control->agreement);
+}
+
 static void make_plan(const struct control *control, const struct plan_command *command,
                       struct plan *ret_plan)
 {
@@ -68,7 +79,8 @@ static void make_plan(const struct control *control, const struct plan_command *
                                .wanted = &control->agreement.wanted,
                                .self = control->config.node_id,
                                .wall_ms = control->wall_ms,
-                               .lacks_regions = find_without_regions(control)};
+                               .lacks_regions = find_without(control, FEATURE_REGIONS),
+                               .may_keep = control_may_keep(control)};
     CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &input.node_count);
 
     assert(control->phase == SERVING && control->epoch == control->agreement.epoch);

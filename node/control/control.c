@@ -73,6 +73,12 @@ void control_tell_state(struct control *control)
     control_tell_all(control, &note, bytes_of_string(control->forming));
 }
 
+void control_note_aside(struct control *control, bool has_aside)
+{
+    control->publish_due |= control->gossip && has_aside != control->has_aside;
+    control->has_aside = has_aside;
+}
+
 bool control_is_stray(const struct control *control, uint64_t id)
 {
     return control->layout && layout_find(control->layout, id) < 0;
@@ -228,7 +234,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
         control->phase = JOINING;
         control_publish(control);
         control_form(control);
-    } else if (news & NOTE_CATCHING_UP || new_tokens) {
+    } else if (news & (NOTE_CATCHING_UP | NOTE_UNCOMPARED) || new_tokens) {
         control_publish(control);
     }
     check_stop(control);

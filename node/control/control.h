@@ -36,5 +36,7 @@ bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_fil
  * check. */
 MUST_CHECK bool control_allows_keys(const struct control *control, const uint32_t *ids,
                                     unsigned count, char ret_why[static NODE_ERROR_SIZE]);
+/* Whether the data directory has a store that was set aside. The next step tells the members. */
+void control_note_aside(struct control *control, bool has_aside);
 /* Its part of the node's numbers: gossip and members. */
 void control_metrics(const struct control *control, struct metrics *metrics);

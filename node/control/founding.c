@@ -146,7 +146,8 @@ static void give_way(struct control *control)
         control->phase = JOINING;
     (void)snprintf(control->forming, sizeof(control->forming),
                    "this node formed a new cluster, but the cluster of %s has a member of its "
-                   "name: start it with an empty data_dir, and run `shoal replace` there",
+                   "name: keep its data_dir if it took writes, start it with an empty one, and run "
+                   "`shoal replace` there",
                    control->claimant);
     effects_log(control->effects, LOG_ERROR, "formed-by-mistake reason=\"%s\"",
                 effects_quote(control->forming).text);

@@ -48,6 +48,7 @@ struct control {
     bool formed;           /* the layout was acked by all its members once */
     bool form_due;         /* gossip brought news: look at the formation after the step */
     bool publish_due;      /* likewise: this node's record has changed */
+    bool has_aside;        /* the data directory has a store that was set aside */
     struct member_pace pace;
     struct buffer expect;             /* sorted names of `expect`, each ended by a newline */
     char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
@@ -161,6 +162,7 @@ void control_tell_progress(struct control *control, const struct announcement *o
 /* commands.c */
 void control_command(struct control *control, unsigned machine, const struct note *note,
                      struct bytes bytes);
+bool control_may_keep(const struct control *control); /* a cancel would take a removal back */
 void control_add_joiners(struct control *control);
 void control_finish_cancel(struct control *control);
 

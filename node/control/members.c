@@ -41,6 +41,8 @@ static void describe_self(const struct control *control, struct member_meta *met
                   (config->join && !control->epoch ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
+                  (control_some_say(control, NOTE_UNCOMPARED) ? MEMBER_UNCOMPARED : 0) |
+                  (control->has_aside ? MEMBER_ASIDE : 0) |
                   (control->agreement.removed_in ? MEMBER_REMOVED : 0) |
                   (control->phase >= STOPPING ? MEMBER_STOPPING : 0);
     meta->store_id = control->loops[0].store_id;
@@ -557,6 +559,7 @@ void control_metrics(const struct control *control, struct metrics *metrics)
     struct gossip_counters gossip;
 
     static_assert((int)METRICS_UNSEEN == (int)GOSSIP_REMOVED + 1, "one for each state");
+    metrics->has_aside = control->has_aside;
     if (!control->gossip)
         return;
     gossip = gossip_counters(control->gossip);

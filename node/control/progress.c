@@ -90,6 +90,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->entered_ms = control->entered_ms;
     progress->wanted = control->wanted.count;
     progress->needs_force = control->agreement.needs_force;
+    progress->may_keep = control_may_keep(control);
     progress->changing =
         progress->wanted > 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch);
     for (unsigned i = 0; i < to->member_count; i++)
@@ -139,8 +140,6 @@ static bool list_waiting(const struct control *control, const struct announcemen
             waiting.since_ms = before[at].since_ms;
             kept += before[at].full == waiting.full;
         }
-        waiting.joining = control->epoch->goals[i].joining &&
-                          epoch_read_layout(control->epoch)->members[i].weight == 0;
         memcpy(waiting.name, member->name, sizeof(waiting.name));
         progress->waiting[progress->count++] = waiting;
     }
@@ -150,7 +149,8 @@ static bool list_waiting(const struct control *control, const struct announcemen
 void control_tell_progress(struct control *control, const struct announcement *own)
 {
     struct epoch_progress *progress = &control->progress;
-    bool news = progress->number != own->number || progress->wanted != control->wanted.count;
+    bool news = progress->number != own->number || progress->wanted != control->wanted.count ||
+                progress->may_keep != control_may_keep(control);
 
     assert(own->number == control->epoch->number);
     if (news) {

@@ -419,6 +419,11 @@ static void whole_text(const struct metrics *m, struct buffer *text)
     gauge(text, "shoal_register_partitions_waiting",
           "Partitions that must be compared with their other owners before they vote on registers.",
           m->load.doubted);
+    gauge(text, "shoal_register_partitions_stopped",
+          "Partitions of the cluster whose registers have no majority, as this node sees it.",
+          m->load.copies.registers_stopped);
+    gauge(text, "shoal_store_set_aside",
+          "1 while the data directory has an old store that may hold last copies.", m->has_aside);
     gauge(text, "shoal_disk_failed", "1 once the disk failed: no writes any more.",
           m->load.disk_failed > 0);
     gauge(text, "shoal_tokens_stale",

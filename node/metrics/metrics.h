@@ -86,6 +86,7 @@ struct metrics {
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */
     bool ready, removed, tokens_stale;
+    bool has_aside; /* the data directory has a store that was set aside */
     uint64_t layout_version;
     struct {
         uint64_t number, stage, wanted;

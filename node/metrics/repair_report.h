@@ -6,7 +6,8 @@
  *     mask u16           bit i: field i of the enum below follows; the others are 0
  *     u64 for each bit   for the whole node; the epoch has all bits set if the loops differ
  *     size u16, bytes    bit p % 8 of byte p / 8: the answering loop owns partition p and has no
- *                        good copy of it; missing bytes are 0
+ *                        good copy of it; missing bytes are 0. The bit for p plus the number of
+ *                        partitions: it owns p, and does not vote on its registers
  *     damaged u64        left out if it is 0 and nothing follows
  *     size u32, bytes    the figures (node/io/admin/figures.h), only if the ping asked for them
  *     two u64            the copied bytes and the rate; left out if both are 0. Later versions may
@@ -48,6 +49,7 @@ struct repair_report {
 struct report_copies {
     uint64_t partitions_degraded, partitions_below_quorum; /* of the whole cluster */
     uint64_t keys_degraded, keys_below_quorum; /* one owner counts the keys of each partition */
+    uint64_t registers_stopped; /* partitions in which the voting owners are no majority */
 };
 
 /* The last survey of one loop. */
@@ -55,9 +57,10 @@ struct loop_report {
     struct repair_report report;           /* without the ages, so that it rarely changes */
     uint64_t behind_since_ms, compared_ms; /* as in struct repair_status */
     struct report_copies copies;
-    uint64_t demanded_ms; /* the last `repair` that this loop has begun */
-    uint64_t given_up_ms; /* the last one with `lost` */
-    uint64_t valid;       /* 0: the loop does not serve yet */
+    uint64_t registers_lack; /* the id of an owner that such a partition lacks; 0: there is none */
+    uint64_t demanded_ms;    /* the last `repair` that this loop has begun */
+    uint64_t given_up_ms;    /* the last one with `lost` */
+    uint64_t valid;          /* 0: the loop does not serve yet */
 };
 
 void repair_report_add(struct repair_report *sum, const struct repair_report *part);

@@ -4,7 +4,7 @@
 #include "node/status/status.h"
 
 static const char *const advice[WAIT_KINDS] = {
-    [WAIT_AWAY] = "start it; if it is lost, run `shoal replace` or `shoal remove --lost`",
+    [WAIT_AWAY] = "start it; `shoal status` says what to do if it is lost",
     [WAIT_UPGRADE] = "upgrade it",
     [WAIT_ANNOUNCE] = "if this lasts more than a minute, check its disk and its network",
     [WAIT_AGREE] = "if this lasts, check that UDP reaches its node port",
@@ -15,8 +15,6 @@ static const char *const advice[WAIT_KINDS] = {
 static const char *advice_for(const struct epoch_waiting *waiting)
 {
     assert(waiting->what != WAIT_NOTHING);
-    if (waiting->what == WAIT_AWAY && waiting->joining)
-        return "start it; if this new node is lost, `shoal cancel` gives it up";
     if (waiting->full)
         return "make room on its disk, add a node, or run `shoal cancel`";
     return advice[waiting->what];

@@ -3,7 +3,7 @@
 
 /* `judged`: by bit, the regions that must keep a majority. */
 static void count_partition(const struct layout *layout, unsigned partition, const bool *given_up,
-                            unsigned judged, struct loss *loss)
+                            const struct loss_doubts *doubts, unsigned judged, struct loss *loss)
 {
     unsigned all_lost = 0, all_kept = 0;
     bool weakened = false, emptied;
@@ -12,12 +12,20 @@ static void count_partition(const struct layout *layout, unsigned partition, con
         const uint16_t *owners = layout_region_owners(layout, region, partition);
         const unsigned count = layout->regions[region].owner_count;
         unsigned lost = 0, kept = 0;
+        int doubted = loss->doubted;
 
         for (unsigned k = 0; k < count; k++) {
+            const bool stays = !given_up[owners[k]] && !layout->members[owners[k]].removed;
+            const bool in_doubt = doubts->silent[owners[k]] || doubts->unsure[owners[k]];
+
             lost += given_up[owners[k]];
-            kept += !given_up[owners[k]] && !layout->members[owners[k]].removed;
+            kept += stays && !in_doubt;
+            doubted = stays && in_doubt ? owners[k] : doubted;
         }
-        weakened |= (judged >> region & 1) && lost > 0 && 2 * kept <= count;
+        if ((judged >> region & 1) && lost > 0 && 2 * kept <= count) {
+            weakened = true;
+            loss->doubted = doubted;
+        }
         all_lost += lost;
         all_kept += kept;
     }
@@ -26,17 +34,18 @@ static void count_partition(const struct layout *layout, unsigned partition, con
     loss->emptied += emptied;
 }
 
-struct loss loss_of(const struct epoch *epoch, const struct changes *changes)
+struct loss loss_with_doubts(const struct epoch *epoch, const struct changes *changes,
+                             const struct loss_doubts *doubts)
 {
     const struct layout *layout = epoch_read_layout(epoch);
     bool given_up[LAYOUT_MEMBERS_MAX] = {0};
-    struct loss loss = {0};
+    struct loss loss = {.doubted = -1};
     unsigned staying_regions = 0;
 
     for (unsigned i = 0; i < changes->count; i++) {
         const struct change *change = &changes->at[i];
 
-        if (change_removes(change) && epoch_has_member(epoch, change->id)) {
+        if (changes_remove_at(changes, i) && epoch_has_member(epoch, change->id)) {
             const int member = layout_find(layout, change->id);
 
             given_up[member] = true;
@@ -50,12 +59,20 @@ struct loss loss_of(const struct epoch *epoch, const struct changes *changes)
 
         loss.members += !layout->members[i].removed;
         loss.staying += stays;
+        loss.answering += stays && !doubts->silent[i];
         staying_regions |= (unsigned)stays << layout->members[i].region;
     }
     for (unsigned i = 0; i < layout->region_count; i++)
         loss.regions |= ((unsigned)(layout->regions[i].owner_count > 0) << i) & ~staying_regions;
     for (unsigned p = 0; loss.staying < loss.members && p < layout->parameters.partitions; p++)
-        count_partition(layout, p, given_up, staying_regions, &loss);
+        count_partition(layout, p, given_up, doubts, staying_regions, &loss);
     assert(loss.emptied <= loss.weakened);
     return loss;
+}
+
+struct loss loss_of(const struct epoch *epoch, const struct changes *changes)
+{
+    static const struct loss_doubts none;
+
+    return loss_with_doubts(epoch, changes, &none);
 }

@@ -188,8 +188,8 @@ void planner_remove(struct planner *planner, const char *name)
     if (!planner->command->lost && !is_joining(planner, row)) {
         planner_refuse(
             planner,
-            "%s is away, so it cannot hand over its data: start it, or use --lost if it will "
-            "not return",
+            "%s is away, so it cannot hand over its data: start it, or use --lost if its disk is "
+            "lost for good",
             name);
     }
     check_switched_off(planner, &row->member);
@@ -274,7 +274,8 @@ static void plan_cancel(struct planner *planner)
     if (lost) {
         planner_refuse(
             planner,
-            "a member that was given up cannot return: add it again with an empty data_dir");
+            "a member that was given up cannot return once the others may have agreed: add it "
+            "again with an empty data_dir");
     }
     if (planner->now == TABLE_TO) {
         planner_refuse(
@@ -381,7 +382,6 @@ static void check_safety(struct planner *planner, const struct changes *all)
     const struct plan_input *input = planner->input;
     const struct loss loss = loss_of(input->epoch, all);
     bool removes = loss.staying < loss_of(input->epoch, input->wanted).staying;
-    char *risk = planner->plan->risk;
 
     planner_check_copies(planner);
     if (loss.staying == 0)
@@ -389,57 +389,16 @@ static void check_safety(struct planner *planner, const struct changes *all)
     if (all->count > WANTED_MAX && !removes)
         planner_refuse(planner, "%u changes wait already: `shoal status` shows for whom",
                        input->wanted->count);
-    if (loss_is_unsafe(&loss) &&
-        (removes || loss.forced > loss_of(input->epoch, input->wanted).forced)) {
-        const int size = snprintf(
-            risk, PLAN_TEXT_SIZE, "%u of %u members stay%s", loss.staying, loss.members,
-            2 * loss.staying > loss.members ? ""
-                                            : ", so the others could go on as a second cluster");
-
-        if (loss.weakened > 0) {
-            (void)snprintf(
-                risk + size, PLAN_TEXT_SIZE - (size_t)size,
-                "; %u partitions may lose acknowledged writes, %u of them all their data",
-                loss.weakened, loss.emptied);
-        }
-    }
 }
 
-static void add_risk(struct plan *plan, const char *text)
-{
-    const size_t size = strlen(plan->risk);
-
-    (void)snprintf(plan->risk + size, PLAN_TEXT_SIZE - size, "%s%s", size > 0 ? ". Also, " : "",
-                   text);
-}
-
-static void name_lost_regions(struct planner *planner, const struct changes *all)
-{
-    const struct plan_input *input = planner->input;
-    const unsigned lost =
-        loss_of(input->epoch, all).regions & ~loss_of(input->epoch, input->wanted).regions;
-    char text[PLAN_TEXT_SIZE];
-
-    for (unsigned left = lost; left; left &= left - 1) {
-        (void)snprintf(text, sizeof(text),
-                       "writes that only the region %s has are lost; the last lag of its nodes "
-                       "shows how far back they reach",
-                       input->epoch->from->regions[__builtin_ctz(left)].name);
-        add_risk(planner->plan, text);
-    }
-}
-
-/* One `force` accepts all risks, so the refusal names all. The writes of a region that is given up
- * need no `force`, because `lost` has accepted their loss. */
+/* One `force` accepts all risks, so the refusal names all. */
 static void check_risks(struct planner *planner, const struct changes *all, const char *lack)
 {
-    const bool needs_force = planner->plan->risk[0] || lack[0];
-
+    planner_name_losses(planner, all);
     if (lack[0])
-        add_risk(planner->plan, lack);
-    name_lost_regions(planner, all);
-    if (needs_force && !planner->command->force)
-        planner_refuse(planner, "%.220s (--force accepts this)", planner->plan->risk);
+        planner_add_risk(planner, lack);
+    if (planner->plan->risk[0] && !planner->command->force)
+        planner_refuse(planner, "%.230s (--force accepts this)", planner->plan->risk);
 }
 
 /* --- what moves ------------------------------------------------------------------------------ */
@@ -516,7 +475,6 @@ static void make(struct planner *planner)
     char lack[PLAN_TEXT_SIZE] = "";
     struct plan *plan = planner->plan;
 
-    *plan = (struct plan){0};
     translate(planner);
     changes_join(&all, planner->input->wanted);
     changes_join(&all, &plan->changes);
@@ -543,19 +501,25 @@ static struct table *table_before_leaving(const struct plan_input *input)
     return table_new(input->epoch, &others);
 }
 
+/* A cancel first takes the removals back, and then plans as if that were wanted already. */
 void plan_init(struct plan *plan, const struct plan_input *input,
                const struct plan_command *command)
 {
-    CLEANUP(mem_freep) struct table *table = table_before_leaving(input);
-    struct planner planner = {plan,
-                              input,
-                              command,
-                              table,
-                              input->epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM,
-                              changes_next_rev(input->wanted)};
+    CLEANUP(changes_fini) struct changes wanted = {0};
+    CLEANUP(mem_freep) struct table *table = NULL;
+    struct plan_input kept = *input;
 
     assert(command->count <= LAYOUT_MEMBERS_MAX);
-    make(&planner);
+    *plan = (struct plan){0};
+    if (command->verb == PLAN_CANCEL)
+        planner_keep_members(input, &plan->changes);
+    changes_join(&wanted, input->wanted);
+    changes_join(&wanted, &plan->changes);
+    kept.wanted = &wanted;
+    table = table_before_leaving(&kept);
+    make(&(struct planner){plan, &kept, command, table,
+                           input->epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM,
+                           changes_next_rev(&wanted)});
 }
 
 void plan_fini(struct plan *plan)

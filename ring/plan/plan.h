@@ -49,6 +49,8 @@ struct plan_node {
     bool used;        /* its data directory belongs to a cluster */
     bool differs;     /* in `partitions` or `n_max` */
     bool catching_up;
+    bool uncompared; /* it is starting, or its store is damaged or may be an old copy */
+    bool suspect;    /* it has stopped answering, but is not declared dead yet */
     struct room room;
 };
 
@@ -61,11 +63,13 @@ struct plan_input {
     /* By index in the epoch: the member's version reported its room when it last ran. */
     bool reports_room[LAYOUT_MEMBERS_MAX];
     const char *lacks_regions; /* a member that is not known to have regions; NULL: all have them */
+    bool may_keep;             /* a cancel can still take the wanted removals back */
 };
 
 struct plan {
     char refusal[PLAN_TEXT_SIZE]; /* not "": nothing else is valid */
-    char risk[PLAN_TEXT_SIZE];    /* what `force` or `lost` accepts; "": the plan is safe */
+    char risk[PLAN_TEXT_SIZE];    /* what `force` accepts; "": the plan is safe */
+    char warning[PLAN_TEXT_SIZE]; /* a consequence that loses no data; "": there is none */
     struct changes changes;       /* empty: everything is as asked already */
     struct layout *from, *to;     /* the owners now and in the end, with the same indexes */
     unsigned partitions;          /* that get a new owner */

@@ -162,6 +162,19 @@ static void add_again(struct planner *planner, unsigned region)
     }
 }
 
+/* A register needs most regions, and a region counts from the first epoch in which it copies. */
+static void warn_of_registers(struct planner *planner)
+{
+    unsigned regions = 1;
+
+    for (unsigned i = 0; i < planner->table->region_count; i++)
+        regions += table_region_owners(planner->table, i) > 0;
+    (void)snprintf(planner->plan->warning, PLAN_TEXT_SIZE,
+                   "registers need %u of %u regions from now on, also while %s still copies%s",
+                   regions / 2 + 1, regions, planner->command->region,
+                   regions == 2 ? ". If it cannot be reached, all registers stop" : "");
+}
+
 static void add_region(struct planner *planner)
 {
     const struct plan_command *command = planner->command;
@@ -189,6 +202,7 @@ static void add_region(struct planner *planner)
     for (unsigned i = 0; i < changes->count; i++)
         owners += changes->at[i].weight > 0;
     check_enough(planner, owners, copies);
+    warn_of_registers(planner);
 }
 
 static void set_copies(struct planner *planner, unsigned region)

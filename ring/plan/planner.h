@@ -24,6 +24,14 @@ void planner_want(struct planner *planner, struct change change);
 void planner_add(struct planner *planner, const char *name);
 void planner_remove(struct planner *planner, const char *name);
 
+/* plan_loss.c. `all`: the wanted changes and the plan's. */
+
+void planner_add_risk(struct planner *planner, const char *text);
+/* Adds the risks of the members and regions that this command gives up. */
+void planner_name_losses(struct planner *planner, const struct changes *all);
+/* Adds the changes with which a cancel takes the wanted removals back, if it still can. */
+void planner_keep_members(const struct plan_input *input, struct changes *keeps);
+
 /* plan_regions.c */
 
 void planner_change_region(struct planner *planner);  /* for the verbs PLAN_REGION_* */

@@ -267,6 +267,35 @@ static void test_a_minority_goes_on_only_by_force(void **state)
     assert_true(is_settled(&w, A));
 }
 
+static void keep(struct world *w, unsigned node, unsigned kept)
+{
+    add_wish(&w->nodes[node], (struct change){.rev = changes_next_rev(&w->nodes[node].wanted),
+                                              .kind = CHANGE_KEEP,
+                                              .id = kept + 1});
+    step(w, node);
+}
+
+static void test_a_removal_can_be_taken_back_until_all_that_stay_want_it(void **state)
+{
+    CLEANUP(world_fini) struct world w;
+
+    (void)state;
+    world_init(&w, 4, 4);
+    want(&w, A, change_of(CHANGE_REMOVE, D, D));
+    tell(&w, A, B);
+    tell(&w, A, C);
+    tell(&w, B, C);
+    assert_int_equal(w.nodes[C].epoch->number, 1);
+    assert_false(agreement_may_keep(&w.nodes[C]));
+    crash(&w, C);
+    assert_false(agreement_may_keep(&w.nodes[C]));
+    assert_true(agreement_may_keep(&w.nodes[A]));
+    keep(&w, A, D);
+    talk(&w, 5);
+    assert_true(is_settled(&w, D));
+    assert_int_equal(w.nodes[D].epoch->from->member_count, 4);
+}
+
 static void test_a_restarted_member_agrees_once_all_have_answered(void **state)
 {
     CLEANUP(world_fini) struct world w;
@@ -335,6 +364,10 @@ static void let_f_tempt_a(struct world *w)
 {
     force_out(w, A, 1 << B | 1 << C);
     tell(w, A, E);
+    tell(w, A, D);
+    tell(w, D, E);
+    tell(w, E, A);
+    tell(w, D, A);
     tell(w, A, D);
     tell(w, E, D);
     assert_false(epoch_has_member(w->nodes[D].epoch, B + 1));
@@ -442,11 +475,30 @@ static void give_up_other_side(struct world *w, unsigned node)
             command(w, node, CHANGE_REMOVE, i);
 }
 
+/* The promise holds again for a member that is kept, unless another node has given it up too. */
+static void cancel_removals(struct world *w, unsigned node)
+{
+    if (w->forces || !takes_commands(w, node) || !agreement_may_keep(&w->nodes[node]))
+        return;
+    for (unsigned i = 0; i < w->started; i++) {
+        bool elsewhere = false;
+
+        if (!changes_remove(&w->nodes[node].wanted, i + 1))
+            continue;
+        keep(w, node, i);
+        for (unsigned k = 0; k < w->started; k++) {
+            elsewhere |= changes_remove(&w->nodes[k].wanted, i + 1) ||
+                         (w->nodes[k].epoch && !epoch_has_member(w->nodes[k].epoch, i + 1));
+        }
+        w->given_up &= elsewhere ? ~0U : ~(1U << i);
+    }
+}
+
 static void disturb(struct world *w, unsigned node)
 {
     static const enum change_kind kinds[] = {CHANGE_ADD,   CHANGE_ADD,    CHANGE_REPLACE,
                                              CHANGE_DRAIN, CHANGE_WEIGHT, CHANGE_REMOVE};
-    const unsigned what = draw(w, 12);
+    const unsigned what = draw(w, 14);
 
     if (what == 0)
         crash(w, node);
@@ -460,6 +512,8 @@ static void disturb(struct world *w, unsigned node)
         w->side = w->slow = 0;
     else if (what < 9)
         give_up_other_side(w, node);
+    else if (what < 11)
+        cancel_removals(w, node);
     else
         command(w, node, kinds[draw(w, ARRAY_SIZE(kinds))], draw(w, w->started));
 }
@@ -530,6 +584,7 @@ int main(int argc, char **argv)
         TEST(test_an_agreement_counts_only_for_its_own_epoch),
         TEST(test_of_two_members_that_remove_each_other_one_stays),
         TEST(test_a_minority_goes_on_only_by_force),
+        TEST(test_a_removal_can_be_taken_back_until_all_that_stay_want_it),
         TEST(test_a_restarted_member_agrees_once_all_have_answered),
         TEST(test_any_commands_without_force_keep_one_cluster),
         TEST(test_forced_commands_that_spare_one_member_end_in_its_epoch),

@@ -200,7 +200,15 @@ static void test_unsafe_plans_are_refused_with_their_reason(void **state)
     assert_says(ask(&f, PLAN_ADD, "f", FORCE), "c runs a version");
     f.dead = 1 << C | 1 << D | 1 << E;
     assert_says(ask(&f, PLAN_REMOVE, "cde", LOST), "second cluster");
+    assert_says(ask(&f, PLAN_REMOVE, "c", LOST), "4 of 5 members stay, and only 2 of them answer");
+    f.dead = 1 << C | 1 << D;
+    assert_says(ask(&f, PLAN_REMOVE, "c", LOST), "because d is away too");
+    f.dead = 1 << C;
+    f.catching_up = 1 << D;
+    assert_says(ask(&f, PLAN_REPLACE, "cf", 0), "because d has lost data");
+    f.catching_up = 0;
     assert_accepted(ask(&f, PLAN_REMOVE, "c", LOST));
+    f.dead = 1 << C | 1 << D;
     assert_says(ask(&f, PLAN_CANCEL, "", 0), "cannot return");
     assert_int_equal(next(&f), EPOCH_COPYING);
     assert_true(f.epoch->from->members[C].removed && f.epoch->from->members[C].weight > 0);

@@ -302,7 +302,8 @@ static void test_giving_up_a_region_needs_a_majority_of_members(void **state)
     add_region(&f, "ap", 1, "j");
     assert_says(ask(&f, REMOVE("us"), "", LOST), "is running");
     f.dead = bits_of("efg");
-    assert_accepted(ask(&f, REMOVE("us"), "", LOST));
+    assert_says(ask(&f, REMOVE("us"), "", LOST), "writes that only the region us has are lost");
+    assert_accepted(ask(&f, REMOVE("us"), "", LOST | FORCE));
     assert_says(f.plan.risk, "writes that only the region us has are lost");
     assert_int_equal(next(&f), EPOCH_COPYING);
     assert_false(epoch_has_member(f.epoch, E + 1));
@@ -320,7 +321,10 @@ static void test_each_staying_region_must_keep_a_majority_of_owners(void **state
     f.dead = bits_of("efj");
     assert_says(ask(&f, MEMBERS(PLAN_REPLACE), "jk", 0),
                 "16 partitions may lose acknowledged writes, 0 of");
+    assert_says(ask(&f, MEMBERS(PLAN_REPLACE), "eh", 0), "because f is away too");
+    f.dead = bits_of("ej");
     assert_accepted(ask(&f, MEMBERS(PLAN_REPLACE), "eh", 0));
+    f.dead = bits_of("efj");
     assert_says(ask(&f, MEMBERS(PLAN_REPLACE), "fi", 0), "16 partitions may lose");
 }
 

@@ -254,9 +254,10 @@ const struct command_text help_commands[] = {
     [COMMAND_ZONE] =
         {"zone", "NAME=ZONE...", 1, ARGUMENTS_POSITIONAL_MAX, "moves members to other zones",
          "The copies of a key are in different zones, if there are enough zones.\n" CHANGE_MORE},
-    [COMMAND_CANCEL] = {"cancel", "", 0, 0, "takes back a change that is still copying",
-                        "Nodes that were being added are removed. A member that was given up stays "
-                        "so.\n" CHANGE_MORE},
+    [COMMAND_CANCEL] =
+        {"cancel", "", 0, 0, "takes back a change that is not complete",
+         "Nodes that were being added are removed. A member that is to be given up is\n"
+         "kept if some other member has not heard of that yet.\n" CHANGE_MORE},
     [COMMAND_HOLD] = {"hold", "TIME", 1, 1, "pauses purging and changes of members, for a backup",
                       "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
                       "Returns when all members have agreed. Requests go on.\n"},
@@ -267,8 +268,8 @@ const struct command_text help_commands[] = {
          "                         Start them as for shoal add, with the setting `region`\n"
          "  copies REGION NUMBER   sets its copies of each key, 1 to 7\n"
          "  remove REGION          hands its writes to the other regions, then removes its\n"
-         "                         members. --lost gives them up at once, with the writes\n"
-         "                         that only they have\n"
+         "                         members. --lost --force gives them up at once, with the\n"
+         "                         writes that only they have\n"
          "The nodes of a cluster that has named no region are in the region "
          "default.\n" CHANGE_MORE},
 };

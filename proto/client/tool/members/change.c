@@ -162,6 +162,19 @@ static void list_leavers(const struct arguments *arguments, const json_t *plan, 
     }
 }
 
+/* A replacement may have the name of the member that it replaces, so only its id tells them apart.
+ */
+static void list_replacements(const json_t *plan, json_t *asked)
+{
+    JSON_EACH (member, json_object_get(plan, "members")) {
+        if (json_get_string(member, "replaces")[0] && json_object_get(member, "id")) {
+            (void)json_array_append_new(asked, json_pack("{sO sO}", "name",
+                                                         json_object_get(member, "name"), "id",
+                                                         json_object_get(member, "id")));
+        }
+    }
+}
+
 static const char *result_of(const struct arguments *arguments, const json_t *plan)
 {
     if (arguments->plan)
@@ -182,6 +195,8 @@ static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
 
     if (is_action(arguments, "remove"))
         list_leavers(arguments, plan, asked);
+    if (arguments->command == COMMAND_REPLACE)
+        list_replacements(plan, asked);
     if (!arguments->json && goal == CHANGE_COMPLETE)
         change_print_plan(plan);
     if (waits && !arguments->plan)

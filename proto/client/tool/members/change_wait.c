@@ -214,6 +214,8 @@ static json_t *describe_difference(const json_t *table, const json_t *target)
         return member ? json_string("is still a member") : NULL;
     if (!member)
         return json_string("is not a member");
+    if (differs_in(target, member, "id"))
+        return json_string("was not replaced");
     if (differs_in(target, member, "weight"))
         return json_sprintf("has weight %lld", json_get_number(member, "weight"));
     if (differs_in(target, member, "zone"))
@@ -244,8 +246,10 @@ static json_t *report_overridden(const struct wait *wait, const json_t *asked)
                                  ? describe_copies(wait->status, target)
                                  : describe_difference(wait->table, target);
 
-        if (!difference)
+        if (!difference || json_object_get(overridden, name)) {
+            json_decref(difference);
             continue;
+        }
         tool_complain("the change was cancelled or overridden: %s %s", name,
                       json_string_value(difference));
         (void)json_object_set_new(overridden, name, difference);

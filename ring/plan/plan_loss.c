@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The planner's part that concerns members that are given up without their data. */
+#include "ring/plan/planner.h"
+
+#include <stdio.h>
+
+void planner_add_risk(struct planner *planner, const char *text)
+{
+    char *risk = planner->plan->risk;
+    const size_t size = strlen(risk);
+
+    (void)snprintf(risk + size, PLAN_TEXT_SIZE - size, "%s%s", size > 0 ? ". Also, " : "", text);
+}
+
+static void find_doubts(const struct plan_input *input, struct loss_doubts *doubts)
+{
+    for (unsigned i = 0; i < input->epoch->from->member_count; i++) {
+        const struct plan_node *node = plan_running(input, input->epoch->from->members[i].id);
+
+        doubts->silent[i] = !node || node->suspect;
+        doubts->unsure[i] = node && (node->catching_up || node->uncompared);
+    }
+}
+
+static void name_unsafe_loss(struct planner *planner, const struct loss *loss,
+                             const struct loss_doubts *doubts)
+{
+    char text[PLAN_TEXT_SIZE], silent[PLAN_TEXT_SIZE / 4] = "", cause[PLAN_TEXT_SIZE / 2] = "";
+    int size;
+
+    if (loss->answering < loss->staying)
+        (void)snprintf(silent, sizeof(silent), ", and only %u of them answer", loss->answering);
+    if (loss->doubted >= 0) {
+        (void)snprintf(cause, sizeof(cause), ", because %s %s",
+                       planner->input->epoch->from->members[loss->doubted].name,
+                       doubts->silent[loss->doubted] ? "is away too"
+                                                     : "has lost data or may run on an old copy");
+    }
+    size = snprintf(
+        text, sizeof(text), "%u of %u members stay%s%s", loss->staying, loss->members, silent,
+        loss_is_of_minority(loss) ? ", so the others could go on as a second cluster" : "");
+    if (loss->weakened > 0) {
+        (void)snprintf(text + size, sizeof(text) - (size_t)size,
+                       "; %u partitions may lose acknowledged writes, %u of them all their data%s",
+                       loss->weakened, loss->emptied, cause);
+    }
+    planner_add_risk(planner, text);
+}
+
+void planner_name_losses(struct planner *planner, const struct changes *all)
+{
+    const struct plan_input *input = planner->input;
+    const struct loss before = loss_of(input->epoch, input->wanted);
+    struct loss_doubts doubts = {0};
+    char text[PLAN_TEXT_SIZE];
+    struct loss loss;
+
+    find_doubts(input, &doubts);
+    loss = loss_with_doubts(input->epoch, all, &doubts);
+    if ((loss_is_of_minority(&loss) || loss.weakened > 0) &&
+        (loss.staying < before.staying || loss.forced > before.forced)) {
+        /* This risk is the greatest, and a refusal has no room for all the others beside it. */
+        planner->plan->risk[0] = '\0';
+        name_unsafe_loss(planner, &loss, &doubts);
+    }
+    for (unsigned left = loss.regions & ~before.regions; left; left &= left - 1) {
+        (void)snprintf(text, sizeof(text),
+                       "writes that only the region %s has are lost; the last lag of its nodes "
+                       "shows how far back they reach",
+                       input->epoch->from->regions[__builtin_ctz(left)].name);
+        planner_add_risk(planner, text);
+    }
+}
+
+/* A cancel removes the nodes that were being added, so those stay given up. */
+void planner_keep_members(const struct plan_input *input, struct changes *keeps)
+{
+    const struct layout *layout = epoch_read_layout(input->epoch);
+
+    for (unsigned i = 0; input->may_keep && i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+
+        if (!member->removed && changes_remove(input->wanted, member->id) &&
+            !(input->epoch->goals[i].joining && member->weight == 0)) {
+            changes_add(keeps, &(struct change){.rev = changes_next_rev(input->wanted),
+                                                .kind = CHANGE_KEEP,
+                                                .id = member->id});
+        }
+    }
+}
