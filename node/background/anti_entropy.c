@@ -14,12 +14,13 @@ enum {
 /* Records that are read for one answer, or merged from one. */
 struct repair_batch {
     LIST_ENTRY(repair_batch) in_list;
-    struct epoch *epoch; /* merging: in which the records were asked for */
-    struct buffer bytes; /* the answer */
-    bool synced;         /* the answer lets a former owner erase records */
-    uint64_t charged;    /* in env->peer_bytes */
-    uint64_t link, call; /* reading: of the question */
-    unsigned number;     /* merging: of the question */
+    struct epoch *epoch;         /* merging: in which the records were asked for */
+    struct buffer bytes;         /* the answer */
+    bool synced;                 /* the answer lets a former owner erase records */
+    bool old_damage, new_damage; /* it has markers of keys that may have been purged; of others */
+    uint64_t charged;            /* in env->peer_bytes */
+    uint64_t link, call;         /* reading: of the question */
+    unsigned number;             /* merging: of the question */
     unsigned pause_ms, waiting, changed;
     struct repair_op {
         struct replica_op op;
@@ -71,9 +72,9 @@ static void send_exchanged(struct background *background, uint64_t link, struct 
                            bool synced)
 {
     message.kind = MESSAGE_EXCHANGED;
-    message.flags = !background->replica->repair || repair_any_behind(background->replica->repair)
-                        ? MESSAGE_BEHIND
-                        : 0;
+    message.flags |= !background->replica->repair || repair_any_behind(background->replica->repair)
+                         ? MESSAGE_BEHIND
+                         : 0;
     if (replica_may_share_loss(background->replica, peers_link_node(background->peers, link)))
         message.flags |= MESSAGE_RECOVERING;
     peers_send(background->peers, link, &message, replica_after(background->replica, synced));
@@ -82,7 +83,10 @@ static void send_exchanged(struct background *background, uint64_t link, struct 
 static void end_answer(struct background *background, struct repair_batch *batch)
 {
     const struct message message = {
-        .id = batch->call, .timeout_ms = batch->pause_ms, .payload = buffer_bytes(&batch->bytes)};
+        .flags = batch->old_damage && !batch->new_damage ? MESSAGE_OLD_DAMAGE : 0,
+        .id = batch->call,
+        .timeout_ms = batch->pause_ms,
+        .payload = buffer_bytes(&batch->bytes)};
 
     assert(batch->waiting == 0);
     /* After a disk failure the link is closed, and the records may not be written. */
@@ -117,6 +121,9 @@ static void append_to_answer(void *owner, struct replica_op *op, int outcome,
         outcome = STORE_E_REFUSED;
     else if (found && batch->bytes.size + found->object.size < ANSWER_SIZE_MAX)
         record = (struct exchange_record){0, found->key.bucket, found->key.key, found->object};
+    if (outcome == STORE_E_UNREADABLE)
+        *(replica_damage_is_old(background->replica, op) ? &batch->old_damage
+                                                         : &batch->new_damage) = true;
     if (outcome == STORE_E_UNREADABLE)
         replica_append_marker(background->replica, op->key.position, &batch->bytes);
     else if (outcome != STORE_E_ABSENT)
@@ -253,9 +260,13 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     struct background *background = owner;
     struct repair_op *own = CONTAINER_OF(op, struct repair_op, op);
     struct replica_merge merge = {.key = &op->key, .object = own->object};
+    CLEANUP(buffer_fini) struct buffer tombstone = {0};
 
     assert(op->exclusive);
     assert(own->batch->waiting > 0);
+    if (own->batch->old_damage && !merge_is_outdated(background, own->batch))
+        merge.object =
+            replica_answer_old_marker(background->replica, &op->key, own->object, &tombstone);
     if (merge_is_outdated(background, own->batch))
         outcome = 0;
     else if (!background_works(background))
@@ -296,6 +307,7 @@ static bool begin_merge(struct background *background, struct epoch *epoch,
     batch = repair_batch_new(background, count, records.size);
     batch->epoch = epoch_ref(epoch);
     batch->number = effects->number;
+    batch->old_damage = background->questions[effects->number].old_damage;
     budget_note_copy(&background->env->budget);
     buffer_append(&batch->bytes, records.data, records.size);
     reader = (struct reader){.rest = buffer_bytes(&batch->bytes)};
@@ -396,6 +408,7 @@ void anti_entropy_answer(struct background *background, struct peer *peer, unsig
         event.kind = REPAIR_ANSWER;
         event.bytes = message->payload;
         event.pause_ms = message->timeout_ms;
+        background->questions[number].old_damage = message->flags & MESSAGE_OLD_DAMAGE;
         event.recovering = message->flags & MESSAGE_RECOVERING;
         background->env->counters.wan_repair_bytes +=
             repair_asks_far(number) ? event.bytes.size : 0;

@@ -37,6 +37,49 @@ void replica_append_marker(const struct replica *replica, uint64_t position, str
     exchange_record_append(answer, &marker);
 }
 
+static bool another_member_lost_data(const struct replica *replica)
+{
+    const struct cluster *cluster = replica->cluster;
+
+    for (unsigned i = 0; i < cluster->member_count; i++) {
+        const struct cluster_member *member = &cluster->members[i];
+
+        if (member->meta.flags & MEMBER_CATCHING_UP && member->id != replica->env->config.node_id &&
+            epoch_has_member(cluster->epoch, member->id))
+            return true;
+    }
+    return false;
+}
+
+/* A purged record stays behind if its store has missed the commit, or was copied before it. But a
+ * member that has lost data may have had the only other copy of a write that the asker missed. */
+bool replica_damage_is_old(struct replica *replica, const struct replica_op *op)
+{
+    const bool restored =
+        replica->env->config.state_copied || replica->trust.objected || replica->told_older;
+
+    replica->damage_met_loss |= another_member_lost_data(replica);
+    return !op->marked && !replica->damage_met_loss &&
+           store_sequence(replica->store, &op->key) <
+               MAX(replica->purged_below, restored ? replica->trust.first_sequence : 0);
+}
+
+/* The tombstone covers no value, so a whole copy on another owner survives the merge. */
+struct bytes replica_answer_old_marker(const struct replica *replica, const struct store_key *key,
+                                       struct bytes object, struct buffer *tombstone)
+{
+    const struct cluster *cluster = replica->cluster;
+    CLEANUP(object_fini) struct object deleted = {0};
+
+    if (!replica_is_marker(object) || store_key_is_register(key) ||
+        !layout_owns(cluster->layout, key->partition, (unsigned)cluster->self_member) ||
+        !replica_votes(replica, key) || !store_lacks(replica->store, key))
+        return object;
+    version_vector_add(&deleted.clock, DAMAGE_DOT);
+    object_encode(&deleted, tombstone);
+    return buffer_bytes(tombstone);
+}
+
 void markers_put_nameless(struct replica *replica, uint64_t position)
 {
     const struct cluster *cluster = replica->cluster;

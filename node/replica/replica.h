@@ -86,9 +86,10 @@ enum doubt {
 };
 
 struct trust {
-    enum doubt doubt; /* never DOUBT_LOST: `catching_up` says that */
-    uint64_t starts;  /* as in store/state */
-    bool objected;    /* a member knew a later start than this one */
+    enum doubt doubt;        /* never DOUBT_LOST: `catching_up` says that */
+    uint64_t starts;         /* as in store/state */
+    bool objected;           /* a member knew a later start than this one */
+    uint64_t first_sequence; /* records below it are from before this run */
 };
 
 /* The writes of this loop that one region may lack, by the times of the first and the last. */
@@ -193,6 +194,7 @@ struct replica {
     struct trust trust;
     struct subscriptions subscriptions;
     struct horizon horizon;
+    bool damage_met_loss; /* a damaged record was asked for while another member had lost data */
     uint64_t unfolded_in; /* the last epoch in which a counter had too many shares; it should end */
     struct purge_times purge_times; /* late_retries.c */
 
@@ -315,6 +317,10 @@ void subscriptions_fini(struct replica *replica);
 
 /* --- damage markers (node/store/README.md) --- */
 
+/* Stands for the unknown versions of a damaged key, so that a delete has something to cover and
+ * leaves a tombstone. It names no value: no run is 0. */
+#define DAMAGE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
+
 /* Between nodes, the empty object stands for a damaged record. */
 bool replica_is_marker(struct bytes object);
 /* During a `run` with STORE_E_UNREADABLE. */
@@ -324,6 +330,12 @@ static inline bool replica_unreadable_is_register(const struct replica *replica)
 }
 /* During a `run` with STORE_E_UNREADABLE: what to send in place of the record. */
 void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
+/* During a `run` with STORE_E_UNREADABLE: whether the other owners may have purged the key. */
+bool replica_damage_is_old(struct replica *replica, const struct replica_op *op);
+/* For a marker of such a record: a tombstone to merge in its place if this owner knows that the key
+ * is gone, and otherwise `object` itself. */
+struct bytes replica_answer_old_marker(const struct replica *replica, const struct store_key *key,
+                                       struct bytes object, struct buffer *tombstone);
 /* Stores a fetched record if it is a marker without a name. False: it is something else. */
 bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record);
 /* Whether this loop may lack the keys that the asker has lost: it is catching up, or has just done

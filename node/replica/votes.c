@@ -23,7 +23,7 @@ static bool is_last_owner(const struct epoch *epoch, unsigned self)
 
     assert(self < epoch->from->member_count);
     for (unsigned i = 0; i < epoch->changes.count; i++)
-        forced |= change_removes(&epoch->changes.at[i]) && epoch->changes.at[i].forced;
+        forced |= changes_remove_at(&epoch->changes, i) && epoch->changes.at[i].forced;
     for (unsigned i = 0; i < epoch->from->member_count; i++) {
         if (i != self && !epoch->from->members[i].removed &&
             (epoch->from->members[i].weight > 0 || epoch->to->members[i].weight > 0))
@@ -132,6 +132,8 @@ void votes_start(struct replica *replica)
                                          .seed = prng_next(&replica->env->prng)};
 
     assert(replica->open);
+    if (!former)
+        replica->trust.first_sequence = store_purge_source(replica->store).mark(replica->store);
     replica->vote_losses++;
     replica->repair = repair_new(&config, replica->env->now_ms);
     if (former)

@@ -6,10 +6,6 @@
 #include "node/requests/operations/operation.h"
 #include "node/requests/write_quorum.h"
 
-/* Stands for the unknown versions of a damaged key, so that a delete has something to cover and
- * leaves a tombstone. It names no value: no run is 0. */
-#define DAMAGE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
-
 struct request_writing {
     struct replica_op op; /* locks and reads the own copy */
     uint64_t begun_us;    /* when `op` began; 0: it has not */

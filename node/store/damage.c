@@ -53,6 +53,13 @@ bool store_lacks(const struct store *store, const struct store_key *key)
            (store->unreadable == 0 || !store_nameless_marker(store, key));
 }
 
+uint64_t store_sequence(const struct store *store, const struct store_key *key)
+{
+    const struct entry *entry = store_state_find(store, key);
+
+    return entry ? entry->sequence : UINT64_MAX;
+}
+
 void store_remove_nameless_marker(struct store *store, const struct store_key *key)
 {
     struct entry *entry = store_nameless_marker(store, key);

@@ -233,6 +233,8 @@ bool store_lacks(const struct store *store, const struct store_key *key);
 
 /* What the record takes on disk; 0: there is none. */
 uint64_t store_size(const struct store *store, const struct store_key *key);
+/* The sequence number of the key's record, even of a damaged one; UINT64_MAX: it has none. */
+uint64_t store_sequence(const struct store *store, const struct store_key *key);
 
 /* Appends a record that replaces the key's former one (also an unreadable one). *ret_write is the
  * number to wait for. STORE_E_FULL, STORE_E_FAILED: nothing was done. */

@@ -152,6 +152,7 @@ enum message_flag {
     MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
     MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender may lack what the asker has lost */
     MESSAGE_FIGURES = 1 << 24,    /* PING: the report should end with the dashboard's figures */
+    MESSAGE_OLD_DAMAGE = 1 << 25, /* EXCHANGED: the keys of its markers may have been purged */
     MESSAGE_AGREED = 1 << 26,     /* JOINED: the sender has the same record, or the same promise */
     MESSAGE_HOLDS_BACK =
         1 << 29, /* EXCHANGE: the sender lacks memory for the receiver's dead keys */

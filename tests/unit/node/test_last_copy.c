@@ -2,6 +2,7 @@
  *
  * Whole nodes that have no readable copy of a key. */
 #include "node/machine.h"
+#include "repair/purge_private.h"
 #include "tests/unit/support/node_fixture.h"
 
 enum harm { HARM_VALUE, HARM_NAME_BYTE, HARM_NAME, HARMS };
@@ -376,6 +377,127 @@ static void test_a_hint_replaces_the_damaged_record_of_a_sole_owner(void **state
     assert_int_equal(unreadable(f, 0), 0);
 }
 
+/* --- what a purge has left behind --- */
+
+static bool is_copy;
+
+static void purge_soon(struct node_config *config)
+{
+    config->epoch_ms = config->purge_delay_ms = 1000;
+    config->state_copied = is_copy;
+}
+
+static bool spare_last(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context;
+    (void)from;
+    return to != 2 || message->kind != MESSAGE_PURGE || message->payload.data[0] != PURGE_COMMIT;
+}
+
+static void damage_last_record(struct disk *disk, const char *name)
+{
+    uint8_t *last = NULL;
+
+    for (unsigned i = 0; i < disk->file_count; i++) {
+        const struct buffer *seen = &disk->files[i].seen;
+
+        for (size_t at = 0; at + strlen(name) < seen->size; at++)
+            last = memcmp(seen->data + at, name, strlen(name)) == 0 ? seen->data + at : last;
+    }
+    assert_non_null(last);
+    last[strlen(name) + 2] ^= 0xff;
+}
+
+/* Machine 2 misses the commit, or goes back to a copy from before the purge was prepared. */
+static void leave_damaged_leftover(struct fixture *f, const char *name, bool restored)
+{
+    struct node_rig_machine *last = &f->rig.machines[2];
+    const uint64_t end_ms = f->rig.now_ms + 60000;
+    struct disk backup;
+
+    disk_init(&backup, 1);
+    f->rig.filter = spare_last;
+    while (f->rig.machines[1].node->env.counters.purged == 0) {
+        assert_true(f->rig.now_ms < end_ms);
+        if (!restored || last->node->replica.purged_below == 0)
+            disk_copy(&backup, &last->disk);
+        node_rig_run(&f->rig, 100);
+    }
+    node_rig_kill(&f->rig, 2);
+    if (restored)
+        disk_copy(&last->disk, &backup);
+    disk_fini(&backup);
+    damage_last_record(&last->disk, name);
+    f->rig.filter = NULL;
+    is_copy = restored;
+    node_rig_start(&f->rig, 2);
+    is_copy = false;
+}
+
+static void test_the_damaged_leftover_of_a_purged_key_is_no_damaged_key(void **state)
+{
+    struct fixture *f = *state;
+    char name[NODE_RIG_KEY_SIZE];
+
+    for (unsigned i = 0; i < 4; i++) {
+        const bool expires = i & 1;
+
+        if (i > 0)
+            start_over(f);
+        node_rig_init(&f->rig, 3, 3);
+        f->rig.configure = purge_soon;
+        node_rig_form(&f->rig);
+        node_rig_key(&f->rig, (const unsigned[]){0, 1, 2}, 3, 0, name);
+        f->options.set = expires ? RPC_OPTION_TTL_MS : 0;
+        f->options.ttl_ms = expires ? 100 : 0;
+        assert_string_equal(code(f, node_rig_put(&f->rig, 0, name, text("v"), &f->options)), "");
+        if (!expires)
+            assert_string_equal(code(f, node_rig_delete(&f->rig, 0, name, NULL)), "");
+        leave_damaged_leftover(f, name, i & 2);
+        node_rig_run(&f->rig, 20000);
+        for (unsigned machine = 0; machine < 3; machine++) {
+            assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, machine, name, NULL)),
+                             0);
+            assert_int_equal(unreadable(f, machine), 0);
+        }
+    }
+}
+
+/* The others have missed the write, or have lost it while the damaged store was copied. */
+static void test_a_last_copy_does_not_pass_for_the_leftover_of_a_purge(void **state)
+{
+    struct fixture *f = *state;
+
+    for (unsigned wiped = 0; wiped < 3; wiped++) {
+        if (wiped > 0)
+            start_over(f);
+        form(f, 3, 3);
+        for (unsigned machine = 1 + wiped; machine < 3; machine++)
+            node_rig_kill(&f->rig, machine);
+        node_rig_run(&f->rig, 100);
+        set_quorum(f, RPC_OPTION_W, 1);
+        assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("precious"), &f->options)),
+                            "");
+        node_rig_run(&f->rig, 500);
+        harm_record(f, 0, HARM_VALUE);
+        for (unsigned machine = 0; machine <= wiped; machine++)
+            node_rig_kill(&f->rig, machine);
+        for (unsigned machine = 3; machine-- > 0;) {
+            if (machine > 0 && machine <= wiped) {
+                disk_wipe(&f->rig.machines[machine].disk);
+                f->rig.machines[machine].wipes++;
+            }
+            is_copy = machine == 0 && wiped > 0;
+            f->rig.configure = is_copy ? purge_soon : NULL;
+            node_rig_start(&f->rig, machine);
+            is_copy = false;
+            node_rig_run(&f->rig, 3000);
+        }
+        node_rig_run(&f->rig, 20000);
+        assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, NULL)), "incomplete");
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -392,6 +514,8 @@ int main(void)
         TEST(test_a_marker_takes_the_place_of_a_destroyed_record),
         TEST(test_a_get_that_meets_damage_asks_every_owner),
         TEST(test_a_hint_replaces_the_damaged_record_of_a_sole_owner),
+        TEST(test_the_damaged_leftover_of_a_purged_key_is_no_damaged_key),
+        TEST(test_a_last_copy_does_not_pass_for_the_leftover_of_a_purge),
     };
 
     if (hash_start() < 0)
