@@ -76,6 +76,18 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions have good copies on less than a quorum of owners: see shoal status"
+      # Here too the best view in a region counts.
+      - alert: ShoalRegistersStopped
+        expr: min by (region) ((shoal_register_partitions_stopped and shoal_partitions_owned > 0) * ignoring (region) group_left (region) (shoal_region_own == 1)) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Registers have no majority in {{ $value }} partitions: `shoal status` names the missing owner"
+      - alert: ShoalStoreSetAside
+        expr: shoal_store_set_aside == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has set an old store aside, which may hold last copies: see `shoal status`"
       - alert: ShoalComparisonOld
         expr: shoal_repair_oldest_comparison_seconds > 3600 unless shoal_epoch_stage == 1
         labels: {severity: ticket}

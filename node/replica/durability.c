@@ -79,7 +79,7 @@ static void follow_store(struct replica *replica)
         effects_log(
             replica->env->effects, LOG_ERROR,
             "disk-failed hint=\"this node writes nothing any more; remove the cause and start it "
-            "again; if the disk is broken, replace it and start on an empty store\"");
+            "again; if the disk is broken, copy what is readable to a new one\"");
         if (replica->sync_in_doubt) /* acknowledged writes may be gone after a restart */
             history_note_lost(replica);
     }

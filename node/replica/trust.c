@@ -100,10 +100,9 @@ unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why)
     return count;
 }
 
-#define COMPARE                                                                                    \
-    "; a partition votes when it was compared with all its other owners, so start those or "       \
-    "remove them"
-#define OR_TRUST "; if the store was not restored, `shoald --trust-store` skips that"
+#define COMPARE "; a partition votes when it was compared with all its other owners, so start those"
+#define OR_TRUST                                                                                   \
+    "; `shoald --trust-store` skips that, but loses writes unless this is the node's latest store"
 
 const char *trust_explain(enum doubt doubt)
 {
@@ -116,7 +115,7 @@ const char *trust_explain(enum doubt doubt)
                           "snapshot" COMPARE OR_TRUST,
         [DOUBT_COPIED] = "the store's files are copies" COMPARE OR_TRUST,
         [DOUBT_OLDER] = "a member knew a later start of this node" COMPARE OR_TRUST,
-        [DOUBT_LOST] = "the store is new or has lost data" COMPARE,
+        [DOUBT_LOST] = ("the store is new or has lost data" COMPARE),
     };
 
     assert(doubt < ARRAY_SIZE(texts));

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 status_lib = static_library('status',
+  'advice.c',
   'damaged_keys.c',
   'dashboard.c',
   'epoch.c',

@@ -415,6 +415,8 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_entry_text(buffer, "catching_up", sum.catching_up);
     pack_entry_uint(buffer, "register_partitions_waiting", sum.doubted);
     pack_entry_text(buffer, "registers_wait", trust_explain((enum doubt)sum.doubt));
+    pack_entry_uint(buffer, "register_partitions_stopped", sum.copies.registers_stopped);
+    advice_pack(node, &sum, buffer);
     pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
     pack_entry_uint(buffer, "partitions_below_quorum", sum.copies.partitions_below_quorum);
     pack_entry_bool(buffer, "disk_failed", sum.disk_failed);

@@ -36,6 +36,8 @@
  * - `catching_up`: nil, or why it refills its store.
  * - `register_partitions_waiting`, `registers_wait`: how many of its partitions do not vote on
  *   registers yet; nil, or the cause and the remedy.
+ * - `register_partitions_stopped`: partitions of the cluster whose registers have no majority.
+ * - `advice`: an array of what an operator should do; see below.
  * - `partitions_degraded`, `partitions_below_quorum`: partitions of the cluster in which not all
  *   owners, or no majority, are reachable, have a working disk and are not behind.
  * - `disk_failed`, `disk_full`: it forwards all writes; it forwards puts and takes deletes.
@@ -51,6 +53,13 @@
  * - `epoch`: see below; nil if this node is no member.
  * - `regions`: an array of the layout's regions.
  * - `members`: an array of all known nodes, with this one and all members of the layout.
+ *
+ * Each piece of **advice** has:
+ *
+ * - `about`, `name`: majority, registers, removal, region, member or aside; and the member or
+ *   region, or empty.
+ * - `alarm`, `text`: whether it is urgent; the problem and the safe step.
+ * - `command`: the words after "shoal" that the text leads to, or empty.
  *
  * Each **region** has:
  *
@@ -164,6 +173,9 @@ void regions_pack(const struct node *node, const struct loop_status *sum,
 /* memory_forecast.c; both need a store */
 void memory_forecast_tick(struct node *node, bool purging_waits);
 uint64_t memory_forecast_ms(const struct node *node, uint64_t keys); /* 0: there is no estimate */
+
+/* advice.c: an entry of a map. */
+void advice_pack(const struct node *node, const struct loop_status *sum, struct buffer *buffer);
 
 /* damaged_keys.c */
 void damaged_keys_observe(const struct node *node, struct loop_status *status);

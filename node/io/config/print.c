@@ -150,7 +150,8 @@ void config_help(struct buffer *text)
           "    --bucket PREFIX              only for buckets that begin so; may be repeated\n"
           "  --check DIR                    read the store of a stopped node\n"
           "  --trust-store                  for this start: the store is no restored copy, so\n"
-          "                                 registers need not wait for all other owners\n"
+          "                                 registers need not wait for all other owners.\n"
+          "                                 On an older copy they can lose writes\n"
           "  --version, --help\n");
     for (unsigned i = 0; setting_at(i); i++)
         help_setting(setting_at(i), text);

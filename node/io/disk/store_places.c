@@ -163,3 +163,28 @@ int store_place_set_aside(int directory, const char *name)
         return -errno;
     return take_files(directory, STORE_PLACE_SINGLE, to);
 }
+
+static bool has_aside(int store, unsigned place)
+{
+    int fd = store_place_open(store, place);
+    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
+    bool found = false;
+
+    if (!listing) {
+        store_place_close(&fd);
+        return false;
+    }
+    for (const struct dirent *entry; !found && (entry = readdir(listing));)
+        found = fnmatch(STORE_ASIDE_PREFIX "*", entry->d_name, 0) == 0;
+    (void)closedir(listing);
+    return found;
+}
+
+bool store_places_have_aside(int store)
+{
+    for (unsigned place = 0; place < STORE_PLACES; place++) {
+        if (has_aside(store, place))
+            return true;
+    }
+    return false;
+}

@@ -31,3 +31,5 @@ MUST_CHECK int store_place_move(int store, unsigned place, int to_store);
 /* Moves the files of an open place into its subdirectory `name`. The file `state` goes last, so a
  * start after an interruption comes to the same decision. 0 or -errno. */
 MUST_CHECK int store_place_set_aside(int directory, const char *name);
+#define STORE_ASIDE_PREFIX "aside."
+bool store_places_have_aside(int store); /* some place has a subdirectory with such a name */

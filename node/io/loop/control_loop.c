@@ -2,6 +2,7 @@
 #include "node/io/loop/control_loop.h"
 
 #include "node/io/clock.h"
+#include "node/io/disk/store_places.h"
 #include "node/io/log.h"
 #include "node/io/loop/loop.h"
 #include "node/io/loop/timer.h"
@@ -14,6 +15,8 @@
 #include <unistd.h>
 
 enum { LEAVE_S = 15 }; /* more than a loop's helper gets to finish (disk_fini) */
+
+enum { ASIDE_S = 1 };
 
 /* --- carrying out --- */
 
@@ -152,6 +155,26 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
         feed_control(loop, EVENT_TICK);
 }
 
+/* Only a start sets a store aside, so the search ends when the operator has removed it. */
+static void look_for_aside(struct control_loop *loop)
+{
+    const bool found = store_places_have_aside(loop->data->store);
+
+    control_note_aside(loop->control, found);
+    if (found)
+        timer_start(loop->ev, &loop->aside, ASIDE_S);
+}
+
+static void on_aside(struct ev_loop *ev, ev_timer *watcher, int events)
+{
+    struct control_loop *loop = CONTAINER_OF(watcher, struct control_loop, aside);
+
+    (void)ev;
+    (void)events;
+    look_for_aside(loop);
+    feed_control(loop, EVENT_TICK);
+}
+
 /* --- signals --- */
 
 /* Bypasses the log, which the signal may have interrupted on this thread. */
@@ -255,6 +278,7 @@ int control_loop_init(struct control_loop *loop, const struct control_loop_optio
     ev_prepare_init(&loop->prepare, on_prepare);
     ev_init(&loop->wake, on_wake);
     ev_init(&loop->stop, on_stop_timeout);
+    ev_init(&loop->aside, on_aside);
     ev_signal_init(&loop->terminate, on_terminate, SIGTERM);
     ev_signal_init(&loop->interrupt, on_interrupt, SIGINT);
     ev_signal_init(&loop->hangup, on_hangup, SIGHUP);
@@ -268,6 +292,7 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     int r;
 
     loop->control = control;
+    look_for_aside(loop);
     feed_control(loop, EVENT_START);
     sealing_feed_keys(loop->sealing, &loop->feed);
     r = resolver_start(&loop->resolver, loop->seeds, loop->ev, &loop->feed);
@@ -299,6 +324,7 @@ bool control_loop_fini(struct control_loop *loop)
     ev_prepare_stop(loop->ev, &loop->prepare);
     ev_timer_stop(loop->ev, &loop->wake);
     ev_timer_stop(loop->ev, &loop->stop);
+    ev_timer_stop(loop->ev, &loop->aside);
     ev_signal_stop(loop->ev, &loop->hangup);
     if (loop->certificates)
         certificates_stop(loop->certificates, loop->ev);

@@ -48,7 +48,7 @@ struct control_loop {
     struct datagram datagram;
     struct resolver resolver;
     ev_prepare prepare;
-    ev_timer wake, stop;
+    ev_timer wake, stop, aside;
     ev_signal terminate, interrupt, hangup;
 };
 

@@ -234,7 +234,7 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
     if (directory < 0 || data_dir_read(&part, NODE_FILE_STATE, &state, &exists, ret_error) != 0 ||
         !control_store_is_outdated(setup->node.cluster_file, buffer_bytes(&state)))
         return 0;
-    (void)snprintf(name, sizeof(name), "aside.%" PRIu64,
+    (void)snprintf(name, sizeof(name), STORE_ASIDE_PREFIX "%" PRIu64,
                    control_kept_incarnation(setup->node.cluster_file));
     r = store_place_set_aside(directory, name);
     if (r < 0) {
@@ -245,7 +245,8 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
     log_write(
         LOG_WARNING,
         "store-set-aside directory=store/%s%s%s reason=\"this old copy could bring deleted keys "
-        "back\" hint=\"the node refills from its peers; then delete that directory\"",
+        "back\" hint=\"the node refills from its peers; if they have lost data too, that directory "
+        "holds the last copies, so see RECOVERY.md before you delete it\"",
         single ? "" : store_place_name(place).text, single ? "" : "/", name);
     return 0;
 }

@@ -77,6 +77,8 @@ def test_maps_inside_of_answers_have_the_keys_that_are_documented(cluster):
     assert set(layout['members'][0]) == named(rows('layout')['members']), layout['members'][0]
     owner = nodes[0].call('locate', 'b', 'k')['owners'][0]
     assert set(owner) == named(rows('locate')['owners']), owner
+    nodes[2].stop()
+    check_keys('advice', wait_until('some advice', lambda: nodes[0].status()['advice'])[0])
 
 
 def test_the_options_that_are_documented_are_taken(cluster):

@@ -126,10 +126,18 @@ def test_last_copies_that_were_set_aside_can_be_exported(cluster):
     wait_whole(nodes)
     assert not all(patiently(other.call, 'get', 'b', key)['values'] for key in keys)
 
+    def warned():
+        return [('aside', 'a') in [(each['about'], each['name']) for each in node.status()['advice']]
+                for node in nodes]
+    wait_until('all warn of the store', lambda: all(warned()))
+    assert 'a has set an old store aside' in shoal('status', '--node', other.address).stdout
+
     own_key = cluster.directory / 'own.key'
     assert shoald('--make-key', own_key).returncode == 0
     copy = cluster.add('a', cluster_key_file=own_key, **settings)
-    shutil.copytree(next(old.data.glob('store/aside.*')), copy.data / 'store')
+    copy.data.mkdir(exist_ok=True)
+    next(old.data.glob('store/aside.*')).rename(copy.data / 'store')
+    wait_until('the warning ends', lambda: not any(warned()))
     shutil.copy(old.data / 'identity', copy.data)
     wait_until('the copy serves', copy.start().serves)
     removed = shoal('remove', 'b', 'c', '--lost', '--force', '--wait', '--node', copy.address)

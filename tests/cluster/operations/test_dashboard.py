@@ -125,7 +125,7 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         check_changed_answers(page)
 
         dead.kill()
-        page.wait_for('#verdict', 'c is dead')
+        page.wait_for('#verdict', 'c does not answer')
         page.wait_for('#verdict', 'Degraded')
         page.wait_for('#verdict', f'shoal replace c NEW --node {first.address}')
         page.wait_for('#events', 'c went down')

@@ -126,7 +126,7 @@ def test_status_advises_a_cancel_for_a_new_node_that_is_away(cluster):
     wait_until('c copies', lambda: first.status()['epoch']['stage'] == 'copying')
     new.stop()
     wait_away(first, 'c')
-    assert '`shoal cancel` gives it up' in command(first, 'status')
+    assert 'give it up with: shoal cancel' in command(first, 'status')
     assert 'being cancelled' in command(first, 'cancel')
     check_members(nodes, keys)
 

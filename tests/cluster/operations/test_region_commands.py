@@ -3,7 +3,7 @@
 import struct
 
 from harness.changes import command, filled, newcomers, plain_load
-from harness.cluster import Refused, free_port, refused, run, wait_until, wait_whole
+from harness.cluster import Refused, free_port, patiently, refused, run, wait_until, wait_whole
 from harness.soak_faults import BUCKET, in_batches
 from operations.test_admin import ask, metrics
 from operations.test_released import FIRST_WITH_EXPORT, check_values, start, unpacked
@@ -119,13 +119,15 @@ def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
     assert shown['shoal_region_lag_seconds{region="eu"}'] == 0 < shown['shoal_relays_dropped_total']
     assert shown['shoal_region_lag_seconds{region="us"}'] > 1 and regions(first)['us']['lag_ms'] > 1000
     text = command(first, 'status')
-    for words in ('us: away, 1 copies, 0 of 1 members answer; lag', 'shoal region remove us --lost',
-                  'memory lasts'):
+    for words in ('us: away, 1 copies, 0 of 1 members answer; lag', 'memory lasts',
+                  'shoal region remove us --lost --force --plan'):
         assert words in text, text
 
     assert 'u1 is away' in command(first, 'region remove us', code=2)
-    assert 'RISK: writes that only the region us has' in command(first, 'region remove us --lost --plan')
-    assert 'complete' in command(first, 'region remove us --lost --wait')
+    assert 'RISK: writes that only the region us has' in command(
+        first, 'region remove us --lost --force --plan')
+    assert '--force accepts this' in command(first, 'region remove us --lost', code=2)
+    assert 'complete' in command(first, 'region remove us --lost --force --wait')
     assert list(regions(first)) == ['eu']
     wait_until('purging goes on', lambda: first.status()['purge']['memory_left_ms'] == 0)
     lost.settings['region'] = 'eu'
@@ -161,6 +163,21 @@ def test_a_copying_region_is_not_ready_and_a_member_keeps_its_region(cluster):
     second.start()
     wait_until('it names its region',
                lambda: 'region-differs reason="this node is a member of the region eu' in second.log())
+
+
+def test_a_region_that_is_being_added_is_named_when_it_stops_registers(cluster):
+    first, _ = cluster.start('ab', n_max=1, partitions=16)
+    new, = newcomers(cluster, first, ['u1'], n_max=1, region='us', memory_max='1 B')
+    filled(first, 20)
+    assert 'If it cannot be reached, all registers stop' in command(first, 'region add us u1')
+    wait_until('it copies', new.serves)
+    new.stop()
+    wait_until('the alarm', lambda: 'u1 of the region us, which is being added, does not answer'
+               in command(first, 'status'))
+    refused('unavailable', 'region us, which is being added,', first.call, 'register_get', 'b', 'k')
+    wait_until('the advice', lambda: 'cancel' in [each['command'] for each in first.status()['advice']])
+    command(first, 'cancel --wait')
+    assert patiently(first.call, 'register_get', 'b', 'k')['value'] is None
 
 
 if __name__ == '__main__':

@@ -11,6 +11,7 @@ from operations.test_admin import ROOT, ask, with_admin
 SOURCE = ROOT / 'node/io/admin/dashboard'
 ARRIVES = 4
 AWAY = "member.state = 'dead'"
+ADVICE = 'status.advice = [{about: "%s", alarm: %s, text: "do so", command: "%s"}]'
 CHANGE = 'status.epoch.changing = true; status.epoch.waits_for = [{name: "b", advice: "do so", %s}]'
 REGION = 'status.regions.push({...status.regions[0], name: "u;s", %s})'
 # Node b is in the region us. `link` is what it says of a third region.
@@ -26,7 +27,7 @@ CASES = [
     ('has.present = false; cluster.gathering = true', 'Checking', ''),
     ('status.members.push({...member, id: 1, stray: true, state: "dead"})', 'Healthy', ''),
     ('member.stray = true; member.name = "x;y"', 'Needs attention', "shoal add 'x;y' --wait"),
-    (AWAY, 'Degraded', 'shoal replace b NEW'),
+    (f'{AWAY}; ' + ADVICE % ('member', 'false', 'replace b NEW'), 'Degraded', 'do so: shoal replace b NEW'),
     ('member.repair.behind = status.partitions_degraded = 1', 'Recovering', 'shoal repair --wait'),
     ('member.clock_differs = status.insecure = status.layout.zones_shared = true', 'Needs attention', 'NTP'),
     ('member.differs = ["tokens"]', 'Needs attention', '--print-config'),
@@ -47,7 +48,8 @@ CASES = [
     ('member.repair.uncopied = 1; member.repair.waits_for = "c"', 'Stuck', 'without c'),
     (REGION % 'lag_ms: 59e3', 'Healthy', ''),
     (REGION % 'lag_ms: 61e3', 'Needs attention', 'writes of the last 1\xa0min 1\xa0s'),
-    (REGION % 'members_up: 0', 'Alarm', "shoal region remove 'u;s' --lost"),
+    (ADVICE % ('registers', 'true', ''), 'Alarm', 'Do so. shoal status'),
+    (ADVICE % ('aside', 'false', ''), 'Needs attention', 'do so.'),
     (REGION % 'copies: 5', 'Needs attention', 'too few nodes for 5 copies'),
     (LINK % 'link.queue_ms = 900; link.lag_unknown = 1', 'Healthy', ''),
     (LINK % 'link.members_up = 0', 'Alarm', 'us and ap cannot reach each other'),
@@ -159,6 +161,9 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
     wait_for_events(first, '', 'change_began', 'change_ended')
     nodes[2].kill()
     wait_for_events(first, 'c', 'down')
+    wait_until('the page offers the command of the tool', lambda: all(
+        'shoal replace c NEW' in text
+        for text in (verdicts(answer_of(first))[0][1], shoal('status', '--node', first.address).stdout)))
     nodes[2].start()
     wait_for_events(first, 'c', 'down', 'back')
 

@@ -45,6 +45,13 @@ const command = (words, member) => [
 /** The lines whose condition holds. @param {[unknown, string, string][]} cases @returns {Line[]} */
 const applying = (cases) => cases.filter(([holds]) => holds).map(([, text, next]) => [text, next]);
 
+/** The node's advice, which `shoal status` shows too.
+ * @param {Status} status @param {boolean} urgent @param {Member} [self] @returns {Line[]} */
+const adviceOf = (status, urgent, self) => status.advice.filter(({ alarm }) => alarm === urgent)
+  .map(({ about, text, command: words }) => [
+    `${about === 'member' || about === 'aside' ? text : text[0].toUpperCase() + text.slice(1)}${words ? ':' : '.'}`,
+    command(words || 'status', self)]);
+
 /** This node's status is newer than its figures. @param {Answer} answer @param {Member} member */
 function gaugesOf(answer, member) {
   const { status } = answer;
@@ -87,17 +94,14 @@ const alarms = (answer, self) => [
     command('repair --wait', self)],
     [answer.status.purge.memory_left_ms && answer.status.purge.memory_left_ms < MEMORY_LEFT_MS,
       `While purging waits, this node's memory lasts about ${elapsed(answer.status.purge.memory_left_ms)}. `
-      + 'Bring the missing members back, give them up, or raise memory_max. See which:', command('status', self)],
+      + 'Bring the missing members back, or raise memory_max. See which:', command('status', self)],
   ]),
-  ...answer.status.regions.flatMap(({ name, members_up: up }) => applying([[!up,
-    `No member of the region ${name} answers. It catches up when it returns. `
-      + 'Only if it is lost for good, and most members answer, run:',
-    command(`region remove ${shellWord(name)} --lost`, self)]])),
+  ...adviceOf(answer.status, true, self),
   ...membersOf(answer.status).flatMap((member) => {
     const [{ name }, has] = [member, gaugesOf(answer, member)];
     return applying([
-      [has?.disk_failed, `The disk of ${name} has failed. Replace it and start the node, then:`,
-        command('repair --wait', self)],
+      [has?.disk_failed, `The disk of ${name} has failed. Copy what is readable to a new one, `
+        + 'start the node, and then:', command('repair --wait', self)],
       [has?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,
         command('add NEW --wait', self)],
       [has?.memory_max && has.memory_bytes >= has.memory_max,
@@ -120,8 +124,8 @@ function stuckChange({ epoch }, self) {
       full || reason === 'away' || reason === 'old_version' || (slow.includes(reason) && ms > STILL_MS),
       `The member change waits for ${name}: ${advice}.`, command('status --wait', self)]])),
     ...applying([
-      [epoch.needs_force, 'The removals are unsafe together. Take them back, or repeat one with --force:',
-        command('cancel', self)],
+      [epoch.needs_force, 'The removals are unsafe together. See whether they can be cancelled, '
+        + 'or repeat one with --force:', command('status', self)],
       [epoch.held_ms && epoch.goals.length, 'A hold delays the member change. To end it:', command('hold 0', self)],
     ]),
   ];
@@ -145,7 +149,7 @@ function stuckMember(answer, member, self) {
       `${name} has data to move, but has moved none for ${elapsed(moveMs)}. See why:`, command('repair --wait', self)],
     [has?.registers_waiting && lacks, `${name} does not vote on registers in `
       + `${counted(has?.registers_waiting ?? 0, 'partition')} until it has compared them with ${lacks}. `
-      + 'Start, upgrade or remove that node. For other ways out:', command('status', member)],
+      + 'Start or upgrade that node. For other ways out:', command('status', member)],
     [hintsMs > STILL_MS, `${name} has delivered no hint for ${elapsed(hintsMs)}, although their owners answer. `
       + 'Check the owners\' disks and memory:', command('status', member)],
     [purgeMs > (status.purge.waits_for ? PURGE_BLOCKED_MS : PURGE_STALLED_MS),
@@ -156,13 +160,9 @@ function stuckMember(answer, member, self) {
 /** @param {Answer} answer @param {Member} member @param {Member} [self] */
 function memberWarnings(answer, member, self) {
   const [{ name }, [tone, state]] = [member, stateOf(member)];
-  const regionAnswers = answer.status.regions.find((region) => region.name === member.region)?.members_up;
   return applying([
     [member.stray, `${name} runs, but has not been added. Stop it, or add it:`,
       command(`add ${shellWord(name)} --wait`, self)],
-    [isAway(member) && regionAnswers,
-      `${name} is ${state}. Start it, or check its network. If it is lost, start a new node and run:`,
-      command(`replace ${shellWord(name)} NEW`, self)],
     [tone !== 'good' && !member.stray && !isAway(member), `${name} is ${state}. To follow its repair:`,
       command('repair --wait', self)],
     [tone === 'good' && gaugesOf(answer, member)?.registers_waiting,
@@ -186,6 +186,7 @@ const regionWarnings = ({ name, state, copies, owner_count: owners, members_up: 
 const warnings = (answer, self) => [
   ...failures(answer, false, self),
   ...linkWarnings(answer, self),
+  ...adviceOf(answer.status, false, self),
   ...answer.status.regions.flatMap((region) => regionWarnings(region, self, answer.status.regions.length > 1)),
   ...membersOf(answer.status).flatMap((member) => memberWarnings(answer, member, self)),
   ...applying([

@@ -38,6 +38,7 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
     tls: Numbers<'expires_ms' | 'days_left'> & { error: string | null };
     epoch: Epoch | null;
     purge: Numbers<'waiting' | 'purged' | 'memory_left_ms'> & { waits_for: string | null };
+    advice: (Texts<'about' | 'text' | 'command'> & Flags<'alarm'>)[];
     regions: Region[];
     members: Member[];
   };

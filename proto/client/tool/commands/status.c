@@ -96,6 +96,17 @@ static void print_alarms(const json_t *status, const json_t *layout)
         puts("  insecure       no cluster key: anyone who reaches the node ports can join");
 }
 
+/* Older nodes give none. */
+static void print_advice(const json_t *status)
+{
+    JSON_EACH (each, json_object_get(status, "advice")) {
+        const char *command = json_get_string(each, "command");
+
+        printf("  %-14s %s%s%s\n", json_get_bool(each, "alarm") ? "ALARM" : "advice",
+               json_get_string(each, "text"), command[0] ? ": shoal " : "", command);
+    }
+}
+
 static bool differs_in(const json_t *member, const char *setting)
 {
     JSON_EACH (name, json_object_get(member, "differs")) {
@@ -247,6 +258,7 @@ static void print_status(const json_t *status)
     }
     region_print_status(status);
     change_print_status(status, members);
+    print_advice(status);
     print_alarms(status, layout);
     JSON_EACH (member, members)
         print_member_alarms(member);

@@ -106,6 +106,8 @@ void change_print_plan(const json_t *plan)
                    json_get_string(member, "name"));
         }
     }
+    if (json_get_string(plan, "warning")[0])
+        printf("WARNING: %s\n", json_get_string(plan, "warning"));
     if (json_get_string(plan, "risk")[0])
         printf("RISK: %s\n", json_get_string(plan, "risk"));
 }
@@ -223,8 +225,8 @@ static void print_moves(const json_t *member)
     }
 }
 
-/* A region that is wholly away gets one line. A side without a majority gets no advice to give
- * members up, because they may be serving on the other side. */
+/* A region that is wholly away gets one line. The node's advice says what to do about members
+ * that are away. */
 static void print_obstacles(const json_t *status)
 {
     json_auto_t *obstacles = change_obstacles(status), *shown = json_object();
@@ -235,7 +237,7 @@ static void print_obstacles(const json_t *status)
     {
         const char *region = region_away_with(status, name), *text = json_string_value(each);
 
-        if (region_lacks_majority(status) && strncmp(text, away, strlen(away)) == 0)
+        if (strncmp(text, away, strlen(away)) == 0)
             text = away;
         if (!region) {
             printf("  waits for      %s, which %s\n", name, text);

@@ -38,23 +38,6 @@ void region_print_cell(bool shown, const json_t *member)
         printf("%-8s ", member ? json_get_string(member, "region") : "region");
 }
 
-static long long sum_of(const json_t *regions, const char *key)
-{
-    long long sum = 0;
-
-    JSON_EACH (region, regions)
-        sum += json_get_number(region, key);
-    return sum;
-}
-
-bool region_lacks_majority(const json_t *status)
-{
-    const json_t *regions = json_object_get(status, "regions");
-
-    return json_array_size(regions) > 1 &&
-           2 * sum_of(regions, "members_up") <= sum_of(regions, "members");
-}
-
 static bool is_away(const json_t *region)
 {
     return json_get_number(region, "members_up") == 0;
@@ -97,17 +80,10 @@ static void print_region(const json_t *region, bool own)
         printf("; lag %s\n", tool_duration(lag_ms, time));
 }
 
-static void print_alarms(const json_t *region, bool minority)
+static void print_alarms(const json_t *region)
 {
     const char *name = json_get_string(region, "name");
 
-    if (is_away(region) && minority) {
-        printf("  ALARM          no member of the region %s answers\n", name);
-    } else if (is_away(region)) {
-        printf("  ALARM          no member of the region %s answers; if it is lost for good: shoal "
-               "region remove %s --lost\n",
-               name, name);
-    }
     if (json_has_string(region, "state", "serving") &&
         json_get_number(region, "owner_count") < json_get_number(region, "copies")) {
         printf("  ALARM          the region %s has too few nodes for %lld copies, only %lld: add "
@@ -119,17 +95,11 @@ static void print_alarms(const json_t *region, bool minority)
 void region_print_status(const json_t *status)
 {
     const json_t *regions = json_object_get(status, "regions");
-    const bool minority = region_lacks_majority(status);
 
     if (json_array_size(regions) <= 1)
         return;
     JSON_EACH (region, regions)
         print_region(region, json_has_string(region, "name", json_get_string(status, "region")));
     JSON_EACH (region, regions)
-        print_alarms(region, minority);
-    if (minority) {
-        printf("  ALARM          only %lld of %lld members answer, which is no majority: this side "
-               "may be cut off while the others serve; check the network first\n",
-               sum_of(regions, "members_up"), sum_of(regions, "members"));
-    }
+        print_alarms(region);
 }

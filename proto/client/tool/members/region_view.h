@@ -12,8 +12,6 @@ bool region_is_shown(const json_t *members);
 json_t *region_sorted(const json_t *members);
 /* Prints the column of a table, if regions are shown. NULL: its heading. */
 void region_print_cell(bool shown, const json_t *member);
-/* Whether the cluster has several regions, and at most half of all members answer. */
-bool region_lacks_majority(const json_t *status);
 /* The region of the member with this name, if no member there answers; else NULL. */
 const char *region_away_with(const json_t *status, const char *name);
 void region_print_status(const json_t *status);

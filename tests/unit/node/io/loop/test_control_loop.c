@@ -58,6 +58,12 @@ void control_step(struct control *control, const struct event *event, struct eff
         add(effects, (struct effect){.kind = EFFECT_STOPPED}, "");
 }
 
+void control_note_aside(struct control *control, bool has_aside)
+{
+    (void)control;
+    assert_false(has_aside);
+}
+
 uint64_t control_wake_ms(const struct control *control)
 {
     return control->wake_ms;

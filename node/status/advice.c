@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The entry `advice` of `status`. The tool and the dashboard only show it, so both offer the same
+ * commands. The safe step comes first. A command that needs `force` is offered only with `--plan`,
+ * and a side without a majority is offered none that gives members up. */
+#include "node/status/status.h"
+#include "ring/plan/loss.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { TEXT_SIZE = 512 };
+
+#define ONLY_THE_PLAN " --force --plan"
+
+struct adviser {
+    const struct node *node;
+    const struct layout *layout;
+    struct loss_doubts doubts;
+    struct changes removals; /* that this node wants already */
+    struct loss loss;        /* of those */
+    unsigned region_up[REGIONS_MAX];
+    struct buffer entries;
+    unsigned count;
+};
+
+struct subject {
+    const char *about, *name;
+    bool alarm;
+};
+
+struct command {
+    char words[TEXT_SIZE];
+};
+
+/* The name is quoted for a shell if it needs that. */
+static struct command command_with(const char *before, const char *name, const char *after)
+{
+    const bool plain = !name[strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+                                          "0123456789_.:/=-")];
+    char quoted[4 * NODE_NAME_SIZE_MAX + 1] = "", *end = quoted;
+    struct command command;
+
+    for (; *name; name++)
+        end = stpcpy(end, *name == '\'' ? "'\\''" : (const char[]){*name, '\0'});
+    (void)snprintf(command.words, sizeof(command.words), plain ? "%s %s %s" : "%s '%s' %s", before,
+                   quoted, after);
+    return command;
+}
+
+__attribute__((format(printf, 4, 5))) static void advise(struct adviser *adviser,
+                                                         struct subject subject,
+                                                         const char *command, const char *format,
+                                                         ...)
+{
+    char text[TEXT_SIZE];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    pack_map(&adviser->entries, 5);
+    pack_entry_str(&adviser->entries, "about", subject.about);
+    pack_entry_str(&adviser->entries, "name", subject.name);
+    pack_entry_bool(&adviser->entries, "alarm", subject.alarm);
+    pack_entry_str(&adviser->entries, "text", text);
+    pack_entry_str(&adviser->entries, "command", command);
+    adviser->count++;
+}
+
+static uint32_t flags_of(const struct adviser *adviser, unsigned index)
+{
+    const struct cluster_member *member =
+        cluster_find(&adviser->node->cluster, adviser->layout->members[index].id);
+
+    return member ? member->meta.flags : 0;
+}
+
+static bool is_in_state(const struct adviser *adviser, unsigned index, const char *state)
+{
+    return strcmp(status_state_of(adviser->node, adviser->layout->members[index].id), state) == 0;
+}
+
+static bool stays(const struct adviser *adviser, unsigned index)
+{
+    return !adviser->layout->members[index].removed &&
+           !changes_remove(&adviser->removals, adviser->layout->members[index].id);
+}
+
+static void survey(struct adviser *adviser, const struct loop_status *sum)
+{
+    const struct node *node = adviser->node;
+
+    for (unsigned i = 0; i < adviser->layout->member_count; i++) {
+        const struct layout_member *member = &adviser->layout->members[i];
+
+        adviser->doubts.silent[i] =
+            !is_in_state(adviser, i, "alive") || status_routed_around(node, sum, member->id);
+        adviser->doubts.unsure[i] = flags_of(adviser, i) & (MEMBER_CATCHING_UP | MEMBER_UNCOMPARED);
+        adviser->region_up[member->region] += !adviser->doubts.silent[i];
+        if (!member->removed && !cluster_listens_to(&node->cluster, member->id))
+            changes_add(&adviser->removals,
+                        &(struct change){.kind = CHANGE_REMOVE, .id = member->id});
+    }
+    adviser->loss = loss_with_doubts(node->cluster.epoch, &adviser->removals, &adviser->doubts);
+}
+
+static bool is_held(const struct node *node)
+{
+    return node->progress.held_until_ms > node->env.wall_ms;
+}
+
+static bool is_joining(const struct adviser *adviser, unsigned index)
+{
+    return adviser->node->cluster.epoch->goals[index].joining &&
+           adviser->layout->members[index].weight == 0;
+}
+
+static void advise_on_registers(struct adviser *adviser, const struct loop_status *sum)
+{
+    const struct node *node = adviser->node;
+    uint64_t id = sum->reporting.registers_lack;
+    const struct layout_member *member;
+    char region[TEXT_SIZE / 4] = "";
+    int index;
+
+    for (unsigned loop = 0; loop < node->env.config.loops && id == 0; loop++)
+        id = loop == node->env.config.loop ? 0 : node->loops[loop].reporting.registers_lack;
+    index = layout_find(adviser->layout, id);
+    if (index < 0)
+        return;
+    member = &adviser->layout->members[index];
+    if (adviser->layout->region_count > 1) {
+        (void)snprintf(region, sizeof(region), " of the region %s%s",
+                       adviser->layout->regions[member->region].name,
+                       is_joining(adviser, (unsigned)index) ? ", which is being added," : "");
+    }
+    advise(adviser, (struct subject){"registers", member->name, true}, "",
+           "registers have no majority in %llu partitions: %s%s %s",
+           (unsigned long long)sum->copies.registers_stopped, member->name, region,
+           member->removed                 ? "was given up, and its copies are being restored"
+           : adviser->doubts.silent[index] ? "does not answer"
+                                           : "must first compare its data with the other owners");
+}
+
+static void advise_on_removal(struct adviser *adviser)
+{
+    const struct epoch_progress *progress = &adviser->node->progress;
+    const bool waits = progress->needs_force || adviser->loss.answering < adviser->loss.staying;
+
+    if (progress->may_keep && waits && !is_held(adviser->node)) {
+        advise(adviser, (struct subject){"removal", "", false}, "cancel",
+               "members are to be given up, but not all others have agreed. To keep them");
+    }
+}
+
+static void advise_on_region(struct adviser *adviser, unsigned region)
+{
+    const struct subject subject = {"region", adviser->layout->regions[region].name, true};
+    bool staying = false, spare = false;
+
+    for (unsigned i = 0; i < adviser->layout->member_count; i++)
+        staying |= adviser->layout->members[i].region == region && stays(adviser, i);
+    for (unsigned i = 0; i < adviser->layout->region_count; i++)
+        spare |= i != region && epoch_region_serves(adviser->node->cluster.epoch, i);
+    if (!staying || !spare || loss_is_of_minority(&adviser->loss)) {
+        advise(adviser, subject, "", "no member of the region %s answers", subject.name);
+        return;
+    }
+    advise(adviser, subject,
+           command_with("region remove", subject.name, "--lost" ONLY_THE_PLAN).words,
+           "no member of the region %s answers. It catches up when it returns. Giving it up loses "
+           "the writes that only it has; if it is lost for good, see the risk with",
+           subject.name);
+}
+
+/* A region that is being added has no writes of its own, so a cancel loses nothing. */
+static bool advise_on_new_region(struct adviser *adviser, unsigned region)
+{
+    const struct epoch *epoch = adviser->node->cluster.epoch;
+    const struct subject subject = {"region", adviser->layout->regions[region].name, true};
+
+    if (adviser->layout->regions[region].owner_count > 0 ||
+        epoch->to->regions[region].owner_count == 0 || is_held(adviser->node))
+        return false;
+    advise(adviser, subject,
+           loss_is_of_minority(&adviser->loss) ? "cancel" ONLY_THE_PLAN : "cancel",
+           "no member of the region %s answers, which is being added. Check the network; if its "
+           "nodes are switched off, you can take the change back",
+           subject.name);
+    return true;
+}
+
+static unsigned count_weakened(const struct adviser *adviser, uint64_t id)
+{
+    CLEANUP(changes_fini) struct changes removals = {0};
+
+    changes_join(&removals, &adviser->removals);
+    changes_add(&removals,
+                &(struct change){.kind = CHANGE_REPLACE, .id = id, .value = id, .name = "new"});
+    return loss_with_doubts(adviser->node->cluster.epoch, &removals, &adviser->doubts).weakened;
+}
+
+#define START_IT "%s does not answer: start it, or check its network"
+
+static void advise_on_member(struct adviser *adviser, unsigned index)
+{
+    const struct layout_member *member = &adviser->layout->members[index];
+    const struct subject subject = {"member", member->name, false};
+    const bool runs =
+        is_in_state(adviser, index, "alive") || is_in_state(adviser, index, "suspect");
+    const bool held = is_held(adviser->node);
+    unsigned weakened;
+
+    if (runs || loss_is_of_minority(&adviser->loss)) {
+        advise(adviser, subject, "", START_IT, member->name);
+        return;
+    }
+    if (is_joining(adviser, index) && !held) {
+        advise(adviser, subject, "cancel", START_IT ". If this new node is lost, give it up with",
+               member->name);
+        return;
+    }
+    weakened = count_weakened(adviser, member->id);
+    if (weakened == 0 && !held) {
+        advise(adviser, subject, command_with("replace", member->name, "NEW").words,
+               START_IT ". If it is lost, start a new node and run", member->name);
+        return;
+    }
+    advise(adviser, subject, command_with("replace", member->name, "NEW" ONLY_THE_PLAN).words,
+           START_IT
+           ". %s Only if its disk is lost for good, start a new node and see the risk with",
+           member->name,
+           weakened > 0 ? "It may have the last copies of acknowledged writes."
+                        : "Replacing it ends the hold.");
+}
+
+static void advise_on_all(struct adviser *adviser, const struct loop_status *sum)
+{
+    const struct layout *layout = adviser->layout;
+
+    survey(adviser, sum);
+    if (loss_is_of_minority(&adviser->loss)) {
+        advise(adviser, (struct subject){"majority", "", true}, "",
+               "only %u of %u members answer, which is no majority: this side may be cut off while "
+               "the others serve; check the network first",
+               adviser->loss.answering, adviser->loss.members);
+    }
+    advise_on_registers(adviser, sum);
+    advise_on_removal(adviser);
+    for (unsigned i = 0; i < layout->region_count; i++) {
+        if (adviser->region_up[i] == 0 && !advise_on_new_region(adviser, i))
+            advise_on_region(adviser, i);
+    }
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+
+        if (adviser->doubts.silent[i] && stays(adviser, i) &&
+            adviser->region_up[member->region] > 0)
+            advise_on_member(adviser, i);
+        if (flags_of(adviser, i) & MEMBER_ASIDE && !member->removed) {
+            advise(
+                adviser, (struct subject){"aside", member->name, false}, "",
+                "%s has set an old store aside. If other owners have lost data too, it holds the "
+                "last copies: export them as RECOVERY.md says. Then move its directory aside.N "
+                "out of the data_dir",
+                member->name);
+        }
+    }
+}
+
+void advice_pack(const struct node *node, const struct loop_status *sum, struct buffer *buffer)
+{
+    struct adviser adviser = {.node = node, .layout = node->cluster.layout};
+
+    if (node->env.phase == NODE_SERVING)
+        advise_on_all(&adviser, sum);
+    pack_entry_array(buffer, "advice", adviser.count);
+    pack_raw(buffer, buffer_bytes(&adviser.entries));
+    buffer_fini(&adviser.entries);
+    changes_fini(&adviser.removals);
+}

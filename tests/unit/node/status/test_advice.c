@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What whole nodes advise in `status`, and which losses they refuse without `force`. */
+#include "node/status/status.h"
+#include "tests/unit/node/regions/region_fixture.h"
+
+enum { A, B, C, DEAD_MS = 15000, FORCE = RPC_OPTION_FORCE };
+
+static bool answer_has(struct fixture *f, uint32_t request, const char *words)
+{
+    const struct buffer *answer = &f->rig.answers[request].bytes;
+
+    return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
+}
+
+static bool status_has(struct fixture *f, unsigned machine, const char *words)
+{
+    return answer_has(f, node_rig_status(&f->rig, machine), words);
+}
+
+static int64_t stopped(struct fixture *f, unsigned machine)
+{
+    return node_rig_number(&f->rig, node_rig_status(&f->rig, machine),
+                           "register_partitions_stopped", NULL);
+}
+
+static uint32_t give_up(struct fixture *f, enum rpc_method method, const char *name, uint64_t more)
+{
+    const struct rpc_options options = {.set = RPC_OPTION_LOST | more, .lost = true, .force = true};
+    CLEANUP(buffer_fini) struct buffer parameter = {0};
+
+    if (method == RPC_REGION) {
+        pack_map(&parameter, 2);
+        pack_entry_str(&parameter, "action", "remove");
+        pack_str(&parameter, "name");
+    } else {
+        pack_array(&parameter, 1);
+    }
+    pack_str(&parameter, name);
+    return node_rig_command(&f->rig, A, method, buffer_bytes(&parameter), &options);
+}
+
+static const char *name_of(struct fixture *f, unsigned machine)
+{
+    const struct layout *layout = f->rig.machines[A].node->cluster.layout;
+
+    return layout->members[layout_find(layout, node_rig_id(machine))].name;
+}
+
+static void as_copy(struct node_config *config)
+{
+    config->state_copied = true;
+}
+
+static void check_second_loss(struct fixture *f, bool wiped)
+{
+    form(f, 3, 3);
+    node_rig_kill(&f->rig, C);
+    node_rig_run(&f->rig, DEAD_MS);
+    assert_int_equal(stopped(f, A), 0);
+    assert_true(status_has(f, A, " NEW") && !status_has(f, A, "--force"));
+
+    node_rig_kill(&f->rig, B);
+    if (wiped) {
+        disk_wipe(&f->rig.machines[B].disk);
+        f->rig.machines[B].wipes++;
+    }
+    f->rig.configure = wiped ? NULL : as_copy;
+    node_rig_start(&f->rig, B);
+    node_rig_run(&f->rig, DEAD_MS);
+    for (unsigned machine = A; machine <= B; machine++) {
+        assert_int_equal(stopped(f, machine), f->rig.machines[A].node->env.config.partitions);
+        assert_true(status_has(f, machine, "registers have no majority"));
+        assert_true(status_has(f, machine, " NEW --force --plan"));
+    }
+    assert_int_equal(status_has(f, B, "--trust-store"), !wiped);
+    assert_true(answer_has(f, give_up(f, RPC_REMOVE, name_of(f, C), 0),
+                           "has lost data or may run on an old copy"));
+
+    f->rig.configure = NULL;
+    node_rig_start(&f->rig, C);
+    node_rig_run(&f->rig, DEAD_MS);
+    for (unsigned machine = A; machine <= C; machine++)
+        assert_false(stopped(f, machine) || status_has(f, machine, "does not answer"));
+}
+
+static void test_a_member_may_have_last_copies_beside_a_wiped_owner(void **state)
+{
+    check_second_loss(*state, true);
+}
+
+static void test_a_member_may_have_last_copies_beside_a_restored_owner(void **state)
+{
+    check_second_loss(*state, false);
+}
+
+static void test_a_member_may_have_the_last_copy_of_a_damaged_key(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    assert_string_equal(code(f, node_rig_put(&f->rig, A, "k", text("precious"), NULL)), "");
+    node_rig_run(&f->rig, 500);
+    node_rig_kill(&f->rig, C);
+    node_rig_kill(&f->rig, B);
+    damage(f, B, "precious");
+    node_rig_start(&f->rig, B);
+    node_rig_run(&f->rig, DEAD_MS);
+    assert_true(answer_has(f, give_up(f, RPC_REMOVE, name_of(f, C), 0), "has lost data"));
+}
+
+static void test_a_minority_needs_force_to_give_a_region_up_and_can_take_that_back(void **state)
+{
+    struct fixture *f = form_regions(state, 3, 1, set_region);
+
+    lose_region(f, A);
+    assert_true(status_has(f, A, "only 1 of 3 members answer") && !status_has(f, A, "--lost"));
+    assert_true(status_has(f, B, "region remove a --lost --force --plan"));
+    assert_true(stopped(f, A) > 0 && stopped(f, B) == 0);
+    assert_true(answer_has(f, give_up(f, RPC_REGION, "b", 0), "only 1 of them answer"));
+    assert_false(status_has(f, A, "To keep them"));
+
+    assert_string_equal(code(f, give_up(f, RPC_REGION, "b", FORCE)), "");
+    node_rig_run(&f->rig, 1000);
+    assert_true(status_has(f, A, "To keep them"));
+    assert_string_equal(code(f, node_rig_ask(&f->rig, A, RPC_CANCEL, NULL)), "");
+    cut_region(f, A, false);
+    node_rig_run(&f->rig, 2 * (uint64_t)DEAD_MS);
+    for (unsigned machine = A; machine <= C; machine++) {
+        const struct node *node = f->rig.machines[machine].node;
+
+        assert_true(node->cluster.epoch->number > 1 && !node->progress.changing);
+        assert_string_equal(code(f, put(f, machine, "k", RPC_QUORUM_EACH)), "");
+        assert_true(epoch_region_serves(node->cluster.epoch, 1));
+    }
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_member_may_have_last_copies_beside_a_wiped_owner),
+        TEST(test_a_member_may_have_last_copies_beside_a_restored_owner),
+        TEST(test_a_member_may_have_the_last_copy_of_a_damaged_key),
+        TEST(test_a_minority_needs_force_to_give_a_region_up_and_can_take_that_back),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
