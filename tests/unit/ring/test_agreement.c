@@ -363,13 +363,8 @@ static void test_a_leaving_member_stays_until_all_have_let_it_go(void **state)
 static void let_f_tempt_a(struct world *w)
 {
     force_out(w, A, 1 << B | 1 << C);
-    tell(w, A, E);
-    tell(w, A, D);
-    tell(w, D, E);
-    tell(w, E, A);
-    tell(w, D, A);
-    tell(w, A, D);
-    tell(w, E, D);
+    for (const char *pair = "AEADDEEADAADED"; *pair; pair += 2)
+        tell(w, (unsigned)(pair[0] - 'A'), (unsigned)(pair[1] - 'A'));
     assert_false(epoch_has_member(w->nodes[D].epoch, B + 1));
     tell(w, F, A);
     w->dead = w->side = 1 << B | 1 << C;
