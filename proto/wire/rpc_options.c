@@ -367,6 +367,9 @@ static int check_conditions(const struct rpc_options *options, struct rpc_refusa
     return 0;
 }
 
+/* September 2001. Unix times in seconds lie below it, and so do durations of up to 31 years. */
+#define EXPIRES_MS_MIN UINT64_C(1000000000000)
+
 static int check_typed(const struct rpc_options *options, struct rpc_refusal *ret_refusal)
 {
     if (options->typed && options->head)
@@ -375,6 +378,12 @@ static int check_typed(const struct rpc_options *options, struct rpc_refusal *re
     if ((options->set & RPC_OPTION_EXPIRES_MS) && (options->set & RPC_OPTION_TTL_MS))
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "options 'expires_ms' and 'ttl_ms' exclude each other");
+    if (options->expires_ms > 0 && options->expires_ms < EXPIRES_MS_MIN) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "option 'expires_ms' is %llu, which lies decades in the past; it takes a "
+                          "Unix time in milliseconds, and 'ttl_ms' takes a duration",
+                          (unsigned long long)options->expires_ms);
+    }
     return check_counts(options, ret_refusal);
 }
 
