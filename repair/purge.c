@@ -75,6 +75,7 @@ void purge_enter(struct purge *purge, struct epoch *epoch)
     purge->announced = false;
     purge->entered_ms = purge->now_ms;
     purge->entered[epoch->number % PURGE_EPOCHS] = mark_log(purge);
+    purge->horizons[epoch->number % PURGE_EPOCHS] = purge->config.horizon(purge->config.context);
     if (epoch->changed == epoch->number) { /* the partners' indexes mean nothing any more */
         purge->failed = true;
         purge->blocker = 0;
@@ -285,6 +286,7 @@ static struct purge_findings end_step(struct purge *purge)
     purge->step = PURGE_IDLE;
     if (step == PURGE_HINTS) {
         findings.hintless = purge->failed ? 0 : purge->hints_epoch;
+        findings.common = purge->common;
         purge->hints_next_ms = purge->now_ms + period_ms(purge);
     } else if (purge->failed) {
         purge->next_ms = purge->now_ms + period_ms(purge);
@@ -303,12 +305,15 @@ static struct purge_findings end_step(struct purge *purge)
 static void read_answer(struct purge *purge, struct tree_owner partner, struct bytes answer)
 {
     struct reader reader = {.rest = answer};
+    uint64_t horizon;
 
     assert(!purge->failed);
     if (reader_u8(&reader) != purge->step)
         reader.failed = true;
     if (purge->step == PURGE_HINTS) {
         purge->failed |= reader.failed; /* no purge waits for this, so no member is blamed */
+        horizon = reader_u64(&reader);  /* older versions send none, which reads as 0 */
+        purge->common = MIN(purge->common, horizon);
         return;
     }
     if (purge->step == PURGE_CONFIRM) {
@@ -557,6 +562,7 @@ void purge_check_hints(struct purge *purge)
         !purge_stable_since(purge, epoch) || has_unconfirmed(purge))
         return;
     purge->hints_epoch = epoch;
+    purge->common = UINT64_MAX;
     purge->kind = PURGE_ERASE;
     purge->count = 0;
     begin_step(purge, PURGE_HINTS);

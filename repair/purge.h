@@ -56,6 +56,7 @@ struct purge_findings {
     const struct tree_item *items; /* first those to keep, then those to drop */
     unsigned kept, dropped;
     uint64_t hintless; /* every record from before this epoch is at an owner; 0: not known */
+    uint64_t common;   /* the least horizon that a member had two epochs before that */
 };
 
 struct purge_status {

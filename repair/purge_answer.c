@@ -91,6 +91,22 @@ static bool votes(const struct purge *purge, struct tree_owner self, uint64_t po
            purge->config.votes(purge->config.context, partition);
 }
 
+/* The horizon of every backup that may still be restored in epoch k; older ones are set aside. 0:
+ * it is not known, or this loop has lost records since. */
+static uint64_t lasting_horizon(const struct purge *purge, uint64_t k)
+{
+    const struct purge_config *config = &purge->config;
+    const struct tree_owner self = purge_self(purge);
+
+    if (k <= PURGE_LAG || purge_mark_of(purge, k - PURGE_LAG) == 0)
+        return 0;
+    for (unsigned p = self.loop; p < purge->layout->parameters.partitions; p += self.loops) {
+        if (tree_place(purge->layout, self, p) >= 0 && !config->votes(config->context, p))
+            return 0;
+    }
+    return MIN(purge->horizons[(k - PURGE_LAG) % PURGE_EPOCHS], config->horizon(config->context));
+}
+
 static void answer_items(const struct purge *purge, enum purge_step step, uint64_t mark,
                          struct reader *reader, struct purge_answer *answer)
 {
@@ -172,8 +188,10 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
         return;
     }
     if (step == PURGE_HINTS) {
-        if (k <= purge->epoch->number && purge_stable_since(purge, k) && !hides_records(purge))
+        if (k <= purge->epoch->number && purge_stable_since(purge, k) && !hides_records(purge)) {
             buffer_append_u8(&answer->bytes, PURGE_HINTS);
+            buffer_append_u64(&answer->bytes, lasting_horizon(purge, k));
+        }
         return;
     }
     if (mark == 0)

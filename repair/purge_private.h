@@ -39,8 +39,9 @@ struct purge {
     const struct layout *layout; /* its readers' */
     bool announced;
     uint64_t now_ms, wall_ms, entered_ms;
-    uint64_t first_epoch;           /* of this run */
-    uint64_t entered[PURGE_EPOCHS]; /* marks of the log, by the epoch's number */
+    uint64_t first_epoch;            /* of this run */
+    uint64_t entered[PURGE_EPOCHS];  /* marks of the log, by the epoch's number */
+    uint64_t horizons[PURGE_EPOCHS]; /* this loop's, when it entered each */
     struct purge_moment {
         uint64_t now_ms, wall_ms, sequence;
     } moments[PURGE_PERIODS + 1]; /* one a period, the newest first */
@@ -60,6 +61,7 @@ struct purge {
     uint8_t held[PURGE_SHARDS / 8];
 
     uint64_t hints_epoch, hints_next_ms; /* of the question about hints */
+    uint64_t common;                     /* the least horizon in its answers */
 
     enum purge_step step;
     bool failed;

@@ -73,7 +73,7 @@ static void take_purge_answer(struct background *background, unsigned number, st
 
     assert(findings.kept + findings.dropped <= PURGE_BATCH_MAX);
     if (findings.hintless)
-        horizon_advance(background->replica, findings.hintless);
+        horizon_advance(background->replica, findings.hintless, findings.common);
     for (unsigned i = 0; i < findings.kept; i++)
         store_confirm_record(background->replica->store, &findings.items[i]);
     if (findings.dropped == 0 ||

@@ -13,6 +13,7 @@ enum feature {
     FEATURE_TYPES,
     FEATURE_REGIONS,
     FEATURE_CANCEL_REMOVAL,
+    FEATURE_KEY_TTL,
     FEATURE_COUNT
 };
 
@@ -24,7 +25,8 @@ static inline const char *feature_name(enum feature feature)
     static const char *const names[FEATURE_COUNT] = {[FEATURE_REGISTERS] = "registers",
                                                      [FEATURE_TYPES] = "types",
                                                      [FEATURE_REGIONS] = "regions",
-                                                     [FEATURE_CANCEL_REMOVAL] = "cancel_removal"};
+                                                     [FEATURE_CANCEL_REMOVAL] = "cancel_removal",
+                                                     [FEATURE_KEY_TTL] = "key_ttl"};
 
     return names[feature];
 }

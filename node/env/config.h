@@ -80,6 +80,7 @@ struct node_config {
     uint32_t register_receipts_max, register_epoch_versions;
     /* The same for data types. 0: as in proto/model/typed.h, and batches of 1,024. */
     uint32_t type_items_max, counter_idle_max, counter_shares_max, counter_batch_max;
+    uint32_t context_bytes_max;
 
     /* The driver derives these from the settings. */
     unsigned loop;                                  /* the index of this loop */

@@ -134,16 +134,19 @@ unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool 
                                     ? data_type_first(object_types(&entry->object, env->wall_ms))
                                     : DATA_PLAIN;
     const bool typed = type != DATA_PLAIN;
+    const uint64_t key_ttl_ms = typed && values ? typed_lifetime_ms(&entry->object) : 0;
     CLEANUP(items_fini) struct items items = {0};
 
     assert(entry->shown_count > 0 || entry->is_register);
     if (typed && values)
         items_of(&items, &entry->object, env->wall_ms);
-    pack_map(buffer, 2U + typed + values + (items.count > 0));
+    pack_map(buffer, 2U + typed + values + (items.count > 0) + (key_ttl_ms > 0));
     pack_entry_bin(buffer, "bucket", entry->record.bucket);
     pack_entry_bin(buffer, "key", entry->record.key);
     if (typed)
         pack_entry_str(buffer, "type", data_type_name(type));
+    if (key_ttl_ms > 0)
+        pack_entry_uint(buffer, "key_ttl_ms", key_ttl_ms);
     if (!values)
         return 0;
     if (entry->is_register)

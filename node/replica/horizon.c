@@ -39,10 +39,11 @@ uint64_t replica_date(const struct replica *replica, const struct store_record *
     return date;
 }
 
-void horizon_advance(struct replica *replica, uint64_t epoch)
+void horizon_advance(struct replica *replica, uint64_t epoch, uint64_t common)
 {
     assert(replica->horizon.next == 0 && epoch > replica->horizon.epoch);
     replica->horizon.next = epoch;
+    replica->horizon.next_common = common;
     replica->horizon.syncs = false;
     votes_note(replica, (struct repair_event){.kind = REPAIR_AUDIT});
     if (horizon_is_urgent(replica))
@@ -86,6 +87,7 @@ void horizon_tick(struct replica *replica)
         return;
     assert(horizon->next > horizon->epoch);
     horizon->epoch = horizon->next;
+    horizon->common = horizon->next_common;
     horizon->next = 0;
     replica_save_state(replica, false);
 }

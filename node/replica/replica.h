@@ -68,7 +68,10 @@ struct damaged_names {
 struct horizon {
     uint64_t epoch; /* all records from before it have reached this loop; 0: not known */
     uint64_t next;  /* the same once the audit is done; 0: none is under way */
-    bool syncs;     /* the audit is done, and waits until `write` is synced */
+    /* Each member has had all records from before `common` for so long that no valid backup lacks
+     * them, and all that members wrote without them has reached this loop. 0: not known. */
+    uint64_t common, next_common;
+    bool syncs; /* the audit is done, and waits until `write` is synced */
     uint64_t write;
     uint64_t date_min;   /* of records, in this run */
     uint64_t entered[4]; /* marks of the log, by the epoch's number */
@@ -196,6 +199,7 @@ struct replica {
     struct horizon horizon;
     bool damage_met_loss; /* a damaged record was asked for while another member had lost data */
     uint64_t unfolded_in; /* the last epoch in which a counter had too many shares; it should end */
+    uint64_t crowded_in; /* the last in which a key had many removed counters; it should end soon */
     struct purge_times purge_times; /* late_retries.c */
 
     /* history.c: what store/state says */
@@ -252,7 +256,7 @@ bool replica_locked(const struct replica *replica, const struct store_key *key);
 /* The last exclusive operation of this position that has not run yet, or NULL. */
 struct replica_op *replica_last_in_line(const struct replica *replica, const struct store_key *key);
 /* Call it before a typed object is written: store/FORMAT must name the feature first. */
-void replica_note_typed(struct replica *replica);
+void replica_note_typed(struct replica *replica, const struct object *object);
 
 static inline unsigned replica_idle_max(const struct replica *replica)
 {
@@ -390,7 +394,7 @@ void replica_note_purge(struct replica *replica, uint64_t position);
 /* The record was stored in this epoch or earlier. NULL: any record that exists now. */
 uint64_t replica_date(const struct replica *replica, const struct store_record *record);
 /* No member has a hint from before this epoch: begins the audit that makes it the horizon. */
-void horizon_advance(struct replica *replica, uint64_t epoch);
+void horizon_advance(struct replica *replica, uint64_t epoch, uint64_t common);
 /* A counter waits to be folded, and the horizon should move before this node restarts again. */
 bool horizon_is_urgent(const struct replica *replica);
 

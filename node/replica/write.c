@@ -31,9 +31,11 @@ int replica_write(struct replica *replica, const struct store_record *record)
     return r;
 }
 
-void replica_note_typed(struct replica *replica)
+void replica_note_typed(struct replica *replica, const struct object *object)
 {
     replica_need_feature(replica, FEATURE_TYPES);
+    if (!(replica->store_features & feature_bit(FEATURE_KEY_TTL)) && typed_lifetime(object))
+        replica_need_feature(replica, FEATURE_KEY_TTL);
 }
 
 int replica_mark(struct replica *replica, const struct store_key *key)
@@ -150,7 +152,11 @@ int replica_reclaim(struct replica *replica, const struct store_record *found, u
     if (!object_decode(object, found->object))
         return STORE_E_UNREADABLE;
     if (!object_reclaim(object, wall_ms)) {
-        store_note_unexpired(replica->store, found);
+        /* Another owner may have renewed the key's lifetime, so only a purge drops its items. */
+        if (typed_has_ended(object, wall_ms))
+            store_note_ended(replica->store, found);
+        else
+            store_note_unexpired(replica->store, found);
         return STORE_E_ABSENT;
     }
     record.object = encode_local(replica);
@@ -403,7 +409,7 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
         changed |= object_supersede_unemptied(local, incoming);
     merged = order == OBJECT_OLDER ? incoming : local;
     if (merged->typed)
-        replica_note_typed(replica);
+        replica_note_typed(replica, merged);
     /* A mere copy keeps its bytes, because owners with full disks could not follow a change. */
     trimmed = merged->typed && found && order != OBJECT_EQUAL && trim(replica, merged, &record);
     if (trimmed && object_fits(merged))

@@ -243,6 +243,7 @@ void answer_pack_typed(struct requests *requests, const struct request *request,
 {
     CLEANUP(items_fini) struct items items = {0};
     const uint64_t wall_ms = requests->env->wall_ms;
+    const struct version *lifetime = typed_lifetime(object);
     unsigned types = object_types(object, wall_ms) & ~(1U << DATA_PLAIN);
 
     /* With `lww`, a delete can hide a live value. */
@@ -251,6 +252,8 @@ void answer_pack_typed(struct requests *requests, const struct request *request,
         types |= 1U << DATA_PLAIN;
     items_of(&items, object, wall_ms);
     items_pack_answer(&items, types, buffer);
+    if (items.count > 0 && lifetime)
+        pack_entry_uint(buffer, "key_expires_ms", lifetime->expires_ms);
     answer_pack_values(requests, request, object, buffer);
 }
 
@@ -261,9 +264,16 @@ struct context *answer_context(struct requests *requests, const struct object *o
         return NULL;
     context_of(&requests->shown, object);
     requests->shown.epoch = replica_date(requests->replica, NULL);
-    if (object->typed && context_token_size(&requests->shown) > CONTEXT_TOKEN_SIZE_MAX)
-        return NULL;
     return &requests->shown;
+}
+
+/* A client that waits for changes sends each context back, and needs only its clock. */
+static size_t context_size_max(const struct requests *requests, const struct request *request)
+{
+    if (requests->env->config.context_bytes_max)
+        return requests->env->config.context_bytes_max;
+    return request->options.set & RPC_OPTION_WAIT_MS ? CONTEXT_TOKEN_PLAIN_SIZE_MAX
+                                                     : CONTEXT_TOKEN_SIZE_MAX;
 }
 
 void answer_pack_context(const struct requests *requests, const struct request *request,
@@ -274,6 +284,9 @@ void answer_pack_context(const struct requests *requests, const struct request *
         pack_nil(buffer);
         return;
     }
+    if (context->typed && context->counters.size > 0 &&
+        context_token_size(context) > context_size_max(requests, request))
+        context_abridge(context);
     pack_bin_head(buffer, context_token_size(context));
     context_token_encode(&requests->env->keys, request->bucket, request->key, context, buffer);
     context_clear(context);

@@ -399,6 +399,7 @@ void requests_fini(struct requests *requests)
     buffer_fini(&requests->relay_payload);
     object_fini(&requests->changed);
     editor_fini(&requests->editor);
+    editor_fini(&requests->tidier);
     context_fini(&requests->shown);
     context_fini(&requests->replaced);
 }

@@ -109,7 +109,11 @@ static enum request_next fail_local(struct requests *requests, struct request *r
 
 static unsigned plain_count(const struct object *object)
 {
-    return object->version_count - typed_usage(object).items;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++)
+        count += !version_is_item(&object->versions[i]);
+    return count;
 }
 
 /* The object has grown past a limit of the settings. True: the request was failed. */
@@ -126,8 +130,11 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
                      plain_count(object), config->siblings_max);
         return true;
     }
+    /* Removing a counter makes it larger. */
     if (object_value_bytes(object) > config->object_bytes_max &&
-        object_value_bytes(object) > bytes_before) {
+        object_value_bytes(object) > bytes_before &&
+        (request->operation->mints(request) || request->change.counts) &&
+        request->operation->needs_space) {
         request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
                      "the key's values would have %zu bytes together, but object_bytes_max is "
                      "%" PRIu64 "; resolve its siblings",
@@ -137,24 +144,41 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
     return false;
 }
 
+/* Another member's clock must agree, so that one wrong clock destroys no sibling. */
+static uint64_t agreed_ms(const struct requests *requests)
+{
+    return MIN(requests->env->wall_ms, requests->peers->clocks.latest_ms);
+}
+
 void writing_drop_expired(const struct requests *requests, struct object *object)
 {
-    /* Another member's clock must agree, so that one wrong clock destroys no sibling. */
-    const uint64_t wall_ms = MIN(requests->env->wall_ms, requests->peers->clocks.latest_ms);
+    const uint64_t wall_ms = agreed_ms(requests);
 
     (void)object_expire(object, wall_ms - MIN(wall_ms, (uint64_t)EXPIRED_MS));
+}
+
+void writing_reclaim(const struct requests *requests, struct object *object)
+{
+    (void)object_reclaim(object, agreed_ms(requests));
 }
 
 /* Lets the operation change the object, and checks the result. REQUEST_WRITES: store it. */
 static enum request_next change_object(struct requests *requests, struct request *request,
                                        struct object_change *change)
 {
+    const struct node_config *config = &requests->env->config;
     struct replica *replica = requests->replica;
     struct object *object = change->object;
     size_t bytes_before = object_value_bytes(object);
     unsigned count_before = object->version_count;
     enum request_next next;
 
+    if (!request->change.type && (count_before >= config->siblings_max ||
+                                  bytes_before + request->value.size > config->object_bytes_max)) {
+        writing_reclaim(requests, object);
+        bytes_before = object_value_bytes(object);
+        count_before = object->version_count;
+    }
     buffer_clear(&replica->news);
     if (request->has_context)
         replica_check_evidence(replica, change->record, object, &request->context.clock);
@@ -228,7 +252,7 @@ static int store_object(struct requests *requests, struct request *request,
     if (found && (object->version_count <= 1 || (object->typed && !request->reading.started)))
         request->writing.predecessor = store_record_hash(requests->replica->store, found);
     if (object->typed)
-        replica_note_typed(requests->replica);
+        replica_note_typed(requests->replica, object);
     r = replica_write(requests->replica, &record);
     if (record.key.space == STORE_HINT)
         hint_intake_count(requests->replica, replica_outcome(requests->replica, r));

@@ -27,6 +27,8 @@ struct request_writing {
 
 enum request_next writing_start(struct requests *requests, struct request *request);
 void writing_drop_expired(const struct requests *requests, struct object *object);
+/* For a key at a limit: drops all that has expired, however recently. */
+void writing_reclaim(const struct requests *requests, struct object *object);
 void writing_plan_read(struct requests *requests, struct request *request,
                        struct read_options *options);
 enum request_next writing_after_read(struct requests *requests, struct request *request);

@@ -75,8 +75,9 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
 {
     unsigned visible = 0;
     struct rpc_options options;
-    /* The defaults of n and ttl_ms are no values: they mean all owners and no expiry. */
-    const uint64_t shown = rpc_options_per_bucket() & ~(RPC_OPTION_N | RPC_OPTION_TTL_MS);
+    /* The defaults of n and the ttls are no values: they mean all owners and no expiry. */
+    const uint64_t shown =
+        rpc_options_per_bucket() & ~(RPC_OPTION_N | RPC_OPTION_TTL_MS | RPC_OPTION_KEY_TTL_MS);
 
     rpc_options_default(&options);
     pack_entry_map(buffer, "defaults", 2);

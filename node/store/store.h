@@ -207,6 +207,9 @@ bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *wor
                         struct store_record *ret_record);
 /* That search has found this record, but none of its values has expired. */
 void store_note_unexpired(struct store *store, const struct store_record *record);
+/* Or the key has expired as a whole, and only a purge may take it. The search then leaves it out.
+ */
+void store_note_ended(struct store *store, const struct store_record *record);
 /* Whether a smaller copy of a record, with an object of this size, fits without a stall. */
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size);
 

@@ -51,7 +51,9 @@ void context_token_encode(const struct cluster_keys *keys, struct bytes bucket, 
 
     assert(keys->context_count > 0);
     buffer_reserve(token, context_token_size(context));
-    buffer_append_u8(token, context->typed ? CONTEXT_TOKEN_VERSION_TYPED : CONTEXT_TOKEN_VERSION);
+    buffer_append_u8(token, !context->typed     ? CONTEXT_TOKEN_VERSION
+                            : context->abridged ? CONTEXT_TOKEN_VERSION_ABRIDGED
+                                                : CONTEXT_TOKEN_VERSION_TYPED);
     buffer_append_u32(token, keys->contexts[0].id);
     if (context->typed) {
         buffer_append_u32(token, (uint32_t)context->counters.size);
@@ -90,7 +92,7 @@ int context_token_decode(const struct cluster_keys *keys, struct bytes bucket, s
     content = bytes_of(token.data, token.size - CONTEXT_TOKEN_MAC_SIZE);
     reader.rest = content;
     version = reader_u8(&reader);
-    if (version != CONTEXT_TOKEN_VERSION && version != CONTEXT_TOKEN_VERSION_TYPED)
+    if (version < CONTEXT_TOKEN_VERSION || version > CONTEXT_TOKEN_VERSION_ABRIDGED)
         return CONTEXT_TOKEN_E_INVALID;
     context_key = find_key(keys, reader_u32(&reader));
     if (!context_key)
@@ -98,7 +100,8 @@ int context_token_decode(const struct cluster_keys *keys, struct bytes bucket, s
     token_mac(mac, context_key, bucket, key, content);
     if (sodium_memcmp(mac, token.data + content.size, sizeof(mac)) != 0)
         return CONTEXT_TOKEN_E_INVALID;
-    ret_context->typed = version == CONTEXT_TOKEN_VERSION_TYPED;
+    ret_context->typed = version != CONTEXT_TOKEN_VERSION;
+    ret_context->abridged = version == CONTEXT_TOKEN_VERSION_ABRIDGED;
     if (ret_context->typed) {
         const struct bytes counters = reader_bytes(&reader, reader_u32(&reader));
 

@@ -9,11 +9,14 @@
 
 enum {
     CONTEXT_TOKEN_VERSION = 1,
-    CONTEXT_TOKEN_VERSION_TYPED = 2, /* its counters follow the key id: size u32, bytes */
+    CONTEXT_TOKEN_VERSION_TYPED = 2,    /* its counters follow the key id: size u32, bytes */
+    CONTEXT_TOKEN_VERSION_ABRIDGED = 3, /* the same, but the counters are left out */
     CONTEXT_TOKEN_MAC_SIZE = 16,
     /* version u8, key id u32, clock, marked ids, stamp, MAC; 85 bytes for three actors */
-    CONTEXT_TOKEN_SIZE_MAX = 1 + 4 + 2 + VERSION_VECTOR_ENTRIES_MAX * DOT_SIZE + 2 +
-                             OBJECT_DEAD_IDS_MAX * REQUEST_ID_SIZE + 8 + CONTEXT_TOKEN_MAC_SIZE,
+    CONTEXT_TOKEN_PLAIN_SIZE_MAX = 1 + 4 + 2 + VERSION_VECTOR_ENTRIES_MAX * DOT_SIZE + 2 +
+                                   OBJECT_DEAD_IDS_MAX * REQUEST_ID_SIZE + 8 +
+                                   CONTEXT_TOKEN_MAC_SIZE,
+    CONTEXT_TOKEN_SIZE_MAX = 4 << 20, /* 1 KiB for each counter of a full map */
 };
 
 enum context_token_outcome {
@@ -22,7 +25,7 @@ enum context_token_outcome {
 };
 
 /* Appends the token. `context` is that of an object within its limits (object_within_limits). A
- * typed one can still be too large: its token must not exceed CONTEXT_TOKEN_SIZE_MAX. */
+ * typed one must be abridged if its token would exceed CONTEXT_TOKEN_SIZE_MAX. */
 void context_token_encode(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
                           const struct context *context, struct buffer *token);
 size_t context_token_size(const struct context *context); /* of what context_token_encode appends */

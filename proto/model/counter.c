@@ -298,6 +298,16 @@ unsigned counter_unfolded(const struct counter *counter)
     return counter->added.count + counter->reset_count;
 }
 
+uint64_t counter_last_epoch(const struct counter *counter)
+{
+    const struct counter_tally *added = &counter->added;
+    const uint64_t last =
+        added->count > 0 ? added->shares[added->count - 1].epoch : added->base.through;
+
+    return counter->reset_count > 0 ? MAX(last, counter->resets[counter->reset_count - 1].epoch)
+                                    : last;
+}
+
 /* --- bytes --- */
 
 static uint8_t *put_number(uint8_t *at, uint64_t number)

@@ -55,6 +55,8 @@ bool counter_reset(struct counter *counter, const struct counter_tally *seen, ui
 bool counter_fold(struct counter *counter, uint64_t last);
 /* The shares and resets that folding would remove some day. */
 unsigned counter_unfolded(const struct counter *counter);
+/* The last epoch with an increment or a reset. */
+uint64_t counter_last_epoch(const struct counter *counter);
 
 /* Equal counters have equal bytes. Decoding replaces `counter`; false leaves it empty. */
 void counter_encode(const struct counter *counter, struct buffer *buffer);

@@ -13,8 +13,10 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     for (unsigned i = 0; i < before; i++) {
         struct version version = object->versions[i];
 
-        /* An empty counter stays: without its resets, the increments would return. */
+        /* An empty counter stays: without its resets, the increments would return. Without the
+         * key's lifetime, all its items would. */
         if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms) ||
+            version.type == ITEM_LIFETIME ||
             (version_is_counter(&version) && !version_expired(&version, wall_ms)))
             object->versions[kept++] = version;
         else if (version.flags & VERSION_RETRY)

@@ -164,6 +164,7 @@ static void join_versions(struct object *object, const struct object *other)
     unsigned count = 0;
     unsigned i = 0;
     unsigned j = 0;
+    struct buffer emptied = {0};
 
     while (i < object->version_count || j < other->version_count) {
         int order = i == object->version_count ? 1
@@ -177,16 +178,22 @@ static void join_versions(struct object *object, const struct object *other)
         i += order <= 0;
         j += order >= 0;
         /* One side has it live, the other does not: gone there if its clock covers it. */
-        if (order < 0 && covers_next(&other->clock, &their_cursor, version->dot))
+        if ((order < 0 && covers_next(&other->clock, &their_cursor, version->dot)) ||
+            (order > 0 && covers_next(&object->clock, &my_cursor, version->dot))) {
+            if (version_is_counter(version) && (version->flags & VERSION_DELETED))
+                buffer_append(&emptied, version, sizeof(*version));
             continue;
-        if (order > 0 && covers_next(&object->clock, &my_cursor, version->dot))
-            continue;
+        }
         joined[count++] = *version;
     }
     mem_free(object->versions);
     object->versions = joined;
     object->version_count = count;
     object->version_capacity = (unsigned)room;
+    if (emptied.size > 0) {
+        typed_drop_included(object, &emptied);
+        buffer_fini(&emptied);
+    }
 }
 
 void object_join(struct object *object, const struct object *other)
@@ -473,6 +480,7 @@ void context_of(struct context *context, const struct object *object)
     context->marked_count = 0;
     context->stamp = object_stamp(object);
     context->typed = object->typed;
+    context->abridged = false;
     /* A dead id may be an item's. A plain put must not bring it without the item's successor. */
     if (object->typed)
         typed_note_counters(context, object);

@@ -35,7 +35,7 @@ enum version_flag {
     VERSION_NAMED = 1 << 3,   /* its write can be repeated; its id has a name and a variant */
 };
 
-enum item_kind { ITEM_COUNTER = 1, ITEM_ELEMENT, ITEM_VALUE, ITEM_MAP_COUNTER };
+enum item_kind { ITEM_COUNTER = 1, ITEM_ELEMENT, ITEM_VALUE, ITEM_MAP_COUNTER, ITEM_LIFETIME };
 
 struct version {
     struct dot dot;
@@ -79,6 +79,7 @@ struct context {
     unsigned marked_count, marked_capacity;
     struct request_id *marked; /* sorted */
     bool typed;                /* as of the object */
+    bool abridged;             /* only if `typed`: see context_abridge */
     struct buffer counters;    /* only if `typed`: see typed_note_counters */
 };
 

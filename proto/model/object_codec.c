@@ -282,7 +282,8 @@ bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
     struct reader reader = {.rest = bytes};
     struct object_outlook outlook = {.deleted = true, .expiry_ms = UINT64_MAX};
     unsigned former = UINT32_MAX;
-    bool empty_counter = false;
+    uint64_t lifetime_ms = 0;
+    bool empty_counter = false, plain = false;
 
     if (reader_u8(&reader) != OBJECT_FORMAT)
         return false;
@@ -294,13 +295,19 @@ bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
 
         if (!head)
             return false;
-        add_to_outlook(&outlook, &version, head[FLAGS_AT]);
+        if (head[TYPE_AT] == ITEM_LIFETIME)
+            lifetime_ms = MAX(lifetime_ms, version.expires_ms);
+        else
+            add_to_outlook(&outlook, &version, head[FLAGS_AT]);
+        plain |= head[TYPE_AT] == 0;
         if (head[FLAGS_AT] & VERSION_DELETED)
             empty_counter |= kind_is_counter(head[TYPE_AT]);
         if (actor_in(head) != former)
             outlook.surplus -= MIN(outlook.surplus, (size_t)DOT_SIZE);
         former = actor_in(head);
     }
+    if (lifetime_ms > 0 && !plain)
+        outlook.end_ms = MIN(outlook.end_ms, lifetime_ms);
     if (empty_counter && !outlook.deleted)
         outlook.surplus += counter_surplus(bytes);
     *ret_outlook = outlook;

@@ -2,12 +2,12 @@
 #include "proto/model/typed.h"
 
 #include "proto/base/memory.h"
-#include "proto/model/counter.h"
 #include "proto/model/object_private.h"
+#include "proto/model/typed_private.h"
 
 #include <stdlib.h>
 
-enum { NOTED_HEAD_SIZE = 1 + 8 + 4 }; /* of a counter in a context */
+enum { FEW_COUNTERS = 32 }; /* comparing each with all others is faster than sorting */
 
 static const char *const type_names[] = {[DATA_NONE] = "none",
                                          [DATA_COUNTER] = "counter",
@@ -61,34 +61,30 @@ static int version_order(const void *one, const void *other)
     return dot_compare(a->dot, b->dot);
 }
 
-struct sorted {
-    const struct version **at;
-    unsigned count;
-};
-
-static void sorted_fini(struct sorted *sorted)
+void sorted_versions_fini(struct sorted_versions *sorted)
 {
     mem_free(sorted->at);
 }
 
-/* The items' versions that have not expired, with those of each item together. */
-static struct sorted sort_versions(const struct object *object, uint64_t wall_ms)
+struct sorted_versions sort_versions(const struct object *object, uint64_t wall_ms)
 {
-    struct sorted sorted = {.at =
-                                mem_resize(NULL, object->version_count, sizeof(struct version *))};
+    struct sorted_versions sorted = {
+        .at = mem_resize(NULL, object->version_count, sizeof(struct version *))};
 
+    if (typed_has_ended(object, wall_ms))
+        return sorted;
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
 
-        if (version_is_item(version) && !version_expired(version, wall_ms))
+        if (version_is_item(version) && version->type != ITEM_LIFETIME &&
+            !version_expired(version, wall_ms))
             sorted.at[sorted.count++] = version;
     }
     qsort(sorted.at, sorted.count, sizeof(struct version *), version_order);
     return sorted;
 }
 
-/* Where the versions of the item at `first` end. */
-static unsigned item_end(const struct sorted *sorted, unsigned first)
+unsigned item_end(const struct sorted_versions *sorted, unsigned first)
 {
     unsigned end = first + 1;
 
@@ -97,8 +93,8 @@ static unsigned item_end(const struct sorted *sorted, unsigned first)
     return end;
 }
 
-static void join_counter(struct counter *counter, const struct sorted *sorted, unsigned first,
-                         unsigned end)
+void join_counter(struct counter *counter, const struct sorted_versions *sorted, unsigned first,
+                  unsigned end)
 {
     counter_clear(counter);
     for (unsigned i = first; i < end; i++)
@@ -107,9 +103,36 @@ static void join_counter(struct counter *counter, const struct sorted *sorted, u
 
 /* --- what a reader sees --- */
 
+const struct version *typed_lifetime(const struct object *object)
+{
+    const struct version *last = NULL;
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        if (version->type == ITEM_LIFETIME && (!last || version->expires_ms > last->expires_ms))
+            last = version;
+    }
+    return last;
+}
+
+uint64_t typed_lifetime_ms(const struct object *object)
+{
+    const struct version *lifetime = typed_lifetime(object);
+
+    return lifetime ? reader_u64(&(struct reader){.rest = item_payload(lifetime)}) : 0;
+}
+
+bool typed_has_ended(const struct object *object, uint64_t wall_ms)
+{
+    const struct version *lifetime = typed_lifetime(object);
+
+    return lifetime && version_expired(lifetime, wall_ms);
+}
+
 void items_of(struct items *items, const struct object *object, uint64_t wall_ms)
 {
-    CLEANUP(sorted_fini) struct sorted sorted = sort_versions(object, wall_ms);
+    CLEANUP(sorted_versions_fini) struct sorted_versions sorted = sort_versions(object, wall_ms);
     CLEANUP(counter_fini) struct counter counter = {0};
 
     items->at = mem_resize(items->at, sorted.count, sizeof(*items->at));
@@ -187,6 +210,7 @@ static bool counter_shows(const struct object *object, const struct version *ver
 static unsigned find_types(const struct object *object, uint64_t wall_ms,
                            const struct version *ret_shown[static DATA_PLAIN + 1])
 {
+    const bool ended = typed_has_ended(object, wall_ms);
     unsigned types = 0;
 
     for (unsigned i = 0; i < object->version_count; i++) {
@@ -194,6 +218,8 @@ static unsigned find_types(const struct object *object, uint64_t wall_ms,
         const enum data_type type = version_data_type(version);
 
         if (types & 1U << type || !version_visible(version, wall_ms))
+            continue;
+        if (type == DATA_NONE || (ended && type != DATA_PLAIN))
             continue;
         if (version_is_counter(version) && !counter_shows(object, version))
             continue;
@@ -270,12 +296,44 @@ static unsigned count_names(const struct object *object, enum data_type type, ui
     return count;
 }
 
+static bool has_many_counters(const struct object *object)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < object->version_count && count <= FEW_COUNTERS; i++)
+        count += version_is_counter(&object->versions[i]);
+    return count > FEW_COUNTERS;
+}
+
+/* A field may have both a value and a counter. */
+static unsigned count_sorted_fields(const struct object *object, uint64_t wall_ms)
+{
+    CLEANUP(items_fini) struct items items = {0};
+    unsigned first, counters, count;
+
+    items_of(&items, object, wall_ms);
+    items_sum_windows(&items);
+    first = LOWER_BOUND(i, items.count, items.at[i].kind < ITEM_VALUE);
+    counters = LOWER_BOUND(i, items.count, items.at[i].kind < ITEM_MAP_COUNTER);
+    count = items.count - first;
+    for (unsigned i = first, j = counters; i < counters && j < items.count;) {
+        const int order = bytes_compare(items.at[i].name, items.at[j].name);
+
+        count -= order == 0;
+        i += order <= 0;
+        j += order >= 0;
+    }
+    return count;
+}
+
 unsigned typed_size(const struct object *object, enum data_type type, uint64_t wall_ms)
 {
     unsigned count = 0;
 
-    if (object->version_count == 0)
+    if (object->version_count == 0 || typed_has_ended(object, wall_ms))
         return 0;
+    if (type == DATA_MAP && has_many_counters(object))
+        return count_sorted_fields(object, wall_ms);
     /* An actor replaces its own version of an element, so one actor's versions all differ. */
     if (type != DATA_SET || actor_compare(object->versions[0].dot.actor,
                                           object->versions[object->version_count - 1].dot.actor))
@@ -290,20 +348,29 @@ unsigned typed_size(const struct object *object, enum data_type type, uint64_t w
 
 /* --- size --- */
 
-struct typed_usage typed_usage(const struct object *object)
+struct typed_usage typed_usage(const struct object *object, uint64_t wall_ms)
 {
+    CLEANUP(sorted_versions_fini) struct sorted_versions sorted = sort_versions(object, wall_ms);
+    CLEANUP(counter_fini) struct counter counter = {0};
     struct typed_usage usage = {0};
 
-    for (unsigned i = 0; i < object->version_count; i++) {
-        const struct version *version = &object->versions[i];
+    for (unsigned first = 0, end; first < sorted.count; first = end) {
+        const struct version *last = sorted.at[(end = item_end(&sorted, first)) - 1];
+        const bool counts = version_is_counter(last);
+        bool shows = !(last->flags & VERSION_DELETED);
 
-        if (!version_is_item(version))
-            continue;
-        usage.items++;
-        usage.bytes += version->value.size;
-        if (version_is_counter(version)) {
-            usage.counters++;
-            usage.counter_bytes += NOTED_HEAD_SIZE + version->value.size;
+        if (counts && end - first > 1) {
+            join_counter(&counter, &sorted, first, end);
+            shows = counter_value(&counter).shows;
+        }
+        usage.counters += counts;
+        if (shows) {
+            usage.items++;
+            usage.bytes +=
+                item_name(last).size + (counts ? sizeof(int64_t) : item_payload(last).size);
+        } else {
+            usage.removed++;
+            usage.removed_bytes += last->value.size;
         }
     }
     return usage;
@@ -348,8 +415,8 @@ bool typed_trim(struct object *object, unsigned idle_max)
 }
 
 /* Marks the versions of one counter that a purge drops. */
-static void strip_counter(const struct object *object, const struct sorted *sorted, unsigned first,
-                          unsigned end, bool *dropped)
+static void strip_counter(const struct object *object, const struct sorted_versions *sorted,
+                          unsigned first, unsigned end, bool *dropped)
 {
     CLEANUP(counter_fini) struct counter counter = {0};
     CLEANUP(buffer_fini) struct buffer whole = {0};
@@ -371,7 +438,7 @@ static void strip_counter(const struct object *object, const struct sorted *sort
 
 size_t typed_strip(struct object *object)
 {
-    CLEANUP(sorted_fini) struct sorted sorted = sort_versions(object, 0);
+    CLEANUP(sorted_versions_fini) struct sorted_versions sorted = sort_versions(object, 0);
     CLEANUP(mem_freep) bool *dropped = mem_alloc(object->version_count * sizeof(*dropped));
     const size_t size = object_encoded_size(object);
     unsigned kept = 0;
@@ -392,21 +459,26 @@ size_t typed_strip(struct object *object)
 /* --- contexts --- */
 
 /* A delete needs only what was added. Resets that are not folded yet can be far larger. */
+void note_counter(struct context *context, const struct version *version)
+{
+    const size_t size = version->value.size - counter_resets_size(item_payload(version));
+
+    buffer_append_u8(&context->counters, version->type);
+    buffer_append_u64(&context->counters, version->expires_ms);
+    buffer_append_u32(&context->counters, (uint32_t)size + 1);
+    buffer_append(&context->counters, version->value.data, size);
+    buffer_append_u8(&context->counters, 0); /* the number of resets */
+}
+
 void typed_note_counters(struct context *context, const struct object *object)
 {
     buffer_clear(&context->counters);
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
-        size_t size;
 
-        if (!version_is_counter(version) || (version->flags & VERSION_DELETED))
-            continue;
-        buffer_append_u8(&context->counters, version->type);
-        buffer_append_u64(&context->counters, version->expires_ms);
-        size = version->value.size - counter_resets_size(item_payload(version));
-        buffer_append_u32(&context->counters, (uint32_t)size + 1);
-        buffer_append(&context->counters, version->value.data, size);
-        buffer_append_u8(&context->counters, 0); /* the number of resets */
+        if (version_is_counter(version) && !(version->flags & VERSION_DELETED) &&
+            (!context->abridged || version_vector_covers(&context->clock, version->dot)))
+            note_counter(context, version);
     }
 }
 
@@ -416,6 +488,13 @@ bool typed_next_counter(struct reader *reader, struct version *ret_version)
     ret_version->expires_ms = reader_u64(reader);
     ret_version->value = reader_bytes(reader, reader_u32(reader));
     return !reader->failed;
+}
+
+void context_abridge(struct context *context)
+{
+    assert(context->typed);
+    context->abridged = true;
+    buffer_clear(&context->counters);
 }
 
 void context_keep_plain(struct context *context)
@@ -430,6 +509,6 @@ void context_keep_plain(struct context *context)
     clock->count = kept;
     if (kept == 0) /* an object without a clock has no dead ids */
         context->marked_count = 0;
-    context->typed = false;
+    context->typed = context->abridged = false;
     buffer_fini(&context->counters);
 }

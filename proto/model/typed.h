@@ -5,7 +5,10 @@
  *
  *     size of the name u16 | name | nothing, the field's value, or a counter (counter.h)
  *
- * A counter's versions with the same kind, name and expiry are copies of one counter. */
+ * A counter's versions with the same kind, name and expiry are copies of one counter.
+ *
+ * A version of the kind ITEM_LIFETIME makes the whole key expire. Readers do not see it. Its name
+ * is empty, and its value is the duration (u64) by which each change renews it. */
 #pragma once
 
 #include "proto/model/object.h"
@@ -17,9 +20,8 @@ enum {
     /* A change may not add to a key beyond these limits. Joins may pass them. */
     TYPED_ITEMS_MAX = 4096,
     TYPED_BYTES_MAX = 256 << 10,
-    TYPED_COUNTER_BYTES_MAX = 64 << 10, /* a context holds them all */
-    COUNTER_IDLE_MAX = 8,               /* twins in a clock that have no counter */
-    COUNTER_SHARES_MAX = 16,            /* a counter with more asks for new epochs */
+    COUNTER_IDLE_MAX = 8,    /* twins in a clock that have no counter */
+    COUNTER_SHARES_MAX = 16, /* a counter with more asks for new epochs */
 };
 
 const char *data_type_name(enum data_type type);
@@ -27,6 +29,8 @@ enum data_type data_type_of(struct bytes name); /* of a change; DATA_NONE: there
 
 static inline enum data_type data_type_of_kind(unsigned kind)
 {
+    if (kind == ITEM_LIFETIME)
+        return DATA_NONE;
     return kind == ITEM_COUNTER ? DATA_COUNTER : kind == ITEM_ELEMENT ? DATA_SET : DATA_MAP;
 }
 
@@ -68,6 +72,13 @@ static inline struct bytes item_payload(const struct version *version)
 
 /* --- what a reader sees --- */
 
+/* The key's lifetime that ends last. NULL: it has none. */
+const struct version *typed_lifetime(const struct object *object);
+/* Its duration; 0: none. */
+uint64_t typed_lifetime_ms(const struct object *object);
+/* Whether it has ended. No item shows then. */
+bool typed_has_ended(const struct object *object, uint64_t wall_ms);
+
 /* A bit, 1 << enum data_type, for each type that has a live value. */
 unsigned object_types(const struct object *object, uint64_t wall_ms);
 
@@ -108,10 +119,12 @@ void items_fini(struct items *items);
 /* --- size --- */
 
 struct typed_usage {
-    unsigned items, counters;    /* versions, also expired and empty ones */
-    size_t bytes, counter_bytes; /* of all items, and at most of the counters in a context */
+    unsigned items;             /* that show; a counter counts once for each window */
+    size_t bytes;               /* of their names and values, and 8 for a number */
+    unsigned counters, removed; /* all that have not expired, and the empty ones among them */
+    size_t removed_bytes;       /* as they are stored */
 };
-struct typed_usage typed_usage(const struct object *object);
+struct typed_usage typed_usage(const struct object *object, uint64_t wall_ms);
 
 /* Takes the twins for counters that have no version out of the clock, if there are more than
  * `idle_max`. True: it has. */
@@ -122,11 +135,21 @@ bool typed_trim_revives(const struct object *object, const struct object *older)
  * has only one version. Returns the bytes that this saves. */
 size_t typed_strip(struct object *object);
 
+/* Drops the removed counters that were last written in epoch `settled` or before. One that is empty
+ * only as the join of its versions stays; a delete with `ret_scattered` makes one version of it. */
+void typed_shed(struct object *object, uint64_t settled, struct context *ret_scattered);
+/* For a join that has dropped the empty versions in `emptied` (struct version): also drops the
+ * older versions that they include. The clock misses those if their twin was trimmed. */
+void typed_drop_included(struct object *object, struct buffer *emptied);
+
 /* --- contexts --- */
 
 /* For context_of: notes the counters that the context has seen. */
 void typed_note_counters(struct context *context, const struct object *object);
 /* Takes the next of them from `context->counters`. Sets only type, expiry and value. */
 bool typed_next_counter(struct reader *reader, struct version *ret_version);
+/* Leaves out the counters, for a token that would be too large. The clock still tells which of
+ * their versions the reader saw, so typed_note_counters finds those again that have not changed. */
+void context_abridge(struct context *context);
 /* Leaves a context that covers only plain values. */
 void context_keep_plain(struct context *context);

@@ -256,6 +256,8 @@ static struct counter_value change_counter(struct edit *edit, const struct item_
     }
     if (change->removes && versions > 0 && hits.at + versions < hits.end)
         resets = counter_reset(counter, &editor->seen.added, rules->epoch) || versions > 1;
+    if (change->removes && rules->seen && rules->seen->abridged)
+        editor->unsure |= counter_value(counter).shows;
     if (!adds && !resets)
         return counter_value(counter);
     if (adds) {
@@ -330,6 +332,43 @@ static bool change_name(struct edit *edit, struct item_change *change, struct hi
     return has_live(hits, change->adds, edit->rules->wall_ms);
 }
 
+/* --- the key's lifetime --- */
+
+static bool keeps_items(const struct version *versions, size_t count, bool stored)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (versions[i].type != 0 && versions[i].type != ITEM_LIFETIME &&
+            !(versions[i].flags & VERSION_DELETED) && (!stored || versions[i].dot.counter != 0))
+            return true;
+    }
+    return false;
+}
+
+/* The new version comes first, because the item with the request's name must have the last dot. A
+ * key that the edit leaves empty gets none, so that it becomes a tombstone. */
+static void replace_lifetime(struct edit *edit)
+{
+    struct object *object = edit->object;
+    struct buffer *fresh = &edit->editor->fresh;
+    struct version version = {.type = ITEM_LIFETIME,
+                              .expires_ms = edit->rules->wall_ms + edit->rules->lifetime_ms};
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (object->versions[i].type == ITEM_LIFETIME)
+            drop(edit, &object->versions[i]);
+    }
+    if (edit->rules->lifetime_ms == 0 ||
+        !(keeps_items(object->versions, object->version_count, true) ||
+          keeps_items((struct version *)fresh->data, fresh->size / sizeof(version), false)))
+        return;
+    bytes_store64(edit->editor->lifetime + 2, edit->rules->lifetime_ms);
+    version.value = bytes_of(edit->editor->lifetime, sizeof(edit->editor->lifetime));
+    buffer_reserve(fresh, sizeof(version));
+    memmove(fresh->data + sizeof(version), fresh->data, fresh->size);
+    memcpy(fresh->data, &version, sizeof(version));
+    fresh->size += sizeof(version);
+}
+
 /* --- the new object --- */
 
 static void remove_dropped(struct object *object)
@@ -392,6 +431,8 @@ static void finish(struct edit *edit)
         object_apply_dead(edit->object);
     }
     for (unsigned i = 0; i < count; i++) {
+        if (fresh[i].type == ITEM_LIFETIME)
+            continue;
         fresh[i].value.data = value;
         value += fresh[i].value.size;
         counters += kind_is_counter(fresh[i].type);
@@ -417,6 +458,7 @@ const struct item_change *edit_change(struct editor *editor, struct object *obje
     buffer_clear(&editor->fresh);
     buffer_clear(&editor->values);
     editor->named = NULL;
+    editor->unsure = false;
     editor->folds = editor->unfolded = 0;
     for (unsigned i = 0; i < changes->count; i++)
         edit.items_left += changes->at[i].adds && !kind_is_counter(changes->at[i].adds);
@@ -426,6 +468,8 @@ const struct item_change *edit_change(struct editor *editor, struct object *obje
         if (!change_name(&edit, &changes->at[i], hits))
             return &changes->at[i];
     }
+    if (rules->sets_lifetime)
+        replace_lifetime(&edit);
     finish(&edit);
     return NULL;
 }

@@ -34,6 +34,8 @@ struct edit_rules {
     uint64_t wall_ms, stamp;    /* now */
     uint64_t expires_ms;        /* of new elements and values */
     uint64_t window_ms;         /* the expiry of increments */
+    bool sets_lifetime;         /* the edit replaces the key's lifetime ... */
+    uint64_t lifetime_ms;       /* ... with this one; 0: with none */
     uint64_t epoch;
     uint64_t complete; /* the object has every write up to this epoch; 0: not known */
 };
@@ -43,9 +45,11 @@ struct editor {
     struct item_changes changes;
     struct buffer hits, fresh, values;
     struct counter counter, seen;
+    uint8_t lifetime[2 + 8]; /* the value of a new ITEM_LIFETIME */
 
     const struct version *named; /* the new version that has the request's id, or NULL */
     bool minted, minted_counter;
+    bool unsure; /* a counter has changed since an abridged context: discard the object */
     unsigned folds;
     unsigned unfolded; /* the most shares and resets of a counter that was written */
 };

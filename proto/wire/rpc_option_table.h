@@ -107,7 +107,9 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(REGIONS, regions, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LAYOUT))                           \
     X(AFTER, after, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_FOR(SCAN))                       \
     X(BEFORE, before, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_FOR(SCAN))                     \
-    X(REVERSE, reverse, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(SCAN))
+    X(REVERSE, reverse, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(SCAN))                            \
+    /* The whole key expires so long after its last change. With 0 it no longer does. */           \
+    X(KEY_TTL_MS, key_ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET, RPC_FOR(CHANGE))
 /* clang-format on */
 
 enum {

@@ -25,7 +25,7 @@ static const char *allowed_values(const struct rpc_option_row *option, char text
 
     if (option->type == OPTION_BOOL)
         return "true or false";
-    if (option->bit == RPC_OPTION_TTL_MS)
+    if (option->bit & (RPC_OPTION_TTL_MS | RPC_OPTION_KEY_TTL_MS))
         return "a number of milliseconds up to 100 years; 0: never expires";
     if (rpc_option_spans_regions(option))
         words = ", one, quorum, all, local_one, local_quorum, global_quorum or each_quorum";

@@ -14,6 +14,12 @@ static enum request_next change_start(struct requests *requests, struct request 
         return request_lack_feature(requests, request, "counters, sets and maps", old,
                                     request->forwarded_here);
     }
+    old = cluster_lacks_feature(requests->cluster, FEATURE_KEY_TTL);
+    if (old &&
+        (request->options.key_ttl_ms > 0 || (request->options.set & RPC_OPTION_KEY_TTL_MS))) {
+        return request_lack_feature(requests, request, "changes with `key_ttl_ms`", old,
+                                    request->forwarded_here);
+    }
     request->options.lww = false; /* a bucket's default */
     if (request->change.counts)
         request->options.set &= ~RPC_OPTION_REQUEST_ID;
@@ -91,51 +97,18 @@ static enum request_next fail_wrong_kind(struct requests *requests, struct reque
                         sets ? "value" : "counter");
 }
 
-/* A key that joins have taken past a limit can still shrink, and its counters can count on. */
-static enum request_next check_limits(struct requests *requests, struct request *request,
-                                      const struct object *object, struct typed_usage before)
+/* A change without the option renews the lifetime that the key has. */
+static void set_lifetime(const struct request *request, const struct object *object,
+                         struct edit_rules *rules)
 {
-    const struct typed_usage after = typed_usage(object);
-    const unsigned knob = requests->env->config.type_items_max;
-    const unsigned items_max = knob ? knob : TYPED_ITEMS_MAX;
-    const char *type = data_type_name(request->change.type);
+    const struct version *lifetime = typed_lifetime(object);
+    const bool given =
+        request->options.key_ttl_ms > 0 || (request->options.set & RPC_OPTION_KEY_TTL_MS);
 
-    if (after.items > items_max && after.items > before.items) {
-        return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
-                            "the %s would have %u items, but the limit is %u; remove some, or "
-                            "split it over several keys",
-                            type, after.items, items_max);
-    }
-    if (after.counter_bytes > TYPED_COUNTER_BYTES_MAX && after.counters > before.counters) {
-        return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
-                            "the key's counters would take %zu bytes, but the limit is %d; remove "
-                            "some, or split them over several keys",
-                            after.counter_bytes, TYPED_COUNTER_BYTES_MAX);
-    }
-    if (after.bytes > TYPED_BYTES_MAX && after.bytes > before.bytes &&
-        (request->change.adds || after.items > before.items)) {
-        return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
-                            "the %s would have %zu bytes, but the limit is %d; remove some items, "
-                            "or split it over several keys",
-                            type, after.bytes, TYPED_BYTES_MAX);
-    }
-    return REQUEST_WRITES;
-}
-
-/* Nearly all keys are too small for any limit, and their items need not be counted. */
-static bool may_pass_limits(const struct requests *requests, const struct request *request,
-                            const struct object_change *change)
-{
-    const size_t size = change->record ? change->record->object.size : 0;
-    const unsigned count = change->object->version_count + requests->editor.changes.count;
-
-    if (request->options.force)
-        return false;
-    if (request->reading.started || requests->env->config.type_items_max)
-        return true;
-    return count > (request->change.counts ? TYPED_ITEMS_MAX / 8 : TYPED_ITEMS_MAX) ||
-           size + 2 * request->value.size >
-               (request->change.counts ? TYPED_COUNTER_BYTES_MAX / 2 : TYPED_BYTES_MAX);
+    rules->sets_lifetime = given || lifetime;
+    rules->lifetime_ms = request->options.key_ttl_ms;
+    if (lifetime && !given && object_types(object, rules->wall_ms) != 0)
+        rules->lifetime_ms = typed_lifetime_ms(object);
 }
 
 static void set_expiry(const struct requests *requests, const struct request *request,
@@ -206,6 +179,8 @@ static enum request_next change_apply(struct requests *requests, struct request 
     if (request->change.adds && change_find_attempt(requests, request, change))
         return REQUEST_WRITES;
     next = request->has_context ? typed_cover(requests, request, change) : REQUEST_WRITES;
+    if (next == REQUEST_WRITES)
+        next = typed_catch_up(requests, request, change);
     if (next != REQUEST_WRITES)
         return next;
     others = other_types(change->object, type, requests->env->wall_ms);
@@ -213,17 +188,20 @@ static enum request_next change_apply(struct requests *requests, struct request 
         return fail_wrong_type(requests, request, others);
     typed_begin(requests, request, change, &rules);
     set_expiry(requests, request, &rules);
+    set_lifetime(request, change->object, &rules);
     if (!list_changes(requests, request, &rules))
         return REQUEST_ENDS;
-    is_large = may_pass_limits(requests, request, change);
+    is_large = typed_may_pass_limits(requests, request, change->object);
     if (is_large)
-        before = typed_usage(change->object);
+        before = typed_usage(change->object, rules.wall_ms);
     wrong = edit_change(&requests->editor, change->object, type, &rules);
     if (wrong)
         return fail_wrong_kind(requests, request, wrong);
-    typed_end(requests, change, &rules);
+    next = typed_end(requests, request, change, &rules);
     request->batch.expires_ms = rules.window_ms;
-    return is_large ? check_limits(requests, request, change->object, before) : REQUEST_WRITES;
+    if (next != REQUEST_WRITES || !is_large)
+        return next;
+    return typed_check_limits(requests, request, change->object, before);
 }
 
 static unsigned change_describe(struct requests *requests, struct request *request,

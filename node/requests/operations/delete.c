@@ -87,9 +87,9 @@ static enum request_next delete_items(struct requests *requests, struct request 
     if (!request->has_context)
         rules.seen = &requests->replaced;
     edit_delete(&requests->editor, change->object, &rules);
-    typed_end(requests, change, &rules);
+    next = typed_end(requests, request, change, &rules);
     context_keep_plain(&request->context);
-    return REQUEST_WRITES;
+    return next;
 }
 
 static enum request_next delete_apply(struct requests *requests, struct request *request,

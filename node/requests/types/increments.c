@@ -18,7 +18,8 @@ static bool is_simple(const struct request *request)
 static bool same_expiry(const struct rpc_options *a, const struct rpc_options *b)
 {
     return a->ttl_ms == b->ttl_ms && a->expires_ms == b->expires_ms &&
-           !((a->set ^ b->set) & RPC_OPTION_EXPIRES_MS);
+           a->key_ttl_ms == b->key_ttl_ms &&
+           !((a->set ^ b->set) & (RPC_OPTION_EXPIRES_MS | RPC_OPTION_KEY_TTL_MS));
 }
 
 static bool same_quorums(const struct rpc_options *a, const struct rpc_options *b)

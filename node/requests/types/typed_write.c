@@ -8,6 +8,8 @@
 /* A node that was restored may write so many epochs before a horizon, and one more. */
 enum { FOLD_LAG = 3 };
 
+enum { CROWDED_PART = 16 }; /* of the limit of items: more removed counters shorten the epochs */
+
 void typed_plan_read(struct requests *requests, struct request *request,
                      struct read_options *options)
 {
@@ -31,6 +33,13 @@ void typed_after_read(struct request *request)
     }
 }
 
+static void join_read(struct requests *requests, struct request *request, struct object *object)
+{
+    replica_find_news(requests->replica, &request->writing.op.key, object,
+                      &request->read_quorum.merged);
+    object_join(object, &request->read_quorum.merged);
+}
+
 enum request_next typed_cover(struct requests *requests, struct request *request,
                               struct object_change *change)
 {
@@ -41,14 +50,56 @@ enum request_next typed_cover(struct requests *requests, struct request *request
         return REQUEST_WRITES;
     if (!request->reading.started)
         return REQUEST_READS;
-    replica_find_news(requests->replica, &request->writing.op.key, change->object, &read->merged);
-    object_join(change->object, &read->merged);
+    join_read(requests, request, change->object);
     /* After a read that succeeded, the rest was purged. */
     if (read->outcome == READ_OK || context_covered(&request->context, change->object))
         return REQUEST_WRITES;
     return request_fail(requests, request, RPC_STALE, &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
                         "no node that can be reached has all that the given context saw; try again "
                         "later, or read the key again");
+}
+
+static bool read_another_owner(const struct request *request)
+{
+    const struct read_quorum *read = &request->read_quorum;
+
+    for (unsigned i = 0; i < read->owner_count; i++) {
+        if ((int)i != request->place.self &&
+            (read->targets[i].state == READ_MERGED || read->targets[i].state == READ_ABSENT))
+            return true;
+    }
+    return read->owner_count == 1;
+}
+
+/* A copy that may lack writes would give a wrong answer. One whose lifetime has ended may have
+ * missed the renewal, and the change would then delete live items. */
+enum request_next typed_catch_up(struct requests *requests, struct request *request,
+                                 struct object_change *change)
+{
+    const struct replica *replica = requests->replica;
+    const struct store_key *key = &request->writing.op.key;
+    const uint64_t wall_ms = requests->env->wall_ms;
+    const bool is_own = key->space == STORE_OWN, lost = is_own && !replica_votes(replica, key);
+    const bool behind = is_own && replica->repair && repair_behind(replica->repair, key->partition);
+
+    if (!lost && !behind && !typed_has_ended(change->object, wall_ms))
+        return REQUEST_WRITES;
+    if (!request->reading.started)
+        return REQUEST_READS;
+    join_read(requests, request, change->object);
+    if (lost && request->change.counts && request->pw > 0 && !read_another_owner(request)) {
+        return request_fail(requests, request, RPC_UNAVAILABLE,
+                            &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
+                            "this node is catching up, and no other owner has told it the count; "
+                            "try again later, or set pw to 0");
+    }
+    if (typed_has_ended(change->object, wall_ms) &&
+        read_quorum_owners(&request->read_quorum) < request->r) {
+        return request_fail(
+            requests, request, RPC_INCOMPLETE, &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
+            "the key seems to have expired, but fewer than r=%u owners could say so", request->r);
+    }
+    return REQUEST_WRITES;
 }
 
 /* The last epoch of which the coordinator's copy has every write. */
@@ -65,11 +116,77 @@ static uint64_t complete_epoch(const struct requests *requests, const struct req
     return horizon - FOLD_LAG;
 }
 
-void typed_begin(struct requests *requests, const struct request *request,
-                 const struct object_change *change, struct edit_rules *ret_rules)
+static void note_edit(struct requests *requests, const struct editor *editor,
+                      struct object_change *change, const struct edit_rules *rules)
+{
+    const unsigned knob = requests->env->config.counter_shares_max;
+
+    if (editor->minted)
+        change->minted = rules->actor;
+    if (!editor->minted_counter)
+        return;
+    /* This node's twin has a version now, so it stays in the clock. */
+    (void)typed_trim(change->object, replica_idle_max(requests->replica));
+    requests->env->counters.counter_folds += editor->folds;
+    if (editor->unfolded > (knob ? knob : COUNTER_SHARES_MAX))
+        requests->replica->unfolded_in = rules->epoch;
+}
+
+static void delete_dead(struct requests *requests, struct object_change *change,
+                        struct edit_rules rules, const struct context *dead)
+{
+    rules.seen = dead;
+    edit_delete(&requests->tidier, change->object, &rules);
+    note_edit(requests, &requests->tidier, change, &rules);
+}
+
+/* A removed counter may go when no node can write it any more without its reset. */
+static void shed(struct requests *requests, struct object_change *change,
+                 const struct edit_rules *rules)
+{
+    const struct object *object = change->object;
+    const uint64_t common = requests->replica->horizon.common;
+    const unsigned items_max = typed_items_max(requests);
+    CLEANUP(context_fini) struct context scattered = {0};
+    unsigned removed = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++)
+        removed += version_is_counter(&object->versions[i]) &&
+                   (object->versions[i].flags & VERSION_DELETED);
+    if (removed > MAX(items_max / CROWDED_PART, 1U))
+        requests->replica->crowded_in = rules->epoch;
+    if (common <= FOLD_LAG || rules->complete == 0 ||
+        (removed == 0 && object->version_count <= items_max))
+        return;
+    typed_shed(change->object, common - FOLD_LAG, &scattered);
+    if (scattered.typed)
+        delete_dead(requests, change, *rules, &scattered);
+}
+
+/* A change of a key that has expired begins with an empty one. */
+static void tidy(struct requests *requests, const struct request *request,
+                 struct object_change *change, const struct edit_rules *rules)
+{
+    CLEANUP(context_fini) struct context all = {0};
+
+    if (request->change.type == DATA_NONE || !typed_has_ended(change->object, rules->wall_ms)) {
+        shed(requests, change, rules);
+        return;
+    }
+    context_of(&all, change->object);
+    delete_dead(requests, change, *rules, &all);
+}
+
+void typed_begin(struct requests *requests, struct request *request, struct object_change *change,
+                 struct edit_rules *ret_rules)
 {
     /* Before the edit, so that typed_end sees the twins that this makes idle. */
     writing_drop_expired(requests, change->object);
+    if (change->object->version_count >= typed_items_max(requests) ||
+        object_value_bytes(change->object) >= TYPED_BYTES_MAX)
+        writing_reclaim(requests, change->object);
+    if (request->has_context && request->context.abridged)
+        typed_note_counters(&request->context, change->object);
     *ret_rules = (struct edit_rules){.seen = request->has_context ? &request->context : NULL,
                                      .actor = replica_actor_for(requests->replica, change->record),
                                      .id = request->writing.name,
@@ -77,6 +194,7 @@ void typed_begin(struct requests *requests, const struct request *request,
                                      .wall_ms = requests->env->wall_ms,
                                      .epoch = requests->cluster->epoch->number,
                                      .complete = complete_epoch(requests, request)};
+    tidy(requests, request, change, ret_rules);
     if (!request->change.adds)
         return;
     ret_rules->stamp = lww_stamp_of_us(requests->env->wall_us);
@@ -88,21 +206,18 @@ void typed_begin(struct requests *requests, const struct request *request,
         ret_rules->flags |= VERSION_RETRY;
 }
 
-void typed_end(struct requests *requests, struct object_change *change,
-               const struct edit_rules *rules)
+enum request_next typed_end(struct requests *requests, struct request *request,
+                            struct object_change *change, const struct edit_rules *rules)
 {
     const struct editor *editor = &requests->editor;
-    const unsigned knob = requests->env->config.counter_shares_max;
 
-    if (editor->minted)
-        change->minted = rules->actor;
+    if (editor->unsure) {
+        return request_fail(requests, request, RPC_CONTEXT_EXPIRED, &RPC_NOT_APPLIED,
+                            "the key's counters are too large for a context, and one has changed "
+                            "since the read; read again, or delete the key with `lww`");
+    }
     if (editor->named && rules->flags)
         replica_add_news(requests->replica, editor->named);
-    if (!editor->minted_counter)
-        return;
-    /* This node's twin has a version now, so it stays in the clock. */
-    (void)typed_trim(change->object, replica_idle_max(requests->replica));
-    requests->env->counters.counter_folds += editor->folds;
-    if (editor->unfolded > (knob ? knob : COUNTER_SHARES_MAX))
-        requests->replica->unfolded_in = rules->epoch;
+    note_edit(requests, editor, change, rules);
+    return REQUEST_WRITES;
 }

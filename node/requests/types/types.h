@@ -22,11 +22,23 @@ void typed_after_read(struct request *request);
 /* Makes the object cover the request's context. The result is as for `apply`. */
 enum request_next typed_cover(struct requests *requests, struct request *request,
                               struct object_change *change);
-/* Around each edit of requests->editor. */
-void typed_begin(struct requests *requests, const struct request *request,
-                 const struct object_change *change, struct edit_rules *ret_rules);
-void typed_end(struct requests *requests, struct object_change *change,
-               const struct edit_rules *rules);
+/* Reads first if the coordinator's copy may be outdated. The result is as for `apply`. */
+enum request_next typed_catch_up(struct requests *requests, struct request *request,
+                                 struct object_change *change);
+/* Around each edit of requests->editor. The first removes the key's dead parts, and the second
+ * returns as `apply` does. */
+void typed_begin(struct requests *requests, struct request *request, struct object_change *change,
+                 struct edit_rules *ret_rules);
+enum request_next typed_end(struct requests *requests, struct request *request,
+                            struct object_change *change, const struct edit_rules *rules);
+
+/* limits.c */
+unsigned typed_items_max(const struct requests *requests);
+/* Before the edit. Nearly all keys are too small for any limit, and need not be measured. */
+bool typed_may_pass_limits(const struct requests *requests, const struct request *request,
+                           const struct object *object);
+enum request_next typed_check_limits(struct requests *requests, struct request *request,
+                                     const struct object *object, struct typed_usage before);
 
 /* increments.c. True: the request now follows another. */
 bool increments_follow(struct requests *requests, struct request *request);

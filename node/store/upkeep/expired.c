@@ -148,6 +148,17 @@ void store_note_unexpired(struct store *store, const struct store_record *record
     store_candidates_review(store, entry, record->object);
 }
 
+void store_note_ended(struct store *store, const struct store_record *record)
+{
+    struct entry *entry = store_state_find(store, &record->key);
+
+    store_note_unexpired(store, record);
+    store_candidates_count(store, entry, false);
+    if (entry->flags & ENTRY_ENDS)
+        entry->flags |= ENTRY_DELETED;
+    store_candidates_count(store, entry, true);
+}
+
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size)
 {
     const uint64_t for_compaction = store->writer.segment_bytes / 64;

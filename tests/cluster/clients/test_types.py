@@ -91,7 +91,8 @@ def check_refusals(call):
             ('wrong_type', "'visits' holds a counter", 'ann', 'map', {'set': {'visits': 'x'}}),
             ('too_large', '4097 items, but the limit is 4096', 'full', 'set', {'add': ['one more']}),
             ('too_large', 'the limit is 262144', 'ann', 'map', {'set': {'photo': bytes(262144)}}),
-            ('too_large', 'the limit is 65536', 'ann', 'map', {'add': {f'{i:1000}': 1 for i in range(70)}}),
+            ('too_large', 'the limit is 262144', 'ann', 'map',
+             msgpack.packb({'add': {f'{i:1000}': 1 for i in range(270)}})),
             ('too_large', 'may have 1024 bytes', 'tags', 'set', {'add': [bytes(1025)]}),
             ('too_large', 'may name 8192', 'tags', 'set', msgpack.packb({'add': ['a'] * 8193})),
             ('bad_request', '2^63 - 1', 'hits', 'counter', {'add': 2 ** 63}),
@@ -102,6 +103,7 @@ def check_refusals(call):
             ('bad_request', 'not a whole', 'tags', 'set', b'\x81\xa3add\x92\xa1a'),
             ('bad_request', "'x' twice", 'ann', 'map', {'set': {'x': ''}, 'add': {'x': 1}}),
             ('bad_request', 'got list', 'ann', 'list', {}),
+            ('bad_request', 'decades', 'ann', 'map', {'set': {'city': ''}}, {'expires_ms': int(time.time())}),
             ('bad_request', 'exclude', 'hits', 'counter', {'add': 1}, {'ttl_ms': 1, 'expires_ms': 1})]:
         assert refused(code, words, call, 'change', 'b', *request).details['may_apply'] is False
     refused('bad_request', 'count twice', call, 'change', 'b', 'hits', 'counter', {'add': 1},

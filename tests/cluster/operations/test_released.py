@@ -147,8 +147,8 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
     assert features(first) == []
 
     start([last])
-    wait_until('all have the feature',
-               lambda: all(features(n) == ['registers', 'types', 'regions', 'cancel_removal'] for n in nodes))
+    known = ['registers', 'types', 'regions', 'cancel_removal', 'key_ttl']
+    wait_until('all have the feature', lambda: all(features(n) == known for n in nodes))
     assert 'features' not in (first.data / 'store/FORMAT').read_text()
     patiently(first.call, 'register_put', 'jobs', 'lock', b'ann')
     assert second.call('register_get', 'jobs', 'lock')['value'] == b'ann'
@@ -164,7 +164,7 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
     assert checked.returncode == 0, checked
     first.start()
     wait_until('it serves', first.serves)
-    assert features(first) == ['registers', 'types', 'regions', 'cancel_removal']
+    assert features(first) == known
 
 
 def exported_keys(text):

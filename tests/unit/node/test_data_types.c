@@ -281,6 +281,13 @@ static void test_an_owner_does_not_fold_what_it_may_lack(void **state)
     assert_int_equal(number(f, get(f, 0), "value"), 30);
 }
 
+static bool first_compares_with_none(void *context, unsigned from, unsigned to,
+                                     const struct message *message)
+{
+    (void)context;
+    return message->kind != MESSAGE_EXCHANGE || (from != 0 && to != 0);
+}
+
 static void test_an_owner_whose_twin_left_the_clock_takes_another(void **state)
 {
     struct fixture *f = begin(state, 3);
@@ -289,11 +296,14 @@ static void test_an_owner_whose_twin_left_the_clock_takes_another(void **state)
     f->rig.no_exchange = true;
     (void)add(f, 0, 1);
     for (unsigned i = 0; i < 4; i++) {
-        f->rig.filter =
-            i == 2 ? keeps_first_behind : NULL; /* so that the first owner merges the last */
+        f->rig.filter = first_compares_with_none;
+        f->rig.no_exchange = false; /* an owner that has not compared reads before it counts */
         node_rig_kill(&f->rig, 1);
         node_rig_start(&f->rig, 1);
         node_rig_run(&f->rig, 500);
+        f->rig.no_exchange = true;
+        f->rig.filter =
+            i == 2 ? keeps_first_behind : NULL; /* so that the first owner merges the last */
         assert_string_equal(code(f, add(f, 1, 1)), "");
     }
     next_e = replica(f, 0)->next_e;

@@ -423,7 +423,8 @@ static void test_a_get_is_hedged_after_its_peers_p95(void **state)
     assert_int_equal(f->rig.frames[MESSAGE_READ], reads + 3);
 }
 
-static void test_values_that_expired_keep_no_put_out_for_long(void **state)
+/* A put gets a context only if the key has no other value, not even one that has expired. */
+static void test_expired_values_go_after_a_minute_or_at_the_limit(void **state)
 {
     struct fixture *f = *state;
     uint32_t request;
@@ -433,11 +434,12 @@ static void test_values_that_expired_keep_no_put_out_for_long(void **state)
     f->options.ttl_ms = 1;
     for (unsigned i = 0; i < 100; i++)
         assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
     node_rig_run(&f->rig, 59000);
-    request =
-        node_rig_put(&f->rig, 0, "k", text("w"), NULL); /* for another clock it is too early */
-    assert_string_equal(code(f, request), "too_many_siblings");
-    node_rig_run(&f->rig, 2000);
+    request = node_rig_put(&f->rig, 0, "k", text("v"), &f->options);
+    assert_null(node_rig_context(&f->rig, request).data);
+    node_rig_run(&f->rig, 61000);
     request = node_rig_put(&f->rig, 0, "k", text("w"), NULL);
     assert_string_equal(code(f, request), "");
     assert_int_equal(node_rig_number(&f->rig, request, "siblings", NULL), 1);
@@ -584,7 +586,7 @@ int main(void)
         TEST(test_a_link_on_which_nothing_is_heard_is_dialled_again),
         TEST(test_nothing_is_queued_without_bound_for_a_node_that_hangs),
         TEST(test_a_get_is_hedged_after_its_peers_p95),
-        TEST(test_values_that_expired_keep_no_put_out_for_long),
+        TEST(test_expired_values_go_after_a_minute_or_at_the_limit),
         TEST(test_a_last_write_is_above_what_its_context_covers),
         TEST(test_defaults_of_a_bucket_give_way_to_n),
         TEST(test_status_names_nodes_whose_buckets_have_other_defaults),

@@ -219,7 +219,7 @@ static void test_a_token_fits_whatever_an_object_within_limits_holds(void **stat
     reader = (struct reader){.rest = buffer_bytes(&encoded)};
     assert_true(context_decode(&context, &reader));
     context_token_encode(&fixture->keys, fixture->bucket, fixture->key, &context, &token);
-    assert_int_equal(token.size, CONTEXT_TOKEN_SIZE_MAX);
+    assert_int_equal(token.size, CONTEXT_TOKEN_PLAIN_SIZE_MAX);
 }
 
 int main(void)

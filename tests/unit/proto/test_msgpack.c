@@ -333,7 +333,7 @@ static void test_limits_leave_room_for_what_is_allowed(void **state)
     (void)state;
     assert_int_equal(scan_frame.size_max, FRAME_SIZE_MAX);
     assert_true(scan_request.size_max >
-                (8 << 20) + CONTEXT_TOKEN_SIZE_MAX + KEY_SIZE_MAX + BUCKET_SIZE_MAX + 512);
+                (8 << 20) + CONTEXT_TOKEN_PLAIN_SIZE_MAX + KEY_SIZE_MAX + BUCKET_SIZE_MAX + 512);
     assert_true(scan_frame.size_max > scan_request.size_max);
     assert_int_equal(scan_request.objects_max, 256);
     assert_int_equal(scan_request.depth_max, 8);

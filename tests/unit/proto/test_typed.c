@@ -370,6 +370,89 @@ static void test_a_counter_decodes_only_whole(void **state)
         assert_false(counter_decode(&counter, bytes));
 }
 
+static void shed(struct copy *copy, uint64_t settled)
+{
+    typed_shed(&copy->object, settled, &seen);
+    if (seen.typed)
+        delete_seen(copy);
+    store(copy);
+}
+
+static void test_a_removed_counter_is_shed_when_its_last_write_is_settled(void **state)
+{
+    (void)state;
+    add(a, 5);
+    shed(a, 9);
+    assert_int_equal(value(a), 5);
+    enter(2, 0);
+    delete_all(a);
+    shed(a, 1);
+    assert_int_equal(typed_usage(&a->object, 0).removed, 1);
+    assert_int_equal(typed_usage(&a->object, 0).items, 0);
+    shed(a, 2);
+    assert_int_equal(a->object.version_count, 0);
+}
+
+static void test_a_counter_that_two_deletes_emptied_is_joined_before_it_is_shed(void **state)
+{
+    CLEANUP(context_fini) struct context other = {0};
+
+    (void)state;
+    add(a, 5);
+    add(b, 7);
+    context_of(&seen, &a->object);
+    context_of(&other, &b->object);
+    pull(a, b);
+    pull(b, a);
+    b->rules.seen = &other;
+    delete_seen(a);
+    delete_seen(b);
+    pull(a, b);
+    enter(9, 0);
+    shed(a, 1);
+    shed(a, 1);
+    assert_int_equal(a->object.version_count, 1);
+    shed(a, 9);
+    assert_int_equal(a->object.version_count, 0);
+}
+
+static void test_a_version_that_a_trim_has_revived_goes_with_its_shed_successor(void **state)
+{
+    (void)state;
+    add(c, 5);
+    pull(a, c);
+    delete_all(a);
+    assert_true(typed_trim(&a->object, 0));
+    pull(c, a);
+    assert_int_equal(c->object.version_count, 2);
+    shed(a, 1);
+    pull(a, c);
+    assert_int_equal(a->object.version_count, 0);
+}
+
+static void test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it(void **state)
+{
+    struct object_outlook outlook;
+
+    (void)state;
+    a->rules.sets_lifetime = b->rules.sets_lifetime = true;
+    a->rules.lifetime_ms = b->rules.lifetime_ms = 100;
+    add_element(a, "x");
+    pull(b, a);
+    b->rules.wall_ms = 50;
+    add_element(b, "y");
+    assert_int_equal(typed_size(&a->object, DATA_SET, 99), 1);
+    assert_int_equal(first_item(a, 100).kind, 0);
+    assert_true(object_outlook(buffer_bytes(&a->bytes), &outlook));
+    assert_int_equal(outlook.end_ms, 100);
+    assert_false(object_reclaim(&a->object, 120));
+    pull(a, b);
+    assert_int_equal(typed_size(&a->object, DATA_SET, 149), 2);
+    assert_int_equal(typed_size(&a->object, DATA_SET, 150), 0);
+    delete_all(a);
+    assert_int_equal(a->object.version_count, 0);
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, begin, end)
 
 int main(void)
@@ -388,6 +471,10 @@ int main(void)
         TEST(test_only_idle_twins_of_counters_leave_the_clock),
         TEST(test_a_twin_is_needed_while_another_copy_has_its_expired_window),
         TEST(test_sets_that_grew_apart_join),
+        TEST(test_a_removed_counter_is_shed_when_its_last_write_is_settled),
+        TEST(test_a_counter_that_two_deletes_emptied_is_joined_before_it_is_shed),
+        TEST(test_a_version_that_a_trim_has_revived_goes_with_its_shed_successor),
+        TEST(test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it),
         TEST(test_a_counter_decodes_only_whole),
     };
 
