@@ -255,6 +255,9 @@ enum shoal_option {
     SHOAL_OPTION_REQUEST_ID = 1 << 15,
     SHOAL_OPTION_RETRY = 1 << 16,
     SHOAL_OPTION_TTL_MS = 1 << 17,
+    /* change: in place of SHOAL_OPTION_TTL_MS. The whole key expires `ttl_ms` after its last
+     * change; with 0 it no longer does. */
+    SHOAL_OPTION_KEY_TTL_MS = 1 << 18,
     /* For changes of members; the bit alone turns them on. */
     SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
     SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: pass size limits */

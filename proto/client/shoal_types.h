@@ -73,7 +73,8 @@ struct shoal_change_request {
     const struct shoal_edit *edits; /* of a set or map; up to 8,192 */
     size_t edit_count;
     /* As for a put, but without lww, overwrite and return_body. With ttl_ms, an element or value
-     * expires after that time, and an increment at the next multiple of it in Unix time. */
+     * expires after that time, and an increment at the next multiple of it in Unix time. With
+     * SHOAL_OPTION_KEY_TTL_MS, the whole key expires so long after its last change. */
     struct shoal_options options;
     bool has_expiry;     /* `expires_ms` holds, in place of any ttl_ms */
     uint64_t expires_ms; /* Unix time; 0: never */
@@ -148,6 +149,8 @@ SHOAL_MUST_CHECK bool shoal_typed_next(struct shoal_typed *typed, struct shoal_i
  * the key's items: a counter has one for each expiry. */
 SHOAL_MUST_CHECK bool shoal_page_next_typed(struct shoal_page *page, struct shoal_entry *ret_entry,
                                             struct shoal_typed *ret_typed);
+/* With `return_body`: the key_ttl_ms of the page's next entry. 0: it has none. */
+uint64_t shoal_page_key_ttl_ms(const struct shoal_page *page);
 
 #ifdef __cplusplus
 }

@@ -133,8 +133,9 @@ bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copi
         (void)snprintf(reply->code, sizeof(reply->code), "%s", rpc_error_text(RPC_INCOMPLETE));
         return false;
     }
+    /* Older nodes also give no context for a large map. They then read the key themselves. */
     if (pending->request.method == RPC_DELETE && reply->context.size == 0 &&
-        !asks_too_many(&pending->request.options, (int32_t)copies)) {
+        reply->value_count == 0 && !asks_too_many(&pending->request.options, (int32_t)copies)) {
         answer_nothing_to_delete(pending, layout);
         return false;
     }

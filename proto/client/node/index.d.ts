@@ -105,6 +105,7 @@ export type Puts<Input = Data> = Iterable<readonly [Data, Input, (Uint8Array | u
 export type Deletes = Iterable<Data | readonly [Data, Uint8Array]>;
 
 export interface BucketOptions extends UpdateOptions {
+  keyTtlMs?: number;
   notfoundOk?: boolean;
   overwrite?: boolean;
 }
@@ -194,6 +195,8 @@ export interface AddOptions extends Pick<WriteOptions, 'n' | 'w' | 'pw' | 'dw' |
   ttlMs?: number;
   /** Unix time, in place of `ttlMs`; 0 means never. */
   expiresMs?: number;
+  /** The whole key expires so long after its last change; with 0 it no longer does. */
+  keyTtlMs?: number;
 }
 
 export interface ChangeOptions extends AddOptions, RepeatOptions, Pick<ReadOptions, 'r' | 'pr'> {
@@ -225,6 +228,8 @@ export type Typed<Value = Buffer> = {
   context: Buffer;
   /** Unix time, if the key is a counter and all its increments expire. */
   expiresMs?: number;
+  /** Unix time, if the key has `keyTtlMs`. */
+  keyExpiresMs?: number;
   /** Unix times of the elements or fields that expire. */
   expiry: Map<Name, number>;
   /** Further types, after concurrent first writes of different types. */

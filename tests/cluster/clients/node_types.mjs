@@ -58,6 +58,15 @@ async function maps() {
   await rejects(change({ set: { a: Buffer.alloc(5 << 20), b: Buffer.alloc(5 << 20) } }), harmless(TooLarge, 'a change has'));
 }
 
+async function largeMap() {
+  const add = new Map(Array.from({ length: 4096 }, (_, i) => [`${i}`, 1]));
+  await db.bucket('b', { keyTtlMs: YEAR_MS }).changeMap('large', { add });
+  ok(Math.abs((await db.read('b', 'large')).keyExpiresMs - Date.now() - YEAR_MS) < 60_000);
+  equal((await db.changeMap('b', 'large', { remove: '0', keyTtlMs: 0 })).size, 4095);
+  await db.delete('b', 'large');
+  equal(await value('large'), null);
+}
+
 async function handles() {
   const handle = db.bucket('handle', { codec: JSON, ttlMs: YEAR_MS, r: 1, returnBody: true, lww: false });
   await handle.put('plain', [1]);
@@ -80,7 +89,7 @@ async function handles() {
 
 const scenarios = {
   async calls() {
-    for (const check of [counters, sets, maps, handles]) await check();
+    for (const check of [counters, sets, maps, largeMap, handles]) await check();
   },
 
   async routes() {

@@ -67,6 +67,19 @@ def check_maps(db, b):
     fails('TooLarge', 'a change has', db.change_map, b, 'm', set=dict.fromkeys('ab', bytes(5 << 20)))
 
 
+def check_large_map(db, b):
+    """Its context is larger than that of any plain key."""
+    db.change_map(b, 'large', add={f'{i:56}': 1 for i in range(4096)}, key_ttl_ms=timedelta(days=365))
+    seen = db.read(b, 'large')
+    assert abs(seen.key_expires_ms - time.time() * 1000 - YEAR_MS) < 1000 * SLOW_S
+    assert db.change_map(b, 'large', remove=f'{0:56}').size == 4095
+    db.change_map(b, 'large', add={f'{1:56}': 5})
+    db.delete(b, 'large', context=seen.context)
+    assert db.read(b, 'large').value == {f'{1:56}'.encode(): 5}
+    db.change_map(b, 'large', key_ttl_ms=0)
+    assert db.read(b, 'large').key_expires_ms is None
+
+
 def check_handle(handle):
     handle.put('plain', [1])
     assert (handle.read('plain').type, handle.read('plain').value) == ('plain', [[1]])
@@ -89,7 +102,7 @@ def test_calls_give_native_values_and_name_mistakes(cluster):
     with shoal.Client(node.address, **PATIENT) as blocking, asyncio.Runner() as runner:
         client = shoal.AsyncClient(node.address, **PATIENT)
         for db, bucket in (blocking, 'blocking'), (Awaiting(runner, client), 'asyncio'):
-            for check in check_counters, check_sets, check_maps:
+            for check in check_counters, check_sets, check_maps, check_large_map:
                 check(db, bucket)
         check_handle(blocking.bucket('one', **defaults))
         check_handle(Awaiting(runner, client.bucket('other', **defaults)))

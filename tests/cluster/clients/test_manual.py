@@ -187,7 +187,7 @@ def test_the_recipes_work_as_written(cluster):
     for other in others:
         other.kill()
     cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
-    python(cluster, 'alone.py', cart.replace("('baskets')", "('baskets', w=1, pw=0, r=1)"))
+    python(cluster, 'alone.py', cart.replace("('baskets',", "('baskets', w=1, pw=0, r=1,"))
 
 
 if __name__ == '__main__':

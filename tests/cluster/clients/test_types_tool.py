@@ -71,7 +71,7 @@ def check_commands(node):
 def check_listing(nodes):
     node = nodes[0]
     node.call('change', 'b', 'n', 'counter', {'add': 6}, {'expires_ms': LATER})
-    node.call('change', 'b', 'expired', 'set', {'add': ['x']}, {'expires_ms': 1})
+    node.call('change', 'b', 'expired', 'set', {'add': ['x']}, {'expires_ms': 10 ** 12})
     node.call('change', 'b', 'deleted', 'counter', {'add': 1})
     node.call('delete', 'b', 'deleted')
     assert {key: entry.get('type') for key, entry in listed(nodes).items()} == \
@@ -178,6 +178,20 @@ def test_only_an_admin_imports_a_set_past_its_limit(cluster):
     assert imported(node, text, '--force', *app, code=2) == {'refused': 1}
     assert imported(node, text, '--force', *chief) == {'stored': 1}
     assert imported(node, tool(node, 'export', *chief).stdout, '--overwrite', *chief) == {'stored': 1}
+
+
+def test_a_key_ttl_comes_from_the_flag_or_the_bucket_and_outlives_an_export(cluster):
+    def ttls():
+        return {key: entry.get('key_ttl_ms') for key, entry in listed([node], return_body=True).items()}
+
+    node, = with_types(cluster.start('a', **{'[bucket b]\nkey_ttl_ms': HOUR_MS}))
+    for key, *flags in ['default'], ['own', '--key-ttl-ms', 2 * HOUR_MS], ['none', '--key-ttl-ms', 0]:
+        tool(node, 'map', 'add', 'b', key, 'milk', *flags)
+    assert ttls() == {b'default': HOUR_MS, b'own': 2 * HOUR_MS, b'none': None}
+    assert imported(node, tool(node, 'export').stdout, '--overwrite') == {'stored': 3}
+    assert ttls()[b'own'] == 2 * HOUR_MS
+    both = tool(node, 'counter', 'add', 'b', 'n', '--ttl-ms', 1, '--key-ttl-ms', 1, code=2)
+    assert 'exclude' in both.stderr
 
 
 def test_a_map_far_past_its_limit_is_exported(cluster):

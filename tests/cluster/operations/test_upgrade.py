@@ -8,6 +8,7 @@ import os
 import re
 import sys
 
+import msgpack
 from clients import test_libshoal, test_node_client
 from clients.test_python_client import shoal
 from harness import last_release, register_history, soak_faults
@@ -228,6 +229,29 @@ def test_a_wiped_node_catches_up_from_the_other_version(cluster):
         assert (answer['value'], answer['version']) == (b'v', version)
         others[1].stop()
         check_reads(wiped, reads, r=1)
+
+
+def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluster):
+    def fill():
+        patiently(node.call, 'change', 'b', 'k', 'map',
+                  msgpack.packb({'add': {f'{i}': 1 for i in range(4000)}}), {'force': True})
+        assert read()['context'] is None
+
+    def read():
+        return node.call('get', 'b', 'k', {'typed': True})
+
+    (node,), = start_regions(cluster, 'eu', count=1)
+    wait_until('it has data types', lambda: 'types' in node.call('hello')['features'])
+    for client in shoal.Client, test_node_client.Client:
+        fill()
+        with client(node.address, timeout_ms=TIMEOUT_MS) as db:
+            db.change_map('b', 'k', remove=['0'])
+            assert len(read()['counters']) == 3999
+            db.delete('b', 'k')
+        assert read()['type'] is None
+    fill()
+    command(node, 'del b k')
+    assert read()['type'] is None
 
 
 def test_a_c_program_of_the_last_release_works_with_both_libraries_and_both_nodes(cluster):

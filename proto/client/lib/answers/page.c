@@ -75,6 +75,14 @@ bool shoal_page_next_typed(struct shoal_page *page, struct shoal_entry *ret_entr
     return true;
 }
 
+uint64_t shoal_page_key_ttl_ms(const struct shoal_page *page)
+{
+    struct wanted ttl = {.name = "key_ttl_ms", .type = PACKED_UINT};
+    struct shoal_bytes entries = page ? page->rest : shoal_view(NULL, 0);
+
+    return wanted_read(&entries, &ttl, 1) ? ttl.value.number : 0;
+}
+
 /* Checked first, so that a malformed entry cannot pass for the end of the page. */
 static bool is_well_formed(struct shoal_page page)
 {

@@ -100,6 +100,7 @@ int edits_pack(const struct shoal_change_request *request, struct buffer *packed
     if (r)
         return r;
     if ((request->expires_ms && !request->has_expiry) ||
+        ((options->set & SHOAL_OPTION_KEY_TTL_MS) && (options->set & SHOAL_OPTION_TTL_MS)) ||
         ((options->set & SHOAL_OPTION_RETRY) && options->retry && increments(request)))
         return SHOAL_E_OPTIONS;
     pack_change(request, packed);
@@ -110,6 +111,10 @@ int edits_pack(const struct shoal_change_request *request, struct buffer *packed
                                         .options = *options,
                                         .tag = request->tag,
                                         .once = request->once};
+    if (options->set & SHOAL_OPTION_KEY_TTL_MS) { /* edits_complete sets it */
+        ret_plain->options.set &= ~(uint32_t)SHOAL_OPTION_KEY_TTL_MS;
+        ret_plain->options.ttl_ms = 0;
+    }
     r = pending_check(ret_plain);
     ret_plain->method = SHOAL_CHANGE;
     return r;
@@ -123,6 +128,10 @@ void edits_complete(struct pending *pending, const struct shoal_change_request *
         (struct rpc_change){.type = (uint8_t)request->type,
                             .counts = increments(request),
                             .removes = count_of(request, SHOAL_EDIT_REMOVE) > 0};
+    if (request->options.set & SHOAL_OPTION_KEY_TTL_MS) {
+        options->key_ttl_ms = request->options.ttl_ms;
+        options->set |= RPC_OPTION_KEY_TTL_MS;
+    }
     if (request->has_expiry) {
         options->expires_ms = request->expires_ms;
         options->set = (options->set & ~RPC_OPTION_TTL_MS) | RPC_OPTION_EXPIRES_MS;

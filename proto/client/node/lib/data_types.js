@@ -113,10 +113,12 @@ export function typedOf(answer) {
   return {
     type: answer.type,
     value: valueOf(answer),
-    context: answer.context ?? Buffer.alloc(0),
+    // Older nodes give none for a large map. Nodes refuse one byte; no bytes would remove nothing.
+    context: answer.context ?? Buffer.alloc(answer.type ? 1 : 0),
     others: [...answer.others],
     expiry: mapOf(answer.expiry ?? []),
     ...answer.expires_ms && { expiresMs: Number(answer.expires_ms) },
+    ...answer.key_expires_ms && { keyExpiresMs: Number(answer.key_expires_ms) },
     ...answer.explain && { explain: answer.explain },
     ...answer.regions && { regions: answer.regions },
   };

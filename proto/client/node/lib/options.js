@@ -7,7 +7,7 @@ import { errorOf } from './errors.js';
 
 const READ = ['n', 'r', 'pr', 'sloppy', 'lww', 'explain', 'timeoutMs'];
 const WRITE = [...READ, 'w', 'pw', 'dw', 'returnBody'];
-const INCREMENT = ['n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expiresMs', 'timeoutMs'];
+const INCREMENT = ['n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expiresMs', 'keyTtlMs', 'timeoutMs'];
 const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId', 'retry'];
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
@@ -26,7 +26,7 @@ export const KNOWN = {
   putMany: [...WRITE, 'overwrite', 'ttlMs'],
   deleteMany: WRITE,
   ping: ['timeoutMs'],
-  bucket: [...WRITE, 'notfoundOk', 'overwrite', 'ttlMs'],
+  bucket: [...WRITE, 'notfoundOk', 'overwrite', 'ttlMs', 'keyTtlMs'],
   read: ['n', 'r', 'pr', 'sloppy', 'explain', 'timeoutMs', 'context', 'notfoundOk'],
   add: INCREMENT,
   changeSet: CHANGE,
@@ -45,7 +45,7 @@ export const KNOWN = {
   sessionStore: ['bucket', 'ttlMs'],
 };
 const PROTOCOL_NAMES = Object.fromEntries(Object.values(KNOWN).flat()
-  .map((name) => [name, name.replace(/[A-Z]/, (letter) => `_${letter.toLowerCase()}`)]));
+  .map((name) => [name, name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)]));
 
 /**
  * A copy, so that all attempts send the same bytes.
@@ -97,7 +97,7 @@ function protocolValue(name, value) {
   switch (name) {
   case 'context':
     if (!isUint8Array(value)) throw new TypeError("option 'context' must be a Uint8Array");
-    return value.length > 0 ? toBytes(name, value, 1, 1 << 19) : null; // nodes refuse no bytes
+    return value.length > 0 ? toBytes(name, value, 1, 4 << 20) : null; // nodes refuse no bytes
   case 'prefix': case 'after': case 'before':
     return toBytes(name, value, 0, 1024);
   case 'requestId':
@@ -159,7 +159,7 @@ export function splitOptions(options) {
     Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)));
   return [
     without('w', 'pw', 'dw', 'ttl_ms', 'overwrite', 'context', 'return_body', 'request_id', 'retry',
-      'explain', 'expires_ms'),
+      'explain', 'expires_ms', 'key_ttl_ms'),
     without('r', 'pr', 'overwrite'),
   ];
 }

@@ -297,7 +297,9 @@ export class Request {
       const options = { ...read, ...quorum, head: true, notfound_ok: overwrite, explain: !!write.explain };
       try {
         const seen = await this.#call('get', options, [], 0.5); // the write needs time too
-        write.context = seen.context?.length > 0 ? seen.context : null;
+        // Older nodes give no context for a large map, and then read it themselves.
+        if (seen.context?.length > 0) write.context = seen.context;
+        else if (overwrite || seen.sizes.length === 0) write.context = null;
         return seen;
       } catch (error) {
         if (!overwrite || !READ_INCOMPLETE.includes(asShoalError(error).code)) throw error;

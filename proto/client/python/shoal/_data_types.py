@@ -15,6 +15,8 @@ from ._types import Answer, ChangedMap, Data, Fields, Names, Typed, value_of
 
 _ITEMS_MAX = 8192
 _BYTES_MAX = 8 << 20
+# Older nodes give no context for a large map. Nodes refuse this one; an empty one would remove nothing.
+_NO_CONTEXT = b'\0'
 _FINAL = 'refused', 'unknown_method'  # until all members are upgraded
 
 T = TypeVar('T')
@@ -101,7 +103,8 @@ class TypedRequest(Request):
         return super().repeats(node, error, now) and not (self._increments and self.may_apply)
 
     def read(self, answer: Answer) -> Typed:
-        return Typed(answer['type'], value_of(answer), answer['context'] or b'',
+        context = answer['context'] or (_NO_CONTEXT if answer['type'] else b'')
+        return Typed(answer['type'], value_of(answer), context, key_expires_ms=answer.get('key_expires_ms'),
                      expires_ms=answer.get('expires_ms'), expiry=dict(answer.get('expiry', ())),
                      others=list(answer['others']), explain=answer.get('explain'),
                      regions=answer.get('regions'))
@@ -110,8 +113,10 @@ class TypedRequest(Request):
         read, self._options = split_options(self._options)
         if parts.get('remove'):
             if 'context' not in self._options:
-                self._options['context'] = (yield from self._read_first(key, read))['context'] or None
-            if self._options['context'] is None:  # it covers nothing, but the node would read again
+                seen = yield from self._read_first(key, read)
+                if seen['context'] or not seen['sizes']:  # older nodes give none for a large map
+                    self._options['context'] = seen['context'] or None
+            if self._options.get('context', True) is None:  # it covers nothing, but the node would read again
                 del parts['remove']
         packed = msgpack.packb(parts)  # a request may have only 256 MessagePack values
         if len(packed) > _BYTES_MAX:

@@ -36,7 +36,7 @@ _KINDS: dict[str, type | tuple[type, ...]] = {
     **dict.fromkeys(['n', 'limit', 'timeout_ms', 'if_match', 'after_version', 'min', 'max', 'wait_ms'], int),
     **dict.fromkeys(['r', 'pr', 'w', 'pw', 'dw'], (int, str)),
     'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
-    'holder': str, 'expires_ms': int,
+    'holder': str, 'expires_ms': int, 'key_ttl_ms': (int, timedelta),
 }  # all others are bool
 _PARAMETERS = {  # keyword arguments that are not options
     'scan': ['prefix', 'after', 'before', 'reverse', 'limit', 'values'], 'list': ['prefix', 'values'],
@@ -86,7 +86,7 @@ def check_options(method: str, options: Mapping[str, object]) -> Options:
         if isinstance(value, int) and not -1 << 63 <= value < 1 << 63:
             raise error_of('bad_request', f'option {name!r} is out of range')
         if isinstance(value, timedelta):
-            name, value = 'ttl_ms', _milliseconds(value)
+            name, value = 'ttl_ms' if name == 'ttl' else name, _milliseconds(value)
         elif isinstance(value, UUID):
             value = value.bytes
         elif name in ('r', 'w'):

@@ -61,7 +61,7 @@ class Request:
         if not 1 <= timeout_ms <= 60000:
             raise error_of('bad_request', 'timeout_ms must be 1 to 60000')
         if 'context' in options:  # nodes refuse a context of no bytes
-            options['context'] = to_bytes('context', options['context'], 0, 1 << 19) or None
+            options['context'] = to_bytes('context', options['context'], 0, 4 << 20) or None
         self.method, self.submitted, self.deadline = method, now, now + timeout_ms / 1000
         self.ends_at = self.deadline + _GRACE_S
         self.may_apply = self._retry = bool(options.get('retry'))
@@ -221,10 +221,11 @@ class Request:
             read, self._options = split_options(self._options)
             read['explain'] = self._options.get('explain', False)
             seen = yield from self._read_first(key, read)
-            if not seen['context']:
+            if not seen['context'] and not seen['sizes']:
                 return Written(0, b'', values=[] if self._options.get('return_body') else None,
                                explain=seen.get('explain'))
-            self._options['context'] = seen['context']
+            if seen['context']:  # older nodes give none for a large map, and then read it themselves
+                self._options['context'] = seen['context']
         elif self._options.get('context', True) is None:
             return (yield from self._delete_nothing(key))
         return (yield from self._write('delete', key))

@@ -75,6 +75,7 @@ class PutManyOptions(UpdateOptions, total=False):
 
 
 class BucketOptions(UpdateOptions, total=False):
+    key_ttl_ms: int | timedelta | None
     notfound_ok: bool | None
     overwrite: bool | None
 
@@ -105,6 +106,7 @@ class AddOptions(ExpiryOptions, total=False):
     dw: Quorum | None
     sloppy: bool | None
     expires_ms: int | None
+    key_ttl_ms: int | timedelta | None
 
 
 class ChangeOptions(AddOptions, RepeatOptions, total=False):
@@ -218,6 +220,7 @@ class Typed:
     expires_ms: int | None  # Unix time, if the key is a counter and all its increments expire
     expiry: dict[bytes, int]  # Unix times of the elements or fields that expire
     others: list[str]  # further types, after concurrent first writes of different types
+    key_expires_ms: int | None = field(default=None, kw_only=True, repr=False)  # Unix time, with key_ttl_ms
     explain: Explanation | None = field(default=None, kw_only=True, repr=False)
     regions: RegionCounts | None = field(default=None, kw_only=True, repr=False)
 

@@ -275,6 +275,9 @@ static bool check(struct arguments *arguments, flag_set seen)
     }
     if (arguments->watch && arguments->wait)
         return complain("--watch and --wait exclude each other");
+    if ((arguments->options.set & SHOAL_OPTION_TTL_MS) &&
+        (arguments->options.set & SHOAL_OPTION_KEY_TTL_MS))
+        return complain("--ttl-ms and --key-ttl-ms exclude each other");
     if (arguments->sibling && arguments->options.context.size)
         return complain("--sibling and --context exclude each other");
     if (arguments->sibling && arguments->options.overwrite)

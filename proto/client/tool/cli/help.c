@@ -342,6 +342,8 @@ const struct flag help_flags[] = {
     {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH | C_REGISTER | C_LOCK | C_TYPES,
      OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0, UINT64_C(3155760000000), "MS",
      "the value expires after this time; 0: never"},
+    {"key-ttl-ms", FLAG_NUMBER, C_TYPES, OPTION(ttl_ms), SHOAL_OPTION_KEY_TTL_MS, 0,
+     UINT64_C(3155760000000), "MS", "the key expires so long after its last change"},
     {"after-us", FLAG_NUMBER, C_PUT | C_DEL | C_LOAD, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53,
      "US", "lww: win over the write that had this timestamp_us"},
     {"request-id", FLAG_REQUEST_ID, C_PUT | C_DEL, 0, SHOAL_OPTION_REQUEST_ID, 0, 0, "BASE64",

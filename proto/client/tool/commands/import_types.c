@@ -18,6 +18,11 @@ int import_submit_change(const struct import *import, struct job *job, bool *ret
 
     request.options.set &= ~(uint32_t)SHOAL_OPTION_LWW;
     request.options.set |= job->forced ? SHOAL_OPTION_FORCE : 0;
+    if (job->key->key_ttl_ms) {
+        request.options.set &= ~(uint32_t)SHOAL_OPTION_TTL_MS;
+        request.options.set |= SHOAL_OPTION_KEY_TTL_MS;
+        request.options.ttl_ms = job->key->key_ttl_ms;
+    }
     *ret_sent = import_items_take(job->key, unix_now_ms(), &edits, &request);
     return *ret_sent ? shoal_change_submit(import->tool->shoal, &request, NULL) : 0;
 }

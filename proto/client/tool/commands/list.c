@@ -15,6 +15,7 @@ enum { REGISTER_OPTIONS = SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED };
 struct listed {
     struct shoal_entry entry;
     struct shoal_typed typed;
+    uint64_t key_ttl_ms;
 };
 
 struct walk {
@@ -93,8 +94,12 @@ static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
     if (!shoal_page_open(&reply, page))
         return tool_complain("%s sent a malformed page", reply.node);
     count = page->count;
-    while (walk->take && shoal_page_next_typed(page, &listed.entry, &listed.typed))
+    while (walk->take) {
+        listed.key_ttl_ms = shoal_page_key_ttl_ms(page);
+        if (!shoal_page_next_typed(page, &listed.entry, &listed.typed))
+            break;
         walk->take(walk, &listed);
+    }
     if (fflush(stdout) != 0 || ferror(stdout)) {
         walk->uncounted = true;
         return TOOL_ERROR;
@@ -261,7 +266,7 @@ static void export_key(struct walk *walk, const struct listed *listed)
 {
     if (walk->plain_follows && walk->exported.keys == 0)
         export_write_header(stdout, &walk->limits, true);
-    export_write_key(stdout, &walk->exported, listed->entry, listed->typed);
+    export_write_key(stdout, &walk->exported, listed->entry, listed->typed, listed->key_ttl_ms);
 }
 
 enum exit_code tool_export(struct tool *tool)

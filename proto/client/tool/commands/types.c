@@ -49,7 +49,8 @@ static const char *misplaced_flag(const struct arguments *arguments, const struc
     } of_writes[] = {{"w", SHOAL_OPTION_W},
                      {"pw", SHOAL_OPTION_PW},
                      {"dw", SHOAL_OPTION_DW},
-                     {"ttl-ms", SHOAL_OPTION_TTL_MS}};
+                     {"ttl-ms", SHOAL_OPTION_TTL_MS},
+                     {"key-ttl-ms", SHOAL_OPTION_KEY_TTL_MS}};
 
     for (unsigned i = 0; i < ARRAY_SIZE(of_writes); i++) {
         if (!verb->action && (arguments->options.set & of_writes[i].option))

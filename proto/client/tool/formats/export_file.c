@@ -62,6 +62,11 @@ static uint64_t check_add_item(uint64_t check, const struct shoal_item *item)
     return check_add(check, (uint64_t)item->count, item->value);
 }
 
+static uint64_t check_add_ttl(uint64_t check, uint64_t key_ttl_ms)
+{
+    return key_ttl_ms ? check_add(check, key_ttl_ms, shoal_view(NULL, 0)) : check;
+}
+
 static const char *check_text(uint64_t check, char text[static CHECK_TEXT_SIZE])
 {
     (void)snprintf(text, CHECK_TEXT_SIZE, "%016" PRIx64, check);
@@ -143,7 +148,7 @@ static uint64_t set_items(json_t *line, struct shoal_typed typed, uint64_t check
 }
 
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
-                      struct shoal_typed typed)
+                      struct shoal_typed typed, uint64_t key_ttl_ms)
 {
     json_auto_t *values = json_array();
     json_t *line = json_object();
@@ -171,6 +176,9 @@ void export_write_key(FILE *file, struct export_totals *totals, struct shoal_ent
         (void)json_object_set(line, "values", values);
     if (typed.type != SHOAL_TYPE_PLAIN)
         check = set_items(line, typed, check);
+    if (key_ttl_ms)
+        (void)json_object_set_new(line, "key_ttl_ms", json_integer((json_int_t)key_ttl_ms));
+    check = check_add_ttl(check, key_ttl_ms);
     (void)json_object_set_new(line, "check", json_string(check_text(check, text)));
     write_line(file, line);
     totals->keys++;
@@ -303,7 +311,12 @@ static bool take_items(struct export_reader *reader, json_t *line, uint8_t **at,
                        struct export_key *key)
 {
     const char *told = json_string_value(json_object_get(line, "type")), *type;
+    const json_t *ttl = json_object_get(line, "key_ttl_ms");
 
+    if (ttl && (json_number_value(ttl) < 1 || json_number_value(ttl) > 0x1p53))
+        return refuse(reader, "'key_ttl_ms' must be a positive number of milliseconds");
+    key->key_ttl_ms = (uint64_t)json_number_value(ttl);
+    (void)json_object_del(line, "key_ttl_ms");
     for (unsigned i = 0; i < key->item_count; i++) {
         if (!read_item(reader, json_array_get(json_object_get(line, "items"), i), at,
                        &key->items[i].item))
@@ -343,6 +356,7 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
     }
     for (unsigned i = 0; i < key->item_count; i++)
         check = check_add_item(check, &key->items[i].item);
+    check = check_add_ttl(check, key->key_ttl_ms);
     assert(at <= (uint8_t *)key + key->size);
     if (told && strcmp(told, check_text(check, text)) != 0)
         return refuse(reader, "the checksum does not match, so the line is damaged; if you edited "

@@ -17,7 +17,7 @@ struct export_totals {
 /* `registers`: some follow. Tools that do not know them then refuse the file at its first line. */
 void export_write_header(FILE *file, const struct key_limits *limits, bool registers);
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
-                      struct shoal_typed typed);
+                      struct shoal_typed typed, uint64_t key_ttl_ms);
 void export_write_end(FILE *file, const struct export_totals *totals);
 
 enum shoal_type export_item_type(const struct shoal_item *item);
@@ -33,6 +33,7 @@ struct export_key {
     size_t size; /* of that memory */
     struct shoal_bytes bucket, key;
     uint64_t version;         /* of a register, which has one value or none; 0: a plain key */
+    uint64_t key_ttl_ms;      /* of a counter, set or map; 0: none */
     bool unedited;            /* it has its checksum */
     struct key_limits source; /* of the cluster that exported it */
     enum shoal_type type;     /* set by import_items_arrange */

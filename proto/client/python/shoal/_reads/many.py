@@ -65,7 +65,7 @@ def _several(keys: Iterable[T]) -> Iterable[T]:
 def _context(context: object) -> bytes:
     if not isinstance(context, bytes):
         raise TypeError(f'a context cannot be {type(context).__name__}')
-    return to_bytes('context', context, 0, 1 << 19)
+    return to_bytes('context', context, 0, 4 << 20)
 
 
 def _maker(client: 'BaseClient', method: str, bucket: Data,
