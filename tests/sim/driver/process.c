@@ -76,6 +76,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .purge_delay_ms = driver->config.purge_delay_ms,
         .register_receipts_max = driver->config.register_receipts_max,
         .register_epoch_versions = driver->config.register_epoch_versions,
+        .context_bytes_max = driver->config.context_bytes_max,
         .type_items_max = driver->config.type_items_max,
         .counter_idle_max = driver->config.counter_idle_max,
         .counter_shares_max = driver->config.counter_shares_max,

@@ -38,6 +38,14 @@ static void open_context(struct sim_cluster *cluster, unsigned key, struct bytes
         adds_put(&sight->adds, held->mints[i].add);
         adds_join(&sight->adds, &held->mints[i].replaces);
     }
+    for (size_t at = 0; sight->context.abridged && at < held->versions.size;
+         at += sizeof(struct types_version)) {
+        const struct types_version *known =
+            (const struct types_version *)(held->versions.data + at);
+
+        if (version_vector_covers(&sight->context.clock, known->dot))
+            adds_join(&sight->adds, &known->added);
+    }
     reader = (struct reader){.rest = buffer_bytes(&sight->context.counters)};
     while (typed_next_counter(&reader, &version))
         buffer_append(&versions, &version, sizeof(version));
@@ -96,6 +104,7 @@ unsigned types_checker_begin(struct sim_cluster *cluster, unsigned key, const st
     kept->blind = op->removes && context.size == 0;
     if (op->removes && !kept->blind)
         open_context(cluster, key, context, &sight);
+    kept->abridged = sight.context.abridged;
     version_vector_copy(&kept->clock, &sight.context.clock);
     for (unsigned add = 0; add < held->add_count && op->removes; add++) {
         if (!(op->removes >> held->adds[add].item & 1))
@@ -157,9 +166,27 @@ bool types_read_shown(const struct types_key *key, const msgpack_object *result,
     return fits;
 }
 
-/* A context has no resets. So the value must be what is left after some of the known ones. */
-static bool is_left(const struct types_key *key, const struct add_set *added, bool shows,
-                    uint64_t value)
+static bool overlaps(const struct sim_cluster *cluster, const struct types_op *write,
+                     const struct types_op *read)
+{
+    const struct sites *sites = &cluster->checker.sites;
+
+    if (sites->count == 0)
+        return write->owners + read->owners > cluster->n_max;
+    return reach_overlaps(&write->reach, &read->reach, sites, 0);
+}
+
+static bool must_see(const struct sim_cluster *cluster, const struct types_op *write,
+                     const struct types_op *read)
+{
+    return write->state == OP_DONE && write->end_us < read->begin_us &&
+           overlaps(cluster, write, read) && !types_losers(cluster, write);
+}
+
+/* A context has no resets. So the value must be what is left after some of the known ones. `added`
+ * already lacks the increments whose removal the read must see. */
+static bool is_left(struct types_checker *checker, const struct types_key *key,
+                    const struct add_set *added, bool shows, uint64_t value)
 {
     const struct add_set *resets = (const struct add_set *)key->resets.data;
     CLEANUP(buffer_fini) struct buffer choices = {0};
@@ -173,8 +200,12 @@ static bool is_left(const struct types_key *key, const struct add_set *added, bo
             if (value == types_sum(key, &left) && shows == (adds_next(&left, 0) < TYPES_ADDS))
                 return true;
         }
-        if (i-- == 0 || tried > CHOICES_MAX * sizeof(left))
-            return i < SIZE_MAX; /* too many are left to try */
+        if (i-- == 0)
+            return false;
+        if (tried > CHOICES_MAX * sizeof(left)) {
+            checker->given_up++;
+            return true;
+        }
         for (size_t at = 0; at < tried; at += sizeof(left)) {
             left = *(const struct add_set *)(choices.data + at);
             adds_take(&left, &resets[i]);
@@ -184,7 +215,8 @@ static bool is_left(const struct types_key *key, const struct add_set *added, bo
 }
 
 static void check_counter(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
-                          const struct sight *sight, const struct types_shown *shown, unsigned item)
+                          const struct sight *sight, const struct types_shown *shown,
+                          const struct add_set *removed, unsigned item)
 {
     const struct types_key *held = &cluster->types_checker.keys[key];
     const struct types_counter *counters = (const struct types_counter *)sight->counters.data;
@@ -201,7 +233,12 @@ static void check_counter(struct sim_cluster *cluster, unsigned key, const struc
             return;
         adds_join(&live, &counter->added);
     }
-    if (!is_left(held, &live, shown->items >> item & 1, shown->values[item]))
+    if (adds_next(&live, 0) < TYPES_ADDS) {
+        cluster->types_checker.values++;
+        adds_take(&live, removed);
+    }
+    if (!is_left(&cluster->types_checker, held, &live, shown->items >> item & 1,
+                 shown->values[item]))
         types_broken(cluster, key, "node %u shows another value of item %u than its context saw",
                      op->node, item);
 }
@@ -211,7 +248,11 @@ static void check_shown(struct sim_cluster *cluster, unsigned key, const struct 
 {
     const struct types_key *held = &cluster->types_checker.keys[key];
     uint32_t covered = 0, may_hide = 1U << types_item(0, 0);
+    struct add_set removed = {0};
 
+    for (unsigned i = 0; i < held->op_count; i++)
+        if (held->ops[i].removes && must_see(cluster, &held->ops[i], op))
+            adds_join(&removed, &held->ops[i].seen);
     for (unsigned i = 0; i < held->mint_count; i++)
         if (types_may_have_expired(cluster, held->mints[i].expires_ms))
             may_hide |= 1U << held->adds[held->mints[i].add].item;
@@ -229,22 +270,12 @@ static void check_shown(struct sim_cluster *cluster, unsigned key, const struct 
                          add);
     }
     for (unsigned item = 0; item < TYPES_ITEMS; item++) {
-        if (kind_is_counter(item / TYPES_NAMES))
-            check_counter(cluster, key, op, sight, shown, item);
+        if (kind_is_counter(item / TYPES_NAMES) && !sight->context.abridged)
+            check_counter(cluster, key, op, sight, shown, &removed, item);
         else if ((shown->items & ~covered) >> item & 1)
             types_broken(cluster, key, "node %u shows item %u, which its context lacks", op->node,
                          item);
     }
-}
-
-static bool overlaps(const struct sim_cluster *cluster, const struct types_op *write,
-                     const struct types_op *read)
-{
-    const struct sites *sites = &cluster->checker.sites;
-
-    if (sites->count == 0)
-        return write->owners + read->owners > cluster->n_max;
-    return reach_overlaps(&write->reach, &read->reach, sites, 0);
 }
 
 static void check_overlap(struct sim_cluster *cluster, unsigned key, const struct types_op *read,
@@ -256,9 +287,8 @@ static void check_overlap(struct sim_cluster *cluster, unsigned key, const struc
         const struct types_op *write = &held->ops[held->adds[add].op];
 
         if (!adds_have(&sight->adds, add) && !adds_have(&held->replaced, add) &&
-            write->state == OP_DONE && write->end_us < read->begin_us && held->adds[add].applied &&
-            overlaps(cluster, write, read) && !types_may_be_gone(cluster, key, add) &&
-            !types_losers(cluster, write))
+            held->adds[add].applied && must_see(cluster, write, read) &&
+            !types_may_be_gone(cluster, key, add))
             types_broken(cluster, key, "a read of %u owners lacks add %u, which %u owners took",
                          read->owners, add, write->owners);
     }

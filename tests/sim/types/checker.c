@@ -80,6 +80,7 @@ void types_checker_fini(struct types_checker *checker)
         map_free_values(&key->parts);
         map_fini(&key->dots);
         buffer_fini(&key->tallies);
+        buffer_fini(&key->versions);
         buffer_fini(&key->resets);
     }
 }

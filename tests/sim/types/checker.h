@@ -7,7 +7,8 @@
  *  - an add is lost that no remove saw, or one returns that a remove saw
  *  - two bases that end in the same epoch differ
  *  - a read lacks a write although their quorums overlap
- *  - idle twins or old shares pile up, or a deleted key stays
+ *  - idle twins, old shares or removed counters pile up, or a deleted key stays
+ *  - a change is refused for the sake of items that no reader sees
  *
  * An *add* is one increment, element, field's value or plain value of a request. Each increment on
  * its way has a bit of its own in its amount, so a share's growth tells which ones it has gained.
@@ -100,6 +101,7 @@ struct types_op {
     /* The checker fills in the rest. */
     unsigned first_add;
     bool blind;                  /* it removes, and has no context */
+    bool abridged;               /* its context lacks the counters */
     struct version_vector clock; /* of its context */
     struct add_set seen;         /* by its context, of the items that it removes */
     enum op_state state;
@@ -138,6 +140,7 @@ struct types_key {
     struct map dots;          /* the index of each mint, plus 1 */
     struct map parts;         /* the shares and bases that have existed: see counters.c */
     struct buffer tallies;    /* of all stored counters, oldest first */
+    struct buffer versions;   /* of all stored counters: struct types_version */
     struct buffer resets;     /* each different struct add_set that a counter had reset */
     struct add_set minted;    /* elements and values that were applied */
     struct add_set removable; /* a remove had the right to take them, or they expired */
@@ -163,6 +166,7 @@ struct types_checker {
     unsigned doubted;                /* machines whose sync has failed, by bit */
     /* what the run was worth */
     unsigned requests, batched, folds, purges, collisions, excused;
+    unsigned values, given_up; /* of counters in answers; those with too many resets to judge */
 };
 
 /* checker.c */
@@ -203,6 +207,11 @@ struct types_counter {
     unsigned item;
     uint64_t expires_ms;
     struct add_set added, reset;
+};
+
+struct types_version {
+    struct dot dot;
+    struct add_set added;
 };
 
 /* Learns and checks the counters of a record. Returns how many increments are new. */

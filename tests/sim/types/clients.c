@@ -249,7 +249,8 @@ static void on_error(struct sim_cluster *cluster, struct types_client *client, u
     const enum rpc_error error = op->error = rpc_error_of(response->code);
     const bool is_rule = op->method == RPC_PUT
                              ? error == RPC_BAD_REQUEST || error == RPC_TOO_MANY_SIBLINGS
-                             : error == RPC_WRONG_TYPE || error == RPC_TOO_LARGE;
+                             : error == RPC_WRONG_TYPE || error == RPC_TOO_LARGE ||
+                                   (error == RPC_CONTEXT_EXPIRED && op->abridged);
     struct rpc_options options = op->options;
 
     options.set |= client->context.size > 0 ? RPC_OPTION_CONTEXT : 0;

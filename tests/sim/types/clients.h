@@ -28,14 +28,16 @@ struct types_style {
     unsigned names; /* of elements and fields */
     uint32_t beat_us;
     uint32_t remove_per_million, ttl_per_million;
-    uint32_t stray_per_million;   /* requests that do not go to the first owner */
-    uint32_t odd_per_million;     /* requests with other quorums than the default */
-    uint32_t foreign_per_million; /* writes of another type than the key's, or puts */
-    uint32_t blind_per_million;   /* removes without a context */
-    uint32_t old_per_million;     /* removes with an old context */
-    uint32_t hasty_per_million;   /* attempts that are repeated before their answer is due */
-    uint32_t cut_per_million;     /* writes after which their coordinator is cut off */
-    uint32_t period_us;           /* not 0: in each, a key is written, deleted and left alone */
+    uint32_t stray_per_million;    /* requests that do not go to the first owner */
+    uint32_t odd_per_million;      /* requests with other quorums than the default */
+    uint32_t foreign_per_million;  /* writes of another type than the key's, or puts */
+    uint32_t blind_per_million;    /* removes without a context */
+    uint32_t old_per_million;      /* removes with an old context */
+    uint32_t hasty_per_million;    /* attempts that are repeated before their answer is due */
+    uint32_t cut_per_million;      /* writes after which their coordinator is cut off */
+    uint32_t lifetime_per_million; /* changes with a `key_ttl_ms` that outlasts the run */
+    uint32_t shift_us;             /* not 0: adds move on to the next name so often */
+    uint32_t period_us;            /* not 0: in each, a key is written, deleted and left alone */
 };
 
 struct types_client {

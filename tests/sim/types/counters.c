@@ -266,6 +266,17 @@ static unsigned report(const struct reading *reading, unsigned machine)
     return reading->gained;
 }
 
+static void learn_version(struct reading *reading, struct dot dot, const struct types_counter *sets)
+{
+    const uint64_t name = name_part(reading, UINT64_MAX, dot.actor.run, dot.counter, 0);
+    const struct types_version version = {.dot = dot, .added = sets->added};
+
+    if (map_get(&reading->held->parts, name))
+        return;
+    (void)keep_part(reading, name, &(struct part){0});
+    buffer_append(&reading->held->versions, &version, sizeof(version));
+}
+
 unsigned types_check_counters(struct sim_cluster *cluster, unsigned machine, unsigned key,
                               const struct object *object)
 {
@@ -281,6 +292,7 @@ unsigned types_check_counters(struct sim_cluster *cluster, unsigned machine, uns
         if (!counter_decode(&counter, item_payload(&object->versions[i])))
             reading.wrong = "a counter cannot be decoded";
         sets = read_counter(&reading, &counter);
+        learn_version(&reading, object->versions[i].dot, &sets);
         check_value(&reading, &counter, &sets);
         if (counter.added.base.through > 0 && !(cluster->checker.outsiders >> machine & 1))
             check_base(&reading, &counter.added.base);

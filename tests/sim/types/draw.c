@@ -34,6 +34,17 @@ static void draw_style(struct sim_cluster *cluster, struct types_style *style)
     style->period_us = cluster->workload.style.rests ? one_of(prng, 0, 1500000, 2500000) : 0;
 }
 
+/* The map never rests, so no purge reaches it. Each field is used for a while, and then removed. */
+static void keep_busy(struct types_style *style)
+{
+    style->first_key = DATA_MAP - DATA_COUNTER;
+    style->keys = 1;
+    style->names = TYPES_NAMES;
+    style->remove_per_million = MAX(style->remove_per_million, 150000U);
+    style->period_us = 0;
+    style->shift_us = SECOND_US;
+}
+
 void types_init(struct sim_cluster *cluster)
 {
     struct driver_config *config = &cluster->driver.config;
@@ -50,10 +61,14 @@ void types_init(struct sim_cluster *cluster)
     if (cluster->options.scripted)
         return;
     draw_style(cluster, &cluster->types.style);
-    config->type_items_max = one_of(prng, 0, 0, 3);
+    config->type_items_max = one_of(prng, 0, 2, 3);
     config->counter_idle_max = one_of(prng, 0, 1, 2);
     config->counter_shares_max = one_of(prng, 0, 2, 6);
     config->counter_batch_max = one_of(prng, 0, 0, 2);
+    config->context_bytes_max = prng_chance(prng, 200000) ? one_of(prng, 1, 150, 250) : 0;
+    cluster->types.style.lifetime_per_million = one_of(prng, 0, 0, 200000);
+    if (prng_chance(prng, 300000))
+        keep_busy(&cluster->types.style);
 }
 
 struct types_order types_order(struct sim_cluster *cluster, unsigned key, unsigned node,
@@ -123,7 +138,9 @@ static bool draw_items(struct sim_cluster *cluster, struct types_op *op)
 {
     const unsigned names = cluster->types.style.names;
     struct prng *prng = &cluster->types.prng;
-    const unsigned first = (unsigned)prng_below(prng, names);
+    const uint32_t shift_us = cluster->types.style.shift_us;
+    const unsigned first =
+        (unsigned)(shift_us ? cluster->heap.now_us / shift_us % names : prng_below(prng, names));
     bool counts = false;
 
     if (chance(cluster, cluster->types.style.remove_per_million)) {
@@ -162,6 +179,10 @@ static void draw_change(struct sim_cluster *cluster, struct types_order *order)
     }
     if (order->op.type == DATA_COUNTER || draw_items(cluster, &order->op))
         order->retries = 0;
+    if (chance(cluster, cluster->types.style.lifetime_per_million)) {
+        options->key_ttl_ms = chance(cluster, 800000) ? TTL_MS_MAX : 0;
+        options->set |= RPC_OPTION_KEY_TTL_MS;
+    }
     if (!chance(cluster, cluster->types.style.ttl_per_million))
         return;
     if (chance(cluster, 200000)) {

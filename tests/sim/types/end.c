@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * After the faults, a typed key must hold what was acknowledged and not removed, and every member
- * must show that. Then its counter must shrink, and a delete must erase it. */
+ * must show that. Then its counter must shrink, a busy map must shed its removed counters, and a
+ * delete must erase each key. */
 #include "node/machine.h"
 #include "proto/base/memory.h"
 #include "tests/sim/world/cluster.h"
@@ -229,10 +230,9 @@ static bool shrink(struct sim_cluster *cluster, unsigned key)
     return true;
 }
 
-static bool delete_key(struct sim_cluster *cluster, unsigned key)
+static bool delete_key(struct sim_cluster *cluster, unsigned key, unsigned node)
 {
-    struct types_order order = types_order(
-        cluster, key, driver_pick(&cluster->types.prng, cluster->driver.members), RPC_DELETE);
+    struct types_order order = types_order(cluster, key, node, RPC_DELETE);
 
     order.op.options.w = order.op.options.pw = RPC_QUORUM_ALL;
     order.context = &cluster->types.contexts[key][0];
@@ -240,10 +240,73 @@ static bool delete_key(struct sim_cluster *cluster, unsigned key)
     return read_all(cluster, key, order.node) && succeeds(cluster, &order);
 }
 
+static struct types_order adding(struct sim_cluster *cluster, unsigned key, unsigned item)
+{
+    struct types_order order = types_order(cluster, key, types_owner(cluster, key, 0), RPC_CHANGE);
+
+    order.op.type = DATA_MAP;
+    order.op.items[order.op.add_count++] = item;
+    order.op.options.w = order.op.options.pw = RPC_QUORUM_ALL;
+    return order;
+}
+
+static bool has_removed_counter(struct sim_cluster *cluster, unsigned key)
+{
+    CLEANUP(object_fini) struct object object = {0};
+
+    (void)types_peek(cluster, key, &object);
+    return typed_usage(&object, driver_wall_ms(&cluster->driver)).removed > 0;
+}
+
+/* The key is empty. It never rests, and never shows more than one field. */
+static bool churn(struct sim_cluster *cluster, unsigned key)
+{
+    const uint64_t until_us = cluster->heap.now_us + 2 * PATIENCE_US + 6 * regions_far_us(cluster);
+    const struct types_key *held = &cluster->types_checker.keys[key];
+
+    while (has_removed_counter(cluster, key)) {
+        const struct types_order order = adding(cluster, key, types_item(ITEM_VALUE, 0));
+
+        if (held->excused || !types_checker_has_room(held, TRIES_MAX * TYPES_NAMES))
+            return true;
+        if (cluster->heap.now_us > until_us)
+            types_broken(cluster, key, "a busy map keeps its removed counters");
+        if (!succeeds(cluster, &order) ||
+            !cluster_run(cluster, cluster->heap.now_us + SECOND_US / 5))
+            return false;
+    }
+    for (unsigned name = 0;
+         name < TYPES_NAMES && !held->excused && types_checker_has_room(held, TRIES_MAX); name++) {
+        struct types_order order = adding(cluster, key, types_item(ITEM_MAP_COUNTER, name));
+        const uint32_t former = (1U << TYPES_NAMES) - 1;
+
+        order.op.removes =
+            former << types_item(ITEM_VALUE, 0) | former << types_item(ITEM_MAP_COUNTER, 0);
+        if (!succeeds(cluster, &order))
+            return false;
+    }
+    return true;
+}
+
+/* The map's requests all go to one node, because other regions may lag. */
+static bool wear_out(struct sim_cluster *cluster, unsigned key)
+{
+    const unsigned first = types_owner(cluster, key, 0);
+
+    if (!shrink(cluster, key))
+        return false;
+    if (key != DATA_MAP - DATA_COUNTER)
+        return delete_key(cluster, key, driver_pick(&cluster->types.prng, cluster->driver.members));
+    return delete_key(cluster, key, first) && churn(cluster, key) &&
+           delete_key(cluster, key, first);
+}
+
 /* Folding and purging take many epochs, so only some random runs wait for them. */
 bool types_checker_end(struct sim_cluster *cluster)
 {
-    const bool is_thorough = cluster->options.scripted || prng_chance(&cluster->types.prng, 250000);
+    const bool is_thorough =
+        cluster->options.scripted ||
+        prng_chance(&cluster->types.prng, cluster->types.style.shift_us ? 600000 : 250000);
     CLEANUP(object_fini) struct object object = {0};
 
     for (unsigned key = 0; key < TYPES_KEYS; key++) {
@@ -254,8 +317,7 @@ bool types_checker_end(struct sim_cluster *cluster)
                 types_broken(cluster, key, "the owners have lost the key without any damage");
             continue;
         }
-        if (!judge(cluster, key, &object) ||
-            (is_thorough && !(shrink(cluster, key) && delete_key(cluster, key))))
+        if (!judge(cluster, key, &object) || (is_thorough && !wear_out(cluster, key)))
             return false;
     }
     return !cluster->checker.failed;

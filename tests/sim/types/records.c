@@ -102,7 +102,7 @@ static bool check_values(struct sim_cluster *cluster, unsigned machine, unsigned
         const struct types_mint *mint = types_mint_of(held, version->dot);
         unsigned add;
 
-        if (version_is_counter(version))
+        if (version_is_counter(version) || version->type == ITEM_LIFETIME)
             continue;
         add = add_of(held, version);
         if (add == TYPES_ADDS || (mint && mint->add != add)) {
