@@ -78,7 +78,7 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
 /* Asks about hints if the horizon lags, at most once a period. */
 void purge_check_hints(struct purge *purge);
 void purge_hurry_hints(struct purge *purge); /* the next check need not wait for that period */
-/* An owner lacks memory for this loop's dead keys, so their leader may never see them. This loop
+/* An owner lacks room for this loop's dead keys, so their leader may never see them. This loop
  * then erases in all its partitions, until the keys that it has now have had their round. */
 void purge_lead_all(struct purge *purge);
 uint64_t purge_wake_ms(const struct purge *purge); /* for the next batch; UINT64_MAX: none */

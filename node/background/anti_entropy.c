@@ -280,6 +280,8 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
         outcome = replace_damaged(background, &merge);
     else if (outcome == 0 || outcome == STORE_E_ABSENT)
         outcome = replica_merge(background->replica, &merge, found);
+    if (outcome == STORE_E_FULL && !found)
+        headroom_note_full_disk(background->replica);
     if (outcome != 0) {
         background->env->counters.repair_failures++;
         not_merged(background, op->key.partition);

@@ -66,10 +66,16 @@ bool headroom_holds_back(struct replica *replica, const struct replica_merge *me
     return true;
 }
 
+void headroom_note_full_disk(struct replica *replica)
+{
+    replica->headroom.full_ms = replica->env->now_ms;
+}
+
 bool headroom_has_held_back(const struct replica *replica)
 {
-    return replica->headroom.held_ms != 0 &&
-           replica->env->now_ms < replica->headroom.held_ms + TOLD_MS;
+    const uint64_t last_ms = MAX(replica->headroom.held_ms, replica->headroom.full_ms);
+
+    return last_ms != 0 && replica->env->now_ms < last_ms + TOLD_MS;
 }
 
 /* After a comparison that could store nothing, anti-entropy rests for up to ten minutes. */

@@ -106,6 +106,7 @@ struct drops {
 struct headroom {
     uint64_t taken;   /* keys that anti-entropy has put there in this epoch */
     uint64_t held_ms; /* when it last held a record back; 0: there has been room since */
+    uint64_t full_ms; /* when the disk last had no room for a key that this loop lacks; 0: never */
 };
 
 /* When this loop last agreed to purge a key. */
@@ -418,7 +419,8 @@ void votes_tick(struct replica *replica);
 
 /* Whether a fetched record must not be stored now. */
 bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge);
-bool headroom_has_held_back(const struct replica *replica); /* lately */
+void headroom_note_full_disk(struct replica *replica);      /* it has kept a fetched key out */
+bool headroom_has_held_back(const struct replica *replica); /* lately, for either reason */
 void headroom_tick(struct replica *replica);
 
 /* --- what other regions lack (lag.c) --- */

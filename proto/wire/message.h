@@ -154,9 +154,8 @@ enum message_flag {
     MESSAGE_FIGURES = 1 << 24,    /* PING: the report should end with the dashboard's figures */
     MESSAGE_OLD_DAMAGE = 1 << 25, /* EXCHANGED: the keys of its markers may have been purged */
     MESSAGE_AGREED = 1 << 26,     /* JOINED: the sender has the same record, or the same promise */
-    MESSAGE_HOLDS_BACK =
-        1 << 29, /* EXCHANGE: the sender lacks memory for the receiver's dead keys */
-    MESSAGE_UNRELAYED = 1 << 30, /* APPLY, with HANDOFF: other regions may lack this write */
+    MESSAGE_HOLDS_BACK = 1 << 29, /* EXCHANGE: the sender lacks room for the receiver's dead keys */
+    MESSAGE_UNRELAYED = 1 << 30,  /* APPLY, with HANDOFF: other regions may lack this write */
 };
 
 /* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of

@@ -66,6 +66,11 @@ const struct scenario scenarios_regions[] = {
                "B free_kib 1000000; A no_lag;"},
     {"regions_purge_waits", .regions = 2, .nodes = 2, .copies = 1,
      .script = "each; A put; local; A cut B; wait 3000; A delete; wait 12000; heal; purged;"},
+    /* One of the two leads the purge, and has no room to fetch the tombstone. */
+    {"regions_purge_beside_full_disk", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
+     .script = "A split B; wait 6000; A put; A delete; B free_kib 64; heal; purged; "
+               "B free_kib 1000000; AB no_lag; A split B; wait 6000; B put; B delete; "
+               "A free_kib 64; heal; purged; A free_kib 1000000;"},
 
     /* --- commands --- */
 
