@@ -25,8 +25,7 @@ struct proposers {
     struct map table; /* by position: struct proposer */
     struct timers timers;
     TAILQ_HEAD(, proposer) unsynced; /* they wait until their own record is synced */
-    uint64_t last_round; /* the highest round of a ballot that this loop has used or seen */
-    uint64_t held;       /* their part of env->request_bytes */
+    uint64_t held;                   /* their part of env->request_bytes */
 
     /* Memory that each step uses anew. */
     struct register_state state;

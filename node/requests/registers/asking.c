@@ -186,13 +186,14 @@ void proposers_durable(struct requests *requests)
 }
 
 /* Keeps the reply's state if it is the newest so far, and notes a higher promise. */
-static bool learn(struct requests *requests, struct proposer *proposer, struct bytes encoded)
+static bool learn(struct proposer *proposer, struct bytes encoded)
 {
     struct register_record record, newest;
 
     if (!register_decode(encoded, &record))
         return false;
-    requests->proposers.last_round = MAX(requests->proposers.last_round, record.promised.round);
+    if (ballot_compare(record.promised, proposer->highest) > 0)
+        proposer->highest = record.promised;
     proposer->outbid |= ballot_compare(record.promised, proposer->ballot) > 0;
     if (!register_decode(buffer_bytes(&proposer->promised), &newest) ||
         register_compare_stamps(&record, &newest) > 0) {
@@ -213,7 +214,7 @@ void requests_joined(struct requests *requests, const struct call_for *call,
     if (!reply || reply->outcome != MESSAGE_DONE) {
         round_refusal(round, call->target, reply ? reply->outcome : MESSAGE_DONE);
     } else if ((reply->object.size > 0 || round->kind == ROUND_PREPARE) &&
-               !learn(requests, proposer, reply->object)) {
+               !learn(proposer, reply->object)) {
         round_refusal(round, call->target, MESSAGE_UNREADABLE);
     } else {
         round_reply(round, call->target, reply->flags & MESSAGE_AGREED,

@@ -28,7 +28,9 @@ struct proposer {
     uint64_t busy_until_ms;   /* the writer of the last accepted state may be back by then */
     bool has_led;             /* the last turn ended with an accepted proposal */
     bool outbid;              /* an owner has promised a higher ballot than the own record shows */
+    struct ballot highest;    /* of the promises in replies */
     struct ballot yielded_to; /* the last promise of another region that it has waited for */
+    uint64_t yields_until_ms;
 
     /* A turn is one attempt to carry out a batch. */
     struct place place; /* its epoch is referenced during a turn, and NULL otherwise */

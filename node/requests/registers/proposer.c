@@ -16,8 +16,11 @@ enum {
     OBJECTION_MS = 20,  /* once a round is in doubt, the other replies may take this long */
     NO_QUORUM_MS = 200, /* an owner that has just started or entered an epoch is ready by then */
     PAUSE_MS_MAX = 250,
-    PAUSE_ROUND_TRIPS = 4, /* to other regions, on top of that */
-    RETURN_MS = 3,         /* a nearby client sends its next request by then */
+    SENIORITIES = 1 << 20, /* milliseconds; far more than any timeout */
+    YIELD_CHECKS = 4,      /* of the own record, in a round trip */
+    LEAP_STEP_MS = 32,
+    LEAP_STEPS_MAX = 64,
+    RETURN_MS = 3, /* a nearby client sends its next request by then */
     PROPOSAL_KEPT_MAX = 64 << 10,
     MODEST_BYTES = 64 << 10, /* a smaller record is never refused for lack of memory */
 };
@@ -118,17 +121,19 @@ static void end_turn(struct requests *requests, struct proposer *proposer, uint6
     }
 }
 
-/* The pause is random and grows, so that one of two proposers gets through. */
+/* The pause is random and grows, so that one of two proposers gets through. Between regions that
+ * would starve the one that has lost most often, so should_yield decides there. */
 static void fail_turn(struct requests *requests, struct proposer *proposer)
 {
-    const uint64_t longest_ms = (2 * proposer->turn_ms + 4) << MIN(proposer->failures, 6U);
+    const uint64_t longest_ms = proposer->far_ms > 0 && proposer->outbid
+                                    ? RETURN_MS
+                                    : (2 * proposer->turn_ms + 4) << MIN(proposer->failures, 6U);
 
     requests->env->counters.register_retries++;
     proposer->failures++;
     proposer->has_led = false;
     end_turn(requests, proposer,
-             1 + prng_next(&requests->env->prng) %
-                     MIN(longest_ms, PAUSE_MS_MAX + PAUSE_ROUND_TRIPS * proposer->far_ms));
+             1 + prng_next(&requests->env->prng) % MIN(longest_ms, (uint64_t)PAUSE_MS_MAX));
 }
 
 static void decline_turn(struct requests *requests, struct proposer *proposer,
@@ -145,22 +150,49 @@ static void linger(struct requests *requests, struct proposer *proposer)
     proposer->phase = PROPOSER_LINGERS;
 }
 
-/* Between a prepare and its accept lies a long round trip. A get that saw the promise and prepared
- * at once would outbid every attempt of a writer in another region, and so would a busy writer. So
- * a proposer waits once for each such promise. */
+static uint64_t waited_ms(const struct requests *requests, const struct proposer *proposer)
+{
+    return requests->env->now_ms - TAILQ_FIRST(&proposer->batch)->begun_us / 1000;
+}
+
+/* The low bits of a round. They fall with the Unix time at which the batch's first request arrived,
+ * and wrap. */
+static uint64_t seniority(const struct requests *requests, const struct proposer *proposer)
+{
+    return (waited_ms(requests, proposer) - requests->env->wall_ms) % SENIORITIES;
+}
+
+static struct ballot highest_promise(const struct proposer *proposer,
+                                     const struct register_record *own)
+{
+    return ballot_compare(proposer->highest, own->promised) > 0 ? proposer->highest : own->promised;
+}
+
+/* Between a prepare and its accept lies a long round trip, in which any other region could outbid
+ * the proposer. So a proposer waits for each promise to requests that are older than its own.
+ * The oldest request waits for nobody, and all others wait for it. */
 static bool should_yield(const struct requests *requests, const struct proposer *proposer,
                          const struct register_record *own)
 {
-    return proposer->far_ms > 0 && !register_settled(own) &&
-           ballot_compare(own->promised, proposer->yielded_to) > 0 &&
-           own->promised.run != replica_ballot_run(requests->replica);
+    const struct ballot promised = highest_promise(proposer, own);
+
+    return proposer->far_ms > 0 && ballot_compare(promised, own->ballot) > 0 &&
+           (ballot_compare(promised, proposer->yielded_to) > 0 ||
+            requests->env->now_ms < proposer->yields_until_ms) &&
+           promised.run != replica_ballot_run(requests->replica) &&
+           (promised.round - seniority(requests, proposer)) % SENIORITIES < SENIORITIES / 2;
 }
 
+/* The wait ends when the accept has arrived, or after twice the time that it should take. */
 static void yield(struct requests *requests, struct proposer *proposer, struct ballot promised)
 {
+    const uint64_t accept_ms = proposer->far_ms + OBJECTION_MS;
+
+    if (ballot_compare(promised, proposer->yielded_to) > 0)
+        proposer->yields_until_ms = requests->env->now_ms + 2 * accept_ms;
     proposer->yielded_to = promised;
     proposer->has_led = false;
-    end_turn(requests, proposer, proposer->far_ms + OBJECTION_MS);
+    end_turn(requests, proposer, accept_ms / YIELD_CHECKS);
 }
 
 /* --- rounds --- */
@@ -216,16 +248,20 @@ static void begin_read(struct requests *requests, struct proposer *proposer,
     proposer_step(requests, proposer);
 }
 
-/* The ballot is unique: `run` names this process, and `last_round` only grows. */
+/* The ballot is unique: `run` names this process, and the own record has its earlier rounds. While
+ * a prepare travels far, nearby proposers may use many rounds. So a round leaps ahead by the square
+ * of the time that the batch has waited. */
 static void prepare(struct requests *requests, struct proposer *proposer,
                     struct register_record *own)
 {
-    struct proposers *proposers = &requests->proposers;
+    const uint64_t steps =
+        MIN(waited_ms(requests, proposer) / LEAP_STEP_MS, (uint64_t)LEAP_STEPS_MAX);
+    const uint64_t count =
+        MAX(proposer->highest.round, own->promised.round) / SENIORITIES + 1 + steps * steps;
     struct register_record promise;
 
-    proposers->last_round = MAX(proposers->last_round, own->promised.round) + 1;
     proposer->ballot = (struct ballot){.epoch = proposer->place.epoch->number,
-                                       .round = proposers->last_round,
+                                       .round = count * SENIORITIES + seniority(requests, proposer),
                                        .run = replica_ballot_run(requests->replica)};
     proposer->outbid = false;
     promise = (struct register_record){.promised = proposer->ballot};
@@ -344,7 +380,7 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
     else if (holds_ballot(requests, proposer, &own))
         propose(requests, proposer, &own);
     else if (should_yield(requests, proposer, &own))
-        yield(requests, proposer, own.promised);
+        yield(requests, proposer, highest_promise(proposer, &own));
     else if (proposer->has_led) /* another proposer has just prepared: it goes first */
         fail_turn(requests, proposer);
     else

@@ -108,6 +108,21 @@ const struct scenario scenarios_regions[] = {
     /* B's get finds A's promise, and must not outbid it. */
     {"regions_registers_get_yields", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "B read; wait 1000; A begin_write; wait 60; B begin_read; wait 400; A no_retries;"},
+    /* B lies between the others, and so would win most races. */
+    {"regions_registers_take_turns", .regions = 3, .nodes = 3, .copies = 1, .loops = 1,
+     .script = "A round_trip_ms B 80; B round_trip_ms C 150; A round_trip_ms C 240; wait 5000;"
+               "contend A B C 1500;"},
+    /* A and B take many turns while one message of C travels. */
+    {"regions_registers_take_turns_far", .regions = 3, .nodes = 3, .copies = 1, .loops = 1,
+     .script = "A round_trip_ms B 10; B round_trip_ms C 250; A round_trip_ms C 250; wait 5000;"
+               "contend A B C 1500;"},
+    {"regions_registers_take_turns_evenly", .regions = 3, .nodes = 3, .copies = 1, .loops = 1,
+     .script = "wait 2000; contend A B C 1200;"},
+    {"regions_registers_take_turns_five", .regions = 5, .nodes = 5, .copies = 1, .loops = 1,
+     .script = "A round_trip_ms B 20; A round_trip_ms C 20; A B C round_trip_ms D 200; wait 5000;"
+               "contend A B C D 1500;"},
+    {"regions_registers_take_turns_across_a_cut", .regions = 3, .nodes = 3, .copies = 1, .loops = 1,
+     .script = "A split C; wait 5000; contend A B C 1500; heal;"},
     /* The first region has most of the owners, but is only one of two regions. */
     {"regions_registers_large_region", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
      .script = "A copies C 1; A copying; members ABCD; A write; AB split CD; wait 3000; "

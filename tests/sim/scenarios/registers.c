@@ -6,6 +6,8 @@
 #include "node/machine.h"
 #include "tests/sim/scenarios/scenario.h"
 
+enum { CONTEND_US = 20 * SECOND_US };
+
 static const struct register_copy *copy_of(const struct step *step)
 {
     return &step->cluster->register_checker.keys[0].copies[step->node];
@@ -51,10 +53,50 @@ static bool await_emptied(const struct step *step)
     return script_await(step, is_emptied);
 }
 
+static bool set_round_trip(const struct step *step)
+{
+    const unsigned here = step->driver->machines[step->node].site;
+    const unsigned there = step->driver->machines[step->command.machines[0]].site;
+
+    step->cluster->network.lines[here][there].delay_us =
+        step->cluster->network.lines[there][here].delay_us = step->command.number * 500;
+    return true;
+}
+
+/* Each object has a client that adds without a pause. All adds must succeed in time. */
+static bool contend(const struct step *step)
+{
+    struct sim_cluster *cluster = step->cluster;
+    const uint64_t until_us = cluster->heap.now_us + CONTEND_US;
+    const struct history *history = &cluster->register_checker.keys[0].history;
+    const unsigned first = history->count;
+
+    do {
+        for (unsigned i = 0; i < step->command.count && cluster->heap.now_us < until_us; i++) {
+            struct register_order order;
+
+            if (cluster->registers.clients[i].busy)
+                continue;
+            order = registers_order(cluster, i, 0, RPC_REGISTER_ADD);
+            order.node = step->command.machines[i];
+            order.timeout_ms = step->command.number;
+            registers_issue(cluster, &order);
+        }
+        if (!cluster_run(cluster, heap_next_us(&cluster->heap)))
+            return false;
+    } while (cluster->heap.now_us < until_us || !registers_idle(&cluster->registers));
+    for (unsigned i = first; i < history->count; i++)
+        if (history->ops[i].outcome != HISTORY_DONE)
+            return false;
+    return true;
+}
+
 const struct verb register_verbs[REGISTER_VERBS] = {
-    {"import", import, 0},             /* the number is its ttl */
-    {"read_at_once", read_at_once, 0}, /* the subject needs one round, and so writes nothing */
-    {"emptied", await_emptied, 0},     /* its record has lost the value */
+    {"import", import, 0},                /* the number is its ttl */
+    {"read_at_once", read_at_once, 0},    /* the subject needs one round, and so writes nothing */
+    {"emptied", await_emptied, 0},        /* its record has lost the value */
+    {"round_trip_ms", set_round_trip, 0}, /* between the sites of the subject and the object */
+    {"contend", contend, 0},              /* the number is the timeout */
 };
 
 /* B writes with C, and A does not hear of it. */

@@ -39,7 +39,7 @@ struct verb {
     unsigned variant;
 };
 
-enum { REGISTER_VERBS = 3 };
+enum { REGISTER_VERBS = 5 };
 extern const struct verb register_verbs[REGISTER_VERBS];
 extern const struct verb region_verbs[]; /* a NULL name ends them */
 

@@ -157,9 +157,10 @@ static void test_registers_need_most_regions(void **state)
     assert_true(says(f, request, "first"));
 }
 
-/* A proposer of another process has prepared this round. */
-static void plant_promise(struct fixture *f, unsigned machine, uint64_t round)
+/* A proposer of another process has prepared, for a request that arrived at this time. */
+static void plant_promise(struct fixture *f, unsigned machine, uint64_t count, uint64_t wall_ms)
 {
+    const uint64_t round = count << 20 | -wall_ms % (1 << 20);
     const struct epoch *epoch = node_of(f, machine)->cluster.epoch;
     uint8_t room[REGISTER_NAME_SIZE_MAX];
     CLEANUP(buffer_fini) struct buffer record = {0};
@@ -183,21 +184,24 @@ static void run_one_round_trip(struct fixture *f)
     }
 }
 
-static void test_a_proposer_that_was_outbid_waits_once_for_each_promise(void **state)
+static void test_a_proposer_waits_for_each_promise_to_an_older_request(void **state)
 {
     struct fixture *f = form_regions(state, 2, 1, set_region);
+    const uint64_t older_ms = node_rig_wall_ms(&f->rig) - 10;
     uint32_t request;
 
     f->rig.no_exchange = true;
-    plant_promise(f, 1, 10);
+    run_one_round_trip(f);
+    plant_promise(f, 1, 10, older_ms);
     request = node_rig_put_register(&f->rig, 0, "k", text("v"));
     assert_int_equal(node_of(f, 0)->env.counters.register_retries, 1);
-    for (uint64_t round = 20; round <= 30; round += 10) {
-        plant_promise(f, 0, round);
+    for (uint64_t count = 20; count <= 50; count += 10) {
         run_one_round_trip(f);
         assert_string_equal(code(f, request), "no answer");
+        plant_promise(f, 0, count, older_ms);
     }
-    run_one_round_trip(f);
+    for (unsigned i = 0; i < 3; i++)
+        run_one_round_trip(f);
     assert_string_equal(code(f, request), "");
 }
 
@@ -236,7 +240,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             test_a_delete_does_not_give_up_a_key_that_another_region_may_have, setup, teardown),
         cmocka_unit_test_setup_teardown(test_registers_need_most_regions, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_proposer_that_was_outbid_waits_once_for_each_promise,
+        cmocka_unit_test_setup_teardown(test_a_proposer_waits_for_each_promise_to_an_older_request,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_delete_that_finds_nothing_asks_no_region, setup,
                                         teardown),
