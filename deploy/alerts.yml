@@ -171,7 +171,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ: lww and expiry can drop the wrong value"
+          summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ: lww and expiry need right clocks on most members"
       - alert: ShoalCertificateExpires
         expr: shoal_tls_certificate_days_left < 14
         for: 1h

@@ -75,6 +75,8 @@ static void tell_facts(struct node *node)
                                        (node->stopping.drained ? NOTE_DRAINED : 0) |
                                        (node->env.phase == NODE_STOPPED ? NOTE_ENDED : 0) |
                                        (node->stopping.clean ? NOTE_CLEAN : 0),
+                              .time_offset_ms =
+                                  node->env.wall_is_known ? node->peers.time.offset_us / 1000 : 0,
                               .tokens_digest = member_tokens_digest(&node->clients.auth),
                               .store_id = node->env.store_id};
 
@@ -317,10 +319,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 {
     assert(node->env.started_ms || event->kind == EVENT_START);
     node->env.effects = effects;
-    node->env.now_ms = event->now_ms;
-    node->env.now_us = event->now_us;
-    node->env.wall_ms = event->wall_ms;
-    node->env.wall_us = event->wall_ms * 1000 + event->wall_extra_us;
+    cluster_time_advance(&node->peers.time, &node->env, event);
     node->env.busy_us = event->busy_us;
     node->env.answers_pile_up = event->answers_pile_up;
     if (event->kind == EVENT_TURN_END) {

@@ -163,9 +163,9 @@ static void answer_hello(struct node *node, struct client_call *call)
 
 static void answer_ping(struct node *node, struct client_call *call)
 {
-    pack_map(result_of(call), call->request->options.clock);
+    pack_map(result_of(call), call->request->options.clock ? 2 : 0);
     if (call->request->options.clock)
-        pack_entry_uint(&call->answer, "clock_ms", node->env.now_ms);
+        status_pack_clocks(node, &call->answer);
 }
 
 static void answer_status(struct node *node, struct client_call *call)

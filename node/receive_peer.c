@@ -10,12 +10,11 @@ enum { HOLD_MS = 500, JOIN_MS = 3000, HELD_BYTES_MAX = 16 << 20, LATER_TELL_MS =
 
 static void serve_ping(struct node *node, uint64_t link, const struct message *request)
 {
-    const struct message pong = {.kind = MESSAGE_PONG,
-                                 .id = request->id,
-                                 .clock_ms = node->env.now_ms,
-                                 .wall_ms = node->env.wall_ms,
-                                 .payload = repair_status_answer(&node->background, request)};
+    struct message pong = {.kind = MESSAGE_PONG,
+                           .id = request->id,
+                           .payload = repair_status_answer(&node->background, request)};
 
+    cluster_time_tell(&node->peers, &pong);
     peers_send(&node->peers, link, &pong, (struct after){0});
 }
 

@@ -21,18 +21,17 @@ static bool disk_is_short(const struct background *background)
     return store_space_limit(background->replica->store) != SPACE_LIMIT_NONE;
 }
 
-/* A value must have expired by this node's clock and by the clocks of other members. A purge erases
- * a key without reading or writing it. So it gets its time, unless the room is needed now. */
+/* A purge erases a key without reading or writing it. So it gets its time, unless the room is
+ * needed now. */
 static struct purge_cut reclaim_cut(const struct background *background)
 {
     const struct node_config *config = &background->env->config;
-    const struct member_clocks *others = &background->peers->clocks;
     const uint64_t purge_ms =
         config->purge_delay_ms + (uint64_t)PURGE_EPOCHS_MAX * config->epoch_ms;
     struct purge_cut cut = purge_delayed_cut(background->purge);
 
-    cut.wall_ms = MIN(cut.wall_ms, others->earliest_ms);
-    if (!others->some_away && !disk_is_short(background))
+    cut.wall_ms = MIN(cut.wall_ms, env_passed_ms(background->env));
+    if (!background->peers->time.some_away && !disk_is_short(background))
         cut.wall_ms -= MIN(cut.wall_ms, purge_ms);
     return cut;
 }

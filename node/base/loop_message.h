@@ -20,7 +20,8 @@ enum {
 enum note_kind {
     /* a loop to the control */
     NOTE_HELLO = 1, /* what its store says: HAS_STATE, incarnation, store_id */
-    NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, UNCOMPARED, DRAINED, ENDED, CLEAN; tokens_digest */
+    NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, UNCOMPARED, DRAINED, ENDED, CLEAN; tokens_digest,
+                       time_offset_ms */
     NOTE_LEARNED,   /* bytes = a layout that a peer sent */
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
@@ -81,10 +82,11 @@ struct note {
     uint32_t flags;
     uint64_t id, store_id, tokens_digest;
     uint64_t epoch, serial;
-    uint64_t linked;     /* bit id % 64: the loop has its links to the strays with such ids */
-    uint64_t live_bytes; /* of the whole node */
-    uint64_t copy_ms;    /* that copying all of them would take at the present load */
-    unsigned method;     /* enum rpc_method */
+    uint64_t linked;        /* bit id % 64: the loop has its links to the strays with such ids */
+    uint64_t live_bytes;    /* of the whole node */
+    uint64_t copy_ms;       /* that copying all of them would take at the present load */
+    int64_t time_offset_ms; /* the cluster's time minus the monotonic clock; 0: not known */
+    unsigned method;        /* enum rpc_method */
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
     struct address address;

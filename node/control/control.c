@@ -253,6 +253,8 @@ static void take_loop_note(struct control *control, const struct event *event)
         take_hello(control, loop, &note);
         break;
     case NOTE_FACTS:
+        if (note.time_offset_ms)
+            control->time_offset_ms = note.time_offset_ms;
         take_facts(control, loop, &note);
         break;
     case NOTE_LEARNED:
@@ -344,7 +346,8 @@ void control_step(struct control *control, const struct event *event, struct eff
     assert(!control->effects); /* steps do not nest */
     control->effects = effects;
     control->now_ms = event->now_ms;
-    control->wall_ms = event->wall_ms;
+    control->wall_ms = control->time_offset_ms ? event->now_ms + (uint64_t)control->time_offset_ms
+                                               : event->wall_ms;
     switch ((int)event->kind) {
     case EVENT_START:
         control->started_ms = event->now_ms;

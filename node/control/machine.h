@@ -39,6 +39,7 @@ struct control {
     enum control_phase phase;
     struct effects *effects;
     uint64_t now_ms, wall_ms, started_ms, stopping_until_ms, tick_ms;
+    int64_t time_offset_ms; /* as a loop told it last: with it, `wall_ms` is the cluster's time */
     struct prng prng;
     struct loop_facts loops[LOOPS_MAX];
     uint64_t incarnation, kept_incarnation;

@@ -16,7 +16,10 @@ enum { CLUSTER_ID_SIZE = 17 };
 
 struct env {
     enum node_phase phase;
-    uint64_t now_ms, now_us, wall_ms, wall_us, busy_us, started_ms;
+    uint64_t now_ms, now_us, busy_us, started_ms;
+    uint64_t wall_ms, wall_us; /* the cluster's time (node/peers/cluster_time.h) */
+    uint64_t wall_doubt_ms;    /* it may be so far ahead; UINT64_MAX: no other clock was heard */
+    bool wall_is_known;        /* it rests on the clocks of most members, and is no guess */
     uint64_t store_id, incarnation; /* incarnation 0: not known yet */
     uint64_t start; /* INCARNATION_STEP times the loop's count of starts, plus a random part */
     struct node_config config; /* with its own copies of what it points to */
@@ -41,6 +44,12 @@ struct env {
     struct buffer scratch;  /* for bytes that are used at once */
     struct counters counters;
 };
+
+/* A Unix time that has surely passed. Only what had expired by then may be destroyed. */
+static inline uint64_t env_passed_ms(const struct env *env)
+{
+    return env->wall_ms - MIN(env->wall_ms, env->wall_doubt_ms);
+}
 
 void env_init(struct env *env, const struct node_config *config);
 /* Sets `limits` for keys that take so much memory, and with them `inflight_bytes_max` and

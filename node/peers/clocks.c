@@ -1,33 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What hellos and pongs tell of a peer's clocks. Its monotonic clock serves for deadlines. Its wall
- * clock is compared with this node's and reported, because `lww` and expiry depend on both. It also
- * confirms that a value has expired, before this node gives up its bytes. */
+ * clock counts toward the cluster's time, and is reported if it differs from this node's. */
 #include "node/peers/private.h"
 
 #include <inttypes.h>
 
-enum { DIFFERS_MS = 500, AGREES_MS = 250 }; /* apart, so that the warning does not flap */
+enum {
+    DIFFERS_MS = 500, /* apart from AGREES_MS, so that the warning does not flap */
+    AGREES_MS = 250,
+    UNSETTLED_ASK_MS = 1000,
+};
 
-static void compare_wall(struct peers *peers, struct peer *peer, uint64_t told_ms, uint64_t took_ms)
+static void compare_wall(struct peers *peers, struct peer *peer)
 {
     const struct cluster_member *member = cluster_find(peers->cluster, peer->id);
-    int64_t least_ms = (int64_t)(told_ms - peers->env->wall_ms),
-            most_ms = least_ms + (int64_t)took_ms;
-    /* The estimate moves only as far as the sample demands, so a slow answer changes nothing. */
-    int64_t offset_ms = MIN(MAX(peer->wall.offset_ms, least_ms), most_ms);
-    bool differs = MAX(offset_ms, -offset_ms) > (peer->wall.differs ? AGREES_MS : DIFFERS_MS);
+    const struct remote_clock *bounds = &peer->wall.bounds;
+    const int64_t own_ms = peers->time.own_offset_us / 1000;
+    /* The least offset that the answers prove, so a slow answer changes nothing. */
+    const int64_t offset_ms = MIN(MAX(own_ms, bounds->ahead_min_ms), bounds->ahead_max_ms) - own_ms;
+    const bool differs = MAX(offset_ms, -offset_ms) > (peer->wall.differs ? AGREES_MS : DIFFERS_MS);
 
     assert(member); /* a peer is forgotten together with its member */
     if (differs != peer->wall.differs && peers->env->config.loop == 0 && peer->loop == 0) {
-        effects_log(
-            peers->env->effects, differs ? LOG_WARNING : LOG_INFO,
-            "%s peer=%016" PRIx64 " name=%s offset_ms=%" PRId64 "%s",
-            differs ? "clock-differs" : "clock-agrees", peer->id, member->meta.name, offset_ms,
-            differs ? " hint=\"lww and expiry depend on the clocks: check NTP on both\"" : "");
+        effects_log(peers->env->effects, differs ? LOG_WARNING : LOG_INFO,
+                    "%s peer=%016" PRIx64 " name=%s offset_ms=%" PRId64 "%s",
+                    differs ? "clock-differs" : "clock-agrees", peer->id, member->meta.name,
+                    offset_ms,
+                    differs ? " hint=\"most members need a right clock: check NTP on both\"" : "");
     }
     peer->wall.offset_ms = offset_ms;
     peer->wall.differs = differs;
+}
+
+bool peer_wall_is_fresh(const struct peers *peers, const struct peer *peer)
+{
+    return peer->wall.bounds.known && peer->wall.asked_ms >= peers->time.asked_ms;
 }
 
 void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,
@@ -37,58 +45,38 @@ void peer_clock_sample(struct peers *peers, struct peer *peer, const struct mess
     round_trip_add(&peer->round_trip, peers->env->now_ms - asked_ms);
     if (answer->clock_ms)
         remote_clock_sample(&peer->clock, answer->clock_ms, asked_ms, peers->env->now_ms);
-    peer->told_wall_ms = answer->wall_ms;
-    peer->told_awake_ms = peers->awake_ms + TICK_LATE_MS; /* the next tick may add that much */
-    peer->wall.known = answer->wall_ms != 0;
-    if (peer->wall.known)
-        compare_wall(peers, peer, answer->wall_ms, peers->env->now_ms - asked_ms);
-}
-
-/* Only the time in which this loop ran is added. The length of a suspension comes from this
- * machine's own clock, which may be the wrong one. */
-static void add_clock(const struct peers *peers, const struct peer *peer,
-                      struct member_clocks *clocks)
-{
-    const uint64_t wall_ms =
-        peer->told_wall_ms + peers->awake_ms - MIN(peer->told_awake_ms, peers->awake_ms);
-
-    if (peer->told_wall_ms == 0)
+    if (answer->wall_ms == 0 || !peer_wall_is_fresh(peers, peer))
+        peer->wall.bounds = (struct remote_clock){0};
+    if (answer->wall_ms == 0)
         return;
-    clocks->earliest_ms = clocks->latest_ms ? MIN(clocks->earliest_ms, wall_ms) : wall_ms;
-    clocks->latest_ms = MAX(clocks->latest_ms, wall_ms);
+    remote_clock_sample(&peer->wall.bounds, answer->wall_ms, asked_ms, peers->env->now_ms);
+    peer->wall.asked_ms = asked_ms;
+    peer->wall.has_time = answer->time_ms != 0;
+    peer->wall.time_ahead_ms = (int64_t)(answer->time_ms - answer->wall_ms);
+    compare_wall(peers, peer);
+    if (peers->time.agreed)
+        peers->time.update_ms = peers->env->now_ms; /* one update for all answers of a tick */
+    else
+        cluster_time_update(peers);
 }
 
-struct member_clocks member_clocks_now(const struct peers *peers)
+/* A loop whose own clock is not the cluster's time asks often, because the other clocks may be
+ * about to follow. */
+bool peer_clock_due(const struct peers *peers, const struct peer *peer)
 {
-    const struct layout *layout = peers->cluster->layout;
-    struct member_clocks present = {0}, absent = {0};
-    bool others = false, some_away = false;
+    const struct cluster_time *time = &peers->time;
+    const int64_t off_ms = (time->own_offset_us - time->offset_us) / 1000;
+    const bool unsettled = !time->agreed || MAX(off_ms, -off_ms) > DIFFERS_MS;
 
-    if (!layout)
-        return present;
-    for (unsigned i = 0; i < layout->member_count; i++) {
-        bool answers = false;
-
-        if (layout->members[i].removed || layout->members[i].id == peers->env->config.node_id)
-            continue;
-        for (unsigned loop = 0; loop < peers->by_member[i].loops; loop++) {
-            const struct peer *peer = peers->by_member[i].at[loop];
-
-            answers |= peer_usable(peer);
-            if (peer)
-                add_clock(peers, peer, peer_usable(peer) ? &present : &absent);
-        }
-        others = true;
-        some_away |= !answers;
-    }
-    if (!others)
-        return (struct member_clocks){.earliest_ms = UINT64_MAX, .latest_ms = UINT64_MAX};
-    present.some_away = absent.some_away = some_away;
-    return present.latest_ms ? present : absent;
+    if (remote_clock_due(&peer->clock, peers->env->now_ms))
+        return true;
+    return peer->wall.bounds.known &&
+           (!peer_wall_is_fresh(peers, peer) ||
+            (unsettled && peers->env->now_ms >= peer->wall.asked_ms + UNSETTLED_ASK_MS));
 }
 
 struct peer_wall peer_wall(const struct peer *peer)
 {
-    return peer && peer->interactive.greeted && peer->wall.known ? peer->wall
-                                                                 : (struct peer_wall){0};
+    return peer && peer->interactive.greeted && peer->wall.bounds.known ? peer->wall
+                                                                        : (struct peer_wall){0};
 }

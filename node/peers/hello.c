@@ -88,11 +88,10 @@ void hello_send(struct peers *peers, const struct link *link, const struct messa
         .expect = buffer_bytes(&peers->cluster->expect),
         .loop = peers->env->config.loop,
         .loops = peers->env->config.loops,
-        .clock_ms = peers->env->now_ms,
-        .wall_ms = peers->env->wall_ms,
     };
 
     assert(peers->env->incarnation != 0);
+    cluster_time_tell(peers, &hello);
     peers_send(peers, link->id, &hello, (struct after){0});
 }
 

@@ -44,7 +44,7 @@ static void check_silence(struct peers *peers, struct peer *peer)
                     peer->id, peer_name(peers, peer), silence_ms(peer) / 1000.);
         calls_report(peers, &peer->interactive, ARRIVAL_DOWN);
     }
-    if (quiet || peer->interactive.down || remote_clock_due(&peer->clock, peers->env->now_ms) ||
+    if (quiet || peer->interactive.down || peer_clock_due(peers, peer) ||
         round_trip_unconfirmed(&peer->round_trip))
         (void)lane_ping(peers, &peer->interactive, 0);
     if (peer->interactive.down && peer->interactive.greeted &&
@@ -172,7 +172,8 @@ void peers_tick(struct peers *peers)
         heard |= peer_usable(peer);
     }
     check_alone(peers, heard);
-    peers->clocks = member_clocks_now(peers);
+    if (peers->env->now_ms >= peers->time.update_ms)
+        cluster_time_update(peers);
     links_check_hellos(peers);
 }
 

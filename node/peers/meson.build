@@ -2,6 +2,7 @@
 peers_lib = static_library('peers',
   'calls.c',
   'clocks.c',
+  'cluster_time.c',
   'hello.c',
   'links.c',
   'liveness.c',

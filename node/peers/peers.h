@@ -8,6 +8,7 @@
 #include "node/base/latency.h"
 #include "node/base/map.h"
 #include "node/cluster/cluster.h"
+#include "node/peers/cluster_time.h"
 #include "proto/base/round_trip.h"
 #include "proto/wire/remote_clock.h"
 
@@ -19,19 +20,14 @@
 /* A call on a bulk link times out after 5 s plus its transfer time at 1 Mbit/s. */
 enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
 
-/* A peer's wall clock, compared with this node's. */
+/* A peer's wall clock. */
 struct peer_wall {
-    int64_t offset_ms; /* positive: the peer's is ahead */
-    bool known;
+    struct remote_clock bounds; /* against this node's monotonic clock */
+    uint64_t asked_ms;          /* for its last answer */
+    int64_t time_ahead_ms;      /* with `has_time`: the cluster's time there, minus its clock */
+    int64_t offset_ms;          /* against this node's wall clock; positive: the peer's is ahead */
+    bool has_time;
     bool differs; /* so much that an operator should act */
-};
-
-/* Lower bounds on the other members' wall clocks, as Unix times. They cover the members that answer
- * or, while none does, those that have answered in this run. 0: none has. UINT64_MAX: this node is
- * the only member. */
-struct member_clocks {
-    uint64_t earliest_ms, latest_ms;
-    bool some_away; /* a member does not answer */
 };
 
 /* One of the two links that this loop dials to a peer, and the calls that are under way on it. */
@@ -71,7 +67,6 @@ struct peer {
     struct remote_clock clock;
     struct peer_wall wall;
     uint64_t compared_ms; /* in another region: it has fetched all that this loop had by then */
-    uint64_t told_wall_ms, told_awake_ms; /* the Unix time that it told last (0: none), and when */
 };
 
 /* The purpose of a call, where its message does not say enough. */
@@ -174,7 +169,7 @@ struct peers {
     bool reached;            /* some other node, since this one started */
     bool alone;              /* for a while no peer was usable, of two or more */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
-    struct member_clocks clocks;        /* at the last tick */
+    struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
 };
 

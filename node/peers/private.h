@@ -58,4 +58,6 @@ void hello_remember(struct peers *peers, const struct link *link, const struct m
 /* clocks.c. `answer`: a hello or pong, to a message that was sent at `asked_ms`. */
 void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,
                        uint64_t asked_ms);
-struct member_clocks member_clocks_now(const struct peers *peers);
+/* Whether its last answer counts toward the cluster's time. */
+bool peer_wall_is_fresh(const struct peers *peers, const struct peer *peer);
+bool peer_clock_due(const struct peers *peers, const struct peer *peer); /* for another sample */

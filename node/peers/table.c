@@ -179,4 +179,6 @@ void peers_follow_layout(struct peers *peers)
         for (unsigned loop = 0; loop < LOOPS_MAX; loop++)
             loops->at[loop] = needed_peer(peers, id, loop);
     }
+    if (!peers->time.agreed)
+        cluster_time_update(peers);
 }

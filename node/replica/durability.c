@@ -141,6 +141,7 @@ void replica_tick(struct replica *replica)
     store_tick(replica->store, replica->env->now_ms, replica->env->effects);
     damaged_names_tick(replica);
     sorted_tick(replica);
+    late_retries_tick(replica);
     if (replica->disk_failed && replica->lost_history &&
         replica->env->now_ms >= replica->note_ms + NOTE_MS)
         history_note_lost(replica);

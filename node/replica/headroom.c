@@ -36,7 +36,7 @@ static bool purge_will_free_headroom(const struct replica *replica,
 {
     const uint64_t bytes_each = store_key_memory(replica->store) / MAX(store->keys, UINT64_C(1));
 
-    return replica->cluster->epoch->stage == EPOCH_STABLE && !replica->peers->clocks.some_away &&
+    return replica->cluster->epoch->stage == EPOCH_STABLE && !replica->peers->time.some_away &&
            (store->keys - store->dead_keys) * bytes_each < fetch_limit(replica);
 }
 

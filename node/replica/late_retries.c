@@ -18,9 +18,21 @@ void late_retries_enter_epoch(struct replica *replica)
 
     assert(cluster->epoch);
     if (cluster->previous || times->entered_wall_ms == 0)
-        times->entered_wall_ms = replica->env->wall_ms;
+        times->entered_wall_ms = replica->env->wall_is_known ? replica->env->wall_ms : 0;
     /* An earlier run, or a former owner, has purged only records from before this epoch. */
     if (!cluster->previous || cluster->epoch->changed == cluster->epoch->number)
+        times->since_wall_ms = times->entered_wall_ms;
+}
+
+void late_retries_tick(struct replica *replica)
+{
+    struct purge_times *times = &replica->purge_times;
+
+    if (!replica->cluster->epoch || !replica->env->wall_is_known)
+        return;
+    if (times->entered_wall_ms == 0)
+        times->entered_wall_ms = replica->env->wall_ms;
+    if (times->since_wall_ms == 0)
         times->since_wall_ms = times->entered_wall_ms;
 }
 
@@ -53,7 +65,7 @@ bool replica_clears_retry(const struct replica *replica, const struct store_key 
 
     assert(cluster->self_member >= 0);
     if (!layout_owns(cluster->layout, key->partition, (unsigned)cluster->self_member) ||
-        !replica_votes(replica, key))
+        !replica_votes(replica, key) || times->since_wall_ms == 0)
         return false;
     /* If only this node finds the retry recent, its clock may be behind. */
     if (!replica_retry_is_late(replica, id) || sent_ms <= times->since_wall_ms)

@@ -92,6 +92,7 @@ void trust_tick(struct replica *replica);
 
 /* late_retries.c */
 void late_retries_enter_epoch(struct replica *replica);
+void late_retries_tick(struct replica *replica); /* fills in the times that were not known then */
 
 /* history.c */
 void history_begin(struct replica *replica, const struct note *note);

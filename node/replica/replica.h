@@ -109,7 +109,7 @@ struct headroom {
     uint64_t full_ms; /* when the disk last had no room for a key that this loop lacks; 0: never */
 };
 
-/* When this loop last agreed to purge a key. */
+/* When this loop last agreed to purge a key. A Unix time is 0 until the cluster's time is known. */
 struct purge_times {
     uint32_t *slots_s;        /* monotonic seconds, by the last bits of the position; 0: never */
     uint64_t since_wall_ms;   /* the slots do not tell about puts from before this Unix time */

@@ -248,7 +248,7 @@ void sorted_tick(struct replica *replica)
         return;
     sorted->check_ms = env->now_ms + CHECK_MS;
     for (unsigned i = sorted->count; i-- > 0;) {
-        if (env->wall_ms >= sorted->at[i]->used_wall_ms + UNUSED_MS)
+        if (env_passed_ms(env) >= sorted->at[i]->used_wall_ms + UNUSED_MS)
             drop_index(replica, i);
         else
             check_index(replica, sorted->at[i]);

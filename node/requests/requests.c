@@ -131,16 +131,30 @@ static bool lacks_links(const struct requests *requests, const struct request *r
     return usable < needed && untried > 0;
 }
 
+static bool stores_time(const struct request *request)
+{
+    return request_writes(request) && (request->options.ttl_ms || request->options.lww);
+}
+
+static bool needs_time(const struct request *request)
+{
+    return stores_time(request) || !request_writes(request) || request->operation->judges_expiry;
+}
+
 /* A node serves before it has connected to its peers. A request that needs them waits, for up to a
- * quarter of its timeout. */
+ * quarter of its timeout. So does one that needs the time while the node asks its peers for it. */
 static bool needs_first_links(const struct requests *requests, const struct request *request)
 {
+    const struct cluster_time *time = &requests->peers->time;
     const uint64_t now_ms = requests->env->now_ms;
     unsigned needed = 0;
 
-    if (now_ms >= requests->linking_until_ms ||
+    if ((now_ms >= requests->linking_until_ms &&
+         !(time->awaited && now_ms < time->asked_ms + LINKING_MS)) ||
         now_ms + LINKING_CHECK_MS >= (request->begun_us / 1000 + request->half_ms) / 2)
         return false;
+    if (time->awaited && needs_time(request))
+        return true;
     if (request_writes(request))
         needed = MAX(request->w, MAX(request->pw, request->dw));
     if (request->options.overwrite || !request_writes(request) || !request_repeatable(request))
@@ -148,6 +162,18 @@ static bool needs_first_links(const struct requests *requests, const struct requ
     return lacks_links(requests, request, (1U << request->place.list.owner_count) - 1, needed) ||
            (request_writes(request) &&
             lacks_links(requests, request, request->place.other_owners, needed));
+}
+
+/* A wrong time in a record would outlast the dispute. */
+static bool refuse_disputed_time(struct requests *requests, struct request *request)
+{
+    if (!stores_time(request) || request->relayed)
+        return false;
+    request_fail(requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
+                 "this write needs the time, but the members' clocks are %" PRIu64
+                 " s apart and no majority decides; set the clocks, or start the other members",
+                 requests->peers->time.disputed_ms / 1000);
+    return true;
 }
 
 static enum request_next route(struct requests *requests, struct request *request)
@@ -167,6 +193,8 @@ static enum request_next route(struct requests *requests, struct request *reques
         timers_set(&requests->timers, &request->timer, requests->env->now_ms + LINKING_CHECK_MS);
         return REQUEST_WAITS;
     }
+    if (requests->peers->time.disputed_ms && refuse_disputed_time(requests, request))
+        return REQUEST_ENDS;
     return request->operation->start(requests, request);
 }
 

@@ -144,22 +144,16 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
     return false;
 }
 
-/* Another member's clock must agree, so that one wrong clock destroys no sibling. */
-static uint64_t agreed_ms(const struct requests *requests)
-{
-    return MIN(requests->env->wall_ms, requests->peers->clocks.latest_ms);
-}
-
 void writing_drop_expired(const struct requests *requests, struct object *object)
 {
-    const uint64_t wall_ms = agreed_ms(requests);
+    const uint64_t wall_ms = env_passed_ms(requests->env);
 
     (void)object_expire(object, wall_ms - MIN(wall_ms, (uint64_t)EXPIRED_MS));
 }
 
 void writing_reclaim(const struct requests *requests, struct object *object)
 {
-    (void)object_reclaim(object, agreed_ms(requests));
+    (void)object_reclaim(object, env_passed_ms(requests->env));
 }
 
 /* Lets the operation change the object, and checks the result. REQUEST_WRITES: store it. */

@@ -137,12 +137,18 @@ static void pack_features(const struct node *node, struct buffer *buffer)
     }
 }
 
+void status_pack_clocks(const struct node *node, struct buffer *buffer)
+{
+    pack_entry_uint(buffer, "clock_ms", node->env.now_ms);
+    pack_entry_uint(buffer, "unix_ms", node->env.wall_doubt_ms == 0 ? node->env.wall_ms : 0);
+}
+
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer)
 {
     const size_t map = pack_map_begin(buffer);
 
     pack_entry_str(buffer, "server", "shoal");
-    pack_entry_uint(buffer, "clock_ms", node->env.now_ms);
+    status_pack_clocks(node, buffer);
     pack_entry_str(buffer, "version", SHOAL_VERSION);
     pack_entry_uint(buffer, "protocol_min", RPC_PROTOCOL_VERSION);
     pack_entry_uint(buffer, "protocol_max", RPC_PROTOCOL_VERSION);
@@ -191,7 +197,7 @@ bool status_routed_around(const struct node *node, const struct loop_status *sum
 static void pack_wall(struct peer_wall wall, struct buffer *buffer)
 {
     pack_str(buffer, "clock_offset_ms");
-    if (wall.known)
+    if (wall.bounds.known)
         pack_int(buffer, wall.offset_ms);
     else
         pack_nil(buffer);

@@ -145,6 +145,7 @@
 #include "node/machine.h"
 
 /* status.c: each appends one packed value. */
+void status_pack_clocks(const struct node *node, struct buffer *buffer); /* two entries of a map */
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer);
 /* Names only the buckets that the client's token is for. NULL: all buckets, and no keys. */
 void status_pack(const struct node *node, const struct client *client, struct buffer *buffer);

@@ -52,7 +52,8 @@
     ROW(33, epoch, U64, 0, UINT64_MAX)                                                             \
     ROW(34, start, U64, 0, UINT64_C(1) << 62)                                                      \
     ROW(35, known_start, U64, 0, UINT64_C(1) << 62)                                                \
-    ROW(36, age_ms, U32, 0, UINT32_MAX)
+    ROW(36, age_ms, U32, 0, UINT32_MAX)                                                            \
+    ROW(37, time_ms, U64, 0, UINT64_C(1) << 52)
 
 #define FIELD_NUMBER(key, member, type, min, max) FIELD_##member = (key),
 enum field { FIELD_TABLE(FIELD_NUMBER) FIELD_END };
@@ -92,7 +93,7 @@ static const struct {
                            F(partitions) | F(n_max) | F(store_id) | F(incarnation),
                        F(features) | F(purge_round) | F(expect) | F(cluster_id) | F(flags) |
                            F(loop) | F(loops) | F(clock_ms) | F(wall_ms) | F(start) |
-                           F(known_start)},
+                           F(known_start) | F(time_ms)},
     [MESSAGE_REFUSED] = {F(text), 0},
     MESSAGE_TABLE(ROW_FIELDS)};
 

@@ -30,7 +30,7 @@ enum {
     /* The payload is that of node/metrics/repair_report.h. */                                     \
     ROW(ping, INTERACTIVE, 0,                                                                      \
         (PING, 3, F(id), F(flags)),                                                                \
-        (PONG, 4, F(id), F(payload) | F(clock_ms) | F(wall_ms)))                                   \
+        (PONG, 4, F(id), F(payload) | F(clock_ms) | F(wall_ms) | F(time_ms)))                                   \
     /* Merges an object into a replica. With `target`, a fallback keeps it as a hint. */           \
     ROW(apply, INTERACTIVE, 0,                                                                     \
         (APPLY, 5, F(id) | F(cluster_id) | F(key) | F(object),                                     \
@@ -187,7 +187,8 @@ struct message {
     uint32_t timeout_ms; /* time left until the deadline; 0: the receiver's default */
     uint32_t age_ms;     /* COMPARE, COMPARED */
     uint64_t clock_ms;   /* HELLO, PONG, a hop: the sender's monotonic clock; 0: not told */
-    uint64_t wall_ms;    /* HELLO, PONG: the sender's Unix time; 0: not told */
+    uint64_t wall_ms;    /* HELLO, PONG: the sender's wall clock; 0: not told */
+    uint64_t time_ms;    /* HELLO, PONG: the cluster's time there; 0: it is not agreed */
     uint64_t store_id;
     uint32_t credit, pause_ms; /* APPLIED of a hint: struct handoff_credit */
     struct bytes bucket, key;  /* without a bucket, the key is the name of a register */

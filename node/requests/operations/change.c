@@ -231,6 +231,7 @@ static unsigned change_describe(struct requests *requests, struct request *reque
 
 const struct operation change_operation = {
     .counter = offsetof(struct counters, changes),
+    .judges_expiry = true,
     .start = change_start,
     .repeatable = change_repeatable,
     .needs_read = change_needs_read,

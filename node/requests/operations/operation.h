@@ -44,7 +44,8 @@ struct object_change {
 struct operation {
     /* --- for admission, forwarding, deadlines and answers --- */
 
-    size_t counter; /* the offset in struct counters of the field that counts its requests */
+    size_t counter;     /* the offset in struct counters of the field that counts its requests */
+    bool judges_expiry; /* writes: its result depends on which values have expired */
     /* Chooses the first stage, once the key's owners and the quorums are known. */
     enum request_next (*start)(struct requests *requests, struct request *request);
     /* If it is forwarded: whether a second coordinator may be asked while the first may still apply

@@ -236,8 +236,8 @@ static void register_prepare_forward(const struct requests *requests, const stru
 
 #define REGISTER_OPERATION(is_repeatable, takes_space)                                             \
     {                                                                                              \
-        .counter = offsetof(struct counters, register_requests), .start = register_start,          \
-        .repeatable = (is_repeatable), .needs_read = never,                                        \
+        .counter = offsetof(struct counters, register_requests), .judges_expiry = true,            \
+        .start = register_start, .repeatable = (is_repeatable), .needs_read = never,               \
         .prepare_forward = register_prepare_forward, .needs_space = (takes_space)                  \
     }
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a node finds around it may be wrong: clocks that are off or jump, seeds that no name server
 knows, peers that come late."""
+import itertools
 import time
 
 from harness.cluster import refused, run, wait_until, wait_whole
@@ -15,7 +16,7 @@ def seen_alive(nodes):
                for node in nodes for member in node.status()['members'])
 
 
-def test_a_clock_that_is_off_or_jumps_disturbs_only_what_asks_for_it(cluster):
+def test_a_clock_that_is_off_or_jumps_changes_no_result(cluster):
     nodes = cluster.add_group('abc')
     faults = Faults(nodes[1])
     faults.clock_s = HOUR_S
@@ -43,20 +44,41 @@ def test_a_clock_that_is_off_or_jumps_disturbs_only_what_asks_for_it(cluster):
             node.resume()
     assert 0.5 < time.monotonic() - begun < 3.
     wait_whole(nodes)
-    # A stamp of the hour to come does not block later writes of its key.
-    stamped = ahead.call('put', BUCKET, 'last', b'from the future', {'lww': True, 'w': 'all'})
-    assert stamped['siblings'] == 1
-    later = right.call('put', BUCKET, 'last', b'now', {'lww': True})
-    assert later['timestamp_us'] == stamped['timestamp_us'] + 1, later
-    assert right.call('get', BUCKET, 'last', {'lww': True})['values'] == [b'now']
-    # Expiry is the coordinator's now and its ttl; each node hides by its own clock.
-    right.call('put', BUCKET, 'brief', b'v', {'ttl_ms': HOUR_S * 500, 'w': 'all'})
-    assert right.call('get', BUCKET, 'brief', {'r': 'all'})['values'] == [b'v']
-    assert ahead.call('get', BUCKET, 'brief', {'r': 'all', 'notfound_ok': True})['values'] == []
-    faults.clock_s = 0
-    stamps = [ahead.call('put', BUCKET, f'other{i}', b'v', {'lww': True})['timestamp_us'] for i in range(5)]
-    assert max(stamps) <= time.time() * 1e6 and any(stamp % 1000 for stamp in stamps), stamps
-    assert ahead.call('get', BUCKET, 'brief', {'r': 'all'})['values'] == [b'v']
+
+
+def test_expiry_and_timestamps_follow_the_clocks_of_most_members(cluster):
+    def time_is(offset_s):
+        return all(abs(node.call('hello')['unix_ms'] / 1000 - time.time() - offset_s) < 60 for node in nodes)
+
+    nodes = cluster.add_group('abc')
+    faults = [Faults(node) for node in nodes]
+    faults[0].clock_s = -HOUR_S
+    for node in nodes:
+        node.start()
+    wait_whole(nodes)
+    wait_until('registers vote', lambda: not any(node.status()['register_partitions_waiting'] for node in nodes))
+    brief, keys = {'ttl_ms': HOUR_S * 500}, []
+    for offset, restarts in (-HOUR_S, False), (HOUR_S, False), (2 * HOUR_S, True), (0, False):
+        faults[0].clock_s = offset
+        if restarts:
+            nodes[0].stop()
+            nodes[0].start()
+            wait_whole(nodes)
+        for number in range(12):
+            keys.append(f'{offset} {number}')
+            nodes[0].call('put', BUCKET, keys[-1], b'v', {**brief, 'w': 'all'})
+            nodes[0].call('register_put', BUCKET, keys[-1], b'v', brief)
+        for node, key in itertools.product(nodes, keys):
+            assert node.call('get', BUCKET, key)['values'] == [b'v']
+            register = node.call('register_get', BUCKET, key)
+            assert register['value'] == b'v' and abs(register['expires_ms'] / 1000 - time.time() - 1800) < 300
+        stamps = [nodes[0].call('put', BUCKET, f'{key} last', b'v', {'lww': True})['timestamp_us'] for key in keys]
+        assert all(abs(stamp / 1e6 - time.time()) < 60 for stamp in stamps), stamps
+        assert any(stamp % 1000 for stamp in stamps) and time_is(0)
+    for each in faults:
+        each.clock_s = HOUR_S
+    wait_until('all follow the clocks that were set together', lambda: time_is(HOUR_S))
+    assert nodes[0].call('get', BUCKET, keys[0], {'notfound_ok': True})['values'] == []
 
 
 def test_seeds_that_nobody_knows_are_told_and_tried_again(cluster):

@@ -121,7 +121,7 @@ CASES = [
          {**of('shoal_members_differing', ',setting="tokens"', a=YES, y=NO),
           **of('shoal_members_differing', ',setting="client_auth_file"', z=YES)}),
     case('ShoalClocksDiffer', 'page', 2, AB,
-         'the clocks of a and b differ: lww and expiry can drop the wrong value',
+         'the clocks of a and b differ: lww and expiry need right clocks on most members',
          of('shoal_peer_clock_difference_seconds', PEER, a='0.6x9', z='0.4x9')),
 ]
 

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The cluster's time, which `env->wall_ms` shows to all modules. A loop carries it forward on its
+ * monotonic clock, and changes it only as far as the wall clocks of most members demand. So a
+ * minority of wrong clocks never moves it. node/TIME.md has the rules. */
+#pragma once
+
+#include "node/env/env.h"
+#include "proto/wire/message.h"
+
+struct peers;
+
+enum {
+    TIME_STEP_US = 50000,    /* a clock that changes by more has not merely drifted */
+    TIME_STALL_US = 1000000, /* after so long without an event, the machine may have slept */
+};
+
+/* Each offset is a Unix time minus the monotonic clock. */
+struct cluster_time {
+    int64_t offset_us, own_offset_us; /* of the cluster's time; of this machine's wall clock */
+    uint64_t asked_ms;                /* answers to earlier questions do not count */
+    uint64_t update_ms;               /* the next update, if no answer comes before */
+    uint64_t
+        disputed_ms; /* no majority decides between clocks that are so far apart; 0: one does */
+    bool known;      /* it was agreed at some moment of this run */
+    bool agreed;     /* and since then the own clocks have neither stepped nor stalled */
+    bool awaited;    /* it is not agreed, but an answer may come soon */
+    bool some_away;  /* a member does not answer */
+};
+
+/* Asks all members again, because the own clocks have stepped or stalled. */
+void cluster_time_disturbed(struct cluster_time *time, struct env *env, uint64_t now_us,
+                            int64_t own_offset_us);
+
+/* Sets the times of `env` for this event. */
+static inline void cluster_time_advance(struct cluster_time *time, struct env *env,
+                                        const struct event *event)
+{
+    const int64_t own_offset_us =
+        (int64_t)(event->wall_ms * 1000 + event->wall_extra_us - event->now_us);
+
+    if ((uint64_t)(own_offset_us - time->own_offset_us + TIME_STEP_US) >
+            2 * (uint64_t)TIME_STEP_US ||
+        event->now_us > env->now_us + TIME_STALL_US)
+        cluster_time_disturbed(time, env, event->now_us, own_offset_us);
+    time->own_offset_us = own_offset_us;
+    env->now_ms = event->now_ms;
+    env->now_us = event->now_us;
+    env->wall_us = event->now_us + (uint64_t)time->offset_us;
+    env->wall_ms = env->wall_us / 1000;
+}
+
+/* Follows the members' latest answers. */
+void cluster_time_update(struct peers *peers);
+/* Fills in the clocks of a hello or a pong. */
+void cluster_time_tell(const struct peers *peers, struct message *message);
