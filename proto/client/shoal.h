@@ -572,6 +572,8 @@ const char *shoal_version(void);             /* of the library: "0.1.0" */
 /* The clock of timeouts and latencies: microseconds, monotonic. It counts the time in which the
  * machine is suspended. */
 uint64_t shoal_now_us(void);
+/* The cluster's Unix time, by which values expire. Until a node has told it: this machine's. */
+uint64_t shoal_unix_ms(const struct shoal *shoal);
 
 #ifdef __cplusplus
 }

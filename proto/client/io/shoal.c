@@ -336,13 +336,19 @@ static void carry_out_all(struct shoal *shoal)
     shoal->effects.count = 0;
 }
 
-/* Nodes refuse a register's request id that is far from their time, and the clock may be set while
- * the handle is open. */
+/* Older nodes do not tell the time. They refuse a register's request id that is far from theirs,
+ * and this machine's clock may be set while the handle is open. */
 static void follow_wall_clock(struct shoal *shoal)
 {
-    const uint64_t wall_us = read_us(CLOCK_REALTIME);
+    if (!shoal->client.callers.from_node)
+        shoal->client.callers.epoch_us = read_us(CLOCK_REALTIME) - shoal_now_us();
+}
 
-    shoal->client.callers.epoch_us = wall_us - shoal_now_us();
+uint64_t shoal_unix_ms(const struct shoal *shoal)
+{
+    if (!shoal || !shoal->client.callers.from_node)
+        return read_us(CLOCK_REALTIME) / 1000;
+    return (shoal->client.callers.epoch_us + shoal_now_us()) / 1000;
 }
 
 int shoal_submit(struct shoal *shoal, const struct shoal_request *request, uint64_t *ret_id)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/cli/wait.h"
 
+#include "proto/client/shoal.h"
+
 #include <poll.h>
 #include <time.h>
 
@@ -11,10 +13,14 @@ void wait_readable(int fd, uint64_t us)
     (void)ppoll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, &limit, NULL);
 }
 
+static const struct shoal *teller;
+
+void unix_time_from(const struct shoal *shoal)
+{
+    teller = shoal;
+}
+
 uint64_t unix_now_ms(void)
 {
-    struct timespec now = {0};
-
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return shoal_unix_ms(teller);
 }

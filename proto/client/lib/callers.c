@@ -45,6 +45,18 @@ void callers_return(struct callers *callers, struct caller *caller)
     *caller = (struct caller){0};
 }
 
+/* The time moves only as far as the answer demands, so a slow answer changes nothing. */
+void callers_follow_node(struct callers *callers, uint64_t unix_ms, uint64_t asked_us,
+                         uint64_t now_us)
+{
+    const uint64_t unix_us = unix_ms * 1000;
+
+    if (unix_us <= now_us) /* the node does not know the time yet */
+        return;
+    callers->epoch_us = MIN(MAX(callers->epoch_us, unix_us - now_us), unix_us + 1000 - asked_us);
+    callers->from_node = true;
+}
+
 void callers_pass(struct callers *callers, uint64_t after_ms, uint64_t now_us)
 {
     const uint64_t unix_us = (after_ms + 1) * 1000;

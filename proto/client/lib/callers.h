@@ -16,8 +16,9 @@ struct caller {
 
 struct callers {
     uint64_t next_name;
-    uint64_t epoch_us;      /* the Unix time at which `now_us` was 0, by this machine's clock */
-    uint64_t told_epoch_us; /* the same, at least, as nodes have told it */
+    uint64_t epoch_us; /* the Unix time at which `now_us` was 0 */
+    bool from_node;    /* it is the cluster's time, and no longer follows this machine's clock */
+    uint64_t told_epoch_us; /* the same, at least, as registers have demanded it */
     unsigned count, capacity;
     struct caller *idle;
 };
@@ -30,6 +31,10 @@ struct request_id callers_draw(struct callers *callers, struct caller *caller, u
 /* Its write has ended. Leaves `caller` all zeros, which it may be already. */
 void callers_return(struct callers *callers, struct caller *caller);
 
-/* Later ids have a time above `after_ms`, and stay that far ahead of this machine's clock. */
+/* A node's time was `unix_ms` at some moment between `asked_us` and `now_us`. */
+void callers_follow_node(struct callers *callers, uint64_t unix_ms, uint64_t asked_us,
+                         uint64_t now_us);
+
+/* Later ids have a time above `after_ms`, and stay that far ahead. */
 void callers_pass(struct callers *callers, uint64_t after_ms, uint64_t now_us);
 void callers_trust_clock(struct callers *callers); /* undoes that */

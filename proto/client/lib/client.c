@@ -31,7 +31,6 @@ int client_init(struct client *client, const struct client_config *config)
     }
     *client = (struct client){.routing = config->routing,
                               .layout_wanted = config->routing,
-                              .epoch_us = config->epoch_us,
                               .regions = {.count = config->routing, .probed = -1},
                               .wake_us = UINT64_MAX};
     memcpy(client->entropy, config->entropy, sizeof(client->entropy));

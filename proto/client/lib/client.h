@@ -97,7 +97,6 @@ struct client {
     struct route route;
     struct regions regions;
     uint8_t entropy[REQUEST_ID_SIZE];
-    uint64_t epoch_us;
     uint64_t request_serial;
     struct callers callers;
     uint8_t gates[CLIENT_GATES]; /* writes under way, by the hash of their register */

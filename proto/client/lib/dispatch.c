@@ -73,7 +73,7 @@ static void give_request_id(struct client *client, struct rpc_options *options, 
     memcpy(options->request_id.bytes, client->entropy, REQUEST_ID_SIZE);
     for (unsigned i = 0; i < sizeof(serial); i++)
         options->request_id.bytes[REQUEST_ID_SIZE - 1 - i] ^= (uint8_t)(serial >> (8 * i));
-    request_id_stamp(&options->request_id, (client->epoch_us + now_us) / 1000);
+    request_id_stamp(&options->request_id, (client->callers.epoch_us + now_us) / 1000);
     options->set |= RPC_OPTION_REQUEST_ID;
 }
 

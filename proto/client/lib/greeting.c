@@ -2,6 +2,7 @@
 #include "proto/client/lib/greeting.h"
 
 #include "proto/client/lib/regions/regions.h"
+#include "proto/client/lib/timing.h"
 #include "proto/msgpack/tree.h"
 
 #include <inttypes.h>
@@ -175,14 +176,12 @@ static void note_hello(const struct client_turn *turn, struct link *link,
 {
     const msgpack_object *allow = unpack_find(unpack_find(hello, "client"), "allow");
     struct bytes role;
-    uint64_t clock_ms;
 
     note_lww_buckets(link, unpack_find(unpack_find(hello, "defaults"), "buckets"));
     link->takes_batches = lists_method(unpack_find(hello, "methods"), RPC_GET_MANY);
     link->knows_waits = unpack_find(unpack_find(hello, "limits"), "wait_ms") != NULL;
     link->read_only = unpack_bytes(allow, &role) && bytes_equal(role, bytes_of_string("read"));
-    if (unpack_uint(unpack_find(hello, "clock_ms"), RPC_TIME_MAX, &clock_ms))
-        remote_clock_sample(&link->clock, clock_ms, link->since_us / 1000, turn->now_us / 1000);
+    timing_note_clocks(turn, link, hello, link->since_us);
 }
 
 /* The last step for a node of the handle's cluster. One of another region is asked for addresses

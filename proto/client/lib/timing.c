@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/timing.h"
 
-#include "proto/msgpack/tree.h"
-
 enum {
     DRIFT_DIVISOR = 5000, /* two clocks drift apart by at most 200 ppm */
     CLOCK_WAITS_MAX = 2,  /* the first answer may have lain in the socket while the caller slept */
@@ -32,18 +30,26 @@ static void resume_writes(struct pending_table *table, const struct link *link)
     }
 }
 
+void timing_note_clocks(const struct client_turn *turn, struct link *link,
+                        const msgpack_object *answer, uint64_t asked_us)
+{
+    uint64_t told_ms;
+
+    if (unpack_uint(unpack_find(answer, "clock_ms"), RPC_TIME_MAX, &told_ms))
+        remote_clock_sample(&link->clock, told_ms, asked_us / 1000, turn->now_us / 1000);
+    if (unpack_uint(unpack_find(answer, "unix_ms"), CALLERS_TIME_MS_MAX, &told_ms))
+        callers_follow_node(&turn->client->callers, told_ms, asked_us, turn->now_us);
+}
+
 void timing_answer(struct client_turn *turn, struct link *link, const struct rpc_response *response)
 {
     CLEANUP(unpacked_fini) struct unpacked unpacked;
-    const msgpack_object *told =
-        unpack_part(&unpacked, response->result) ? unpack_find(&unpacked.root, "clock_ms") : NULL;
+    const bool readable = unpack_part(&unpacked, response->result);
     const struct endpoints *endpoints = &turn->client->endpoints;
-    uint64_t clock_ms;
     unsigned index;
 
-    if (link->clock_asked_us && unpack_uint(told, RPC_TIME_MAX, &clock_ms))
-        remote_clock_sample(&link->clock, clock_ms, link->clock_asked_us / 1000,
-                            turn->now_us / 1000);
+    if (link->clock_asked_us && readable)
+        timing_note_clocks(turn, link, &unpacked.root, link->clock_asked_us);
     if (link->clock_asked_us && endpoints_link(endpoints, link->id, &index) &&
         endpoints->at[index].round_trip.samples > 0)
         round_trip_add(&endpoints->at[index].round_trip,

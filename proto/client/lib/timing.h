@@ -6,11 +6,15 @@
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
+#include "proto/msgpack/tree.h"
 
 #define TIMING_MSGID (DISPATCH_OWN_MSGID | 1U << 8 | RPC_PING)
 
 /* Asks the node for its clock, unless that question is open already. */
 void timing_ask(struct client_turn *turn, struct link *link);
+/* `answer`: the result of a hello or a ping that was sent at `asked_us`. */
+void timing_note_clocks(const struct client_turn *turn, struct link *link,
+                        const msgpack_object *answer, uint64_t asked_us);
 /* Takes the answer, and resumes the writes that waited for it. */
 void timing_answer(struct client_turn *turn, struct link *link,
                    const struct rpc_response *response);

@@ -482,6 +482,8 @@ export class Client {
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
   /** Yields keys of a bucket in byte order. */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<Entry, void>;
+  /** The cluster's Unix time, by which values expire. Until a node has told it: this machine's. */
+  unixMs(): number;
   /** Resolves if a node of the cluster answers, and rejects otherwise. */
   ping(options?: { timeoutMs?: number }): Promise<true>;
   /** A handle for one bucket, with default options and with values that `codec` converts. */

@@ -180,7 +180,7 @@ const scenarios = {
     await handles();
     const { now } = Date;
     Date.now = () => now() + 3_600_000;
-    await rejects(registers.add('b', 'early'), /ahead/);
+    equal((await registers.add('b', 'early')).value, 1);
     Date.now = now;
     equal((await registers.add('b', 'corrected')).value, 1);
   },
@@ -209,6 +209,10 @@ const scenarios = {
     const { now } = Date;
     Date.now = () => now() - 3_600_000;
     for (const key of ['x', 'y', 'z']) await client.registers.delete('b', key);
+    Date.now = () => now() + 3_600_000;
+    await rejects(client.registers.touch('b', 'x', { ttlMs: 1 }), /ahead/);
+    Date.now = now;
+    await rejects(client.registers.touch('b', 'x', { ttlMs: 1 }), Conflict);
     const begun = performance.now();
     await rejects(client.registers.drop('b', { timeoutMs: 300 }), { mayApply: true });
     ok(performance.now() - begun > 290);

@@ -16,7 +16,7 @@ from unittest import mock
 from clients import test_node_client
 from clients.test_python_client import shoal
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import SLOW_S, free_port, run, shoal as tool, wait_until
+from harness.cluster import SHOAL, SLOW_S, free_port, run, shoal as tool, wait_until
 from harness.faults import Faults
 from harness.proxy import Proxy
 
@@ -208,6 +208,55 @@ def test_a_timeout_counts_the_time_in_which_the_machine_was_suspended(cluster):
         begun = time.monotonic()
         said = execute(CLIENTS / 'python', *command, proxy.address, PYTHONDONTWRITEBYTECODE='1')
         assert said in ('timeout\n', 'unreachable\n') and time.monotonic() - begun < 20, said
+
+
+# Each write is the first request of its client. Both programs print what they take for the time.
+PYTHON_WRITES = """
+import sys, shoal
+db = shoal.Client(sys.argv[1])
+db.put('b', 'k', 'v')
+shoal.Client(sys.argv[1]).put_many('b', {'k': 'v'})
+shoal.Client(sys.argv[1]).registers.put('b', 'k', 'v')
+print(db.unix_ms())
+"""
+
+NODE_WRITES = """
+import { Client } from '%s/node/lib/client.js';
+const db = new Client(process.argv[1]);
+await db.put('b', 'k', 'v');
+await new Client(process.argv[1]).registers.put('b', 'k', 'v');
+console.log(db.unixMs());
+"""
+
+
+def test_a_client_with_a_wrong_clock_takes_the_time_of_the_nodes(cluster):
+    def is_now(unix_ms):
+        return abs(unix_ms / 1000 - time.time()) < 600
+
+    node, = cluster.start('a', loops=1)
+    proxy = Proxy(node)
+    node.stop()
+    node.settings['advertise_client'] = proxy.address
+    node.start()
+    wait_until('it serves', node.serves)
+    machine = types.SimpleNamespace(directory=cluster.directory)
+    clock = Faults(machine)
+    variables = {**machine.variables, 'SHOAL_NODES': proxy.address, 'PYTHONDONTWRITEBYTECODE': '1',
+                 'ASAN_OPTIONS': 'verify_asan_link_order=0'}
+    node.call('put', 'brief', 'k', 'v', {'ttl_ms': 1_800_000})
+    execute(cluster.directory, 'sh', '-c', '"$0" export brief >export', SHOAL, **variables)
+    for clock.clock_s in 3600, -3600:
+        proxy.requests.clear()
+        for command in ([sys.executable, '-c', PYTHON_WRITES],
+                        ['node', '--input-type=module', '-e', NODE_WRITES % CLIENTS]):
+            assert is_now(int(execute(CLIENTS / 'python', *command, proxy.address, **variables)))
+        execute(cluster.directory, SHOAL, 'lock', 'b', 'lock', '--', 'true', **variables)
+        node.call('delete', 'brief', 'k')
+        execute(cluster.directory, SHOAL, 'import', 'export', **variables)
+        sent = [params[-1] for params in proxy.heard('put') + proxy.heard('register_put')]
+        sent += [element[-1] for params in proxy.heard('put_many') for element in params[1]]
+        assert 1_200_000 < sent[-1]['ttl_ms'] <= 1_800_000, 'the import keeps the expiry'
+        assert len(sent) == 7 and all(is_now(int.from_bytes(each['request_id'][:6], 'big')) for each in sent), sent
 
 
 if __name__ == '__main__':

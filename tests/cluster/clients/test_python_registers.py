@@ -109,6 +109,8 @@ def test_both_clients_have_all_calls(cluster):
 def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(cluster):
     proxies = behind_proxies(cluster)
     node = proxies[0].node
+    for proxy in proxies:
+        proxy.hidden = 'unix_ms',  # like older nodes, which tell the time only when they refuse an id
 
     def ids():
         return [params[-1]['request_id'] for proxy in proxies for params in proxy.heard('register_add')]
@@ -127,7 +129,7 @@ def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(clus
             assert not adds[-1].done()
             return sorted(each.value for each in await asyncio.gather(*adds[:1500], *adds[1600:]))
 
-    with shoal.Client(node.address, **PATIENT) as db:
+    with shoal.Client(proxies[0].address, **PATIENT) as db:
         for key in b'k', b'long' * 256, *(b'%d' % i for i in range(8)):
             best = node.call('locate', 'b', key, {'registers': True})['owners'][0]['address']
             proxy, = (each for each in proxies if each.address == best)
@@ -396,6 +398,7 @@ def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
                 db.close()
 
         job = Job()
+        gc.set_threshold(0)  # a collection now could put a socket's destructor before that of its owner
         asyncio.run(shoal.AsyncClient(sys.argv[1]).lock('b', 'never released').acquire())
     """)
 

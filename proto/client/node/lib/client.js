@@ -201,6 +201,11 @@ export class Client {
       { ...protocolOptions('watch', options), typed: true }, typedOf);
   }
 
+  /** @type {Api['unixMs']} */
+  unixMs() {
+    return this.#cluster.time.unixMs();
+  }
+
   /** @type {Api['ping']} */
   async ping(options) {
     return this.#request(null, protocolOptions('ping', options)).ping();

@@ -18,6 +18,25 @@ const firstLead = uptimeLead();
 let dateLead = Date.now() - performance.now();
 let suspendedMs = 0;
 
+/** The cluster's Unix time. Until a node has told it, it is this machine's. */
+export class ClusterTime {
+  /** The cluster's time minus now(). @type {number | undefined} */
+  #epochMs;
+
+  /**
+   * The time moves only as far as the answer demands, so a slow answer changes nothing.
+   * @param {number} unixMs @param {number} asked
+   */
+  follow(unixMs, asked) {
+    const time = now();
+    this.#epochMs = Math.min(Math.max(this.#epochMs ?? Date.now() - time, unixMs - time), unixMs + 1 - asked);
+  }
+
+  unixMs() {
+    return this.#epochMs === undefined ? Date.now() : Math.floor(this.#epochMs + now());
+  }
+}
+
 /** Milliseconds. */
 export function now() {
   const running = performance.now();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The nodes of one cluster: connects to them, verifies them, and picks one for each attempt.
 import { debuglog } from 'node:util';
-import { now } from './clock.js';
+import { ClusterTime, now } from './clock.js';
 import { Connection } from './connection.js';
 import { ShoalError, Unauthorized, errorOf } from './errors.js';
 import { Host, Node } from './hosts.js';
@@ -29,6 +29,7 @@ const debug = debuglog('shoal');
 /** @typedef {[Buffer, Buffer] | null} Key */
 
 export class Cluster {
+  time = new ClusterTime();
   timestampUs = 0; // that the next lww write must exceed
   schedule = new Schedule();
   /** Gets that wait for a change. Nodes do not count them toward the limit of a connection. */

@@ -163,6 +163,7 @@ export class Connection {
     if ('clock_ms' in answer) {
       this.#clock = { ms: Number(answer.clock_ms), asked, answered: now() };
     }
+    if (answer.unix_ms > 0 && answer.unix_ms < 2 ** 47) this.#cluster.time.follow(Number(answer.unix_ms), asked);
     return answer;
   }
 

@@ -66,11 +66,11 @@ export class RegisterWrite {
       { submitted, deadline, slot: -1, start: () => schedule.add(request), expire: () => request.expire() });
   }
 
-  /** Completes the options of an attempt. @param {Options} sent @param {boolean} retry */
-  identify(sent, retry) {
+  /** Completes the options of an attempt. @param {Options} sent @param {boolean} retry @param {number} unixMs */
+  identify(sent, retry, unixMs) {
     sent.retry = retry;
     if (sent.request_id) return;
-    const ms = Math.max(Date.now(), Math.floor(now() + this.#callers.offsetMs), this.#afterMs + 1);
+    const ms = Math.max(unixMs, Math.floor(now() + this.#callers.offsetMs), this.#afterMs + 1);
     this.#caller ??= this.#callers.free.pop() ?? new Caller();
     sent.request_id = this.#id ??= this.#caller.nextId(ms);
   }

@@ -144,7 +144,6 @@ export class Request {
       if (change.removes && !('context' in this.#options)) await this.#readContext(false);
       delete this.#options.r; // they are for that read
       delete this.#options.pr;
-      if (!change.increments) this.#identify();
       this.#change = change;
       // A context of no bytes covers nothing, but the node would read again.
       const packed = change.pack(this.#options.context !== null);
@@ -315,16 +314,17 @@ export class Request {
     return writtenOf({ ...seen, siblings: (seen.values ?? seen.sizes).length, context: null });
   }
 
-  #identify() {
+  /** Draws the id at the first attempt, when a node has told the time. @param {boolean} retry */
+  #identity(retry) {
     if (!this.#options.request_id) {
       this.#options.request_id = randomFillSync(Buffer.allocUnsafe(16));
-      this.#options.request_id.writeUIntBE(Date.now(), 0, 6);
+      this.#options.request_id.writeUIntBE(this.#cluster.time.unixMs(), 0, 6);
     }
+    return { request_id: this.#options.request_id, retry };
   }
 
   /** @param {string} method @param {Buffer[]} value */
   async #write(method, value) {
-    this.#identify();
     const answer = await this.#call(method, this.#options, value);
     const [stamp, known] = [Number(answer.timestamp_us ?? 0), this.#cluster.timestampUs];
     // A node answers below `after_us` if that came from a clock that was far ahead.
@@ -349,14 +349,14 @@ export class Request {
       try {
         if (writes) {
           const times = await connection.timeOptions(this.submitted, this.deadline, this.#afterUs);
-          if (method === 'put' || method === 'delete') Object.assign(sent, times, { retry });
+          if (method === 'put' || method === 'delete') Object.assign(sent, times, this.#identity(retry));
           else sent.deadline_ms = times.deadline_ms;
-          if (this.#change?.increments === false) sent.retry = retry;
+          if (this.#change?.increments === false) Object.assign(sent, this.#identity(retry));
         }
         sent.timeout_ms = Math.ceil((this.deadline - now()) * share);
         if (sent.timeout_ms <= 0 || this.done) throw this.#timeout();
         if (this.#wait) this.#addWait(sent, connection, this.#wait);
-        this.#registerWrite?.identify(sent, retry);
+        this.#registerWrite?.identify(sent, retry, this.#cluster.time.unixMs());
         this.#mayApply ||= writes;
         this.#node = connection.node;
         const answer = await connection.call(method,

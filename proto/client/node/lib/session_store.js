@@ -31,9 +31,11 @@ function isStored(id, session) {
   return storedAs.get(session) === id || storedAs.get(session.cookie) === id;
 }
 
-/** @param {string} id @param {Partial<Register>} register */
-function sessionOf(id, { value, expiresMs }) {
-  const session = JSON.parse(String(value));
+/** @param {Client} client @param {string} id @param {Partial<Register>} register */
+function sessionOf(client, id, register) {
+  const session = JSON.parse(String(register.value));
+  // Express judges the date by this machine's clock, which may be wrong.
+  const expiresMs = register.expiresMs && register.expiresMs - client.unixMs() + Date.now();
   // A touch moves only the register's expiry. A save with the old date would end the session early.
   const saved = Date.parse(session.cookie?.expires);
   if (saved && expiresMs && (saved <= Date.now() || Math.abs(expiresMs - saved) > COOKIE_PRECISION_MS)) {
@@ -48,6 +50,7 @@ function ignoreConflict(error) {
 }
 
 class Sessions {
+  #client;
   #registers;
   #ttlMs;
   /** First saves that are under way. Later calls must not overtake them. @type {Map<string, Promise<unknown>>} */
@@ -57,6 +60,7 @@ class Sessions {
   constructor(client, options) {
     const { bucket = 'sessions', ttl_ms: ttlMs = TTL_MS } = protocolOptions('sessionStore', options);
     if (!(Number.isInteger(ttlMs) && ttlMs > 0)) throw errorOf('bad_request', 'ttlMs must be an integer from 1');
+    this.#client = client;
     this.#registers = client.bucket(bucket).registers;
     this.#ttlMs = ttlMs;
   }
@@ -65,7 +69,7 @@ class Sessions {
   async get(id) {
     await this.#creations.get(id);
     const register = await this.#registers.get(id);
-    return register.value && sessionOf(id, register);
+    return register.value && sessionOf(this.#client, id, register);
   }
 
   /** @param {string} id @param {Session} session */
@@ -103,7 +107,7 @@ class Sessions {
     const sessions = [];
     for await (const entry of this.#registers.list({ values: true })) {
       const id = entry.key.toString();
-      sessions.push(Object.assign(sessionOf(id, entry), { id }));
+      sessions.push(Object.assign(sessionOf(this.#client, id, entry), { id }));
     }
     return sessions;
   }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What both clients share: their settings, and how a request is made and reported."""
 import os
+import time
 from collections.abc import Iterable, Mapping
 from typing import Any, Self
 
@@ -58,6 +59,10 @@ class BaseClient:
     def region(self) -> str | None:
         """The region in use; None until it is known."""
         return self._cluster.regions.active or None
+
+    def unix_ms(self) -> int:
+        """The cluster's Unix time, by which values expire. Until a node has told it: this machine's."""
+        return int(self._cluster.callers.unix_ms(time.time() * 1000, now()))
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.__dict__.update(state)

@@ -27,6 +27,22 @@ class Callers:
         self._idle: list[Caller] = []
         # From the monotonic clock, so that it stays right when somebody corrects the wall clock.
         self._offset_ms = -math.inf
+        self._epoch_ms: float | None = None  # the cluster's time minus the monotonic clock
+
+    def follow_node(self, unix_ms: int, asked: float, answered: float) -> None:
+        """The time moves only as far as the answer demands, so a slow answer changes nothing."""
+        least, most = unix_ms - answered * 1000, unix_ms + 1 - asked * 1000
+        self._epoch_ms = min(max(self._epoch_ms or least, least), most)
+
+    def unix_ms(self, own_ms: float, now: float) -> float:
+        """The cluster's time, or `own_ms` until a node has told it."""
+        return own_ms if self._epoch_ms is None else self._epoch_ms + now * 1000
+
+    def restamp(self, request_id: bytes, now: float) -> bytes:
+        """Puts the cluster's time into an id that no node has applied."""
+        if self._epoch_ms is None:
+            return request_id
+        return int(self._epoch_ms + now * 1000).to_bytes(6, 'big') + request_id[6:]
 
     def time_ms(self, wall_ms: float, now: float) -> int:
         """The time for a new id."""

@@ -63,7 +63,7 @@ class TypedRequest(Request):
                    request_id: bytes) -> Self:
         parts = {'add': _names('add', add), 'remove': _names('remove', remove)}
         self.plan = self._change(self._set_key(bucket, key), 'set', parts)
-        self._options.setdefault('request_id', request_id)
+        self._identify(request_id)
         return self
 
     def change_map(self, bucket: Data, key: Data, values: Fields[Data] | None, add: Fields[int] | None,
@@ -72,7 +72,7 @@ class TypedRequest(Request):
                  'add': convert_fields('add', add, to_amount), 'remove': _names('remove', remove)}
         self._increments = bool(parts['add'])
         if not self._increments:
-            self._options.setdefault('request_id', request_id)
+            self._identify(request_id)
         elif self._retry:
             raise error_of('bad_request', 'retry excludes add: an increment would count twice')
         self.plan = self._change(self._set_key(bucket, key), 'map', parts)

@@ -103,7 +103,8 @@ class RegisterRequest(Request):
             self._cluster.callers.give_back(caller)
 
     def _wall_ms(self, now: float) -> float:
-        return int.from_bytes(self._fresh_id[:6], 'big') + (now - self.submitted) * 1000
+        own_ms = int.from_bytes(self._fresh_id[:6], 'big') + (now - self.submitted) * 1000
+        return self._cluster.callers.unix_ms(own_ms, now)
 
     def _next_id(self, now: float) -> bytes:
         callers = self._cluster.callers

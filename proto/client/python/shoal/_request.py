@@ -44,6 +44,7 @@ class Request:
     whole: 'Request | None' = None  # that this is a part of
     wait_until: float | None = None  # a get that waits for a change
     version: int | None = None  # that such a get has, and then that of its answer; None: not known
+    _own_id = False  # it has an id from this machine's clock that no node has seen
     # About the present call:
     writes = False
     attempts = 0
@@ -86,13 +87,17 @@ class Request:
         self.plan = self._put(self._set_key(bucket, key), to_bytes('value', value, 0, 8 << 20))
         if self._options.get('overwrite') and 'context' in self._options:
             raise error_of('bad_request', 'overwrite and context exclude each other')
-        self._options.setdefault('request_id', request_id)
+        self._identify(request_id)
         return self
 
     def delete(self, bucket: Data, key: Data, request_id: bytes) -> 'Request':
         self.plan = self._delete(self._set_key(bucket, key))
-        self._options.setdefault('request_id', request_id)
+        self._identify(request_id)
         return self
+
+    def _identify(self, request_id: bytes) -> None:
+        self._own_id = 'request_id' not in self._options
+        self._options.setdefault('request_id', request_id)
 
     def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes) -> 'Request':
         self._options.update(prefix=to_bytes('prefix', prefix, 0, 1024), cursor=cursor,
@@ -131,6 +136,9 @@ class Request:
         assert self.call
         self.node = link.node
         method, params, options = self.call
+        if self.writes and self._own_id and not self.may_apply:  # by now a node has told the time
+            self._own_id = False
+            options['request_id'] = self._cluster.callers.restamp(options['request_id'], now)
         options = {**options, 'timeout_ms': math.ceil((self.deadline - now) * self._share * 1000)}
         if self.writes:
             self._retry, self.may_apply = self.may_apply, True

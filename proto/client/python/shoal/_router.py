@@ -99,12 +99,17 @@ class Router:
         options = self._layout_options(link)
         self.call(link, 'layout', (options,) if options else (), answered)
 
+    def _note_clocks(self, link: Link, answer: Answer, asked: float) -> None:
+        link.note_clock(answer, asked)
+        if isinstance(unix_ms := answer.get('unix_ms'), int) and 0 < unix_ms < 1 << 47:
+            self._cluster.callers.follow_node(unix_ms, asked, link.heard_at)
+
     def ask_clock(self, link: Link, callback: Callback) -> None:
         """All writes that wait for a node's clock share one question."""
         def answered(asked: float, answer: Answer | ShoalError) -> None:
             waiters, link.clock_waiters = link.clock_waiters, []
             if not isinstance(answer, ShoalError):
-                link.note_clock(answer, asked)
+                self._note_clocks(link, answer, asked)
             for waiter in waiters:  # each needs an error of its own, for its `may_apply`
                 waiter(error_of(*answer.args) if isinstance(answer, ShoalError) else answer)
 
@@ -239,7 +244,7 @@ class Router:
         if cluster.token:
             asked = self.now
             hello = yield 'hello', {'token': cluster.token}
-        link.note_clock(hello, asked)
+        self._note_clocks(link, hello, asked)
         link.methods = frozenset(hello.get('methods', ()))
         link.waits = 'wait_ms' in hello.get('limits', ())
         lww = {name.encode() for name, each in hello['defaults']['buckets'].items() if each.get('lww')}

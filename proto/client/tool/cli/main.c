@@ -5,6 +5,7 @@
 #include "proto/client/tool/cli/secret_file.h"
 #include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/formats/lines.h"
 #include "proto/commit.h"
 
@@ -175,6 +176,7 @@ int tool_stay_with(struct tool *tool, const char *node)
     r = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal));
     shoal_close(tool->shoal);
     tool->shoal = shoal;
+    unix_time_from(shoal);
     return r;
 }
 
@@ -268,12 +270,14 @@ static enum exit_code open_and_run(struct tool *tool)
         return tool_complain("%s", error);
     if (r)
         return tool_refused(r);
+    unix_time_from(tool->shoal);
     r = shoal_write_after(tool->shoal, arguments->after_us);
     if (r == 0)
         r = set_region(tool, routes);
     code = r ? tool_refused(r) : commands[arguments->command].run(tool);
     if (code != TOOL_ERROR && *shoal_region_problem(tool->shoal))
         tool_complain("warning: %s", shoal_region_problem(tool->shoal));
+    unix_time_from(NULL);
     shoal_close(tool->shoal);
     return code;
 }

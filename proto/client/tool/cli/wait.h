@@ -6,6 +6,11 @@
 
 #include <stdint.h>
 
+struct shoal;
+
 /* Returns when the descriptor is readable, the time has passed, or a signal came. */
 void wait_readable(int fd, uint64_t us);
+
+/* The cluster's time, as the handle that was named last knows it. NULL: this machine's. */
 uint64_t unix_now_ms(void);
+void unix_time_from(const struct shoal *shoal);

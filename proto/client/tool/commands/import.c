@@ -542,6 +542,17 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
     return true;
 }
 
+/* Values expire by the cluster's time, which the handle learns when it connects. If no node
+ * answers, the writes report that. */
+static void learn_time(struct tool *tool)
+{
+    const struct shoal_request ping = {.method = SHOAL_PING,
+                                       .options.timeout_ms = tool->arguments.options.timeout_ms};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    (void)!shoal_call(tool->shoal, &ping, &reply);
+}
+
 enum exit_code tool_import(struct tool *tool)
 {
     FILE *file = tool_open_input(tool->arguments.positional[0]);
@@ -555,6 +566,8 @@ enum exit_code tool_import(struct tool *tool)
     size = file == stdin ? 0 : lines_file_size(file);
     complete =
         size == 0 || (read_file(&import, file, size, false) && fseek(file, 0, SEEK_SET) == 0);
+    if (complete)
+        learn_time(tool);
     complete = complete && read_file(&import, file, size, true);
     import_report(&import.counts, complete, tool->arguments.json);
     key_set_fini(&import.stored);

@@ -118,6 +118,7 @@ class Many(Request):
         yield None  # until the layout and the bucket's defaults are known
         options = self._options
         for index, write in enumerate(writes):
+            write.request_id = self._cluster.callers.restamp(write.request_id, self.submitted)
             if write.size > _ELEMENT_BYTES_MAX or write.context == b'':
                 self._alone[index] = self._single_write(write, options)
         together = [index for index in range(len(writes)) if index not in self._alone]
