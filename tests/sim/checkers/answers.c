@@ -211,12 +211,15 @@ static void check_last_write(struct checker *checker, const struct op *read)
     const struct ledger *ledger = &checker->ledger;
     const struct value *shown = &ledger->values[read->shown_count > 0 ? read->shown[0] : 0];
     const struct op *write = last_due(checker, read);
+    const uint64_t clocks_us = (uint64_t)(checker->time_ahead_ms - checker->time_behind_ms) * 1000;
+    uint64_t since_us;
 
-    if (!write || checker->skewed || read->head)
+    if (!write || read->head || write->begin_us < clocks_us)
         return;
+    since_us = write->begin_us - clocks_us;
     checker->overlaps_checked++;
-    if (shown->mint_count > 0 ? shown->mints[shown->mint_count - 1].at_us >= write->begin_us
-                              : ledger_emptied_since(ledger, read->key, write->begin_us))
+    if (shown->mint_count > 0 ? shown->mints[shown->mint_count - 1].at_us >= since_us
+                              : ledger_emptied_since(ledger, read->key, since_us))
         return;
     checker_broken(
         checker, 12, (int)read->key,

@@ -51,10 +51,11 @@ struct checker {
     uint16_t doomed;    /* machines that were given up, and that some member may still listen to */
     unsigned copies_lacking; /* of n_max, in the smallest layout so far */
     unsigned n_max;
-    struct sites sites; /* with regions, these tell the copies instead */
-    uint64_t epoch_ms;  /* the Unix time at which the run began */
-    bool skewed;        /* a wall clock was wrong: timestamps do not tell the order of writes */
-    int64_t ahead_ms[LEDGER_NODES];    /* the most by which each wall clock has been ahead */
+    struct sites sites;                    /* with regions, these tell the copies instead */
+    uint64_t epoch_ms;                     /* the Unix time at which the run began */
+    unsigned wrong_clocks;                 /* machines whose wall clock has been wrong, by bit */
+    int64_t time_behind_ms, time_ahead_ms; /* the most by which a node's time has been wrong */
+    int64_t ahead_ms[LEDGER_NODES];        /* the most by which each wall clock has been ahead */
     bool sole_member;                  /* a node has had no other member whose clock it could ask */
     uint64_t started_us[LEDGER_NODES]; /* at the end: when each machine's process began */
     struct checker_unsynced {

@@ -37,11 +37,11 @@ void cluster_on_step(void *context, const struct driver_part *part)
 
     if (machine >= DRIVER_NODES)
         return;
+    clocks_stepped(context, part);
     register_checker_stepped(context, part);
-    types_checker_stepped(context, part);
+    types_checker_stepped(context);
     regions_on_step(context, part);
     checker->horizons[machine] = MAX(checker->horizons[machine], part->node->replica.horizon.epoch);
-    checker->ahead_ms[machine] = MAX(checker->ahead_ms[machine], part->machine->skew_ms);
     for (unsigned i = 0; layout && i < layout->member_count && others == 0; i++)
         others +=
             !layout->members[i].removed && layout->members[i].id != part->node->env.config.node_id;
@@ -84,7 +84,6 @@ void cluster_on_purge(void *context, const struct driver_part *part,
 
     if (machine >= DRIVER_NODES)
         return;
-    cluster->ahead |= (unsigned)(part->machine->skew_ms > 0) << machine;
     for (unsigned i = 0; i < answer->count; i++) {
         struct log_record record;
         unsigned key;
@@ -108,8 +107,9 @@ void cluster_on_purge(void *context, const struct driver_part *part,
             printf("%11.6f node %u %s %s\n", (double)cluster->heap.now_us / 1e6, machine,
                    answer->kind == PURGE_ERASE ? "erases" : "strips", ledger_key_name(key));
         checker_purged(checker, key, &checker->decoded, answer->kind == PURGE_ERASE,
-                       checker->owners[key] & ~cluster->ahead ? driver_wall_ms(&cluster->driver)
-                                                              : UINT64_MAX);
+                       driver_wall_ms(&cluster->driver) + (checker->owners[key] & ~cluster->ahead
+                                                               ? 0
+                                                               : (uint64_t)checker->time_ahead_ms));
     }
 }
 

@@ -167,13 +167,14 @@ static void check_unnoticed_damage(struct sim_cluster *cluster, struct register_
                "damage has cut the log off");
 }
 
-static void watch_clock(struct sim_cluster *cluster, const struct machine *machine)
+static void watch_clock(struct sim_cluster *cluster, const struct driver_part *part)
 {
     struct register_checker *checker = &cluster->register_checker;
-    const uint64_t wall_ms = driver_wall_ms(&cluster->driver) + (uint64_t)machine->skew_ms;
+    const struct machine *machine = part->machine;
+    const uint64_t wall_ms = part->node->env.wall_ms;
 
-    checker->behind_ms = MIN(checker->behind_ms, machine->skew_ms);
-    checker->ahead_ms = MAX(checker->ahead_ms, machine->skew_ms);
+    checker->behind_ms = cluster->checker.time_behind_ms;
+    checker->ahead_ms = cluster->checker.time_ahead_ms;
     if (checker->ahead_ms - checker->behind_ms < cluster->driver.config.purge_delay_ms)
         return;
     for (unsigned key = 0; key < REGISTER_KEYS; key++) {
@@ -484,7 +485,7 @@ void register_checker_stepped(struct sim_cluster *cluster, const struct driver_p
 {
     if (!cluster->register_checker.enabled || !cluster->membership.epoch)
         return;
-    watch_clock(cluster, part->machine);
+    watch_clock(cluster, part);
     if (!part->node->replica.open || !part->node->cluster.epoch)
         return;
     for (unsigned key = 0; key < cluster->registers.style.keys; key++) {

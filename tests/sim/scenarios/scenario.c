@@ -137,9 +137,9 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 bool cluster_scenarios(const struct cluster_options *options, const char *only)
 {
     static const struct scenario *const lists[] = {
-        scenarios_basic,      scenarios_expiry,  scenarios_library,   scenarios_members,
-        scenarios_operations, scenarios_purge,   scenarios_registers, scenarios_repair,
-        scenarios_types,      scenarios_waiting, scenarios_regions};
+        scenarios_basic,   scenarios_clocks,     scenarios_expiry,  scenarios_library,
+        scenarios_members, scenarios_operations, scenarios_purge,   scenarios_registers,
+        scenarios_repair,  scenarios_types,      scenarios_waiting, scenarios_regions};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

@@ -87,12 +87,12 @@ void types_checker_fini(struct types_checker *checker)
 
 /* --- faults --------------------------------------------------------------------------------- */
 
-void types_checker_stepped(struct sim_cluster *cluster, const struct driver_part *part)
+void types_checker_stepped(struct sim_cluster *cluster)
 {
     struct types_checker *checker = &cluster->types_checker;
 
-    checker->behind_ms = MIN(checker->behind_ms, part->machine->skew_ms);
-    checker->ahead_ms = MAX(checker->ahead_ms, part->machine->skew_ms);
+    checker->behind_ms = cluster->checker.time_behind_ms;
+    checker->ahead_ms = cluster->checker.time_ahead_ms;
     for (unsigned left = cluster->checker.outsiders; left; left &= left - 1)
         checker->wiped_us[__builtin_ctz(left)] = cluster->heap.now_us;
 }

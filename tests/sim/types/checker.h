@@ -181,7 +181,7 @@ void types_checker_fini(struct types_checker *checker);
 /* Reports the broken promise with the key's requests, unless the key is excused. */
 void types_broken(struct sim_cluster *cluster, unsigned key, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-void types_checker_stepped(struct sim_cluster *cluster, const struct driver_part *part);
+void types_checker_stepped(struct sim_cluster *cluster);
 /* As the driver's hook `lost`. */
 void types_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped,
                         uint64_t since_us);

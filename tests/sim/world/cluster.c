@@ -37,9 +37,6 @@ static void on_stored(void *context, unsigned machine, const struct store_record
         cluster->clone_records++;
         return;
     }
-    cluster->checker.skewed |= cluster->driver.machines[machine].skew_ms != 0;
-    cluster->checker.ahead_ms[machine] =
-        MAX(cluster->checker.ahead_ms[machine], cluster->driver.machines[machine].skew_ms);
     cluster->stored_us = cluster->heap.now_us;
     if (record->key.bucket.size == 0) {
         register_checker_stored(cluster, machine, record, write);
@@ -239,6 +236,21 @@ static uint32_t draw_faults(struct sim_cluster *cluster)
     return enabled != 0 ? enabled : FAULT_KILL;
 }
 
+/* Half of the runs with wrong clocks have only one among the nodes. */
+static void draw_wrong_clock(struct sim_cluster *cluster)
+{
+    const bool drawn = cluster->faults.enabled & (FAULT_SKEW | FAULT_JUMP) &&
+                       !cluster->options.scripted && cluster->options.faults == 0 &&
+                       cluster->options.seed % 2 == 0;
+    int64_t client_ahead_ms;
+
+    if (!drawn && !cluster->options.wrong_clock)
+        return;
+    client_ahead_ms = faults_choose_wrong_clock(&cluster->faults);
+    if (cluster->workload.library)
+        library_set_clock(cluster->workload.library, client_ahead_ms);
+}
+
 static void hook_up(struct sim_cluster *cluster)
 {
     cluster->driver.hooks = (struct driver_hooks){.context = cluster,
@@ -295,6 +307,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     faults_init(&cluster->faults, &cluster->driver, enabled, CLUSTER_FAULT_KIND,
                 prng_next(&cluster->prng));
     regions_draw_weather(cluster);
+    draw_wrong_clock(cluster);
     registers_init(cluster);
     types_init(cluster);
     waiters_init(cluster);

@@ -37,6 +37,7 @@ struct cluster_options {
     bool types;        /* the same for counters, sets and maps */
     bool waiters;      /* the same for requests that wait for a change */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
+    bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool all_features; /* the run has regions, registers, types, waiters and some scans */
     bool no_regions, no_types, no_waiters; /* the seed does not add these */
@@ -66,7 +67,7 @@ struct sim_cluster {
     unsigned first_owner[LEDGER_KEYS]; /* the machine that is preferred for writes */
     unsigned clone_records;            /* that clones have stored */
     uint64_t stored_us;                /* when a node last stored a record */
-    unsigned ahead;                    /* machines whose clock was ahead at a purge, by bit */
+    unsigned ahead;                    /* machines whose time has been ahead, by bit */
     uint64_t purged_ms;                /* the Unix time at which cluster_purged last began */
     uint64_t healing_us;               /* how long cluster_quiet has waited */
 };
@@ -91,6 +92,7 @@ bool cluster_grow_when_full(struct sim_cluster *cluster);
 /* Reads without the store's help, so that the run goes on as if nobody had looked. */
 bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
                   struct log_record *ret_record);
+void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part); /* clocks.c */
 void cluster_on_step(void *context, const struct driver_part *part);
 void cluster_on_appended(void *context, const struct driver_part *part,
                          const struct driver_write *write);

@@ -71,12 +71,27 @@ void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled,
                               .enabled = enabled,
                               .kind = kind,
                               .skew_ms_max = 60000,
+                              .wrong_clock = -1,
                               .prng = {.state = seed}};
     faults->pause_us_max = (uint32_t)between(faults, SECOND_US / 4, 3 * SECOND_US);
     faults->down_max = prng_chance(&faults->prng, 200000) ? faults->driver->nodes : 2;
     faults->victim = (unsigned)prng_below(&faults->prng, faults->driver->nodes);
     for (unsigned i = 0; i < DRIVER_NODES; i++)
         driver->machines[i].knobs = healthy;
+}
+
+static int64_t draw_hours_ms(struct faults *faults)
+{
+    return (int64_t)between(faults, 0, 48 * HOUR_MS) - 24 * HOUR_MS;
+}
+
+int64_t faults_choose_wrong_clock(struct faults *faults)
+{
+    faults->enabled |= FAULT_JUMP | FAULT_SKEW;
+    faults->wrong_clock = (int)prng_below(&faults->prng, faults->driver->nodes);
+    if (prng_chance(&faults->prng, 500000))
+        faults->driver->machines[faults->wrong_clock].skew_ms = draw_hours_ms(faults);
+    return draw_hours_ms(faults);
 }
 
 static void plan(struct faults *faults, uint32_t kind, uint64_t number, uint64_t at_us)
@@ -348,7 +363,9 @@ static void cut_client(struct faults *faults, unsigned index)
 
 static void happen(struct faults *faults, uint32_t fault)
 {
-    unsigned index = (unsigned)prng_below(&faults->prng, faults->driver->nodes);
+    unsigned index = fault & (FAULT_SKEW | FAULT_JUMP) && faults->wrong_clock >= 0
+                         ? (unsigned)faults->wrong_clock
+                         : (unsigned)prng_below(&faults->prng, faults->driver->nodes);
     struct machine *machine = &faults->driver->machines[index];
     uint64_t until_us = now_us(faults) + between(faults, SECOND_US / 10, 8 * SECOND_US);
 
@@ -373,7 +390,7 @@ static void happen(struct faults *faults, uint32_t fault)
         machine->skew_ms =
             (int64_t)between(faults, 0, UINT64_C(2) * faults->skew_ms_max) - faults->skew_ms_max;
     } else if (fault == FAULT_JUMP) {
-        machine->skew_ms = (int64_t)between(faults, 0, 48 * HOUR_MS) - 24 * HOUR_MS;
+        machine->skew_ms = draw_hours_ms(faults);
     } else if (fault == FAULT_RESTORE) {
         driver_clone(faults->driver, index);
         until_us = now_us(faults) + between(faults, 1, 3 * SECOND_US);

@@ -45,6 +45,7 @@ struct faults {
     uint32_t enabled; /* enum fault */
     uint32_t pause_us_max;
     uint32_t skew_ms_max; /* of FAULT_SKEW */
+    int wrong_clock;      /* the only machine whose clock may be wrong; -1: any may be */
     unsigned down_max;    /* machines without a process at a time */
     unsigned victim;      /* of FAULT_DAMAGE: a key that is damaged on all owners is lost */
     bool running;
@@ -63,6 +64,9 @@ struct faults {
 /* Takes two kinds of heap events, from `kind` on. */
 void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled, uint32_t kind,
                  uint64_t seed);
+/* From now on only one machine's clock goes wrong, perhaps before its first start. Returns by how
+ * many milliseconds a client's clock is ahead. */
+int64_t faults_choose_wrong_clock(struct faults *faults);
 void faults_start(struct faults *faults);
 void faults_hasten(struct faults *faults); /* the next one comes within milliseconds */
 /* Nothing goes wrong any more, and all that ended, or still ends, is started again. */

@@ -53,6 +53,11 @@ struct library *library_new(struct driver *driver, unsigned endpoint, unsigned s
     return library;
 }
 
+void library_set_clock(struct library *library, int64_t ahead_ms)
+{
+    library->client.callers.epoch_us += (uint64_t)(ahead_ms * 1000);
+}
+
 void library_free(struct library *library)
 {
     if (!library)

@@ -15,6 +15,7 @@ struct library;
 /* It knows the first loop of the node `seed_node` and nobody else. */
 struct library *library_new(struct driver *driver, unsigned endpoint, unsigned seed_node,
                             uint32_t wake_kind, uint64_t seed);
+void library_set_clock(struct library *library, int64_t ahead_ms); /* before its first request */
 void library_free(struct library *library);
 /* A batched request is sent a moment later, so that others may join it. */
 void library_submit(struct library *library, const struct rpc_request *from, uint64_t tag,
