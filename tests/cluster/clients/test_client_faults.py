@@ -256,7 +256,8 @@ def test_a_client_with_a_wrong_clock_takes_the_time_of_the_nodes(cluster):
         sent = [params[-1] for params in proxy.heard('put') + proxy.heard('register_put')]
         sent += [element[-1] for params in proxy.heard('put_many') for element in params[1]]
         assert 1_200_000 < sent[-1]['ttl_ms'] <= 1_800_000, 'the import keeps the expiry'
-        assert len(sent) == 7 and all(is_now(int.from_bytes(each['request_id'][:6], 'big')) for each in sent), sent
+        assert len(sent) == 7, sent
+        assert all(is_now(int.from_bytes(each['request_id'][:6], 'big')) for each in sent), sent
 
 
 if __name__ == '__main__':

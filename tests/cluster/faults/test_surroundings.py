@@ -23,7 +23,7 @@ def test_a_clock_that_is_off_or_jumps_changes_no_result(cluster):
     for node in nodes:
         node.start()
     wait_whole(nodes)
-    ahead, right = nodes[1], nodes[0]
+    right = nodes[0]
     for offset in (HOUR_S, -HOUR_S, 0, HOUR_S):
         faults.clock_s = offset
         begun = time.monotonic()
@@ -56,7 +56,8 @@ def test_expiry_and_timestamps_follow_the_clocks_of_most_members(cluster):
     for node in nodes:
         node.start()
     wait_whole(nodes)
-    wait_until('registers vote', lambda: not any(node.status()['register_partitions_waiting'] for node in nodes))
+    wait_until('registers vote',
+               lambda: not any(node.status()['register_partitions_waiting'] for node in nodes))
     brief, keys = {'ttl_ms': HOUR_S * 500}, []
     for offset, restarts in (-HOUR_S, False), (HOUR_S, False), (2 * HOUR_S, True), (0, False):
         faults[0].clock_s = offset
@@ -72,7 +73,8 @@ def test_expiry_and_timestamps_follow_the_clocks_of_most_members(cluster):
             assert node.call('get', BUCKET, key)['values'] == [b'v']
             register = node.call('register_get', BUCKET, key)
             assert register['value'] == b'v' and abs(register['expires_ms'] / 1000 - time.time() - 1800) < 300
-        stamps = [nodes[0].call('put', BUCKET, f'{key} last', b'v', {'lww': True})['timestamp_us'] for key in keys]
+        stamps = [nodes[0].call('put', BUCKET, f'{key} last', b'v', {'lww': True})['timestamp_us']
+                  for key in keys]
         assert all(abs(stamp / 1e6 - time.time()) < 60 for stamp in stamps), stamps
         assert any(stamp % 1000 for stamp in stamps) and time_is(0)
     for each in faults:
