@@ -404,7 +404,7 @@ static void damage_last_record(struct disk *disk, const char *name)
         for (size_t at = 0; at + strlen(name) < seen->size; at++)
             last = memcmp(seen->data + at, name, strlen(name)) == 0 ? seen->data + at : last;
     }
-    assert_non_null(last);
+    assert(last);
     last[strlen(name) + 2] ^= 0xff;
 }
 
@@ -463,6 +463,17 @@ static void test_the_damaged_leftover_of_a_purged_key_is_no_damaged_key(void **s
     }
 }
 
+static void start_last_first(struct fixture *f, unsigned wiped)
+{
+    for (unsigned machine = 3; machine-- > 0;) {
+        is_copy = machine == 0 && wiped > 0;
+        f->rig.configure = is_copy ? purge_soon : NULL;
+        node_rig_start(&f->rig, machine);
+        is_copy = false;
+        node_rig_run(&f->rig, 3000);
+    }
+}
+
 /* The others have missed the write, or have lost it while the damaged store was copied. */
 static void test_a_last_copy_does_not_pass_for_the_leftover_of_a_purge(void **state)
 {
@@ -480,19 +491,13 @@ static void test_a_last_copy_does_not_pass_for_the_leftover_of_a_purge(void **st
                             "");
         node_rig_run(&f->rig, 500);
         harm_record(f, 0, HARM_VALUE);
-        for (unsigned machine = 0; machine <= wiped; machine++)
+        node_rig_kill(&f->rig, 0);
+        for (unsigned machine = 1; machine <= wiped; machine++) {
             node_rig_kill(&f->rig, machine);
-        for (unsigned machine = 3; machine-- > 0;) {
-            if (machine > 0 && machine <= wiped) {
-                disk_wipe(&f->rig.machines[machine].disk);
-                f->rig.machines[machine].wipes++;
-            }
-            is_copy = machine == 0 && wiped > 0;
-            f->rig.configure = is_copy ? purge_soon : NULL;
-            node_rig_start(&f->rig, machine);
-            is_copy = false;
-            node_rig_run(&f->rig, 3000);
+            disk_wipe(&f->rig.machines[machine].disk);
+            f->rig.machines[machine].wipes++;
         }
+        start_last_first(f, wiped);
         node_rig_run(&f->rig, 20000);
         assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, NULL)), "incomplete");
     }
