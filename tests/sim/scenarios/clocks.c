@@ -108,6 +108,12 @@ static bool disputed(struct sim_cluster *cluster)
 /* Node 2 still remembers a clock that has been corrected when the next one goes wrong. */
 static bool wrong_in_turn(struct sim_cluster *cluster)
 {
+    /* From now on node 2 asks the other two at different moments. */
+    if (!rest(cluster, REMOTE_CLOCK_REFRESH_MS * UINT64_C(500)))
+        return false;
+    restart_with(cluster, 1, 0);
+    if (!rest(cluster, SECOND_US))
+        return false;
     for (unsigned turn = 0; turn < 12; turn++) {
         cluster->driver.machines[turn % 2].skew_ms = HOUR_MS;
         cluster->driver.machines[1 - turn % 2].skew_ms = 0;
