@@ -10,17 +10,18 @@ enum { HOLD_MS = 500, JOIN_MS = 3000, HELD_BYTES_MAX = 16 << 20, LATER_TELL_MS =
 
 static void serve_ping(struct node *node, uint64_t link, const struct message *request)
 {
-    struct message pong = {.kind = MESSAGE_PONG,
-                           .id = request->id,
-                           .payload = repair_status_answer(&node->background, request)};
+    struct message pong = {.kind = MESSAGE_PONG, .id = request->id};
 
+    if (!(request->flags & MESSAGE_PROBE))
+        pong.payload = repair_status_answer(&node->background, request);
     cluster_time_tell(&node->peers, &pong);
     peers_send(&node->peers, link, &pong, (struct after){0});
 }
 
 static void end_ping(struct node *node, const struct arrival *end)
 {
-    if (end->message && !end->peer->ignored && end->link == end->peer->interactive.link)
+    if (end->message && end->call.kind == CALL_PING && !end->peer->ignored &&
+        end->link == end->peer->interactive.link)
         repair_status_pong(&node->background, end->peer, end->message);
 }
 
@@ -93,7 +94,7 @@ static void end_exchange(struct node *node, const struct arrival *end)
 {
     if (end->call.kind == CALL_OFFER)
         handover_reply(&node->background, &end->call, end->message);
-    else
+    else if (end->call.kind == CALL_EXCHANGE)
         anti_entropy_answer(&node->background, end->peer, end->call.target, end->message);
 }
 

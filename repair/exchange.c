@@ -37,6 +37,17 @@ bool exchange_record_next(struct reader *reader, struct exchange_record *ret_rec
                                        : register_name_split(ret_record->key, &bucket, &key);
 }
 
+bool exchange_records_valid(struct bytes records)
+{
+    struct exchange_record record;
+
+    for (struct reader reader = {.rest = records}; reader.rest.size > 0;) {
+        if (!exchange_record_next(&reader, &record))
+            return false;
+    }
+    return true;
+}
+
 static void begin_question(const struct tree_view *view, enum exchange_question kind,
                            struct buffer *question)
 {
@@ -193,6 +204,24 @@ unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer
     return number;
 }
 
+/* Whether a range that differs is left to another owner in this region. */
+static bool skips(struct exchange *exchange, struct tree_range range)
+{
+    const struct layout *layout = exchange->view.layout;
+    const unsigned partition = layout_partition(layout, range.first);
+    const uint16_t *owner = &layout->owners[(size_t)partition * layout->owner_count];
+
+    if (!exchange->far || partition != layout_partition(layout, tree_last(range)))
+        return false;
+    for (int left = tree_place(layout, exchange->view.self, partition); left > 0; left--, owner++) {
+        if (!exchange->far[*owner]) {
+            exchange->skipped = true;
+            return true;
+        }
+    }
+    return false;
+}
+
 static void take_list(struct exchange *exchange, struct tree_range range, struct reader *reader,
                       struct buffer *wanted)
 {
@@ -201,7 +230,8 @@ static void take_list(struct exchange *exchange, struct tree_range range, struct
         const uint64_t hash = reader_u64(reader);
 
         reader->failed |= position < range.first || position > tree_last(range);
-        if (hash != tree_sum(&exchange->view, (struct tree_range){position, 64}).hash)
+        if (hash != tree_sum(&exchange->view, (struct tree_range){position, 64}).hash &&
+            !skips(exchange, (struct tree_range){position, 64}))
             buffer_append(wanted, &position, sizeof(position));
     }
 }
@@ -209,7 +239,7 @@ static void take_list(struct exchange *exchange, struct tree_range range, struct
 static void take_sums(struct exchange *exchange, struct tree_range range, unsigned bits,
                       struct reader *reader, struct buffer *ranges)
 {
-    unsigned differing = 0;
+    unsigned differing = 0, skipped = 0;
     uint64_t items = 0;
 
     assert(bits == TREE_LEVEL_BITS || bits == 2 * TREE_LEVEL_BITS);
@@ -219,13 +249,17 @@ static void take_sums(struct exchange *exchange, struct tree_range range, unsign
         const uint64_t theirs = exchange->salt ? reader_u16(reader) : reader_u64(reader);
 
         items += mine.count;
-        if (theirs != 0 && theirs != exchange_digest(mine.hash, exchange->salt)) {
+        if (theirs == 0 || theirs == exchange_digest(mine.hash, exchange->salt))
+            continue;
+        if (skips(exchange, part.range)) {
+            skipped++;
+        } else {
             buffer_append(ranges, &part, sizeof(part));
             differing++;
         }
     }
     exchange->work += exchange_scan_work(range.bits + bits, items);
-    if (differing < (3U << bits) / 4 || items >> bits > DENSE_ITEMS_MAX)
+    if (differing + skipped < (3U << bits) / 4 || items >> bits > DENSE_ITEMS_MAX)
         return;
     for (unsigned i = 0; i < differing; i++)
         ((struct query *)peek(ranges, sizeof(struct query), i))->detail = EXCHANGE_LIST;
@@ -270,7 +304,6 @@ bool exchange_take(struct exchange *exchange, unsigned number, struct bytes answ
     const size_t size = queue == &exchange->ranges ? sizeof(struct query) : sizeof(uint64_t);
     struct reader reader = {.rest = answer};
     const unsigned answered = reader_u16(&reader);
-    struct exchange_record record;
 
     assert(queue && exchange->under_way > 0);
     exchange->under_way--;
@@ -283,9 +316,5 @@ bool exchange_take(struct exchange *exchange, unsigned number, struct bytes answ
     if (queue == &exchange->ranges)
         return take_ranges(exchange, taken, answered, &reader);
     *ret_records = reader.rest;
-    while (reader.rest.size > 0) {
-        if (!exchange_record_next(&reader, &record))
-            return false;
-    }
-    return true;
+    return exchange_records_valid(reader.rest);
 }

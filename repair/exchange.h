@@ -12,7 +12,8 @@ enum exchange_question {
     EXCHANGE_ROOT = 1,
     EXCHANGE_RANGES,
     EXCHANGE_RECORDS,
-    EXCHANGE_OFFER /* offer.h */
+    EXCHANGE_OFFER,  /* offer.h */
+    EXCHANGE_PASS_ON /* records for the receiver to merge; it needs no answer */
 };
 
 enum {
@@ -37,6 +38,7 @@ struct exchange_record {
 };
 void exchange_record_append(struct buffer *answer, const struct exchange_record *record);
 MUST_CHECK bool exchange_record_next(struct reader *reader, struct exchange_record *ret_record);
+MUST_CHECK bool exchange_records_valid(struct bytes records);
 
 /* A sum as it is sent. `salt` 0: all 8 bytes. Else 2 bytes, which miss one difference in 65,536;
  * the next pass has another salt. */
@@ -70,6 +72,10 @@ struct exchange {
     } asked[EXCHANGE_QUESTIONS_MAX];
     unsigned under_way;
     uint64_t work; /* of the last answer, in records */
+    /* If set, it says by member who is in another region, and only the partitions are compared of
+     * which this loop is the first owner in its own. `skipped`: another one differs. */
+    const bool *far;
+    bool skipped;
 };
 
 void exchange_fini(struct exchange *exchange);

@@ -148,6 +148,8 @@ int exchange_answer(struct tree_view view, struct bytes question, struct exchang
     buffer_append_u16(&ret_answer->bytes, 0);
     for (; reader.rest.size > 0 && !reader.failed && ret_answer->work.records < batch.records;
          answered++) {
+        if (answered > 0 && ret_answer->bytes.size >= batch.bytes)
+            break;
         if (kind == EXCHANGE_RANGES && !answer_range(&view, &reader, salt, ret_answer))
             return EXCHANGE_E_MALFORMED;
         if (kind == EXCHANGE_RECORDS && !plan_read(&view, &reader, batch.bytes, ret_answer))

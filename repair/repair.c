@@ -259,6 +259,9 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         for_all_partners(repair, demand_exact_pass);
         hurry_all(repair);
         break;
+    case REPAIR_PASSED_ON:
+        repair->passed_on_ms = repair->now_ms;
+        break;
     case REPAIR_WANTED:
         partner_wants(repair, event->partner, event->since_ms);
         break;
@@ -306,11 +309,12 @@ uint64_t repair_wake_ms(const struct repair *repair)
     return repair->wake_ms;
 }
 
-int repair_answer(const struct repair *repair, struct bytes question,
+int repair_answer(const struct repair *repair, struct bytes question, uint32_t bytes,
                   struct exchange_answer *ret_answer)
 {
-    const struct exchange_batch batch = {budget_records(repair->budget),
-                                         budget_bytes(repair->budget)};
+    const struct exchange_batch batch = {
+        budget_records(repair->budget),
+        MIN(budget_bytes(repair->budget), bytes ? bytes : UINT64_MAX)};
     const struct turns *near = &repair->near;
     bool busy = near->stage != STAGE_IDLE || repair->wake_ms <= near->resume_ms ||
                 near->partner_count + repair->far.partner_count == 0;

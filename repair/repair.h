@@ -9,7 +9,9 @@
  * other such partitions, get turns of their own before the rest.
  *
  * Partners in other regions take turns among themselves, so that repair within a region never waits
- * for a long round trip. Such a turn compares all sixteenths that differ. */
+ * for a long round trip. Such a turn compares all sixteenths that differ, in two rounds. The first
+ * fetches only the partitions of which this loop is the region's first owner. The other owners do
+ * the same, and all pass their records on. The second round fetches what is still missing then. */
 #pragma once
 
 #include "repair/budget.h"
@@ -47,14 +49,15 @@ enum repair_event_kind {
     REPAIR_DOWN,       /* partner */
     REPAIR_LOST,       /* partition: it lacks data that it had */
     REPAIR_LOST_ALL,
-    REPAIR_DOUBT,   /* the store may be from a backup */
-    REPAIR_AWAY,    /* this node may have missed writes */
-    REPAIR_DEMAND,  /* an operator wants everything compared now */
-    REPAIR_SETTLED, /* every member has announced the epoch */
-    REPAIR_AUDIT,   /* begins an audit */
-    REPAIR_HURRY,   /* the next comparisons should begin now */
-    REPAIR_ROOM,    /* the disk has room again */
-    REPAIR_WANTED,  /* partner, since_ms: it wants a comparison that begins after that time */
+    REPAIR_DOUBT,     /* the store may be from a backup */
+    REPAIR_AWAY,      /* this node may have missed writes */
+    REPAIR_DEMAND,    /* an operator wants everything compared now */
+    REPAIR_SETTLED,   /* every member has announced the epoch */
+    REPAIR_AUDIT,     /* begins an audit */
+    REPAIR_HURRY,     /* the next comparisons should begin now */
+    REPAIR_ROOM,      /* the disk has room again */
+    REPAIR_PASSED_ON, /* another owner in this region has passed on records that it fetched */
+    REPAIR_WANTED,    /* partner, since_ms: it wants a comparison that begins after that time */
 };
 
 /* An audit is done when every partition was compared with all its other owners, by whole sums. It
@@ -65,6 +68,7 @@ enum repair_audit { AUDIT_NONE, AUDIT_RUNNING, AUDIT_DONE };
 struct repair_event {
     enum repair_event_kind kind;
     uint64_t now_ms, since_ms;
+    uint64_t window; /* ANSWER: the bytes that may be under way from the partner; 0: no limit */
     struct tree_owner partner;
     unsigned number, partition, changed, pause_ms;
     bool recovering; /* the partner has lost data */
@@ -76,7 +80,8 @@ struct repair_effects {
     struct bytes question; /* send it to `partner`, then feed ANSWER or NO_ANSWER */
     struct bytes records;  /* merge them (exchange_record_next), then feed MERGED */
     struct tree_owner partner;
-    unsigned number; /* of the question: below REPAIR_QUESTIONS_MAX, and not under way */
+    unsigned number;       /* of the question: below REPAIR_QUESTIONS_MAX, and not under way */
+    uint32_t answer_bytes; /* the size to ask for; 0: the partner's budget decides */
 };
 
 struct repair_status {
@@ -98,8 +103,8 @@ void repair_step(struct repair *repair, const struct repair_event *event,
                  struct repair_effects *ret_effects);
 uint64_t repair_wake_ms(const struct repair *repair); /* UINT64_MAX: nothing is due */
 
-/* Answers a partner's question, as exchange_answer. */
-MUST_CHECK int repair_answer(const struct repair *repair, struct bytes question,
+/* Answers a partner's question, as exchange_answer. `bytes`: the size that it asks for, or 0. */
+MUST_CHECK int repair_answer(const struct repair *repair, struct bytes question, uint32_t bytes,
                              struct exchange_answer *ret_answer);
 
 /* Whether the question with this number goes to another region. */

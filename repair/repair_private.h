@@ -20,6 +20,7 @@ struct partner {
     bool failed;            /* a record of this pass was not merged */
     bool up;
     uint64_t round_trip_ms; /* the shortest in this pass */
+    uint64_t window;        /* of its last answer */
     /* For each sixteenth: partitions with fewer good copies than this have had their turn. */
     uint8_t copies_done[TREE_FANOUT];
 };
@@ -44,7 +45,8 @@ struct turns {
     uint64_t begun_ms, asked_ms[EXCHANGE_QUESTIONS_MAX];
     uint64_t answer_bytes; /* of a large recent answer with records; 0: none came yet */
     uint64_t resume_ms;
-    struct budget link; /* only limits the bytes a second */
+    uint64_t yields_until_ms; /* the second round waits for other owners until then at most */
+    struct budget link;       /* only limits the bytes a second */
 };
 
 struct repair {
@@ -56,6 +58,7 @@ struct repair {
     struct turns near, far;
     uint64_t now_ms, wake_ms, started_ms, demanded_ms, behind_since_ms;
     uint64_t partition_bytes; /* while this loop lacks data: the mean at the fullest partner */
+    uint64_t passed_on_ms;    /* when another owner last passed records on */
     enum repair_audit audit;
     uint64_t audit_ms; /* when it began */
     unsigned audited;  /* the partitions below this one are done */

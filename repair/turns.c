@@ -11,6 +11,9 @@ enum {
     FRUITLESS_MS_MAX = 600000,
     QUESTIONS_PER_MS = 3,        /* of the round trip: so many more are under way */
     ANSWERS_BYTES_MAX = 4 << 20, /* that the questions under way are expected to bring */
+    WINDOW_ANSWERS = 8,          /* a window is divided into so many answers, ... */
+    ANSWER_BYTES_MIN = 4 << 10,  /* ... of at least this size */
+    PASSING_ON_MS = 200, /* with three round trips: an owner that is silent for so long is done */
 };
 
 static struct tree_range sixteenth_of(unsigned index)
@@ -58,8 +61,8 @@ static void give_up_turn(struct repair *repair, struct turns *turns, unsigned nu
     partner->due_ms = repair->now_ms + RETRY_MS + 2 * MIN(waited_ms, (uint64_t)REPAIR_INTERVAL_MS);
 }
 
-/* The owners of a region fetch at the same time, and pass the records on among themselves. With
- * a random order, most records cross to the region only once. */
+/* Several owners may fetch one partition in their second rounds. With a random order, they seldom
+ * do so at the same time. */
 static void add_all_sixteenths(struct repair *repair, struct turns *turns)
 {
     for (unsigned left = turns->partners[turns->turn].differing; left;) {
@@ -86,6 +89,8 @@ static void begin_comparing(struct repair *repair, struct turns *turns)
     exchange_begin(&turns->exchange, exact ? 0 : (uint32_t)prng_next(&repair->prng));
     buffer_clear(&turns->first);
     if (turns->far) {
+        turns->exchange.far = repair->coverage.far;
+        turns->exchange.skipped = false;
         add_all_sixteenths(repair, turns);
         return;
     }
@@ -123,6 +128,26 @@ static void begin_turn(struct repair *repair, struct turns *turns)
                       &repair->question);
 }
 
+static void begin_second_round(struct repair *repair, struct turns *turns)
+{
+    turns->exchange.far = NULL;
+    turns->exchange.skipped = false;
+    turns->yields_until_ms = 2 * repair->now_ms - turns->begun_ms + REPAIR_FAR_INTERVAL_MS;
+    buffer_clear(&turns->first);
+    add_all_sixteenths(repair, turns);
+}
+
+/* No question is asked earlier. A second round waits while other owners still pass records on. */
+static uint64_t resume_ms_of(const struct repair *repair, const struct turns *turns)
+{
+    uint64_t done_ms;
+
+    if (turns->yields_until_ms == 0 || repair->passed_on_ms == 0)
+        return turns->resume_ms;
+    done_ms = repair->passed_on_ms + PASSING_ON_MS + 3 * turns->partners[turns->turn].round_trip_ms;
+    return MAX(turns->resume_ms, MIN(done_ms, turns->yields_until_ms));
+}
+
 static void end_comparing(struct repair *repair, struct turns *turns)
 {
     const struct tree_range *first = (const struct tree_range *)turns->first.data;
@@ -139,19 +164,38 @@ static void end_comparing(struct repair *repair, struct turns *turns)
     end_partner_turn(repair, turns);
 }
 
+/* Small answers keep the window exact. 0: there is no window. */
+static uint64_t answer_bytes_for(const struct turns *turns)
+{
+    const uint64_t window = turns->partners[turns->turn].window;
+
+    return window ? MIN(MAX(window / WINDOW_ANSWERS, (uint64_t)ANSWER_BYTES_MIN),
+                        budget_bytes(&turns->link))
+                  : 0;
+}
+
+static uint64_t window_of(const struct turns *turns)
+{
+    const uint64_t window = turns->partners[turns->turn].window;
+    const uint64_t half_second = turns->link.bytes_per_s ? turns->link.bytes_per_s / 2 : UINT64_MAX;
+
+    return MIN(MIN(half_second, (uint64_t)ANSWERS_BYTES_MAX), window ? window : UINT64_MAX);
+}
+
 /* Answers arrive together, and requests wait behind them. So only a long round trip, which requests
- * have as well, allows many questions. One is asked until the size of answers is known. */
+ * have as well, allows many questions. Records are asked for one question at a time until their
+ * size is known. */
 static bool may_ask(const struct repair *repair, const struct turns *turns)
 {
     const unsigned open = turns->exchange.under_way + turns->merging;
-    const uint64_t half_second = turns->link.bytes_per_s ? turns->link.bytes_per_s / 2 : UINT64_MAX;
 
     if (turns->stage != STAGE_COMPARING || !exchange_has_question(&turns->exchange))
         return false;
-    if (open == 0 || turns->answer_bytes == 0)
+    if (open == 0 || (turns->answer_bytes == 0 &&
+                      (answer_bytes_for(turns) == 0 || turns->exchange.wanted.waiting.size > 0)))
         return open == 0;
     return open < EXCHANGE_QUESTIONS_MAX &&
-           (open + 1) * turns->answer_bytes <= MIN(half_second, (uint64_t)ANSWERS_BYTES_MAX) &&
+           (open + 1) * MAX(turns->answer_bytes, answer_bytes_for(turns) / 2) <= window_of(turns) &&
            open < budget_batches(repair->budget) +
                       QUESTIONS_PER_MS * turns->partners[turns->turn].round_trip_ms;
 }
@@ -176,10 +220,15 @@ void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects
     assert(repair->question.size == 0);
     if (quiet && turns->stage == STAGE_GIVING_UP)
         turns->stage = STAGE_IDLE;
-    if (quiet && turns->stage == STAGE_COMPARING && !exchange_has_question(&turns->exchange))
-        end_comparing(repair, turns);
-    if (repair->now_ms < turns->resume_ms)
+    if (quiet && turns->stage == STAGE_COMPARING && !exchange_has_question(&turns->exchange)) {
+        if (turns->exchange.skipped)
+            begin_second_round(repair, turns);
+        else
+            end_comparing(repair, turns);
+    }
+    if (repair->now_ms < resume_ms_of(repair, turns))
         return;
+    turns->yields_until_ms = 0;
     for (unsigned i = 0; i < turns->partner_count && may_begin_turn(repair, turns); i++) {
         turns->in_line = (turns->in_line + 1) % turns->partner_count;
         if (partner_is_due(repair, &turns->partners[turns->in_line]))
@@ -192,6 +241,7 @@ void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects
     turns->asked_ms[number] = repair->now_ms;
     effects->number = number + (turns->far ? EXCHANGE_QUESTIONS_MAX : 0);
     effects->partner = turns->exchange.view.other;
+    effects->answer_bytes = (uint32_t)answer_bytes_for(turns);
 }
 
 static bool take_root(struct repair *repair, struct turns *turns, struct bytes answer)
@@ -222,16 +272,19 @@ static bool take_answer(struct repair *repair, struct turns *turns,
     const struct bytes answer = event->kind == REPAIR_ANSWER ? event->bytes : bytes_of(NULL, 0);
     struct bytes records;
     unsigned pause_ms, link_ms;
+    uint64_t bytes_max;
 
     assert(turns->stage != STAGE_IDLE);
     if (event->kind == REPAIR_ANSWER) {
+        partner->window = event->window;
         partner->round_trip_ms =
             MIN(partner->round_trip_ms, repair->now_ms - turns->asked_ms[event->number]);
     }
     if (turns->stage == STAGE_ROOT)
         return event->kind == REPAIR_ANSWER && take_root(repair, turns, answer);
+    bytes_max = partner->window ? answer_bytes_for(turns) : budget_bytes(&turns->link);
     if (!exchange_take(&turns->exchange, event->number, answer,
-                       MIN(budget_bytes(repair->budget), budget_bytes(&turns->link)), &records))
+                       MIN(budget_bytes(repair->budget), bytes_max), &records))
         return false;
     pause_ms =
         budget_spend(repair->budget, repair->now_ms, (unsigned)turns->exchange.work, records.size);
@@ -269,5 +322,5 @@ uint64_t turns_wake_ms(const struct repair *repair, const struct turns *turns)
         if (turns->partners[i].up)
             due_ms = MIN(due_ms, turns->partners[i].due_ms);
     }
-    return MAX(due_ms, MAX(turns->resume_ms, repair->now_ms));
+    return MAX(due_ms, MAX(resume_ms_of(repair, turns), repair->now_ms));
 }

@@ -9,6 +9,7 @@ enum {
     SILENCE_MS = 5000, /* without a byte of the answer */
     AWAY_MS = 1000,    /* after such a stall peers have routed around this node */
     ANSWER_SIZE_MAX = FRAME_SIZE_MAX - (32 << 10), /* the largest object fits */
+    PASSED_ON = REPAIR_QUESTIONS_MAX, /* as a number: no question has asked for these records */
 };
 
 /* Records that are read for one answer, or merged from one. */
@@ -21,16 +22,18 @@ struct repair_batch {
     uint64_t charged;            /* in env->peer_bytes */
     uint64_t link, call;         /* reading: of the question */
     unsigned number;             /* merging: of the question */
-    unsigned pause_ms, waiting, changed;
+    unsigned pause_ms, count, waiting, changed;
     struct repair_op {
         struct replica_op op;
         struct repair_batch *batch;
         struct bytes object;
+        bool changed;
     } ops[];
 };
 
 static void step_repair(struct background *background, struct repair_event event,
                         struct epoch *asked_in);
+static bool take_passed_on(struct background *background, struct bytes records);
 
 static struct repair_batch *repair_batch_new(struct background *background, unsigned count,
                                              uint64_t bytes)
@@ -48,11 +51,12 @@ static struct repair_batch *repair_batch_new(struct background *background, unsi
 static void repair_batch_add(struct background *background, struct repair_batch *batch,
                              struct replica_op op, struct bytes object)
 {
-    struct repair_op *added = &batch->ops[batch->waiting++];
+    struct repair_op *added = &batch->ops[batch->count++];
 
+    batch->waiting++;
     op.key.partition = layout_partition(background->cluster->layout, op.key.position);
     op.owner = background;
-    *added = (struct repair_op){op, batch, object};
+    *added = (struct repair_op){op, batch, object, false};
     replica_begin(background->replica, &added->op);
 }
 
@@ -138,6 +142,9 @@ static void begin_answer(struct background *background, uint64_t link,
     const struct tree_item *items = (const struct tree_item *)answer->reads.data;
     const unsigned count = (unsigned)(answer->reads.size / sizeof(*items));
     struct repair_batch *batch = repair_batch_new(background, count, answer->work.bytes);
+    const struct peer *asker = peer_of(background->peers, peers_link_node(background->peers, link));
+    const unsigned path_ms =
+        path_note_served(background->peers, asker, answer->work.bytes, question->credit > 0);
 
     assert(question->payload.size > 0);
     batch->link = link;
@@ -145,6 +152,7 @@ static void begin_answer(struct background *background, uint64_t link,
     batch->synced = question->payload.data[0] == EXCHANGE_OFFER;
     batch->pause_ms = budget_spend(&background->env->budget, background->env->now_ms,
                                    answer->work.records, answer->work.bytes);
+    batch->pause_ms = MAX(batch->pause_ms, path_ms);
     buffer_reserve(&batch->bytes, answer->bytes.size + answer->work.bytes);
     buffer_append(&batch->bytes, answer->bytes.data, answer->bytes.size);
     for (unsigned i = 0; i < count; i++) {
@@ -164,15 +172,21 @@ static void begin_answer(struct background *background, uint64_t link,
 void anti_entropy_question(struct background *background, uint64_t link,
                            const struct message *message)
 {
+    const struct bytes question = message->payload;
+    const bool ready =
+        background->replica->repair && background_works(background) &&
+        cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
+        background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2;
     struct exchange_answer answer = {0};
 
     assert(message->kind == MESSAGE_EXCHANGE);
     if (message->flags & MESSAGE_HOLDS_BACK && background->purge)
         purge_lead_all(background->purge);
-    if (background->replica->repair && background_works(background) &&
-        cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
-        background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2 &&
-        repair_answer(background->replica->repair, message->payload, &answer) == 0) {
+    if (ready && question.size > 1 && question.data[0] == EXCHANGE_PASS_ON &&
+        take_passed_on(background, bytes_of(question.data + 1, question.size - 1))) {
+        send_exchanged(background, link, (struct message){.id = message->id}, false);
+    } else if (ready && repair_answer(background->replica->repair, question, message->credit,
+                                      &answer) == 0) {
         begin_answer(background, link, message, &answer);
     } else {
         send_exchanged(background, link,
@@ -241,16 +255,29 @@ static void not_merged(struct background *background, unsigned partition)
                (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = partition});
 }
 
+static void pass_on(struct background *background, const struct repair_batch *batch)
+{
+    struct buffer parcels = {0};
+
+    for (const struct repair_op *own = batch->ops; own < batch->ops + batch->count; own++) {
+        if (own->changed)
+            passing_on_add(background, &parcels, &own->op.key, own->object);
+    }
+    passing_on_send(background, &parcels, batch->epoch);
+}
+
 static void end_merge(struct background *background, struct repair_batch *batch)
 {
     const struct repair_event merged = {
         .kind = REPAIR_MERGED, .number = batch->number, .changed = batch->changed};
-    const bool outdated = merge_is_outdated(background, batch);
+    const bool awaited = !merge_is_outdated(background, batch) && batch->number != PASSED_ON;
 
     assert(batch->waiting == 0);
     background->env->counters.repair_records += merged.changed;
+    if (awaited && repair_asks_far(batch->number))
+        pass_on(background, batch);
     repair_batch_free(background, batch);
-    if (!outdated)
+    if (awaited)
         step_repair(background, merged, NULL);
 }
 
@@ -288,6 +315,7 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     }
     if (merge.changed) /* older ids would only push out those that a retry may ask for */
         replica_remember_news(background->replica, &op->key, background->env->wall_ms - RECENT_MS);
+    own->changed = merge.changed;
     own->batch->changed += merge.changed;
     if (--own->batch->waiting == 0)
         end_merge(background, own->batch);
@@ -309,7 +337,8 @@ static bool begin_merge(struct background *background, struct epoch *epoch,
     batch = repair_batch_new(background, count, records.size);
     batch->epoch = epoch_ref(epoch);
     batch->number = effects->number;
-    batch->old_damage = background->questions[effects->number].old_damage;
+    batch->old_damage =
+        effects->number != PASSED_ON && background->questions[effects->number].old_damage;
     budget_note_copy(&background->env->budget);
     buffer_append(&batch->bytes, records.data, records.size);
     reader = (struct reader){.rest = buffer_bytes(&batch->bytes)};
@@ -340,6 +369,19 @@ static bool begin_merge(struct background *background, struct epoch *epoch,
     return false;
 }
 
+/* False: the records are malformed. */
+static bool take_passed_on(struct background *background, struct bytes records)
+{
+    if (!exchange_records_valid(records))
+        return false;
+    (void)budget_spend(&background->env->budget, background->env->now_ms, 0, records.size);
+    background->env->counters.repair_record_bytes += records.size;
+    votes_note(background->replica, (struct repair_event){.kind = REPAIR_PASSED_ON});
+    (void)begin_merge(background, background->cluster->epoch,
+                      &(struct repair_effects){.records = records, .number = PASSED_ON});
+    return true;
+}
+
 /* --- asking --- */
 
 /* The link on which the peer can be asked; 0: none. */
@@ -354,7 +396,8 @@ static bool ask_partner(struct background *background, const struct repair_effec
 {
     const struct tree_owner partner = effects->partner;
     struct peer *peer = background->peers->by_member[partner.member].at[partner.loop];
-    struct message message = {.kind = MESSAGE_EXCHANGE, .payload = effects->question};
+    struct message message = {
+        .kind = MESSAGE_EXCHANGE, .payload = effects->question, .credit = effects->answer_bytes};
     struct question *question = &background->questions[effects->number];
 
     assert(!question->call);
@@ -409,8 +452,10 @@ void anti_entropy_answer(struct background *background, struct peer *peer, unsig
     if (message && message->outcome == MESSAGE_DONE) {
         event.kind = REPAIR_ANSWER;
         event.bytes = message->payload;
-        event.pause_ms = message->timeout_ms;
         background->questions[number].old_damage = message->flags & MESSAGE_OLD_DAMAGE;
+        event.pause_ms = path_note_fetched(peer, message->payload.size);
+        event.pause_ms = MAX(event.pause_ms, message->timeout_ms);
+        event.window = path_repair_window(background->peers, peer);
         event.recovering = message->flags & MESSAGE_RECOVERING;
         background->env->counters.wan_repair_bytes +=
             repair_asks_far(number) ? event.bytes.size : 0;

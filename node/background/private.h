@@ -38,6 +38,12 @@ void anti_entropy_wake(struct background *background);
 bool anti_entropy_reaches(const struct background *background, unsigned member, unsigned partition);
 void anti_entropy_fini(struct background *background);
 
+/* `parcels` begins empty, and collects the records for each owner. Sending frees it. */
+void passing_on_add(const struct background *background, struct buffer *parcels,
+                    const struct store_key *key, struct bytes object);
+void passing_on_send(struct background *background, struct buffer *parcels,
+                     const struct epoch *asked_in);
+
 void hint_delivery_tick(struct background *background);
 uint64_t hint_delivery_wake_ms(const struct background *background);
 void hint_delivery_wake(struct background *background);

@@ -52,14 +52,25 @@ static bool is_unawaited(enum call_kind kind)
     return kind == CALL_ABANDONED || kind == CALL_REPAIR || kind == CALL_RELAY_ALONE;
 }
 
-/* A message larger than the bound may go alone. Read repair must not crowd out other calls. */
+/* These take turns in the path to another region. The rest are rare, or have windows of their own.
+ */
+static bool takes_path(const struct lane *lane, enum call_kind kind)
+{
+    return lane->peer->path && (kind == CALL_RELAY || kind == CALL_RELAY_ALONE ||
+                                kind == CALL_RELAY_READ || kind == CALL_JOIN);
+}
+
+/* A message larger than the bound may go alone. Copies that nobody waits for must not crowd out
+ * other calls. */
 static bool queue_is_full(const struct peers *peers, const struct lane *lane, enum call_kind kind,
                           uint64_t bytes)
 {
-    uint64_t bytes_max = kind == CALL_REPAIR ? REPAIR_BYTES_MAX : PEER_BYTES_MAX;
-    uint64_t unawaited_max = peers->env->limits.peer * (kind == CALL_REPAIR ? 1 : 2);
+    const bool yields = kind == CALL_REPAIR || kind == CALL_RELAY_ALONE;
+    uint64_t bytes_max = yields ? REPAIR_BYTES_MAX : PEER_BYTES_MAX;
+    uint64_t unawaited_max = peers->env->limits.peer * (yields ? 1 : 2);
 
     return lane->outstanding >= PEER_CALLS_MAX || lane->unawaited_bytes > unawaited_max ||
+           (takes_path(lane, kind) && lane_is_late(lane)) ||
            (lane->outstanding > 0 && lane->outstanding_bytes + bytes > bytes_max);
 }
 
@@ -91,7 +102,10 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     if (is_unawaited(call->kind))
         lane->unawaited_bytes += bytes;
     message->id = call->id;
-    peers_send(peers, lane->link, message, after);
+    if (takes_path(lane, what.kind))
+        path_send(peers, call, message, after);
+    else
+        peers_send(peers, lane->link, message, after);
     return call;
 }
 
@@ -107,6 +121,7 @@ struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for 
     if (!peer || peer->ignored || !peer_serves(peer, message->kind))
         return NULL;
     bulk |= link == MESSAGE_LINK_BULK_IF_UP && peer->bulk.greeted;
+    bulk |= what.kind == CALL_RELAY_ALONE && peer->bulk.greeted && !peer->bulk.down;
     return lane_call(peers, bulk && !peer->local ? &peer->bulk : &peer->interactive, what, message,
                      after);
 }
@@ -139,6 +154,10 @@ void call_end(struct peers *peers, struct call *call)
     lane->outstanding_bytes -= call->bytes;
     if (is_unawaited(call->kind))
         lane->unawaited_bytes -= call->bytes;
+    if (call->passage)
+        path_forget(peers, call);
+    if (call->kind == CALL_PATH_PROBE)
+        lane->peer->bases.open--;
     lane->pinging &= call->kind != CALL_PING;
     call->kind = CALL_FREE;
     call->owner = NULL;
@@ -181,7 +200,7 @@ void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kin
 
 bool call_answered(struct peers *peers, struct lane *lane, const struct message *message)
 {
-    const struct call *call = call_find(peers, message->id);
+    struct call *call = call_find(peers, message->id);
 
     if (!call || call->lane != lane)
         return true;
@@ -191,6 +210,10 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
         latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);
     if (call->kind == CALL_PING && lane == &lane->peer->interactive)
         peer_clock_sample(peers, lane->peer, message, call->sent_us / 1000);
+    if (call->kind == CALL_PATH_PROBE)
+        probe_answered(peers, lane->peer, call->sent_us / 1000, message->clock_ms);
+    if (call->passage)
+        path_answered(peers, call, message);
     peers_queue(peers, (struct arrival){.kind = ARRIVAL_REPLY,
                                         .call_id = call->id,
                                         .link = lane->link,

@@ -159,10 +159,11 @@ static void check_alone(struct peers *peers, bool heard)
 
 void peers_tick(struct peers *peers)
 {
+    const uint64_t passed_ms = peers->env->now_ms - peers->ticked_ms;
     bool heard = false;
 
     /* While this loop is stalled, replies wait unread. That time does not count as silence. */
-    peers->awake_ms += MIN(peers->env->now_ms - peers->ticked_ms, (uint64_t)TICK_LATE_MS);
+    peers->awake_ms += MIN(passed_ms, (uint64_t)TICK_LATE_MS);
     peers->ticked_ms = peers->env->now_ms;
     MAP_FOR_EACH (struct peer, peer, &peers->table) {
         keep_dialled(peers, &peer->interactive);
@@ -172,6 +173,7 @@ void peers_tick(struct peers *peers)
         heard |= peer_usable(peer);
     }
     check_alone(peers, heard);
+    paths_tick(peers, passed_ms);
     if (peers->env->now_ms >= peers->time.update_ms)
         cluster_time_update(peers);
     links_check_hellos(peers);

@@ -7,6 +7,7 @@ void peers_init(struct peers *peers, struct env *env, const struct cluster *clus
     assert(cluster->env == env);
     *peers = (struct peers){.env = env, .cluster = cluster};
     local_loops_init(peers);
+    paths_init(peers);
 }
 
 struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
@@ -72,8 +73,11 @@ bool peers_next(struct peers *peers, struct arrival *ret_arrival)
 void peers_fini(struct peers *peers)
 {
     assert(peers->arrival_count == 0);
-    for (unsigned i = 0; i < peers->call_count; i++)
+    for (unsigned i = 0; i < peers->call_count; i++) {
+        if (peers->calls[i]->passage)
+            path_forget(peers, peers->calls[i]);
         mem_free(peers->calls[i]);
+    }
     mem_free(peers->calls);
     mem_free(peers->arrivals);
     mem_free(peers->by_member);

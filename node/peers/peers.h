@@ -9,6 +9,7 @@
 #include "node/base/map.h"
 #include "node/cluster/cluster.h"
 #include "node/peers/cluster_time.h"
+#include "node/peers/paths.h"
 #include "proto/base/round_trip.h"
 #include "proto/wire/remote_clock.h"
 
@@ -45,6 +46,7 @@ struct lane {
     unsigned outstanding;
     uint64_t outstanding_bytes;
     uint64_t unawaited_bytes; /* of these: abandoned calls and read repair */
+    uint64_t late_bytes;      /* of these: calls to another region that are overdue */
     char refusal[256];        /* why either side refused the link; "": neither did */
 };
 
@@ -62,8 +64,10 @@ struct peer {
     struct latency latency;
     struct round_trip round_trip; /* from hellos and pings */
     struct lane interactive;      /* for calls that a client waits for */
-    struct lane bulk;             /* for hints, read repair and anti-entropy */
-    uint64_t orphaned_awake_ms;   /* when the interactive link was last missing */
+    struct lane bulk;             /* for hints, repair, and relays without a request */
+    struct path *path;            /* to its region; NULL: it is in this one */
+    struct probe_bases bases;
+    uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
     struct remote_clock clock;
     struct peer_wall wall;
     uint64_t compared_ms; /* in another region: it has fetched all that this loop had by then */
@@ -74,6 +78,7 @@ enum call_kind {
     CALL_FREE = 0,
     CALL_PLAIN, /* the message has only one purpose */
     CALL_PING,
+    CALL_PATH_PROBE, /* a ping that measures the queue to another region */
     CALL_GET,
     CALL_PUT,
     CALL_REPAIR,
@@ -114,6 +119,7 @@ struct call {
     uint64_t bytes;  /* about, of the frame */
     uint64_t sent_awake_ms, sent_us;
     uint64_t late_awake_ms;    /* on a bulk link: its timeout */
+    struct passage *passage;   /* through the path to another region; NULL: none */
     TAILQ_ENTRY(call) in_lane; /* a free call uses only the link to the next one */
 };
 
@@ -171,6 +177,7 @@ struct peers {
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
     struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
+    struct path paths[REGIONS_MAX];
 };
 
 /* --- finding peers --- */

@@ -42,6 +42,23 @@ void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kin
 MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
                               const struct message *message);
 
+/* paths.c */
+void paths_init(struct peers *peers);
+void paths_tick(struct peers *peers, uint64_t passed_ms);
+void path_send(struct peers *peers, struct call *call, const struct message *message,
+               struct after after);
+void path_answered(struct peers *peers, struct call *call, const struct message *reply);
+void path_forget(const struct peers *peers, struct call *call);
+bool lane_is_late(const struct lane *lane); /* so much is overdue that it gets no more */
+
+/* probes.c */
+void probes_tick(struct peers *peers, unsigned region);
+/* `told_ms`: the peer's clock when it answered. */
+void probe_answered(struct peers *peers, struct peer *peer, uint64_t asked_ms, uint64_t told_ms);
+uint64_t path_queue_ms(const struct path *path, enum path_direction direction);
+uint64_t path_target_ms(const struct path *path, const struct flow *flow); /* of the queue */
+uint64_t path_window(const struct peers *peers, const struct path *path, const struct flow *flow);
+
 /* links.c */
 const char *peer_name(const struct peers *peers, const struct peer *peer);
 void lane_dial(struct peers *peers, struct lane *lane);

@@ -163,11 +163,25 @@ void peers_redial_refused(struct peers *peers)
     }
 }
 
+static void find_paths(struct peers *peers)
+{
+    const struct layout *layout = peers->cluster->layout;
+
+    MAP_FOR_EACH (struct peer, peer, &peers->table) {
+        const int member = layout_find(layout, peer->id);
+        const unsigned own = peers->cluster->region;
+        const unsigned region = member >= 0 ? layout->members[member].region : own;
+
+        peer->path = region != own ? &peers->paths[region] : NULL;
+    }
+}
+
 void peers_follow_layout(struct peers *peers)
 {
     if (!peers->cluster->layout)
         return;
     follow_removals(peers);
+    find_paths(peers);
     peers->by_member = mem_resize(peers->by_member, peers->cluster->layout->member_count,
                                   sizeof(*peers->by_member));
     for (unsigned i = 0; i < peers->cluster->layout->member_count; i++) {

@@ -179,11 +179,11 @@ void lag_compared(struct peer *peer, uint64_t asked_ms, const struct message *re
         peer->compared_ms = MAX(peer->compared_ms, asked_ms - reply->age_ms);
 }
 
-static uint64_t oldest_relay_ms(const struct peer *peer)
+static uint64_t oldest_relay_ms(const struct lane *lane)
 {
     const struct call *call;
 
-    TAILQ_FOREACH(call, &peer->interactive.calls, in_lane)
+    TAILQ_FOREACH(call, &lane->calls, in_lane)
     {
         if (call->kind == CALL_RELAY || call->kind == CALL_RELAY_ALONE)
             return call->sent_us / 1000;
@@ -200,7 +200,8 @@ uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region)
         return 0;
     MAP_FOR_EACH (const struct peer, peer, &replica->peers->table) {
         if (is_in_region(replica, peer, region))
-            since_ms = MIN(since_ms, oldest_relay_ms(peer));
+            since_ms = MIN(since_ms,
+                           MIN(oldest_relay_ms(&peer->interactive), oldest_relay_ms(&peer->bulk)));
     }
     return now_ms - MIN(now_ms, since_ms);
 }

@@ -186,7 +186,8 @@ static enum request_next route(struct requests *requests, struct request *reques
                   &request->place);
     for (unsigned i = 0; i < request->place.list.count; i++)
         request->read_calls[i] = request->write_calls[i] = NULL;
-    if (!options_resolve(requests, request))
+    if (!options_resolve(requests, request) ||
+        (epoch->from->region_count > 1 && relays_refuse(requests, request)))
         return REQUEST_ENDS;
     request->admission.linking = needs_first_links(requests, request);
     if (request->admission.linking) {

@@ -55,7 +55,7 @@ enum {
         (LAYOUT, 12, F(id), F(cluster_id) | F(payload)))                                           \
     /* The payloads are those of repair/exchange.h. The reply's timeout_ms asks for a pause. */    \
     ROW(exchange, BULK, 1 << 0,                                                                    \
-        (EXCHANGE, 13, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags)),                   \
+        (EXCHANGE, 13, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(credit)),       \
         (EXCHANGED, 14, F(id), F(outcome) | F(flags) | F(timeout_ms) | F(payload)))                \
     /* The payloads are those of repair/purge.h. */                                                \
     ROW(purge, BULK, 0,                                                                            \
@@ -146,6 +146,7 @@ enum message_flag {
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
+    MESSAGE_PROBE = 1 << 19,     /* PING: the pong needs no report */
     MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error;
                                     RELAY: all owners in the sender's region have lost the key */
     MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
@@ -190,7 +191,8 @@ struct message {
     uint64_t wall_ms;    /* HELLO, PONG: the sender's wall clock; 0: not told */
     uint64_t time_ms;    /* HELLO, PONG: the cluster's time there; 0: it is not agreed */
     uint64_t store_id;
-    uint32_t credit, pause_ms; /* APPLIED of a hint: struct handoff_credit */
+    uint32_t credit, pause_ms; /* APPLIED of a hint: struct handoff_credit; EXCHANGE: `credit`
+                                  is the size that the answer should have */
     struct bytes bucket, key;  /* without a bucket, the key is the name of a register */
     struct bytes object;       /* encoded */
     uint64_t predecessor; /* APPLY: item hash of the object that this one was made from; 0: none */

@@ -45,6 +45,8 @@ struct relays {
 };
 
 /* relays.c */
+/* True: it has refused the request, because the path to a region that it needs is full. */
+bool relays_refuse(struct requests *requests, struct request *request);
 void relays_write(struct requests *requests, struct request *request);       /* with a wide `w` */
 void relays_write_alone(struct requests *requests, struct request *request); /* nobody waits */
 void relays_read(struct requests *requests, struct request *request, int32_t quorum);

@@ -67,6 +67,43 @@ bool relays_may_agree(const struct request *request)
     return are_enough(request, request->relays->met | request->relays->open);
 }
 
+/* --- admission --- */
+
+/* The quorum that the request waits for; 0: a local one. A register needs most regions. */
+static int32_t wide_quorum_of(const struct request *request)
+{
+    const int32_t quorum = request_writes(request) ? request->options.w : request->options.r;
+
+    if (request_on_register(request))
+        return RPC_QUORUM_GLOBAL;
+    return rpc_quorum_is_wide(quorum) && !request->relayed ? quorum : 0;
+}
+
+bool relays_refuse(struct requests *requests, struct request *request)
+{
+    const struct layout *layout = epoch_read_layout(request->place.epoch);
+    const int32_t quorum = wide_quorum_of(request);
+    struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->options.retry);
+    unsigned voters, full = 0;
+
+    if (quorum == 0)
+        return false;
+    voters = regions_with_owners(layout);
+    for (unsigned left = others_among(request, voters); left; left &= left - 1) {
+        if (path_is_full(requests->peers, (unsigned)__builtin_ctz(left), request->value.size,
+                         !request_writes(request) && !request_on_register(request)))
+            full |= left & -left;
+    }
+    if (full == 0 ||
+        (quorum == RPC_QUORUM_GLOBAL && 2 * __builtin_popcount(full) < __builtin_popcount(voters)))
+        return false;
+    details.region = layout->regions[__builtin_ctz(full)].name;
+    request_fail(requests, request, RPC_OVERLOADED, &details,
+                 "the link to region %s is full of requests that wait for it; try again later",
+                 details.region);
+    return true;
+}
+
 /* --- asking --- */
 
 /* A write that nobody waits for has the default options, and so needs a majority there. */
@@ -151,6 +188,11 @@ static bool has_calls(const struct relay *relay)
     return false;
 }
 
+static void note_full_link(struct relay *relay)
+{
+    (void)snprintf(relay->refusal, sizeof(relay->refusal), "the link to it is full");
+}
+
 /* The region has failed when no owner is left to ask, and none can still answer. */
 static void ask_next_owner(struct requests *requests, struct request *request, unsigned region)
 {
@@ -158,6 +200,7 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
     struct relay *relay = &relays->at[region];
     const struct place place = place_in(requests, request, region);
     struct message message = message_for(requests, request);
+    const bool repeats = relay->asked > 0;
 
     relay->silent_ms = 0;
     while (relay->asked < place.list.owner_count) {
@@ -169,8 +212,12 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
         relay->calls[owner] = call_relay(requests, request, peer, what, &message);
         if (relay->calls[owner]) {
             relay->silent_ms = requests->env->now_ms + SILENT_MS + 2 * peer_round_trip_ms(peer);
+            if (repeats)
+                path_note_repeat(requests->peers, region, relay->calls[owner]->bytes);
             return;
         }
+        if (peer_usable(peer) && !relay->refusal[0])
+            note_full_link(relay);
     }
     if (has_calls(relay))
         return;
@@ -286,6 +333,14 @@ static enum request_next go_on(struct requests *requests, struct request *reques
                                    : reading_go_on(requests, request, false);
 }
 
+/* Overload must not create load. Other failures are an owner's own, so the next one is asked. */
+static bool may_ask_next(const struct requests *requests, const struct arrival *end,
+                         unsigned region)
+{
+    return (end->message ? end->message->outcome : end->outcome) != MESSAGE_OVERLOADED ||
+           path_may_repeat(requests->peers, region);
+}
+
 /* `result` NULL: this owner has failed. */
 static void take_answer(struct requests *requests, struct request *request,
                         const struct arrival *end, const struct relay_result *result)
@@ -298,6 +353,10 @@ static void take_answer(struct requests *requests, struct request *request,
     if (!result || (!relays->writes && !wide_read_take(requests, request, region, result))) {
         if (end->message)
             note_refusal(relay, end->message);
+        else if (end->outcome == MESSAGE_OVERLOADED)
+            note_full_link(relay);
+        if (!may_ask_next(requests, end, region))
+            relay->asked = LAYOUT_OWNERS_MAX;
         ask_next_owner(requests, request, region);
         return;
     }
@@ -344,8 +403,12 @@ enum request_next relays_wake(struct requests *requests, struct request *request
     for (unsigned i = 0; i < REGIONS_MAX; i++) {
         const uint64_t silent_ms = request->relays->at[i].silent_ms;
 
-        if (silent_ms != 0 && silent_ms <= requests->env->now_ms)
+        if (silent_ms == 0 || silent_ms > requests->env->now_ms)
+            continue;
+        if (path_may_repeat(requests->peers, i))
             ask_next_owner(requests, request, i);
+        else
+            request->relays->at[i].silent_ms = requests->env->now_ms + SILENT_MS;
     }
     return go_on(requests, request);
 }

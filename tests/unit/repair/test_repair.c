@@ -137,7 +137,7 @@ static bool answer(struct fixture *f, const struct repair_effects *effects,
 
     buffer_append(&question, effects->question.data, effects->question.size);
     garble(f, &question);
-    if (repair_answer(asked->repair, buffer_bytes(&question), made) != 0)
+    if (repair_answer(asked->repair, buffer_bytes(&question), 0, made) != 0)
         return false;
     for (size_t i = 0; i < made->reads.size / sizeof(struct tree_item); i++) {
         const uint32_t key = (uint32_t)((struct tree_item *)made->reads.data)[i].position;

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/flow.h"
+
+enum {
+    WINDOW_MIN = 2 << 10,
+    STEP_BYTES = 1 << 9, /* added in each round, so that small windows catch up with large ones */
+    ROUND_MS_MIN = 50,   /* samples come no faster */
+    CALM_ROUNDS = 5,    /* without a queue; then the window grows faster in each further one, ... */
+    FASTER_PERCENT = 4, /* ... by so much, ... */
+    FAST_PERCENT = 32,  /* ... up to this */
+    SMOOTHING_MS = 100, /* of the rate, with a round trip */
+    PEAK_MS = 2000,     /* in which the peak fades */
+    SERVICE_MS = 200,   /* that the other region may take to answer */
+    PAUSE_MS_MAX = 1000,
+};
+
+struct flow flow_new(uint64_t first)
+{
+    return (struct flow){.first = first, .window = first};
+}
+
+/* TCP takes up to three round trips for a message when it has lost a packet. */
+uint64_t flow_horizon_ms(uint64_t round_trip_ms)
+{
+    return 3 * round_trip_ms + SERVICE_MS;
+}
+
+/* The window with which bytes are under way for so long, at the recent peak rate. */
+static uint64_t window_for(const struct flow *flow, uint64_t ms)
+{
+    return flow->first + flow->peak_per_s * ms / 1000;
+}
+
+void flow_tick(struct flow *flow, uint64_t passed_ms, uint64_t round_trip_ms)
+{
+    const uint64_t smoothing_ms = SMOOTHING_MS + round_trip_ms;
+
+    flow->bytes_per_s =
+        (flow->bytes_per_s * smoothing_ms + flow->delivered * 1000) / (smoothing_ms + passed_ms);
+    flow->peak_per_s = MAX(flow->bytes_per_s, flow->peak_per_s * PEAK_MS / (PEAK_MS + passed_ms));
+    flow->delivered = 0;
+    flow->window = MIN(flow->window, window_for(flow, flow_horizon_ms(round_trip_ms)));
+}
+
+static uint64_t round_ms_of(uint64_t round_trip_ms)
+{
+    return MAX(round_trip_ms, (uint64_t)ROUND_MS_MIN);
+}
+
+/* By how many percent in a round the window may grow because the network has had no queue. */
+static uint64_t calm_percent(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_ms)
+{
+    const uint64_t rounds = (now_ms - flow->queued_ms) / round_ms_of(round_trip_ms);
+
+    if (flow->queued_ms == 0)
+        return FAST_PERCENT;
+    return MIN((rounds - MIN(rounds, (uint64_t)CALM_ROUNDS)) * FASTER_PERCENT,
+               (uint64_t)FAST_PERCENT);
+}
+
+bool flow_is_calm(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_ms)
+{
+    return calm_percent(flow, now_ms, round_trip_ms) > 0;
+}
+
+/* If the rate does not follow the window, the bytes wait in the kernel. */
+bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms)
+{
+    return flow->window <= window_for(flow, 2 * round_trip_ms + SMOOTHING_MS);
+}
+
+/* The window gives up its unused part at once. In a round, it loses twice the part that queues
+ * beyond the target. */
+static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_ms)
+{
+    const uint64_t took_ms = round_ms + sample.queue_ms;
+    const uint64_t used = MIN(flow->window, window_for(flow, took_ms));
+    const uint64_t excess = used * 2 * (sample.queue_ms - sample.target_ms) / took_ms;
+
+    flow->window =
+        MAX(used - MIN(excess, used / 2) * sample.passed_ms / round_ms, (uint64_t)WINDOW_MIN);
+}
+
+/* In a round, the window gains half of what the target has room for. */
+static void grow(struct flow *flow, struct flow_sample sample, uint64_t round_ms)
+{
+    const uint64_t most = window_for(flow, flow_horizon_ms(sample.round_trip_ms));
+    uint64_t gain =
+        flow->window * (sample.target_ms - sample.queue_ms) / (round_ms + sample.target_ms) / 2;
+
+    if (flow_has_kept_up(flow, sample.round_trip_ms))
+        gain =
+            MAX(gain, flow->window * calm_percent(flow, sample.now_ms, sample.round_trip_ms) / 100);
+    flow->window = MIN(flow->window + (gain + STEP_BYTES) * sample.passed_ms / round_ms, most);
+}
+
+void flow_adjust(struct flow *flow, struct flow_sample sample)
+{
+    const uint64_t round_ms = round_ms_of(sample.round_trip_ms);
+
+    sample.passed_ms = MIN(sample.passed_ms, round_ms);
+    if (2 * sample.queue_ms >= sample.target_ms)
+        flow->queued_ms = sample.now_ms;
+    if (sample.queue_ms >= sample.target_ms)
+        shrink(flow, sample, round_ms);
+    else if (sample.may_grow)
+        grow(flow, sample, round_ms);
+}
+
+uint64_t flow_pause_ms(const struct flow *flow, uint64_t bytes, uint64_t round_trip_ms)
+{
+    return bytes > flow->window
+               ? MIN((bytes - flow->window) * round_trip_ms / flow->window, (uint64_t)PAUSE_MS_MAX)
+               : 0;
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The window of one kind of traffic to or from another region: the bytes that may be under way.
+ * Pure. Two measurements bound it.
+ *
+ * - The rate at which bytes are delivered bounds what waits in the kernel.
+ * - The delay in the network's queue shows the load of all loops and nodes that share the link. A
+ *   flow grows below its target delay, and shrinks above it, as in LEDBAT (RFC 6817).
+ *   So it takes only what flows with a higher target leave, on whichever node they are. */
+#pragma once
+
+#include "proto/base/base.h"
+
+struct flow {
+    uint64_t first; /* the window after a rest */
+    uint64_t window;
+    uint64_t delivered;               /* bytes since the last tick */
+    uint64_t bytes_per_s, peak_per_s; /* smoothed; its recent maximum */
+    uint64_t queued_ms;               /* when the network last had a queue; 0: never */
+};
+
+/* A measurement of the network's queue. `passed_ms`: since the one before. */
+struct flow_sample {
+    uint64_t now_ms, passed_ms, round_trip_ms, queue_ms, target_ms;
+    bool may_grow; /* the window is in use, and the latest probe alone shows no long queue */
+};
+
+struct flow flow_new(uint64_t first);
+void flow_tick(struct flow *flow, uint64_t passed_ms, uint64_t round_trip_ms);
+void flow_adjust(struct flow *flow, struct flow_sample sample);
+
+/* The network has had no queue for some round trips, so the window grows fast. */
+bool flow_is_calm(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_ms);
+/* The rate has followed the window. Otherwise the window grows only slowly. */
+bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms);
+/* For how long the window lets bytes be under way, at the measured rate. */
+uint64_t flow_horizon_ms(uint64_t round_trip_ms);
+/* A message that is larger than the window goes alone, and this pause follows it. */
+uint64_t flow_pause_ms(const struct flow *flow, uint64_t bytes, uint64_t round_trip_ms);

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Measures the network's queue to and from each other region. A pong tells the peer's clock, so a
+ * probe has a time for each direction. What that exceeds its recent minimum by was spent in a
+ * queue. The clocks need not agree for that. */
+#include "node/peers/private.h"
+
+enum {
+    BUSY_BYTES = 4 << 10, /* a probe follows so many bytes, at most one in each tick */
+    USED_MS = 150,        /* between probes while fewer bytes cross */
+    IDLE_MS = 1000,
+    OPEN_MAX = 8, /* probes that one peer may owe */
+    PERIOD_MS =
+        10000, /* a minimum is kept for some periods, because routes change and clocks drift */
+    TARGET_MS_MIN = 15,
+    DRAIN_MS = 100, /* with two round trips */
+};
+
+/* One busy peer or one lost packet is no queue, so the least of the last samples counts. */
+uint64_t path_queue_ms(const struct path *path, enum path_direction direction)
+{
+    uint32_t least_ms = UINT32_MAX;
+
+    for (unsigned i = 0; i < PATH_SAMPLES; i++)
+        least_ms = MIN(least_ms, path->queue_ms[direction][i]);
+    return least_ms;
+}
+
+uint64_t path_target_ms(const struct path *path, const struct flow *flow)
+{
+    const uint64_t repair_ms = MAX(path->round_trip_ms / 5, (uint64_t)TARGET_MS_MIN);
+
+    return repair_ms * (flow == &path->repair ? 2 : flow == &path->alone ? 4 : 5) / 2;
+}
+
+/* A queue that never empties would become part of the minimum, and then grow in each period. So all
+ * nodes hold back for a moment, at the same Unix time. */
+static bool drains(const struct peers *peers, const struct path *path)
+{
+    return peers->env->wall_ms % PERIOD_MS < 2 * path->round_trip_ms + DRAIN_MS;
+}
+
+uint64_t path_window(const struct peers *peers, const struct path *path, const struct flow *flow)
+{
+    if (!drains(peers, path) || flow_is_calm(flow, peers->env->now_ms, path->round_trip_ms))
+        return flow->window;
+    return flow->window / (flow == &path->repair ? 4 : 2);
+}
+
+/* Takes turns among the region's first usable peers. NULL: it has none. */
+static struct peer *next_probed(const struct peers *peers, unsigned region)
+{
+    const struct layout *layout = peers->cluster->layout;
+    struct peer *found[PATH_PROBED];
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < layout->member_count && count < PATH_PROBED; i++) {
+        struct peer *peer = layout->members[i].region == region
+                                ? peer_for_partition(peers, i, peers->env->config.loop)
+                                : NULL;
+
+        if (peer_usable(peer) && peer->bases.open < OPEN_MAX)
+            found[count++] = peer;
+    }
+    return count > 0 ? found[peers->paths[region].probes % count] : NULL;
+}
+
+void probes_tick(struct peers *peers, unsigned region)
+{
+    struct path *path = &peers->paths[region];
+    struct message ping = {.kind = MESSAGE_PING, .flags = MESSAGE_PROBE};
+    const bool seeks_base =
+        drains(peers, path) &&
+        MAX(path->repair.queued_ms, path->alone.queued_ms) + IDLE_MS > peers->env->now_ms;
+    struct peer *peer;
+
+    if (path->unprobed_bytes < BUSY_BYTES && (!seeks_base) &&
+        peers->env->now_ms < path->probed_ms + (path->unprobed_bytes ? USED_MS : IDLE_MS))
+        return;
+    path->probed_ms = peers->env->now_ms;
+    path->unprobed_bytes = 0;
+    path->probes++;
+    peer = next_probed(peers, region);
+    if (peer && lane_call(peers, &peer->interactive, (struct call_for){.kind = CALL_PATH_PROBE},
+                          &ping, (struct after){0}))
+        peer->bases.open++;
+}
+
+/* Replaces each time by what it exceeds its minimum by. Returns the shortest round trip. */
+static uint64_t subtract_bases(struct probe_bases *bases, uint64_t now_ms,
+                               int64_t took_ms[static PATH_BOTH + 1])
+{
+    const uint64_t period = now_ms / PERIOD_MS + 1;
+    int64_t base_ms = 0;
+
+    for (unsigned i = 0; i <= PATH_BOTH; i++) {
+        int64_t *least_ms = bases->ms[i];
+
+        for (unsigned k = PATH_PERIODS; period != bases->period && k-- > 0;)
+            least_ms[k] = k > 0 && bases->period ? least_ms[k - 1] : took_ms[i];
+        base_ms = least_ms[0] = MIN(least_ms[0], took_ms[i]);
+        for (unsigned k = 1; k < PATH_PERIODS; k++)
+            base_ms = MIN(base_ms, least_ms[k]);
+        took_ms[i] -= base_ms;
+    }
+    bases->period = period;
+    return MIN((uint64_t)base_ms, (uint64_t)ROUND_TRIP_MS_MAX);
+}
+
+/* `sent` NULL: the partner sends, and the window is taken to be in use. */
+static void adjust(const struct path *path, struct flow *flow, const struct passages *sent,
+                   enum path_direction direction, struct flow_sample sample)
+{
+    sample.queue_ms = path_queue_ms(path, direction);
+    sample.target_ms = path_target_ms(path, flow);
+    sample.may_grow = path->queue_ms[direction][path->samples % PATH_SAMPLES] < sample.target_ms &&
+                      (!sent || 3 * sent->bytes >= 2 * flow->window || flow->window < flow->first);
+    flow_adjust(flow, sample);
+}
+
+void probe_answered(struct peers *peers, struct peer *peer, uint64_t asked_ms, uint64_t told_ms)
+{
+    const uint64_t now_ms = peers->env->now_ms;
+    int64_t took_ms[] = {[PATH_OUT] = (int64_t)(told_ms - asked_ms),
+                         [PATH_IN] = (int64_t)(now_ms - told_ms),
+                         [PATH_BOTH] = (int64_t)(now_ms - asked_ms)};
+    struct path *path = peer->path;
+    struct flow_sample sample = {.now_ms = now_ms};
+
+    if (!path)
+        return;
+    path->round_trip_ms = sample.round_trip_ms = subtract_bases(&peer->bases, now_ms, took_ms);
+    sample.passed_ms = now_ms - path->sampled_ms;
+    path->sampled_ms = now_ms;
+    path->samples++;
+    for (unsigned i = 0; i <= PATH_BOTH; i++)
+        path->queue_ms[i][path->samples % PATH_SAMPLES] =
+            (uint32_t)MIN(took_ms[i], took_ms[PATH_BOTH]);
+    adjust(path, &path->repair, NULL, PATH_IN, sample);
+    adjust(path, &path->alone, &path->alone_sent, PATH_OUT, sample);
+    adjust(path, &path->awaited, &path->awaited_sent,
+           path->reply_bytes > PATH_SMALL_BYTES ? PATH_BOTH : PATH_OUT, sample);
+}
