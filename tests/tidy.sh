@@ -17,8 +17,9 @@ BEGIN {
     # What each layer may include. Longest prefix names the layer; tests may include anything.
     allowed["proto"] = " proto "
     allowed["proto/client"] = " proto proto/client "
-    allowed["proto/client/tool"] = " proto proto/client proto/client/tool "
-    allowed["proto/client/io"] = " proto proto/client proto/client/tool proto/client/io "
+    allowed["proto/client/tool"] = " proto proto/client proto/client/tool proto/client/tool/io "
+    allowed["proto/client/tool/io"] = " proto proto/client proto/client/tool/io "
+    allowed["proto/client/io"] = " proto proto/client proto/client/io "
     allowed["proto/client/examples"] = " " # other people, who have <shoal.h>
     allowed["ring"] = " ring proto "
     allowed["gossip"] = " gossip proto "
@@ -69,7 +70,7 @@ function module(name, below,    each, i) {
 function layer_of(path) {
     if (path ~ /^deploy\//) return "tests" # its relay is no part of the product either
     if (match(path, /^node\/[a-z]+\//)) return substr(path, 1, RLENGTH - 1)
-    if (path ~ /^proto\/client\/io\//) return "proto/client/io"
+    if (match(path, /^proto\/client\/(tool\/)?io\//)) return substr(path, 1, RLENGTH - 1)
     if (match(path, /^proto\/client\/(examples|tool)\//)) return substr(path, 1, RLENGTH - 1)
     if (path ~ /^proto\/client\//) return "proto/client"
     return index(path, "/") ? substr(path, 1, index(path, "/") - 1) : ""
@@ -127,7 +128,7 @@ function check_system_include(path,    library) {
         return
     }
     if (path ~ /^(sys.mman|malloc)[.]h$/ && FILENAME == "proto/base/memory.c") return # where pages come from
-    if (path !~ pure && layer !~ /\/io$/) breach(path " outside node/io and proto/client/io")
+    if (path !~ pure && layer !~ /\/io$/) breach(path " outside the folders called io")
 }
 FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^deploy\/|^tests\/(cluster|bench)\// }
 !comment && /^[ \t]*#[ \t]*include/ {
@@ -144,7 +145,7 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
     if (!worldly && calls(outside)) breach("time, chance and sleep come in events")
     if (layer != "tests" && !worldly && !stranger &&
         (calls(programs) || (layer != "proto/client/tool" && calls(streams))))
-        breach("files, variables and processes are for node/io and proto/client/io")
+        breach("files, variables and processes are for the folders called io")
     if (layer ~ /^node/ && calls("store_(put|erase)[a-z_]*") &&
         FILENAME !~ /^node\/(store\/|replica\/write[.]c|io\/disk\/reshard[.]c)/)
         breach("records change in node/replica/write.c only")
@@ -250,6 +251,7 @@ self_test()
     plant proto/client/io/a.c '#include "node/node.h"' 'proto/client/io includes node'
     plant proto/client/a.c '#include "proto/client/tool/cli/json.h"' 'proto/client includes proto/client/tool'
     plant proto/client/tool/a.c '#include "proto/client/io/a.h"' 'tool includes proto/client/io'
+    plant proto/client/io/a.c '#include "proto/client/tool/io/a.h"' 'io includes proto/client/tool/io'
     plant proto/client/examples/a.c '#include "proto/base/bytes.h"' 'examples includes proto/base/bytes.h'
     plant ring/a.c '#include "gossip/gossip.h"' 'ring includes gossip'
     plant gossip/a.h '# include "ring/layout.h"' 'gossip includes ring'
@@ -284,7 +286,7 @@ self_test()
     plant proto/base/memory.h 'return strdup(s);' 'proto/base/memory.c only'
     plant proto/client/a.c '#include <poll.h>' 'poll.h outside'
     for header in sys/ioctl.h sys/inotify.h sys/socket.h spawn.h linux/fs.h; do
-        plant ring/a.c "#include <$header>" "$header outside node/io and proto/client/io"
+        plant ring/a.c "#include <$header>" "$header outside the folders called io"
     done
     plant proto/client/tool/a.c '#include <fcntl.h>' 'fcntl.h outside'
     plant proto/base/bytes.c '#include <sys/mman.h>' 'sys/mman.h outside'

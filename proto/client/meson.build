@@ -41,7 +41,7 @@ foreach example : ['blocking', 'event_loop']
 endforeach
 
 tool_lib = static_library('shoal_tool',
-  'io/interrupt.c', 'io/secret_file.c', 'io/terminal.c', 'io/wait.c',
+  'tool/io/interrupt.c', 'tool/io/secret_file.c', 'tool/io/terminal.c', 'tool/io/wait.c',
   'tool/cli/arguments.c', 'tool/cli/help.c', 'tool/cli/histogram.c', 'tool/cli/json.c',
   'tool/cli/progress.c', 'tool/cli/tally.c',
   'tool/commands/key_limits.c', 'tool/commands/key_set.c',
@@ -52,7 +52,7 @@ tool_lib = static_library('shoal_tool',
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
 shoal = executable('shoal', commit_c,
-  'io/guard.c', 'io/signals.c', 'tool/cli/main.c', 'tool/cli/retry.c',
+  'tool/io/guard.c', 'tool/io/signals.c', 'tool/cli/main.c', 'tool/cli/retry.c',
   'tool/reads/get_many.c',
   'tool/commands/lock.c', 'tool/commands/register.c',
   'tool/commands/bench.c', 'tool/members/change.c', 'tool/members/change_view.c',
@@ -69,7 +69,7 @@ shoal = executable('shoal', commit_c,
 
 # Run by `deploy/cluster demo`, out of the build directory.
 executable('shoal-demo',
-  'io/process.c',
+  'tool/io/process.c',
   'tool/demo/cart.c', 'tool/demo/claims.c',
   'tool/demo/demo.c', 'tool/demo/records.c', 'tool/demo/replicas.c', 'tool/demo/status.c',
   'tool/demo/storm.c',

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/cli/json.h"
 
-#include "proto/client/tool/cli/terminal.h"
+#include "proto/client/tool/io/terminal.h"
 
 json_t *json_of_packed(struct shoal_bytes packed)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
-#include "proto/client/tool/cli/interrupt.h"
-#include "proto/client/tool/cli/secret_file.h"
-#include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
-#include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/formats/lines.h"
+#include "proto/client/tool/io/interrupt.h"
+#include "proto/client/tool/io/secret_file.h"
+#include "proto/client/tool/io/terminal.h"
+#include "proto/client/tool/io/wait.h"
 #include "proto/commit.h"
 
 #include <errno.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/cli/retry.h"
 
-#include "proto/client/tool/cli/interrupt.h"
-#include "proto/client/tool/cli/terminal.h"
-#include "proto/client/tool/cli/wait.h"
+#include "proto/client/tool/io/interrupt.h"
+#include "proto/client/tool/io/terminal.h"
+#include "proto/client/tool/io/wait.h"
 
 enum { TELL_US = 10 * 1000 * 1000 };
 

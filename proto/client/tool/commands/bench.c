@@ -8,7 +8,7 @@
 #include "proto/base/prng.h"
 #include "proto/client/tool/cli/tally.h"
 #include "proto/client/tool/cli/tool.h"
-#include "proto/client/tool/cli/wait.h"
+#include "proto/client/tool/io/wait.h"
 
 #include <inttypes.h>
 

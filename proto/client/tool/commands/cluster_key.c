@@ -2,8 +2,8 @@
  *
  * key: replaces the cluster's key while all nodes run (deploy/SECURITY.md). Edits a key file, has
  * the nodes read theirs again, and refuses what would leave a member unable to speak or listen. */
-#include "proto/client/tool/cli/secret_file.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/io/secret_file.h"
 #include "proto/crypto/key_ring.h"
 
 enum {

@@ -2,8 +2,8 @@
  *
  * get, put, del, locate. */
 #include "proto/base/base64.h"
-#include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/io/terminal.h"
 
 enum { READ_SIZE = 1 << 16, FILE_SIZE_MAX = 8 << 20 };
 

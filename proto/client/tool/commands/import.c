@@ -7,11 +7,11 @@
  * A register is written on the condition that it is absent, with a version far above the file's.
  * After a conflict it is only read, for the report. import_types.c has the steps for data types. */
 #include "proto/base/memory.h"
-#include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/progress.h"
-#include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/commands/import_items.h"
 #include "proto/client/tool/commands/import_job.h"
+#include "proto/client/tool/io/interrupt.h"
+#include "proto/client/tool/io/wait.h"
 #include "proto/model/register_state.h"
 #include "proto/wire/rpc.h"
 

@@ -2,9 +2,9 @@
  *
  * The steps of an import for a counter, set or map: it reads the key, deletes it for --overwrite,
  * and sends one change for each expiry of the missing items. */
-#include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/commands/import_items.h"
 #include "proto/client/tool/commands/import_job.h"
+#include "proto/client/tool/io/wait.h"
 
 enum { MESSAGE_SIZE = 96 };
 

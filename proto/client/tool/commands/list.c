@@ -2,11 +2,11 @@
  *
  * list, drop and export: each asks for page after page, and keeps only the present one. A page
  * has either plain keys or registers, so an export walks the ring twice. */
-#include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/retry.h"
-#include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/formats/export_file.h"
+#include "proto/client/tool/io/interrupt.h"
+#include "proto/client/tool/io/terminal.h"
 
 #include <inttypes.h>
 

@@ -6,14 +6,14 @@
  * row of each key in a batch is written, and a batch is finished before the next one begins.
  * Puts that may succeed later are repeated at the end of their batch. */
 #include "proto/base/memory.h"
-#include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/retry.h"
 #include "proto/client/tool/cli/tally.h"
 #include "proto/client/tool/cli/tool.h"
-#include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/commands/key_set.h"
 #include "proto/client/tool/formats/rows.h"
+#include "proto/client/tool/io/interrupt.h"
+#include "proto/client/tool/io/wait.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -2,8 +2,8 @@
  *
  * lock: holds a lock while a command runs. */
 #include "proto/client/lib/lock/locks.h"
-#include "proto/client/tool/cli/guard.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/io/guard.h"
 
 #include <inttypes.h>
 

@@ -3,8 +3,8 @@
  * repair, and the table of replicas in status. One node passes the demand on to all members, and
  * its status has their progress. So the tool needs to reach only that node. */
 #include "proto/client/tool/cli/progress.h"
-#include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/io/terminal.h"
 #include "proto/msgpack/write.h"
 
 enum { POLL_MS = 100, PATIENCE_US = 1000 * 1000, REASON_SIZE = 200 };

@@ -2,8 +2,8 @@
  *
  * status and health. */
 #include "proto/client/tool/cli/progress.h"
-#include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/io/terminal.h"
 #include "proto/client/tool/members/change_view.h"
 #include "proto/client/tool/members/region_view.h"
 

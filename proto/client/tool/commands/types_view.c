@@ -4,7 +4,7 @@
  * contains line breaks. */
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/tool.h"
-#include "proto/client/tool/cli/wait.h"
+#include "proto/client/tool/io/wait.h"
 
 #include <inttypes.h>
 

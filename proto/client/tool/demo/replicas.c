@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The demo's last act: a node loses its store and refills it; then each replica is read alone. */
-#include "proto/client/tool/cli/process.h"
 #include "proto/client/tool/demo/demo.h"
+#include "proto/client/tool/io/process.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The demo's storm: a steady stream of gets and puts, while two nodes die and come back. */
-#include "proto/client/tool/cli/process.h"
 #include "proto/client/tool/demo/demo.h"
+#include "proto/client/tool/io/process.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
  *
  * add, remove, replace, weight, zone, cancel, hold and region. The node checks names and plans. */
 #include "proto/client/tool/cli/tool.h"
-#include "proto/client/tool/cli/wait.h"
 #include "proto/client/tool/formats/lines.h"
+#include "proto/client/tool/io/wait.h"
 #include "proto/client/tool/members/change_view.h"
 #include "proto/msgpack/write.h"
 

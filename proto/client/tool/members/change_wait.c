@@ -3,8 +3,8 @@
  * --wait: follows a change of members in the status of the node that took it. If that node leaves
  * or fails, the tool goes on with the other members. */
 #include "proto/client/tool/cli/progress.h"
-#include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/io/terminal.h"
 #include "proto/client/tool/members/change_view.h"
 
 enum { POLL_MS = 200, SILENCE_S = 60 };

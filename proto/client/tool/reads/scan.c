@@ -2,7 +2,7 @@
  *
  * scan: asks for page after page of sorted keys, and prints them. */
 #include "proto/client/tool/cli/retry.h"
-#include "proto/client/tool/cli/wait.h"
+#include "proto/client/tool/io/wait.h"
 
 static json_t *json_view(struct shoal_bytes view)
 {

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lets a command that changes many keys say what it did before a signal ends it. Implemented in
- * proto/client/io. */
+ * Lets a command that changes many keys say what it did before a signal ends it. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Waits that are shorter than shoal_step's milliseconds, and the time of day. Implemented in
- * proto/client/io. */
+ * Waits that are shorter than shoal_step's milliseconds, and the time of day. */
 #pragma once
 
 #include <stdint.h>

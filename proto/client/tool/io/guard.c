@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/cli/guard.h"
+#include "proto/client/tool/io/guard.h"
 
 #include "proto/client/shoal.h"
 

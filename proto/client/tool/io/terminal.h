@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The tool's standard output and standard error. Implemented in proto/client/io. */
+ * The tool's standard output and standard error. */
 #pragma once
 
 #include "proto/base/base.h"

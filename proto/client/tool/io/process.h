@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Other programs, for the demo: started without waiting for them. Carried out in
- * proto/client/io. */
+ * Other programs, for the demo: started without waiting for them. */
 #pragma once
 
 #include "proto/base/base.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/cli/interrupt.h"
+#include "proto/client/tool/io/interrupt.h"
 
 #include "proto/base/base.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/cli/secret_file.h"
+#include "proto/client/tool/io/secret_file.h"
 
 #include "proto/base/secret_mode.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/cli/process.h"
+#include "proto/client/tool/io/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The signals that `shoal lock` passes on to its command. Implemented in proto/client/io. */
+ * The signals that `shoal lock` passes on to its command. */
 #pragma once
 
 #include "proto/base/base.h"

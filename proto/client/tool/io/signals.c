@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/cli/signals.h"
+#include "proto/client/tool/io/signals.h"
 
 #include <errno.h>
 #include <poll.h>

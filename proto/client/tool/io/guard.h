@@ -2,11 +2,10 @@
  *
  * Runs the command of `shoal lock` under a guard: a second process, which ends the command and all
  * its descendants at a deadline. So they end in time also if the tool is stopped, hangs or is
- * killed. The command stays in the tool's process group, and so keeps the terminal. Implemented in
- * proto/client/io. */
+ * killed. The command stays in the tool's process group, and so keeps the terminal. */
 #pragma once
 
-#include "proto/client/tool/cli/signals.h"
+#include "proto/client/tool/io/signals.h"
 
 struct guard {
     int id;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/cli/terminal.h"
+#include "proto/client/tool/io/terminal.h"
 
 #include "proto/base/bytes.h"
 

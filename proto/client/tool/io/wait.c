@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/cli/wait.h"
+#include "proto/client/tool/io/wait.h"
 
 #include "proto/client/shoal.h"
 
