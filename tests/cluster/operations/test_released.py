@@ -112,24 +112,23 @@ def test_registers_and_data_types_of_two_regions_are_found_and_changed(cluster):
 
 
 def test_a_store_is_whole_without_its_peers_and_with_more_loops(cluster):
-    for release in RELEASES:
-        first, second, _, *far = unpacked(cluster, release)
-        nodes = [first, second, *far]  # at new addresses, so they do not find each other
-        for node in nodes:
-            node.client_port = free_block(2)
-            node.settings.update(listen_client=node.address, loop_port_step=1,
-                                 listen_node=f'127.0.0.1:{free_block(2)}')
-        for loops in 1, 2:
-            for node in nodes:
-                node.settings['loops'] = loops
-                node.start()
-            for node in nodes:
-                wait_whole([node])
-                check_values(node, {'r': 1}, release)
-                if release == WITH_REGIONS:
-                    check_types(node, {'r': 1})
-                assert sum(not each['routed_around'] for each in node.status()['members']) == 1
-                node.kill()
+    releases = {node: release for release in RELEASES for node in unpacked(cluster, release)
+                if node.name != 'node3'}
+    for node in releases:  # at new addresses, so they do not find each other
+        node.client_port = free_block(2)
+        node.settings.update(listen_client=node.address, loop_port_step=1,
+                             listen_node=f'127.0.0.1:{free_block(2)}')
+    for loops in 1, 2:
+        for node in releases:
+            node.settings['loops'] = loops
+            node.start()
+        for node, release in releases.items():
+            wait_whole([node])
+            check_values(node, {'r': 1}, release)
+            if release == WITH_REGIONS:
+                check_types(node, {'r': 1})
+            assert sum(not each['routed_around'] for each in node.status()['members']) == 1
+            node.kill()
 
 
 def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster):
