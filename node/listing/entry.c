@@ -63,18 +63,20 @@ static void pack_version(const struct version *version, bool lww, struct buffer 
         pack_entry_bool(buffer, "lww", true);
 }
 
-/* A register that was deleted or has expired shows the value nil, and its last version. */
-static void pack_register(const struct page_entry *entry, struct buffer *buffer)
+/* A register that was deleted or has expired shows the value nil, and its last version. A listing
+ * without values also has the version, because clients make conditions of it. */
+static void pack_register(const struct page_entry *entry, bool with_value, struct buffer *buffer)
 {
-    const bool expires = entry->shown_count > 0 && entry->state.expires_ms != 0;
+    const bool live = entry->shown_count > 0, expires = live && entry->state.expires_ms != 0;
 
     pack_entry_array(buffer, "values", 1);
-    pack_map(buffer, 2U + expires);
-    pack_str(buffer, "value");
-    if (entry->shown_count > 0)
-        pack_bin(buffer, entry->state.value);
-    else
+    pack_map(buffer, 1U + (with_value || !live) + expires);
+    if (!live) {
+        pack_str(buffer, "value");
         pack_nil(buffer);
+    } else if (with_value) {
+        pack_entry_bin(buffer, "value", entry->state.value);
+    }
     pack_entry_uint(buffer, "version", entry->state.version);
     if (expires)
         pack_entry_uint(buffer, "expires_ms", entry->state.expires_ms);
@@ -140,19 +142,20 @@ unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool 
     assert(entry->shown_count > 0 || entry->is_register);
     if (typed && values)
         items_of(&items, &entry->object, env->wall_ms);
-    pack_map(buffer, 2U + typed + values + (items.count > 0) + (key_ttl_ms > 0));
+    pack_map(buffer,
+             2U + typed + (values || entry->is_register) + (items.count > 0) + (key_ttl_ms > 0));
     pack_entry_bin(buffer, "bucket", entry->record.bucket);
     pack_entry_bin(buffer, "key", entry->record.key);
     if (typed)
         pack_entry_str(buffer, "type", data_type_name(type));
     if (key_ttl_ms > 0)
         pack_entry_uint(buffer, "key_ttl_ms", key_ttl_ms);
-    if (!values)
-        return 0;
     if (entry->is_register)
-        pack_register(entry, buffer);
-    else
+        pack_register(entry, values, buffer);
+    else if (values)
         pack_values(entry, &items, buffer);
+    else
+        return 0;
     return entry->shown_count + items.count;
 }
 

@@ -522,8 +522,8 @@ SHOAL_MUST_CHECK bool shoal_page_open(const struct shoal_reply *reply, struct sh
 /* False: there are no more. An entry has values only with the option `return_body`. */
 SHOAL_MUST_CHECK bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry);
 SHOAL_MUST_CHECK bool shoal_entry_next(struct shoal_entry *entry, struct shoal_value *ret_value);
-/* The version of a register that was listed with `return_body`, else 0. Call it before
- * shoal_entry_next. */
+/* The version of a listed register, else 0. An older node tells it only with `return_body`. Call it
+ * before shoal_entry_next. */
 uint64_t shoal_entry_version(const struct shoal_entry *entry);
 
 /* The handle's cluster: 16 hexadecimal digits, or "" until a node has told it. Lives as long as the

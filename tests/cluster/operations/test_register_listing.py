@@ -20,9 +20,9 @@ def with_registers(nodes):
     return nodes
 
 
-def registers(nodes, bucket=None, **options):
+def registers(nodes, bucket=None, return_body=True, **options):
     """The one map in `values`, by bucket and key."""
-    entries = [entry for page in pages(nodes, bucket, registers=True, return_body=True, **options)
+    entries = [entry for page in pages(nodes, bucket, registers=True, return_body=return_body, **options)
                for entry in page]
     found = {(entry['bucket'], entry['key']): value for entry in entries for value in entry['values']}
     assert len(found) == len(entries), entries
@@ -62,6 +62,8 @@ def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
     assert [each[:3] for each in plain] == [(b'b', b'k1', b'plain')]
     assert registers(nodes, limit=7) == live and registers(nodes, deleted=True) == live | dead
     assert len(registers(nodes, 'b', prefix='k1')) == 11 and list(registers(nodes, 'bk')) == [(b'bk', b'1')]
+    bare = {name: {part: held[part] for part in held.keys() - {'value'}} for name, held in live.items()}
+    assert registers(nodes, return_body=False, deleted=True) == bare | dead
 
     cursor = node.call('list', 'b', {'registers': True, 'limit': 1})['cursor']
     refused('bad_request', 'cursor', node.call, 'list', 'b', {'cursor': cursor})
