@@ -314,8 +314,8 @@ def test_a_lock_is_renewed_and_its_loss_is_reported(cluster):
                 if not stored:
                     stored.append(lease.token)
                     raise shoal.Timeout('timeout', 'no answer')
-            real_try, stored = shoal._lease.Lease._try, []
-            return mock.patch('shoal._lease.Lease._try', attempt)
+            real_try, stored = shoal._registers.lease.Lease._try, []
+            return mock.patch('shoal._registers.lease.Lease._try', attempt)
 
         outage = shoal.Unavailable('unavailable', 'no majority')
         with outage_after([outage]):
@@ -362,7 +362,7 @@ def test_locks_survive_cancellation_and_a_blocked_event_loop(cluster):
         await db.close()
 
     db = shoal.AsyncClient(node.address, **PATIENT)
-    with mock.patch('shoal._lease._UNDO_S', SLOW_S):
+    with mock.patch('shoal._registers.lease._UNDO_S', SLOW_S):
         asyncio.run(asyncio.wait_for(main(), SLOW_S))
 
 

@@ -4,9 +4,9 @@ from ._async import AsyncClient
 from ._bucket import AsyncBucket, Bucket, Codec, DecodedEntry, DecodedRead, DecodedWritten
 from ._errors import (BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout,
                       TooLarge, TooManySiblings, Unauthorized, Unavailable, WrongType)
-from ._lock import AsyncLock, Lock
-from ._register_bucket import AsyncBucketRegisters, BucketRegisters, DecodedRegister, DecodedRegisterEntry
-from ._registers import AsyncRegisters, Registers
+from ._registers.bucket import AsyncBucketRegisters, BucketRegisters, DecodedRegister, DecodedRegisterEntry
+from ._registers.calls import AsyncRegisters, Registers
+from ._registers.lock import AsyncLock, Lock
 from ._sync import Client
 from ._types import (ChangedMap, Entry, LocalQuorum, Quorum, Read, RegionQuorum, Register, RegisterEntry,
                      Report, Sum, Typed, Versioned, Written)

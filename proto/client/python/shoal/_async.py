@@ -6,16 +6,15 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from typing import Any, Self, Unpack, cast
 
 from ._base import BaseClient
+from ._batches import many
 from ._bucket import AsyncBucket, Codec
 from ._cluster import Cluster
 from ._engine import closed_error
-from ._lock import AsyncLock
 from ._loop import Driver
-from ._reads import many
-from ._reads.scan import Scan
-from ._reads.watch import Changes
-from ._registers import AsyncRegisters
+from ._registers.calls import AsyncRegisters
+from ._registers.lock import AsyncLock
 from ._request import Request
+from ._scan import Scan
 from ._steps import follow_async
 from ._system import new_request_id
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
@@ -23,6 +22,7 @@ from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._update import Update
+from ._watch import Changes
 
 
 class _Drivers:

@@ -9,7 +9,7 @@ from ._cluster import Cluster, log
 from ._data_types import TypedRequest
 from ._errors import ShoalError
 from ._options import check_options
-from ._register_request import RegisterRequest
+from ._registers.request import RegisterRequest
 from ._request import Request
 from ._settings import (File, Tls, clean_token, default_nodes, default_token, parse_nodes, parse_regions,
                         parse_url)

@@ -5,15 +5,15 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
+from ._batches.many import triples
 from ._data_types import convert_fields
 from ._errors import ShoalError
 from ._options import KNOWN, Options, check_options, to_bytes
-from ._reads.many import triples
-from ._reads.watch import map_async
-from ._register_bucket import AsyncBucketRegisters, BucketRegisters
+from ._registers.bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes, Entry, Fields,
                      GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
                      ScanOptions, Typed, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions, Written)
+from ._watch import map_async
 
 if TYPE_CHECKING:
     from ._async import AsyncClient

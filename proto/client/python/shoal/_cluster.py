@@ -11,9 +11,9 @@ import weakref
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from ._callers import Callers
 from ._errors import ShoalError, error_of
 from ._layout import Layout, split_address
+from ._registers.callers import Callers
 from ._types import Answer
 
 if TYPE_CHECKING:

@@ -5,15 +5,14 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Self, Unpack, cast
 
 from ._base import BaseClient
+from ._batches import many
 from ._bucket import Bucket, Codec
 from ._cluster import Cluster
-from ._lock import Lock
 from ._pool import Pool
-from ._reads import many
-from ._reads.scan import Scan
-from ._reads.watch import Changes
-from ._registers import Registers
+from ._registers.calls import Registers
+from ._registers.lock import Lock
 from ._request import Request
+from ._scan import Scan
 from ._steps import follow
 from ._system import new_request_id
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
@@ -21,6 +20,7 @@ from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._update import Update
+from ._watch import Changes
 
 
 class Client(BaseClient):

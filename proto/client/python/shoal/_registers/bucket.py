@@ -3,15 +3,15 @@
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
-from ._options import KNOWN, Options, check_options
-from ._reads.watch import map_async
-from ._registers import AsyncRegisters, Given, Registers
-from ._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
-                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
-                     TimeoutOptions, Versioned)
+from .._options import KNOWN, Options, check_options
+from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
+                      RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
+                      TimeoutOptions, Versioned)
+from .._watch import map_async
+from .calls import AsyncRegisters, Given, Registers
 
 if TYPE_CHECKING:
-    from ._bucket import Codec
+    from .._bucket import Codec
 
 R = TypeVar('R', Registers, AsyncRegisters)
 

@@ -6,16 +6,16 @@ import os
 import socket
 from collections.abc import Callable
 
-from ._cluster import log
-from ._errors import TEMPORARY, Conflict, ShoalError, error_of
-from ._options import Options
-from ._reads.watch import Watch
-from ._registers import RegisterCalls
-from ._request import Name, Request
-from ._router import TICK_S
-from ._steps import Returned, Steps, pauses
-from ._system import now
-from ._types import Register
+from .._cluster import log
+from .._errors import TEMPORARY, Conflict, ShoalError, error_of
+from .._options import Options
+from .._request import Name, Request
+from .._router import TICK_S
+from .._steps import Returned, Steps, pauses
+from .._system import now
+from .._types import Register
+from .._watch import Watch
+from .calls import RegisterCalls
 
 _RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9  # of the ttl, from when the last put or touch was sent
 _UNDO_S = 0.25

@@ -6,14 +6,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mappin
 from copy import copy
 from typing import Any, TypeVar
 
-from .._base import BaseClient
-from .._cluster import log
-from .._errors import TEMPORARY, ShoalError, error_of
-from .._options import Options, check_options, to_bytes
-from .._request import Request
-from .._steps import Steps, follow, follow_async, pauses
-from .._system import now
-from .._types import Data, Read, Register, Typed
+from ._base import BaseClient
+from ._cluster import log
+from ._errors import TEMPORARY, ShoalError, error_of
+from ._options import Options, check_options, to_bytes
+from ._request import Request
+from ._steps import Steps, follow, follow_async, pauses
+from ._system import now
+from ._types import Data, Read, Register, Typed
 
 State = Read | Typed | Register
 T = TypeVar('T')

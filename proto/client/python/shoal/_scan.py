@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Takes a scan from page to page, for the blocking and the asyncio client."""
-from .._errors import error_of
-from .._options import Options, to_bytes
-from .._request import Request
-from .._types import Data, Entry
+from ._errors import error_of
+from ._options import Options, to_bytes
+from ._request import Request
+from ._types import Data, Entry
 
 _PAGE_MAX = 1000
 _FIRST_PAGE_MAX = 100  # without a limit, the caller may stop after a few keys

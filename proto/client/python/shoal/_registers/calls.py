@@ -4,20 +4,20 @@ import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Unpack, cast
 
-from ._base import BaseClient
-from ._errors import Conflict, ShoalError, error_of
-from ._options import check_options, to_amount, to_bytes
-from ._reads.watch import Changes
-from ._request import Request
-from ._steps import Returned, Steps, follow, follow_async, pauses
-from ._system import new_request_id, now
-from ._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
-                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
-                     TimeoutOptions, Versioned)
+from .._base import BaseClient
+from .._errors import Conflict, ShoalError, error_of
+from .._options import check_options, to_amount, to_bytes
+from .._request import Request
+from .._steps import Returned, Steps, follow, follow_async, pauses
+from .._system import new_request_id, now
+from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
+                      RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
+                      TimeoutOptions, Versioned)
+from .._watch import Changes
 
 if TYPE_CHECKING:
-    from ._async import AsyncClient
-    from ._sync import Client
+    from .._async import AsyncClient
+    from .._sync import Client
 
 Given = Mapping[str, object]
 

@@ -7,18 +7,18 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Self
 
-from ._base import BaseClient
-from ._cluster import log
-from ._errors import ShoalError, error_of
-from ._lease import Lease
-from ._options import check_options, to_bytes
-from ._registers import Given, RegisterCalls
-from ._steps import Steps, follow, follow_async
-from ._types import Data
+from .._base import BaseClient
+from .._cluster import log
+from .._errors import ShoalError, error_of
+from .._options import check_options, to_bytes
+from .._steps import Steps, follow, follow_async
+from .._types import Data
+from .calls import Given, RegisterCalls
+from .lease import Lease
 
 if TYPE_CHECKING:
-    from ._async import AsyncClient
-    from ._sync import Client
+    from .._async import AsyncClient
+    from .._sync import Client
 
 _TTL_MS, _TTL_MIN_MS = 10_000, 100
 

@@ -3,13 +3,13 @@
 import math
 from typing import Self
 
-from ._callers import Caller
-from ._cluster import Node
-from ._errors import ShoalError, error_of
-from ._link import Link
-from ._options import to_bytes
-from ._request import Call, Plan, Request
-from ._types import Answer, Data, Page, Register, RegisterEntry, Sum, Versioned
+from .._cluster import Node
+from .._errors import ShoalError, error_of
+from .._link import Link
+from .._options import to_bytes
+from .._request import Call, Plan, Request
+from .._types import Answer, Data, Page, Register, RegisterEntry, Sum, Versioned
+from .callers import Caller
 
 _FINAL = 'refused', 'unknown_method'  # until all members are upgraded
 
