@@ -117,6 +117,22 @@ static bool await_none(struct sim_cluster *cluster, unsigned keys,
     return !cluster->checker.failed;
 }
 
+/* Clients read most expired values away. Nobody reads this one, and it cannot be purged. */
+static bool import_lease(struct sim_cluster *cluster)
+{
+    enum { TTL_MS = 30 };
+    struct register_order order =
+        registers_order(cluster, REGISTER_CLIENTS - 1, 0, RPC_REGISTER_PUT);
+
+    order.node = register_owner(cluster, 0, 0);
+    order.op.ttl_ms = TTL_MS;
+    registers_as_import(cluster, 1, &order.op);
+    registers_issue(cluster, &order);
+    return registers_await(cluster, order.client) &&
+           cluster_run(cluster, cluster->heap.now_us + SECOND_US) &&
+           await_none(cluster, 1, keeps_expired, "an imported value keeps its bytes");
+}
+
 bool register_checker_end(struct sim_cluster *cluster)
 {
     const unsigned keys = cluster->register_checker.enabled ? cluster->registers.style.keys : 0;
@@ -128,6 +144,7 @@ bool register_checker_end(struct sim_cluster *cluster)
     for (unsigned key = 0; key < keys; key++)
         if (!give_up_if_lost(cluster, key) || !end_excuse(cluster, key) || !use(cluster, key))
             return false;
-    return register_checker_histories(cluster) &&
-           await_none(cluster, keys, lingers, "a dead record was not purged");
+    return await_none(cluster, keys, lingers, "a dead record was not purged") &&
+           (!cluster->registers.style.imports || import_lease(cluster)) &&
+           register_checker_histories(cluster);
 }

@@ -7,7 +7,7 @@
  *  2. Each write must fit the state before it.
  *  3. Each request gets a place in that order, and no place may lie before that of a request which
  *     had ended earlier. An absent key shows no version, so it takes the first place that fits.
- *  4. No place may lie before that of a failed write which had been proposed earlier.
+ *  4. No place may lie before that of a write which had been proposed earlier.
  *
  * A write with an unknown outcome can hide only where the versions have a gap. There, the state is
  * widened to all that such writes could have made of it. */
@@ -381,24 +381,25 @@ static bool find_place(struct check *check, const struct history_op *op, unsigne
     return fits_place(check, op, *place) || fail(check, op, "an answer does not fit its version");
 }
 
-/* A request that begins after a failed write either sees that write, or rules it out for good. */
+/* A request that begins after a failed write either sees that write, or rules it out for good. Any
+ * write can still fail once it is proposed, so this is checked for all of them. */
 static bool check_settled(struct check *check, const unsigned *places)
 {
     for (unsigned i = 0; i < check->op_count; i++) {
-        const struct history_op *failed = &check->ops[i];
+        const struct history_op *write = &check->ops[i];
 
-        if (failed->outcome != HISTORY_UNKNOWN || !has_written(failed) || failed->applied_us == 0)
+        if (!has_written(write) || write->applied_us == 0)
             continue;
-        for (unsigned j = i + 1; j < check->op_count; j++) {
+        for (unsigned j = i + 1; j < check->op_count && check->ops[j].begin_us <= write->end_us;
+             j++) {
             const struct history_op *op = &check->ops[j];
             unsigned place = places[i];
 
-            if (op->begin_us <= failed->applied_us || op->caller == HISTORY_OBSERVER ||
+            if (op->begin_us <= write->applied_us || op->caller == HISTORY_OBSERVER ||
                 op->outcome == HISTORY_REFUSED || op->outcome == HISTORY_UNKNOWN)
                 continue;
             if (places[j] < place && !find_place(check, op, &place))
-                return fail(check, op,
-                            "a failed write takes effect after a request that missed it");
+                return fail(check, op, "a request misses a proposed write that takes effect later");
         }
     }
     return true;

@@ -95,6 +95,18 @@ static void plan(struct sim_cluster *cluster, struct late_frame *frame, uint64_t
                                                   .data = frame});
 }
 
+/* For a while only the proposer has its proposal, and other owners can read past it. */
+static void strand(struct sim_cluster *cluster, unsigned from)
+{
+    struct registers *registers = &cluster->registers;
+    const uint64_t until_us = cluster->heap.now_us + prng_below(&registers->prng, HOLD_US_MAX);
+
+    for (unsigned to = 0; to < DRIVER_NODES; to++) {
+        registers->holds[from][to].kinds = HOLD_ACCEPTS | HOLD_REPAIR;
+        registers->holds[from][to].until_us = until_us;
+    }
+}
+
 bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, network_stream stream,
                      struct bytes content)
 {
@@ -111,6 +123,8 @@ bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, ne
         registers->holds[from][to].until_us =
             cluster->heap.now_us + prng_below(&registers->prng, HOLD_US_MAX);
     }
+    if (kinds == HOLD_ACCEPTS && prng_chance(&registers->prng, late_per_million / 4))
+        strand(cluster, from);
     if (!is_held(cluster, from, to, kinds) && !prng_chance(&registers->prng, late_per_million))
         return false;
     frame = mem_alloc(sizeof(*frame) + content.size);
