@@ -389,3 +389,18 @@ void registers_notice_purged(struct sim_cluster *cluster, unsigned key)
     if (!cluster->registers.clients[index].busy && draw_chance(cluster, 200000))
         begin(cluster, index, key);
 }
+
+void registers_notice_stranded(struct sim_cluster *cluster, unsigned node)
+{
+    const unsigned others = cluster->workload.targets & ~(1U << node);
+
+    for (unsigned i = 0; i < REGISTER_CLIENTS && others && cluster->registers.drawing; i++) {
+        struct register_order order;
+
+        if (cluster->registers.clients[i].busy)
+            continue;
+        order = registers_order(cluster, i, i % cluster->registers.style.keys, RPC_REGISTER_GET);
+        order.node = driver_pick(&cluster->registers.prng, others);
+        registers_issue(cluster, &order);
+    }
+}

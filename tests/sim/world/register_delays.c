@@ -105,6 +105,7 @@ static void strand(struct sim_cluster *cluster, unsigned from)
         registers->holds[from][to].kinds = HOLD_ACCEPTS | HOLD_REPAIR;
         registers->holds[from][to].until_us = until_us;
     }
+    registers_notice_stranded(cluster, from);
 }
 
 bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, network_stream stream,

@@ -82,6 +82,8 @@ void registers_network(struct sim_cluster *cluster, const struct network_event *
 /* An owner has stored or purged a record: a good time for a fault, or for a write. */
 void registers_notice_stored(struct sim_cluster *cluster);
 void registers_notice_purged(struct sim_cluster *cluster, unsigned key);
+/* Only this node has its proposal: a good time to read at the others. */
+void registers_notice_stranded(struct sim_cluster *cluster, unsigned node);
 
 /* register_delays.c */
 void registers_watch_routing(struct sim_cluster *cluster); /* NULL: of no cluster */
