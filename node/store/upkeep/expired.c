@@ -155,7 +155,7 @@ void store_note_ended(struct store *store, const struct store_record *record)
     store_note_unexpired(store, record);
     store_candidates_count(store, entry, false);
     if (entry->flags & ENTRY_ENDS)
-        entry->flags |= ENTRY_DELETED;
+        entry->flags = (entry->flags & (uint8_t)~ENTRY_SURPLUS) | ENTRY_DELETED;
     store_candidates_count(store, entry, true);
 }
 
