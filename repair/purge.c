@@ -582,12 +582,14 @@ uint64_t purge_wake_ms(const struct purge *purge)
 
 struct purge_status purge_status(const struct purge *purge)
 {
+    const bool aged = purge->now_ms >= purge->entered_ms + HURRIED_PERIODS * period_ms(purge);
+
     return (struct purge_status){
         .waiting = {waiting(purge, PURGE_ERASE), waiting(purge, PURGE_STRIP),
                     waiting(purge, PURGE_UNCONFIRMED)},
         .since_ms = purge->since_ms,
         .blocker = purge->blocker,
-        .hurry = waiting(purge, PURGE_ERASE) >= PURGE_MANY / purge->config.loops &&
-                 purge->now_ms >= purge->entered_ms + HURRIED_PERIODS * period_ms(purge),
+        .hurry = waiting(purge, PURGE_ERASE) >= PURGE_MANY / purge->config.loops && aged,
+        .may_hurry = aged,
     };
 }

@@ -64,6 +64,7 @@ struct purge_status {
     uint64_t since_ms; /* no dead key has waited longer than since then; 0: none waits */
     uint64_t blocker;  /* a member that did not answer or vote in the last round; 0: none */
     bool hurry;        /* this epoch should end */
+    bool may_hurry;    /* it has lasted long enough for that */
 };
 
 struct purge;
