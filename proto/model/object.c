@@ -46,7 +46,7 @@ void object_clear(struct object *object)
     if (largest > KEPT_MAX)
         object_fini(object);
     object->version_count = object->dead_count = object->clock.count = 0;
-    object->typed = false;
+    object->typed = object->has_lifetime = false;
 }
 
 bool object_empty(const struct object *object)
@@ -202,6 +202,7 @@ void object_join(struct object *object, const struct object *other)
         return;
     join_versions(object, other);
     object->typed |= other->typed;
+    object->has_lifetime |= other->has_lifetime;
     version_vector_join(&object->clock, &other->clock);
     id_set_join(dead_of(object), dead_ids(other));
     object_apply_dead(object);

@@ -66,6 +66,7 @@ struct object {
     unsigned dead_count, dead_capacity;
     struct request_id *dead; /* sorted */
     bool typed;              /* false: the clock has no twin, so no version is an item */
+    bool has_lifetime;       /* false: no version is an ITEM_LIFETIME */
 };
 
 /* What a client was shown: the clock, and the ids of the retried versions it covers, those that

@@ -210,6 +210,8 @@ static bool read_versions(struct object *object, struct reader *reader)
 
         if (!head || (head[FIELDS_AT] != 0 && !fields_are_canonical(head[FIELDS_AT], version)))
             return false;
+        if (head[FIELDS_AT] != 0 && head[TYPE_AT] == ITEM_LIFETIME)
+            object->has_lifetime = true;
         actor = actor_in(head);
         counter = bytes_load64(head + COUNTER_AT);
         /* The clock is sorted, so the indexes of actors have the order of the dots. */

@@ -107,7 +107,7 @@ const struct version *typed_lifetime(const struct object *object)
 {
     const struct version *last = NULL;
 
-    for (unsigned i = 0; i < object->version_count; i++) {
+    for (unsigned i = 0; object->has_lifetime && i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
 
         if (version->type == ITEM_LIFETIME && (!last || version->expires_ms > last->expires_ms))

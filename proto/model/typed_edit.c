@@ -367,6 +367,7 @@ static void replace_lifetime(struct edit *edit)
     memmove(fresh->data + sizeof(version), fresh->data, fresh->size);
     memcpy(fresh->data, &version, sizeof(version));
     fresh->size += sizeof(version);
+    object->has_lifetime = true;
 }
 
 /* --- the new object --- */

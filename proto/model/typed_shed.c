@@ -74,6 +74,18 @@ static bool includes(const struct version *version, const struct version *other)
     return bytes_equal(buffer_bytes(&joined), item_payload(version));
 }
 
+/* `gone` is sorted. */
+static bool is_included(const struct version *version, const struct version *gone, unsigned count)
+{
+    unsigned at = LOWER_BOUND(i, count, counter_order(&gone[i], version) < 0);
+
+    for (; at < count && counter_order(&gone[at], version) == 0; at++) {
+        if (includes(&gone[at], version))
+            return true;
+    }
+    return false;
+}
+
 void typed_drop_included(struct object *object, struct buffer *emptied)
 {
     struct version *gone = (struct version *)emptied->data;
@@ -84,11 +96,8 @@ void typed_drop_included(struct object *object, struct buffer *emptied)
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
 
-        if (!version_is_counter(version) || (version->flags & VERSION_DELETED))
-            continue;
-        for (unsigned at = LOWER_BOUND(k, count, counter_order(&gone[k], version) < 0);
-             at < count && counter_order(&gone[at], version) == 0; at++)
-            dropped[i] |= includes(&gone[at], version);
+        dropped[i] = version_is_counter(version) && !(version->flags & VERSION_DELETED) &&
+                     is_included(version, gone, count);
     }
     drop_marked(object, dropped);
 }

@@ -170,7 +170,8 @@ static void tidy(struct requests *requests, const struct request *request,
     CLEANUP(context_fini) struct context all = {0};
 
     if (request->change.type == DATA_NONE || !typed_has_ended(change->object, rules->wall_ms)) {
-        shed(requests, change, rules);
+        if (request->change.type != DATA_SET)
+            shed(requests, change, rules);
         return;
     }
     context_of(&all, change->object);
