@@ -172,6 +172,33 @@ static bool strip_keeps_reset(struct sim_cluster *cluster)
            expect(cluster, cluster->types_checker.purges > 0, "the map is stripped");
 }
 
+static bool has_one_version(struct sim_cluster *cluster)
+{
+    CLEANUP(object_fini) struct object object = {0};
+
+    return types_peek(cluster, 0, &object) && object.version_count == 1;
+}
+
+/* The map never rests. C counts on the removed field while it is cut off. Later the field is shed,
+ * and used again beside a context from before. */
+static bool busy_map(struct sim_cluster *cluster)
+{
+    if (!add(cluster, A, FIELD) || !look(cluster, A) || !isolate(cluster, C) ||
+        !take(cluster, B, FIELD))
+        return false;
+    for (unsigned i = 0; i < 20; i++)
+        if (!add(cluster, A, FIELD + 1) || !rest(cluster, SECOND_US))
+            return false;
+    if (!add(cluster, C, FIELD) || !reunite(cluster) || !look(cluster, A) ||
+        !take(cluster, B, FIELD))
+        return false;
+    for (unsigned i = 0; i < 400 && !has_one_version(cluster); i++)
+        if (!add(cluster, i % 3, FIELD + 1) || !rest(cluster, SECOND_US / 4))
+            return false;
+    return expect(cluster, has_one_version(cluster), "the removed field is shed") &&
+           add(cluster, C, FIELD) && take(cluster, A, FIELD);
+}
+
 /* Increments with different windows arrive together. */
 static bool windows(struct sim_cluster *cluster)
 {
@@ -254,6 +281,7 @@ const struct scenario scenarios_types[] = {
     {.name = "types_remove_needs_its_add", .run = remove_needs_its_add, .nodes = 3},
     {.name = "types_concurrent_add_wins", .run = concurrent_add_wins, .nodes = 3},
     {.name = "types_strip_keeps_reset", .run = strip_keeps_reset, .nodes = 3},
+    {.name = "types_busy_map", .run = busy_map, .nodes = 3},
     {.name = "types_windows", .run = windows, .nodes = 3, .loops = 1},
     {.name = "types_removed_retry", .run = removed_retry, .nodes = 3},
     {.name = "types_forgotten_twin", .run = forgotten_twin, .nodes = 3},

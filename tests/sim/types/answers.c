@@ -11,6 +11,7 @@ enum { CHOICES_MAX = 100 };
 struct sight {
     struct context context;
     struct add_set adds;
+    struct add_set removed; /* of a get: by the removes that overlap its quorum */
     struct buffer counters; /* struct types_counter */
 };
 
@@ -215,8 +216,7 @@ static bool is_left(struct types_checker *checker, const struct types_key *key,
 }
 
 static void check_counter(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
-                          const struct sight *sight, const struct types_shown *shown,
-                          const struct add_set *removed, unsigned item)
+                          const struct sight *sight, const struct types_shown *shown, unsigned item)
 {
     const struct types_key *held = &cluster->types_checker.keys[key];
     const struct types_counter *counters = (const struct types_counter *)sight->counters.data;
@@ -235,7 +235,7 @@ static void check_counter(struct sim_cluster *cluster, unsigned key, const struc
     }
     if (adds_next(&live, 0) < TYPES_ADDS) {
         cluster->types_checker.values++;
-        adds_take(&live, removed);
+        adds_take(&live, &sight->removed);
     }
     if (!is_left(&cluster->types_checker, held, &live, shown->items >> item & 1,
                  shown->values[item]))
@@ -248,11 +248,7 @@ static void check_shown(struct sim_cluster *cluster, unsigned key, const struct 
 {
     const struct types_key *held = &cluster->types_checker.keys[key];
     uint32_t covered = 0, may_hide = 1U << types_item(0, 0);
-    struct add_set removed = {0};
 
-    for (unsigned i = 0; i < held->op_count; i++)
-        if (held->ops[i].removes && must_see(cluster, &held->ops[i], op))
-            adds_join(&removed, &held->ops[i].seen);
     for (unsigned i = 0; i < held->mint_count; i++)
         if (types_may_have_expired(cluster, held->mints[i].expires_ms))
             may_hide |= 1U << held->adds[held->mints[i].add].item;
@@ -271,7 +267,7 @@ static void check_shown(struct sim_cluster *cluster, unsigned key, const struct 
     }
     for (unsigned item = 0; item < TYPES_ITEMS; item++) {
         if (kind_is_counter(item / TYPES_NAMES) && !sight->context.abridged)
-            check_counter(cluster, key, op, sight, shown, &removed, item);
+            check_counter(cluster, key, op, sight, shown, item);
         else if ((shown->items & ~covered) >> item & 1)
             types_broken(cluster, key, "node %u shows item %u, which its context lacks", op->node,
                          item);
@@ -297,18 +293,22 @@ static void check_overlap(struct sim_cluster *cluster, unsigned key, const struc
 static void check_get(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
                       const msgpack_object *result)
 {
+    const struct types_key *held = &cluster->types_checker.keys[key];
     CLEANUP(sight_fini) struct sight sight = {0};
     struct types_shown shown;
     struct bytes token;
 
     if (!unpack_bytes(unpack_find(result, "context"), &token) ||
-        !types_read_shown(&cluster->types_checker.keys[key], result, &shown)) {
+        !types_read_shown(held, result, &shown)) {
         types_broken(cluster, key, "node %u gives a malformed answer, or no context", op->node);
         return;
     }
     if (cluster->checker.outsiders >> op->node & 1)
         return;
     open_context(cluster, key, token, &sight);
+    for (const struct types_op *write = held->ops; write < held->ops + held->op_count; write++)
+        if (write->removes && must_see(cluster, write, op))
+            adds_join(&sight.removed, &write->seen);
     check_overlap(cluster, key, op, &sight);
     if (op->options.typed)
         check_shown(cluster, key, op, &sight, &shown);

@@ -36,7 +36,7 @@ struct types_style {
     uint32_t hasty_per_million;    /* attempts that are repeated before their answer is due */
     uint32_t cut_per_million;      /* writes after which their coordinator is cut off */
     uint32_t lifetime_per_million; /* changes with a `key_ttl_ms` that outlasts the run */
-    uint32_t shift_us;             /* not 0: adds move on to the next name so often */
+    uint32_t shift_us;             /* not 0: adds first move on to the next name then */
     uint32_t period_us;            /* not 0: in each, a key is written, deleted and left alone */
 };
 

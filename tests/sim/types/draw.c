@@ -42,6 +42,7 @@ static void keep_busy(struct types_style *style)
     style->names = TYPES_NAMES;
     style->remove_per_million = MAX(style->remove_per_million, 150000U);
     style->period_us = 0;
+    style->beat_us = BEAT_US_MAX;
     style->shift_us = SECOND_US;
 }
 
@@ -133,14 +134,23 @@ static enum rpc_method draw_method(struct sim_cluster *cluster, unsigned key)
     return chance(cluster, style->foreign_per_million / 4) ? RPC_PUT : RPC_CHANGE;
 }
 
+/* A busy map uses each name twice as long as the one before, so that removed ones grow old. */
+static unsigned draw_name(struct sim_cluster *cluster)
+{
+    const struct types_style *style = &cluster->types.style;
+
+    if (!style->shift_us)
+        return (unsigned)prng_below(&cluster->types.prng, style->names);
+    return (unsigned)(63 - __builtin_clzll(cluster->heap.now_us / style->shift_us + 1)) %
+           style->names;
+}
+
 /* True: it has an increment. */
 static bool draw_items(struct sim_cluster *cluster, struct types_op *op)
 {
     const unsigned names = cluster->types.style.names;
     struct prng *prng = &cluster->types.prng;
-    const uint32_t shift_us = cluster->types.style.shift_us;
-    const unsigned first =
-        (unsigned)(shift_us ? cluster->heap.now_us / shift_us % names : prng_below(prng, names));
+    const unsigned first = draw_name(cluster);
     bool counts = false;
 
     if (chance(cluster, cluster->types.style.remove_per_million)) {
