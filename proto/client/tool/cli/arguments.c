@@ -184,7 +184,7 @@ static bool complain_of_flag(enum command command, const char *word, const char 
     for (unsigned i = 0; size >= 3 && i < help_flag_count; i++) {
         const struct flag *flag = &help_flags[i];
 
-        if ((flag->commands & 1U << command) && strncmp(flag->name, name, size) == 0)
+        if (help_takes(command, flag) && strncmp(flag->name, name, size) == 0)
             return complain("there is no flag '%s', but there is --%s", word, flag->name);
     }
     return complain("there is no flag '%s'; put -- before arguments that begin with a dash", word);
@@ -250,6 +250,15 @@ static bool parse_word(struct arguments *arguments, const char *word)
     return true;
 }
 
+static bool is_only_for_registers(const struct flag *flag)
+{
+    for (enum command command = 0; command < help_command_count; command++) {
+        if (help_takes(command, flag) != (command == COMMAND_REGISTER))
+            return false;
+    }
+    return true;
+}
+
 /* What only makes sense once everything was read. */
 static bool check(struct arguments *arguments, flag_set seen)
 {
@@ -258,9 +267,9 @@ static bool check(struct arguments *arguments, flag_set seen)
     for (unsigned i = 0; i < help_flag_count; i++) {
         const struct flag *flag = &help_flags[i];
 
-        if ((seen & (flag_set)1 << i) && !(flag->commands & 1U << arguments->command)) {
+        if ((seen & (flag_set)1 << i) && !help_takes(arguments->command, flag)) {
             return complain("--%s has no meaning for %s%s", flag->name, command->name,
-                            flag->commands == 1U << COMMAND_REGISTER
+                            is_only_for_registers(flag)
                                 ? "; only registers have it: see shoal help register"
                                 : "");
         }
@@ -341,9 +350,7 @@ static bool looks_like_flag(const struct arguments *arguments, const char *word)
 {
     if (word[0] != '-' || word[1] == '\0')
         return false;
-    /* These commands take negative numbers. */
-    return arguments->command < COMMAND_COUNTER || arguments->command > COMMAND_REGISTER ||
-           word[1] < '0' || word[1] > '9';
+    return !(help_commands[arguments->command].traits & SIGNED) || word[1] < '0' || word[1] > '9';
 }
 
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)

@@ -14,39 +14,9 @@
 
 enum command {
     COMMAND_NONE,
-    COMMAND_GET,
-    COMMAND_PUT,
-    COMMAND_DEL,
-    COMMAND_GET_MANY,
-    COMMAND_COUNTER,
-    COMMAND_SET,
-    COMMAND_MAP,
-    COMMAND_REGISTER,
-    COMMAND_LOCK,
-    COMMAND_WATCH,
-    COMMAND_STATUS,
-    COMMAND_LOCATE,
-    COMMAND_HEALTH,
-    COMMAND_TOP,
-    COMMAND_LOAD,
-    COMMAND_LIST,
-    COMMAND_SCAN,
-    COMMAND_DROP,
-    COMMAND_EXPORT,
-    COMMAND_IMPORT,
-    COMMAND_BENCH,
-    COMMAND_REPAIR,
-    COMMAND_ADD,
-    COMMAND_REMOVE,
-    COMMAND_REPLACE,
-    COMMAND_WEIGHT,
-    COMMAND_ZONE,
-    COMMAND_CANCEL,
-    COMMAND_HOLD,
-    COMMAND_REGION,
-    COMMAND_KEY, /* the last bit of a flag's `commands`, which no constant of help.c can have */
+#define COMMAND(id, ...) COMMAND_##id,
+#include "proto/client/tool/cli/command_table.h"
 };
-static_assert(COMMAND_KEY < 32, "each command has a bit");
 
 enum exit_code {
     TOOL_OK = 0,

@@ -5,10 +5,17 @@
 
 #include "proto/client/tool/cli/arguments.h"
 
+enum command_trait {
+    ROUTES = 1 << 0, /* it learns the layout, and sends each request to an owner of its key */
+    SIGNED = 1 << 1, /* it takes negative numbers, so -1 is not a flag */
+};
+
 struct command_text {
+    unsigned traits;
     const char *name;
     const char *arguments; /* "BUCKET KEY" */
     unsigned min, max;     /* how many of them */
+    const char *flags;     /* their names, with spaces between; without those of every command */
     const char *help;      /* one line */
     const char *more;      /* what else there is to know; ends with a newline */
 };
@@ -29,7 +36,6 @@ enum flag_type {
 struct flag {
     const char *name;
     enum flag_type type;
-    uint32_t commands; /* 1 << enum command: where it has a meaning */
     size_t offset;     /* in struct arguments */
     uint32_t option;   /* enum shoal_option that it names; 0: none */
     uint64_t min, max; /* of numbers */
@@ -41,3 +47,6 @@ extern const struct command_text help_commands[]; /* by enum command */
 extern const unsigned help_command_count;
 extern const struct flag help_flags[];
 extern const unsigned help_flag_count;
+
+/* Whether the flag has a meaning for the command; with COMMAND_NONE: for every command. */
+bool help_takes(enum command command, const struct flag *flag);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
+#include "proto/client/tool/cli/help.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/formats/lines.h"
 #include "proto/client/tool/io/interrupt.h"
@@ -180,26 +181,9 @@ int tool_stay_with(struct tool *tool, const char *node)
     return r;
 }
 
-static const struct {
-    enum exit_code (*run)(struct tool *tool);
-    bool routes; /* it learns the layout, and sends each request to an owner of its key */
-} commands[] = {
-    [COMMAND_GET] = {tool_get, true},           [COMMAND_PUT] = {tool_put, true},
-    [COMMAND_DEL] = {tool_del, true},           [COMMAND_LOAD] = {tool_load, true},
-    [COMMAND_LIST] = {tool_list, true},         [COMMAND_DROP] = {tool_drop, true},
-    [COMMAND_EXPORT] = {tool_export, true},     [COMMAND_IMPORT] = {tool_import, true},
-    [COMMAND_BENCH] = {tool_bench, true},       [COMMAND_STATUS] = {tool_status, false},
-    [COMMAND_LOCATE] = {tool_locate, false},    [COMMAND_HEALTH] = {tool_health, false},
-    [COMMAND_TOP] = {tool_top, false},          [COMMAND_KEY] = {tool_key, false},
-    [COMMAND_REPAIR] = {tool_repair, false},    [COMMAND_ADD] = {tool_change, false},
-    [COMMAND_REMOVE] = {tool_change, false},    [COMMAND_REPLACE] = {tool_change, false},
-    [COMMAND_WEIGHT] = {tool_change, false},    [COMMAND_ZONE] = {tool_change, false},
-    [COMMAND_CANCEL] = {tool_change, false},    [COMMAND_HOLD] = {tool_change, false},
-    [COMMAND_REGISTER] = {tool_register, true}, [COMMAND_LOCK] = {tool_lock, true},
-    [COMMAND_COUNTER] = {tool_data_type, true}, [COMMAND_SET] = {tool_data_type, true},
-    [COMMAND_MAP] = {tool_data_type, true},     [COMMAND_GET_MANY] = {tool_get_many, true},
-    [COMMAND_REGION] = {tool_change, false},    [COMMAND_SCAN] = {tool_scan, true},
-    [COMMAND_WATCH] = {tool_watch, true},
+static enum exit_code (*const handlers[])(struct tool *tool) = {
+#define COMMAND(id, handler, ...) [COMMAND_##id] = (handler),
+#include "proto/client/tool/cli/command_table.h"
 };
 
 /* Replaces the text by its first line that is neither blank nor a comment. */
@@ -254,7 +238,7 @@ static int set_region(const struct tool *tool, bool routes)
 static enum exit_code open_and_run(struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
-    const bool routes = commands[arguments->command].routes && !arguments->no_route;
+    const bool routes = (help_commands[arguments->command].traits & ROUTES) && !arguments->no_route;
     const struct shoal_config config = {.nodes = arguments->nodes,
                                         .node_count = arguments->node_count,
                                         .connections = (unsigned)arguments->connections,
@@ -264,7 +248,6 @@ static enum exit_code open_and_run(struct tool *tool)
     enum exit_code code;
     int r;
 
-    assert(commands[arguments->command].run);
     r = open_handle(tool, &config, error, &tool->shoal);
     if (r == SHOAL_E_TLS)
         return tool_complain("%s", error);
@@ -274,7 +257,7 @@ static enum exit_code open_and_run(struct tool *tool)
     r = shoal_write_after(tool->shoal, arguments->after_us);
     if (r == 0)
         r = set_region(tool, routes);
-    code = r ? tool_refused(r) : commands[arguments->command].run(tool);
+    code = r ? tool_refused(r) : handlers[arguments->command](tool);
     if (code != TOOL_ERROR && *shoal_region_problem(tool->shoal))
         tool_complain("warning: %s", shoal_region_problem(tool->shoal));
     unix_time_from(NULL);

@@ -16,28 +16,10 @@ struct tool {
     int program_code;  /* lock: the exit code of its command, which replaces TOOL_OK */
 };
 
-enum exit_code tool_get(struct tool *tool);
-enum exit_code tool_get_many(struct tool *tool);
-enum exit_code tool_put(struct tool *tool);
-enum exit_code tool_del(struct tool *tool);
-enum exit_code tool_data_type(struct tool *tool); /* counter, set, map */
-enum exit_code tool_register(struct tool *tool);
-enum exit_code tool_lock(struct tool *tool);
-enum exit_code tool_watch(struct tool *tool);
-enum exit_code tool_locate(struct tool *tool);
-enum exit_code tool_status(struct tool *tool);
-enum exit_code tool_health(struct tool *tool);
-enum exit_code tool_top(struct tool *tool);
-enum exit_code tool_load(struct tool *tool);
-enum exit_code tool_list(struct tool *tool);
-enum exit_code tool_scan(struct tool *tool);
-enum exit_code tool_drop(struct tool *tool);
-enum exit_code tool_export(struct tool *tool);
-enum exit_code tool_import(struct tool *tool);
-enum exit_code tool_bench(struct tool *tool);
-enum exit_code tool_key(struct tool *tool);
-enum exit_code tool_repair(struct tool *tool);
-enum exit_code tool_change(struct tool *tool);
+/* NOLINTBEGIN(readability-redundant-declaration): some commands share a handler. */
+#define COMMAND(id, handler, ...) enum exit_code handler(struct tool *tool);
+#include "proto/client/tool/cli/command_table.h"
+/* NOLINTEND(readability-redundant-declaration) */
 
 enum change_goal { CHANGE_COMPLETE, CHANGE_HELD, CHANGE_RELEASED };
 /* `plan` is the answer of `node`, or an empty map. The result is added to it, and printed.

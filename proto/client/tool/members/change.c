@@ -248,17 +248,20 @@ static enum exit_code call_patiently(struct tool *tool, struct shoal_request *re
 
 enum exit_code tool_change(struct tool *tool)
 {
+    static const enum shoal_method methods[] = {
+        [COMMAND_ADD] = SHOAL_ADD,         [COMMAND_REMOVE] = SHOAL_REMOVE,
+        [COMMAND_REPLACE] = SHOAL_REPLACE, [COMMAND_WEIGHT] = SHOAL_WEIGHT,
+        [COMMAND_ZONE] = SHOAL_ZONE,       [COMMAND_CANCEL] = SHOAL_CANCEL,
+        [COMMAND_HOLD] = SHOAL_HOLD,       [COMMAND_REGION] = SHOAL_REGION};
     const struct arguments *arguments = &tool->arguments;
-    struct shoal_request request = {.method = SHOAL_ADD + (arguments->command - COMMAND_ADD)};
+    struct shoal_request request = {.method = methods[arguments->command]};
     CLEANUP(buffer_fini) struct buffer parameter = {0};
     json_auto_t *asked = json_array();
     enum change_goal goal = CHANGE_COMPLETE;
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     uint64_t hold_ms;
 
-    static_assert(SHOAL_HOLD - SHOAL_ADD == COMMAND_HOLD - COMMAND_ADD, "the same order");
     if (arguments->command == COMMAND_REGION) {
-        request.method = SHOAL_REGION;
         if (!pack_region(arguments, &parameter, asked))
             return TOOL_ERROR;
     } else if (request.method == SHOAL_HOLD) {

@@ -3,6 +3,7 @@
  * The parts of `shoal` that need no cluster. */
 #include "proto/base/base64.h"
 #include "proto/client/tool/cli/arguments.h"
+#include "proto/client/tool/cli/help.h"
 #include "proto/client/tool/cli/histogram.h"
 #include "proto/client/tool/cli/json.h"
 #include "proto/client/tool/cli/tally.h"
@@ -66,6 +67,22 @@ static void test_nodes_come_from_flags_then_the_variable_then_the_default(void *
     arguments_fini(&neither);
     assert_true(PARSE(&neither, "", "status")); /* empty means unset */
     assert_string_equal(neither.nodes[0], "127.0.0.1:7401");
+}
+
+static void test_commands_name_only_flags_that_exist(void **state)
+{
+    (void)state;
+    for (enum command command = 1; command < help_command_count; command++) {
+        const char *named = help_commands[command].flags;
+        size_t size = 0;
+
+        for (const struct flag *flag = help_flags; flag < help_flags + help_flag_count; flag++) {
+            if (help_takes(command, flag) && !help_takes(COMMAND_NONE, flag))
+                size += strlen(flag->name) + (size > 0);
+        }
+        if (size != strlen(named))
+            fail_msg("%s names an unknown flag in '%s'", help_commands[command].name, named);
+    }
 }
 
 static void test_a_context_is_decoded(void **state)
@@ -253,6 +270,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_flags_become_options_and_only_those_named_are_set),
         cmocka_unit_test(test_nodes_come_from_flags_then_the_variable_then_the_default),
+        cmocka_unit_test(test_commands_name_only_flags_that_exist),
         cmocka_unit_test(test_a_context_is_decoded),
         cmocka_unit_test(test_a_value_may_begin_with_a_dash_after_two),
         cmocka_unit_test(test_refuses_command_lines_that_cannot_be_meant),

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The table of the tool's commands, in the order of --help. To add a command, write its handler in
+ * a file of its own, name that in meson.build, and add a row here.
+ *
+ * A file defines COMMAND and then includes the table. The columns are the constant, the handler,
+ * and the members of struct command_text (help.h). */
+
+#define CHANGE_MORE                                                                                \
+    "Requests go on meanwhile. The change waits while a member is away. Interrupting\n"            \
+    "the tool does not stop it. Needs an admin token where nodes ask for tokens.\n"                \
+    "Exit code 0: begun, or with --wait done; 2: refused, cancelled or overridden by\n"            \
+    "another command, or not done in --seconds.\n"
+
+#define TYPES_MORE                                                                                 \
+    "The nodes merge concurrent changes. The first change gives a key its type, and\n"             \
+    "shoal del removes the key. Put -- before arguments that begin with a dash.\n"                 \
+    "Exit code 0: done; 1: not found (get); 2: error, also if the key has another type.\n"
+
+/* clang-format off */
+COMMAND(GET, tool_get, ROUTES, "get", "BUCKET KEY", 2, 2,
+    "n r pr no-sloppy lww context notfound-ok head explain", "prints the value of a key",
+    "Exit code 0: one value; 1: not found; 2: error; 3: more than one value.\n"
+    "Siblings, the values of concurrent writes, are printed with numbers;\n"
+    "the context for resolving them is printed on standard error.\n"
+    "A counter, set or map is shown for people, with its type and expiry. Scripts use\n"
+    "--json, or shoal counter|set|map get.\n")
+COMMAND(PUT, tool_put, ROUTES, "put", "BUCKET KEY [VALUE | -]", 2, 3,
+    "n r w pr pw dw no-sloppy lww context explain return-body overwrite sibling ttl-ms after-us "
+    "request-id retry file", "stores a value",
+    "The value is an argument, '-' for standard input, or --file.\n"
+    "It replaces all values of the key. With --context it replaces only the values\n"
+    "that were read with that context. With --sibling it replaces none.\n")
+COMMAND(DEL, tool_del, ROUTES, "del", "BUCKET KEY", 2, 2,
+    "n r w pr pw dw no-sloppy lww context explain return-body after-us request-id retry",
+    "deletes a key (also: delete)",
+    "With --context it deletes only the values that were read with that context.\n")
+COMMAND(GET_MANY, tool_get_many, ROUTES, "get-many", "BUCKET [KEY...]", 1, MANY,
+    "n r pr no-sloppy lww notfound-ok file", "prints the values of many keys",
+    "The keys are arguments, or the lines of --file; '-' there is standard input.\n"
+    "--file is for text keys: it drops a byte order mark and the CR of a line end.\n"
+    "For other keys, use scan --values or export.\n"
+    "Prints a line for each value, in the order of the keys: key, tab, value. Control\n"
+    "characters, backslashes and invalid UTF-8 are printed as \\xNN. With --json each\n"
+    "key has one line, also if it failed or was not found.\n"
+    "A set or map is printed as MessagePack; shoal get shows it readably.\n"
+    "Exit code 2: a key failed; else 3: one has siblings; else 1: one was not found.\n")
+COMMAND(COUNTER, tool_data_type, ROUTES | SIGNED, "counter", "get|add BUCKET KEY [AMOUNT]", 3, 4,
+    "n r w pr pw dw no-sloppy context explain ttl-ms key-ttl-ms", "reads a counter, or adds to it",
+    "  get BUCKET KEY            prints the value\n"
+    "  add BUCKET KEY [AMOUNT]   adds an integer, by default 1, and prints the value\n"
+    "With --ttl-ms the increment expires at the next multiple of that time. If add\n"
+    "fails, do not repeat it when the message says that it may be stored.\n" TYPES_MORE)
+COMMAND(SET, tool_data_type, ROUTES | SIGNED, "set", "get|add|remove BUCKET KEY ...", 3, MANY,
+    "n r w pr pw dw no-sloppy context explain ttl-ms key-ttl-ms", "reads or changes a set",
+    "  get BUCKET KEY                 prints the elements, sorted, one on each line\n"
+    "  add BUCKET KEY ELEMENT...      adds them, and prints the size of the set\n"
+    "  remove BUCKET KEY ELEMENT...   removes them, likewise; a concurrent add wins\n"
+    "Use --json for elements that may contain line ends. With --ttl-ms the added\n"
+    "elements expire.\n" TYPES_MORE)
+COMMAND(MAP, tool_data_type, ROUTES | SIGNED, "map", "get|set|add|remove BUCKET KEY ...", 3, MANY,
+    "n r w pr pw dw no-sloppy context explain ttl-ms key-ttl-ms reset", "reads or changes a map",
+    "A field holds a value or a counter.\n"
+    "  get BUCKET KEY                  prints a line for each field: name, tab, value\n"
+    "  get BUCKET KEY FIELD            prints the field's value\n"
+    "  set BUCKET KEY FIELD VALUE...   sets fields, and prints the size of the map\n"
+    "  add BUCKET KEY FIELD [AMOUNT]   adds to a counter, as shoal counter add does\n"
+    "  remove BUCKET KEY FIELD...      removes fields, and prints the size\n"
+    "With --json, get prints the whole map. With --ttl-ms the values that are set expire.\n"
+    TYPES_MORE)
+COMMAND(REGISTER, tool_register, ROUTES | SIGNED, "register",
+    "get|put|del|add|touch BUCKET KEY [VALUE]", 3, 4,
+    "ttl-ms if-absent if-exists if-match min max file", "reads or changes a register, atomically",
+    "A register has one value and a version, and needs a majority of its owners.\n"
+    "Registers are apart from plain keys, even if they have the same name.\n"
+    "  get BUCKET KEY          prints the value; --json and --verbose add the version\n"
+    "  put BUCKET KEY VALUE    prints the new version; '-' or --file as for shoal put\n"
+    "  del BUCKET KEY          deletes it\n"
+    "  add BUCKET KEY AMOUNT   adds an integer, and prints the sum; absent counts as 0\n"
+    "  touch BUCKET KEY        sets the expiry to --ttl-ms, and prints the new version\n"
+    "A write takes at most one condition. For add, --ttl-ms counts only if it creates\n"
+    "the register.\n"
+    "Exit code 0: done; 1: not found (get); 2: error; 4: conflict, nothing was changed.\n")
+COMMAND(LOCK, tool_lock, ROUTES, "lock", "BUCKET KEY -- COMMAND...", 2, 2, "ttl-ms wait-ms holder",
+    "runs a command while it holds a lock",
+    "Waits for the lock, starts COMMAND without a shell, renews the lock, and releases\n"
+    "it at the end. SHOAL_FENCING_TOKEN tells COMMAND a number that is higher than that\n"
+    "of every earlier holder. Signals are passed on. If the lock is lost or cannot be\n"
+    "renewed, COMMAND and its children get SIGTERM, and SIGKILL before it expires.\n"
+    "Put the flags before the --. --ttl-ms is 100 to 86400000, by default 10000.\n"
+    "The exit code is that of COMMAND, or 123: another holder has the lock; 124: it was\n"
+    "lost; 125: error; 126: COMMAND cannot be run; 127: it was not found.\n")
+COMMAND(WATCH, tool_watch, ROUTES, "watch", "BUCKET KEY", 2, 2, "r lww wait-ms registers",
+    "prints a key now, and again after each change",
+    "Each line has the key's values in quotes, or 'not found'. A counter, set or map\n"
+    "is shown as by shoal get. Scripts use --json, which prints one object a line.\n"
+    "Quick changes may show as one. Once its first read has succeeded, the command\n"
+    "goes on when nodes fail.\n"
+    "Exit code 0: nothing has changed for --wait-ms; 2: error.\n")
+COMMAND(STATUS, tool_status, 0, "status", "", 0, 0, "seconds wait watch",
+    "shows one node and the members it knows",
+    "Asks the first node that answers, and another if that one was removed.\n"
+    "Name one with --node. For each member:\n"
+    "  state          the cluster's view of the member\n"
+    "  answers in     its recent response time, as this node measures it\n"
+    "  routed around  it does not answer this node, which asks others instead\n"
+    "  keys           the ids of its secret cluster keys; see shoal key\n"
+    "  behind         partitions in which it may lack writes; it fetches them\n"
+    "  stray          the node runs, but is not a member\n"
+    "--wait follows a change of members, and says whether it was completed or cancelled.\n"
+    "Exit code 2: it was cancelled or overridden meanwhile, or not done in --seconds.\n")
+COMMAND(LOCATE, tool_locate, 0, "locate", "BUCKET KEY", 2, 2, "registers",
+    "shows which nodes own a key", "")
+COMMAND(HEALTH, tool_health, 0, "health", "", 0, 0, "seconds",
+    "asks each node named whether it serves",
+    "Exit code 0: all of them do, and have reached another member since they\n"
+    "started; 2: not all.\n")
+COMMAND(TOP, tool_top, 0, "top", "", 0, 0, "", "shows the busiest keys and the slowest clients",
+    "The numbers are estimates from samples of the last ten seconds on all members\n"
+    "of one region.\n"
+    "With --no-route it asks only the ports that you name. A token shows only its\n"
+    "own buckets, and only an admin token shows clients. To follow: watch shoal top\n"
+    "Exit code 0: some node answered (the others are named); 2: none did.\n")
+COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
+    "n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
+    "retry-seconds connections depth", "stores each row of a file",
+    "The value is the whole row; the key is its first column, or --key. If rows have\n"
+    "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
+    "The format comes from --format, or else from the file's extension:\n"
+    "  csv, tsv   fields may be quoted; the delimiter of csv is detected\n"
+    "  jsonl      JSON objects, one on each line or in an array. The key is the member\n"
+    "             key, id or _id, or else the first; --key user.id names a nested one\n"
+    "  lines      any other file: fields end at ';', and quotes are text\n"
+    "  keys       the whole line is the key\n"
+    "Empty rows are ignored. 'stored' counts each key once. Exit code 2: rows failed,\n"
+    "were skipped for want of a usable key, or the file was not read to its end.\n")
+COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1, "r prefix registers count retry-seconds",
+    "prints the keys of a bucket",
+    "One key on each line, unsorted. With --json each line is an object with the key\n"
+    "in base64: use that for keys that may contain line ends. The nodes read all\n"
+    "records of the bucket for this, also with --prefix; scan does not.\n")
+COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
+    "r prefix after before reverse limit values retry-seconds",
+    "prints keys of a bucket in byte order",
+    "One key on each line, unchanged. With --values a tab precedes each value, and\n"
+    "control characters, backslashes and invalid UTF-8 in keys and values are \\xNN.\n"
+    "With --json each line is an object with key and values in base64: use that for\n"
+    "keys that may contain line ends. The first scan of a bucket waits until the nodes\n"
+    "have built its sorted index, which they keep in memory.\n"
+    "A set or map is printed as MessagePack; shoal get shows it readably.\n")
+COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "r w pw dw prefix registers retry-seconds",
+    "deletes all keys of a bucket",
+    "Does not ask first. Like del, it removes only the values that it has read:\n"
+    "values that are written meanwhile may stay. If it stops early, run it again.\n"
+    "To see how many keys it would delete, run shoal list BUCKET --count.\n"
+    "It leaves registers alone; --registers deletes only those, also held locks.\n")
+COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1, "r prefix retry-seconds",
+    "prints all keys and values, for import",
+    "Redirect the output to a file. It has one line of JSON for each key, with all\n"
+    "siblings, elements, fields or counts and their expiry, and one for each register,\n"
+    "with its version. It is not a snapshot: keys are read one by one.\n")
+COMMAND(IMPORT, tool_import, ROUTES, "import", "FILE", 1, 1,
+    "r w pw dw overwrite retry-seconds force", "stores the keys of an export",
+    "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
+    "of a key stay as siblings, unless --overwrite is given. An lww value is left\n"
+    "out if its key has another value. The whole FILE is checked before the first\n"
+    "write. Standard input ('-') and pipes are checked while they are stored.\n"
+    "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"
+    "A register gets a higher version than in the file. One that has a value stays\n"
+    "as it is, unless --overwrite is given. So do counters and the fields of maps.\n")
+COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
+    "n r w pr pw dw no-sloppy lww notfound-ok overwrite sibling ttl-ms connections depth batch "
+    "seconds requests rate keys value-size gets mode runs bucket", "measures gets and puts",
+    "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
+    "keys. Ends after --seconds or --requests. The keys stay: see shoal drop.\n"
+    "With --rate, requests are due at fixed times (open loop). A latency counts from\n"
+    "that time, also if the request had to wait. The modes are:\n"
+    "  mixed    gets, and puts that overwrite\n"
+    "  get      only gets\n"
+    "  insert   puts of new keys, in order\n"
+    "  update   puts with the context of the key's previous put, or else of a get\n"
+    "  counter-add    increments of counters\n"
+    "  set-add        adds to a set one of --value-size different elements\n"
+    "  register-get, register-add   gets of registers, or additions of 1\n"
+    "  register-put   puts with if_match of the last version seen. Conflicts are\n"
+    "                 counted apart; with --keys 1 all requests contend\n")
+COMMAND(REPAIR, tool_repair, 0, "repair", "[--wait | --pace PACE]", 0, 0, "seconds wait pace lost",
+    "makes all nodes compare their replicas now",
+    "Nodes do this by themselves every few seconds. Use --wait to know that every\n"
+    "owner has all that any owner had when you asked, for example before you stop\n"
+    "the next node. It waits for members that are down or run an older version, and\n"
+    "names them. Needs an admin token where nodes ask for tokens.\n"
+    "--pace only sets how much time all members give to repair, hints, moves and\n"
+    "purging while they serve requests. It holds until all of them are stopped.\n"
+    "With --lost it gives up the keys that have only damaged copies: gets then answer\n"
+    "\"not found\". Use it while all members are up.\n"
+    "Exit code 0: begun, or with --wait done; 2: error, not done in --seconds, or\n"
+    "damaged keys are left.\n")
+COMMAND(ADD, tool_change, 0, "add", "NAME...", 1, MANY, "seconds wait plan force",
+    "makes running nodes members",
+    "Start each node first, with an empty data_dir, the cluster's key and a seed.\n"
+    "The command waits up to 10 s for nodes that were just started.\n" CHANGE_MORE)
+COMMAND(REMOVE, tool_change, 0, "remove", "NAME...", 1, MANY, "seconds wait plan force lost",
+    "moves the data off members, then removes them",
+    "Keep the nodes running until the change is complete. With --lost they are given\n"
+    "up at once, and the other members restore the missing copies.\n" CHANGE_MORE)
+COMMAND(REPLACE, tool_change, 0, "replace", "OLD NEW", 2, 2, "seconds wait plan force",
+    "puts a new node in the place of a lost member",
+    "Switch OLD off, and start NEW as for add. Both may have the same name.\n" CHANGE_MORE)
+COMMAND(WEIGHT, tool_change, 0, "weight", "NAME=WEIGHT...", 1, MANY, "seconds wait plan force",
+    "changes the members' shares of the data",
+    "A weight is 0 to 1000, at first 100. A member of weight 0 owns no data.\n" CHANGE_MORE)
+COMMAND(ZONE, tool_change, 0, "zone", "NAME=ZONE...", 1, MANY, "seconds wait plan force",
+    "moves members to other zones",
+    "The copies of a key are in different zones, if there are enough zones.\n" CHANGE_MORE)
+COMMAND(CANCEL, tool_change, 0, "cancel", "", 0, 0, "seconds wait plan force",
+    "takes back a change that is not complete",
+    "Nodes that were being added are removed. A member that is to be given up is\n"
+    "kept if some other member has not heard of that yet.\n" CHANGE_MORE)
+COMMAND(HOLD, tool_change, 0, "hold", "TIME", 1, 1, "seconds wait",
+    "pauses purging and changes of members, for a backup",
+    "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
+    "Returns when all members have agreed. Requests go on.\n")
+COMMAND(REGION, tool_change, 0, "region", "add|copies|remove REGION ...", 2, MANY,
+    "seconds wait plan force lost copies", "adds or removes a region, or sets its copies",
+    "  add REGION NAME...     makes running nodes a new region with --copies copies.\n"
+    "                         Start them as for shoal add, with the setting `region`\n"
+    "  copies REGION NUMBER   sets its copies of each key, 1 to 7\n"
+    "  remove REGION          hands its writes to the other regions, then removes its\n"
+    "                         members. --lost --force gives them up at once, with the\n"
+    "                         writes that only they have\n"
+    "The nodes of a cluster that has named no region are in the region default.\n" CHANGE_MORE)
+COMMAND(KEY, tool_key, 0, "key", "add|use|remove FILE [SUCCESSOR | ID]", 2, 3, "",
+    "replaces the cluster's key while all nodes run",
+    "FILE is the nodes' cluster_key_file, one for all or one for each. In this order:\n"
+    "  add FILE              puts a new key into FILE, unless it has a second one;\n"
+    "  add FILE SUCCESSOR    puts the keys of another key file into it\n"
+    "  use FILE ID           encrypts with this key from now on\n"
+    "  remove FILE ID        removes a key\n"
+    "Each then has all nodes read their files again, at --node or else where they\n"
+    "say that clients find them, and may be repeated. A key is used only when every\n"
+    "member has it, and removed only when every member uses another.\n")
+/* clang-format on */
+
+#undef COMMAND
