@@ -10,6 +10,7 @@
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/timing.h"
 #include "proto/client/lib/watch/waits.h"
+#include "proto/client/lib/wire/numbers.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -176,7 +177,7 @@ static void finish(struct client_turn *turn, struct pending *pending)
 {
     pending->reply.id = pending->id;
     pending->reply.tag = pending->tag;
-    pending->reply.method = (enum shoal_method)pending->request.method;
+    pending->reply.method = method_from_wire(pending->request.method);
     if (pending->reply.failed && (pending->maybe_applied || pending_reads_first(pending)))
         pending->reply.may_apply = pending->maybe_applied;
     if (pending->reply.failed && pending->request.method == RPC_DROP &&

@@ -3,39 +3,20 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/lib/reply.h"
+#include "proto/client/lib/wire/numbers.h"
 #include "proto/msgpack/read.h"
 
 #include <errno.h>
 
-enum {
-    PLACE_BITS = 15,
-    /* The bits of shoal.h that mean the same in struct rpc_options. No other bit passes between the
-     * two masks, so the protocol's options may use the bits of OPTIONS_OWN too. */
-    OPTIONS_SHARED =
-        (2 * SHOAL_OPTION_TTL_MS - 1) | SHOAL_OPTION_PLAN | SHOAL_OPTION_FORCE | SHOAL_OPTION_LOST,
-    OPTIONS_OWN = SHOAL_OPTION_NODE_READS | SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED |
-                  SHOAL_OPTION_TYPED,
-};
+enum { PLACE_BITS = 15 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
 enum { REQUEST_SIZE_LARGE = 4 << 10 };
 
-static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
-                  (int)SHOAL_OPTION_TTL_MS == (int)RPC_OPTION_TTL_MS &&
-                  (int)SHOAL_OPTION_LOST == (int)RPC_OPTION_LOST &&
-                  (int)SHOAL_OPTION_CONTEXT == (int)RPC_OPTION_CONTEXT,
-              "the library's option bits are the protocol's");
-static_assert(!((int)OPTIONS_SHARED & (int)OPTIONS_OWN), "except these");
 static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL &&
                   (int)SHOAL_GLOBAL_QUORUM == (int)RPC_QUORUM_GLOBAL &&
                   (int)SHOAL_EACH_QUORUM == (int)RPC_QUORUM_EACH,
-              "its quorum words are the protocol's");
-static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE &&
-                  (int)SHOAL_REGISTER_GET == (int)RPC_REGISTER_GET &&
-                  (int)SHOAL_REGISTER_ADD == (int)RPC_REGISTER_ADD &&
-                  (int)SHOAL_CHANGE == (int)RPC_CHANGE && (int)SHOAL_REGION == (int)RPC_REGION &&
-                  (int)SHOAL_SCAN == (int)RPC_SCAN,
-              "and its methods");
+              "the library's quorum words are the protocol's");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
 static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&
                   (int)SHOAL_KEY_SIZE_MAX == (int)KEY_SIZE_MAX,
@@ -128,7 +109,7 @@ void pending_move(struct pending_table *table, struct pending *pending, enum pen
 
 static bool takes(const struct shoal_request *request, enum rpc_parameters parameters)
 {
-    return rpc_methods[request->method].parameters == parameters;
+    return rpc_methods[method_to_wire(request->method)].parameters == parameters;
 }
 
 static bool view_valid(struct shoal_bytes view)
@@ -174,16 +155,15 @@ int pending_check(const struct shoal_request *request)
     const struct shoal_options *options = &request->options;
     const int32_t counts[] = {options->n,  options->r,  options->w,
                               options->pr, options->pw, options->dw};
+    const uint32_t known = option_bits_from_wire(RPC_OPTIONS_ALL) | SHOAL_OPTION_NODE_READS;
     int r;
 
-    /* As a number: a caller may have put anything there. */
-    if ((unsigned)request->method < SHOAL_HELLO ||
-        ((unsigned)request->method > SHOAL_PACE && request->method != SHOAL_REGION))
+    if (!method_has_form(request->method, FORM_PLAIN))
         return SHOAL_E_ARGUMENT;
     r = check_sizes(request);
     if (r)
         return r;
-    if ((options->set & ~(uint32_t)(OPTIONS_SHARED | OPTIONS_OWN)) || forgotten(options))
+    if ((options->set & ~known) || forgotten(options))
         return SHOAL_E_OPTIONS;
     for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
         const int32_t least = i == 1 || i == 2 ? SHOAL_EACH_QUORUM : SHOAL_ALL; /* r and w */
@@ -200,7 +180,7 @@ int pending_check(const struct shoal_request *request)
 
 int pending_check_batched(const struct shoal_request *request)
 {
-    if ((unsigned)request->method < SHOAL_GET || (unsigned)request->method > SHOAL_DELETE)
+    if (!method_has_form(request->method, FORM_BATCHED))
         return SHOAL_E_ARGUMENT;
     return pending_check(request);
 }
@@ -219,8 +199,7 @@ int pending_check_register(const struct shoal_register_request *request,
         .tag = request->tag,
         .once = request->once};
 
-    if ((unsigned)request->method < SHOAL_REGISTER_GET ||
-        (unsigned)request->method > SHOAL_REGISTER_ADD)
+    if (!method_has_form(request->method, FORM_REGISTER))
         return SHOAL_E_ARGUMENT;
     if ((unsigned)options->condition > SHOAL_IF_MATCH ||
         (options->version && options->condition != SHOAL_IF_MATCH) ||
@@ -270,7 +249,7 @@ static struct bytes copy_part(uint8_t **at, struct shoal_bytes part)
 static void copy_options(struct rpc_options *options, const struct shoal_options *from)
 {
     rpc_options_default(options);
-    options->set = from->set & OPTIONS_SHARED;
+    options->set = option_bits_to_wire(from->set);
     options->n = from->n;
     options->r = from->r;
     options->w = from->w;
@@ -289,14 +268,8 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
     options->force = from->set & SHOAL_OPTION_FORCE;
     options->lost = from->set & SHOAL_OPTION_LOST;
     options->registers = from->set & SHOAL_OPTION_REGISTERS;
-    if (options->registers)
-        options->set |= RPC_OPTION_REGISTERS;
     options->deleted = from->set & SHOAL_OPTION_DELETED;
-    if (options->deleted)
-        options->set |= RPC_OPTION_DELETED;
     options->typed = from->set & SHOAL_OPTION_TYPED;
-    if (options->typed)
-        options->set |= RPC_OPTION_TYPED;
     options->ttl_ms = from->ttl_ms;
     if (from->set & SHOAL_OPTION_TIMEOUT_MS)
         options->timeout_ms = from->timeout_ms;
@@ -311,7 +284,7 @@ static void copy_request(struct pending *pending, const struct shoal_request *fr
     pending->once = from->once;
     pending->memory = mem_alloc(pending->size);
     at = pending->memory;
-    *request = (struct rpc_request){.method = (enum rpc_method)from->method};
+    *request = (struct rpc_request){.method = method_to_wire(from->method)};
     copy_options(&request->options, &from->options);
     request->bucket = copy_part(&at, from->bucket);
     request->key = copy_part(&at, from->key);
@@ -435,5 +408,5 @@ void pending_clear_reply(struct pending *pending)
 {
     shoal_reply_fini(&pending->reply);
     pending->reply.method =
-        pending_reads_first(pending) ? SHOAL_GET : (enum shoal_method)pending->request.method;
+        pending_reads_first(pending) ? SHOAL_GET : method_from_wire(pending->request.method);
 }

@@ -4,6 +4,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/lib/answers/items.h"
 #include "proto/client/lib/callers.h"
+#include "proto/client/lib/wire/numbers.h"
 #include "proto/msgpack/tree.h"
 
 enum { MESSAGE_SIZE_MAX = 1024 }; /* of a sentence in an error; longer ones are cut */
@@ -155,7 +156,7 @@ static bool measure(enum shoal_method method, bool head, const msgpack_object *r
     *parts = (struct parts){.head = head};
     if (result->type != MSGPACK_OBJECT_MAP)
         return false;
-    if (rpc_method_is((enum rpc_method)method, RPC_ON_REGISTER))
+    if (method_is(method, RPC_ON_REGISTER))
         return is_register_result(method, result);
     if (!wanted && method != SHOAL_PUT && method != SHOAL_DELETE && method != SHOAL_CHANGE)
         return true;
@@ -271,7 +272,7 @@ static uint64_t find_note(const msgpack_object *map, const char *key, uint64_t m
 static void fail_malformed(struct shoal_reply *reply, const char *node)
 {
     reply_fail(reply, "malformed", node, "the answer is not what the protocol says");
-    if (rpc_method_is((enum rpc_method)reply->method, RPC_WRITES_KEY))
+    if (method_is(reply->method, RPC_WRITES_KEY))
         reply->may_apply = 1;
 }
 

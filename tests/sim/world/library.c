@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/lib/client.h"
+#include "proto/client/lib/wire/numbers.h"
 
 #include <stdlib.h>
 
@@ -169,7 +170,7 @@ void library_submit(struct library *library, const struct rpc_request *from, uin
                     bool batched)
 {
     const struct rpc_options *o = &from->options;
-    struct shoal_request request = {.method = (enum shoal_method)from->method,
+    struct shoal_request request = {.method = method_from_wire(from->method),
                                     .bucket = lent(from->bucket),
                                     .key = lent(from->key),
                                     .value = lent(from->value),
@@ -177,7 +178,7 @@ void library_submit(struct library *library, const struct rpc_request *from, uin
     uint64_t id;
     int r;
 
-    request.options = (struct shoal_options){.set = (uint32_t)o->set,
+    request.options = (struct shoal_options){.set = option_bits_from_wire(o->set),
                                              .n = o->n,
                                              .r = o->r,
                                              .w = o->w,

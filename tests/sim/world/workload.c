@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/lib/reply.h"
+#include "proto/client/lib/wire/numbers.h"
 #include "proto/model/context_token.h"
 #include "tests/sim/checkers/scans.h"
 
@@ -445,7 +446,7 @@ static void on_answer(struct workload *workload, struct workload_client *client,
                        client->node);
         return;
     }
-    reply_init(&reply, (enum shoal_method)client->request.method);
+    reply_init(&reply, method_from_wire(client->request.method));
     (void)reply_fill(&reply, &response, op_of(workload, client)->head, "");
     take_reply(workload, client, &reply, response.result);
     shoal_reply_fini(&reply);

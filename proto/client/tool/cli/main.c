@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
+#include "proto/client/lib/wire/numbers.h"
 #include "proto/client/tool/cli/help.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/formats/lines.h"
@@ -53,8 +54,7 @@ static const char *advice(const struct shoal_reply *reply)
          "name a file with a token that allows it: --token-file, or SHOAL_TOKEN_FILE"},
     };
     const char *code = reply->code;
-    const bool is_register =
-        reply->method >= SHOAL_REGISTER_GET && reply->method <= SHOAL_REGISTER_ADD;
+    const bool is_register = method_is(reply->method, RPC_ON_REGISTER);
 
     if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "certificate"))
         return "see --ca-file, --server-name and --certificate-file in shoal help";
@@ -76,7 +76,7 @@ static const char *advice(const struct shoal_reply *reply)
     }
     if (reply->method == SHOAL_CHANGE && reply->may_apply == 1)
         return "read the key to see; an increment that you repeat may count twice";
-    if (reply->method >= SHOAL_REGISTER_GET && reply->may_apply == 1)
+    if (is_register && reply->may_apply == 1)
         return "read the register to see";
     if (is_register && strcmp(code, "unavailable") == 0)
         return "try again when a majority of the owners is up";

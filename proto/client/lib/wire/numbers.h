@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Translates between the numbers of shoal.h, which programs are compiled with and which therefore
+ * never change, and those of proto/wire, which may. */
+#pragma once
+
+#include "proto/client/shoal.h"
+#include "proto/wire/rpc.h"
+
+/* The calls that take a method. */
+enum method_form {
+    FORM_PLAIN = 1 << 0,    /* shoal_submit */
+    FORM_BATCHED = 1 << 1,  /* shoal_submit_batched */
+    FORM_REGISTER = 1 << 2, /* those with a struct shoal_register_request */
+    FORM_OWN = 1 << 3,      /* it has a struct for itself */
+};
+
+/* `method` may be any number: a caller may have put anything there. */
+bool method_has_form(enum shoal_method method, enum method_form form);
+enum rpc_method method_to_wire(enum shoal_method method);
+enum shoal_method method_from_wire(enum rpc_method method); /* 0: libshoal has no such method */
+
+/* Whether the method has at least one of these traits (enum rpc_trait). */
+static inline bool method_is(enum shoal_method method, unsigned traits)
+{
+    return rpc_method_is(method_to_wire(method), traits);
+}
+
+/* Both leave out the options that the other side lacks. */
+uint64_t option_bits_to_wire(uint32_t set);
+uint32_t option_bits_from_wire(uint64_t set);
