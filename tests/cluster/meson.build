@@ -32,6 +32,7 @@ cluster_tests = {
   'dashboard': 'the dashboard shows what happens',
   'foreign_clients': 'clients of others need no help',
   'founding': 'nodes find their cluster, and form no second one',
+  'full_link': 'a link that was full recovers',
   'grow': 'members change under load',
   'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',
