@@ -182,6 +182,7 @@ def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster):
     assert all(writer.acked for writer in writers[:2]) and registers.end_round(us[0])
     patiently(eu[0].call, 'hold', HOUR_MS)  # a purge would make replicas differ for a moment
     for region in regions:
+        command(region[0], 'repair --wait')  # a killed coordinator may have told only one other owner
         soak_faults.check_replicas(region[0], keys)
 
 
@@ -261,10 +262,11 @@ def test_a_c_program_of_the_last_release_works_with_both_libraries_and_both_node
     test_libshoal.execute(*test_libshoal.CC, *test_libshoal.FLAGS, '-I', headers, '-o', program,
                           old_tree() / 'tests/cluster/clients/libshoal_user.c', old_library)
     libraries = f'{os.environ["BUILD"]}/proto/client', str(old_library.parent)
-    for library, region, new in zip(libraries, ('eu', 'us'), ([], ['us1', 'us2', 'us3'])):
-        (node, *_), = start_regions(cluster, region, new=new)
+    uses = {3: ['options'], 1: ['modify', 'locks', 'types', 'batches']}  # by the nodes that they expect
+    for (library, new), count in itertools.product(zip(libraries, ([], ['eu1', 'eu2', 'eu3'])), uses):
+        (node, *_), = start_regions(cluster, 'eu', count=count, new=new)
         wait_until('it has data types', lambda node=node: 'types' in node.call('hello')['features'])
-        for part in 'options', 'modify', 'locks', 'types', 'batches':
+        for part in uses[count]:
             test_libshoal.execute(program, part, node.address, variables={'LD_LIBRARY_PATH': library})
 
 
