@@ -176,6 +176,20 @@ static bool refuse_disputed_time(struct requests *requests, struct request *requ
     return true;
 }
 
+/* The request cannot wait any longer, but a member may still tell the time in a moment. */
+static bool refuse_unknown_time(struct requests *requests, struct request *request)
+{
+    const struct cluster_time *time = &requests->peers->time;
+
+    if (!time->awaited || requests->env->now_ms >= time->asked_ms + LINKING_MS ||
+        request->relayed || !stores_time(request))
+        return false;
+    request_fail(requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
+                 "this write needs the time, and this node has just started and is still asking "
+                 "the other members for it");
+    return true;
+}
+
 static enum request_next route(struct requests *requests, struct request *request)
 {
     struct epoch *epoch =
@@ -195,6 +209,8 @@ static enum request_next route(struct requests *requests, struct request *reques
         return REQUEST_WAITS;
     }
     if (requests->peers->time.disputed_ms && refuse_disputed_time(requests, request))
+        return REQUEST_ENDS;
+    if (!requests->peers->time.known && refuse_unknown_time(requests, request))
         return REQUEST_ENDS;
     return request->operation->start(requests, request);
 }

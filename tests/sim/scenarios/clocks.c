@@ -85,6 +85,22 @@ static bool read_at_start(struct sim_cluster *cluster)
     return rest(cluster, SECOND_US / 10) && shows(cluster, read, value) && set_all_right(cluster);
 }
 
+/* The write cannot wait for the first answer of another node. */
+static bool hasty_write_at_start(struct sim_cluster *cluster)
+{
+    struct workload_order write = expiring_put(0);
+    const struct op *op;
+
+    write.request.options.timeout_ms = 200;
+    for (unsigned i = 1; i < 3; i++)
+        driver_freeze(&cluster->driver, i, cluster->heap.now_us + SECOND_US / 2);
+    restart_with(cluster, 0, HOUR_MS);
+    op = rest(cluster, SECOND_US / 10) ? cluster_call(cluster, &write) : NULL;
+    return op &&
+           expect(cluster, strcmp(op->code, "not_ready") == 0, "a put with a ttl is refused") &&
+           set_all_right(cluster);
+}
+
 /* Two nodes start without the third. They take the earlier clock, and store no time. */
 static bool disputed(struct sim_cluster *cluster)
 {
@@ -157,6 +173,7 @@ static bool paused(struct sim_cluster *cluster)
 const struct scenario scenarios_clocks[] = {
     {.name = "clock_wrong_at_start", .run = wrong_at_start, .nodes = 3},
     {.name = "clock_read_at_start", .run = read_at_start, .nodes = 3},
+    {.name = "clock_hasty_write_at_start", .run = hasty_write_at_start, .nodes = 3},
     {.name = "clock_disputed", .run = disputed, .nodes = 3},
     {.name = "clock_wrong_in_turn", .run = wrong_in_turn, .nodes = 3},
     {.name = "clock_set_together", .run = set_together},
