@@ -217,13 +217,27 @@ def check_library(connect, name, proxies):
         proxy.hidden = ()
 
 
+def check_repeated_keys(db, b):
+    """The last row wins, where rows replace values."""
+    rows = [('same', str(number)) for number in range(150)] + [('other', 'v')]
+    for bucket, options in (b, {'overwrite': True}), (b, {'lww': True}), ('latest', {}):
+        rows.reverse()
+        assert [fields(each).siblings for each in db.put_many(bucket, rows, **options)] == [1] * 151
+        assert values(db.get_many(bucket, ['same'])) == [[dict(rows)['same'].encode()]]
+        db.delete_many(bucket, ['same', 'other'])
+    db.put_many(b, [('added', 'one'), ('added', 'two')])
+    assert values(db.get_many(b, ['added'])) == [[b'one', b'two']]
+
+
 def check_python_only(proxies):
     with asyncio.Runner() as runner:
         client = python.AsyncClient(proxies[0].address, **PATIENT)
         forget(proxies)
         check_calls(Awaiting(runner, client), 'asyncio', proxies)
+        check_repeated_keys(Awaiting(runner, client), 'asyncio')
         runner.run(client.close())
     with python.Client(proxies[0].address, **PATIENT) as db:
+        check_repeated_keys(db, 'python')
         for item in ('k',), ('k', b'', b''):
             fails('TypeError', 'an item must be', db.delete_many, 'b', [item])
         people = db.bucket('people', codec=json, overwrite=True, r=2)

@@ -95,7 +95,7 @@ class Many(Request):
         return self
 
     def write_all(self, writes: list[Write]) -> 'Many':
-        self.plan = self._write_all(writes)
+        self.plan = self._write_latest(writes)
         return self
 
     def _get_all(self, keys: list[bytes]) -> Plan[list[Any]]:
@@ -109,13 +109,25 @@ class Many(Request):
         yield from self._run([])
         return self._results
 
+    def _write_latest(self, writes: list[Write]) -> Plan[list[Any]]:
+        """A row that a later one would replace is not sent, and shares that row's result."""
+        yield None  # until the layout and the bucket's defaults are known
+        replaces = self.method == 'put_many' and (self._options.get('overwrite') or self._is_lww_bucket())
+        last = {write.key: index for index, write in enumerate(writes) if replaces and write.context is None}
+        winners = [max(index, last.get(write.key, 0)) for index, write in enumerate(writes)]
+        sent = [index for index, winner in enumerate(winners) if index == winner]
+        results = dict(zip(sent, (yield from self._write_all([writes[index] for index in sent]))))
+        return [results[winner] for winner in winners]
+
+    def _is_lww_bucket(self) -> bool:
+        return bool(self._options.get('lww', self._bucket in self._cluster.lww_buckets))
+
     def _write_all(self, writes: list[Write]) -> Plan[list[Any]]:
         def again(index: int, error: ShoalError) -> Request:
             writes[index].may_apply = error.may_apply
             return self._single_write(writes[index], options)
 
         self._results = [None] * len(writes)
-        yield None  # until the layout and the bucket's defaults are known
         options = self._options
         for index, write in enumerate(writes):
             write.request_id = self._cluster.callers.restamp(write.request_id, self.submitted)
@@ -126,7 +138,7 @@ class Many(Request):
         batches = []
         if self.method == 'delete_many' or options.get('overwrite'):
             blind = [index for index in together if not writes[index].context]
-            if options.get('lww', self._bucket in self._cluster.lww_buckets):
+            if self._is_lww_bucket():
                 batches = self._write_batches(writes, blind, options)
                 together = [index for index in together if writes[index].context]
             else:
