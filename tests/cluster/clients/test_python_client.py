@@ -24,6 +24,16 @@ from harness.cluster import SLOW_S, free_port, run, shoal as tool, slow, wait_un
 PACKAGE = CLIENTS / 'python'
 sys.path.insert(0, str(PACKAGE))
 shoal = importlib.import_module('shoal')
+PRECISE_TYPES = """
+from typing import assert_type
+import shoal
+seen = shoal.Client().read('b', 'k')
+assert_type(seen.value, None | int | set[bytes] | dict[bytes, bytes | int] | list[bytes])
+if seen.type == 'counter':
+    assert_type(seen.value, int)
+elif seen.type == 'set':
+    assert_type(seen.value, set[bytes])
+"""
 
 
 @slow
@@ -44,6 +54,7 @@ def test_it_installs_from_git_and_its_manual_runs_and_type_checks(cluster):
         (here / f'site/example{number}.py').write_text(text)
         said = execute(here, sys.executable, '-W', 'always', f'site/example{number}.py')
         assert said == output, said
+    (here / 'site/precise.py').write_text(PRECISE_TYPES)
     execute(here / 'site', 'mypy', '--config-file', PACKAGE / 'pyproject.toml', '--cache-dir',
             f'{os.environ["BUILD"]}/mypy', '.')
 

@@ -3,12 +3,14 @@
 import asyncio
 import collections
 import contextlib
+import gc
 import itertools
 import json
 import pickle
 import threading
 import time
 import types
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from unittest import mock
@@ -42,7 +44,7 @@ def expires_in(register, ms):
 
 def check_calls(registers, b):
     assert registers.get(b, 'k') == shoal.Register(None, 0)
-    first = registers.put(b, 'k', 'one', if_absent=True, if_match=None, ttl=timedelta(hours=1)).version
+    first = registers.put(b, 'k', 'one', if_absent=True, ttl=timedelta(hours=1)).version
     taken = fails('Conflict', '', registers.put, b, 'k', 'two', if_absent=True)
     assert (pickle.loads(pickle.dumps(taken)).version, taken.may_apply) == (first, False)
     seen = registers.get(b, 'k')
@@ -104,6 +106,69 @@ def test_both_clients_have_all_calls(cluster):
         def disturbed(_):
             return str(db.registers.add('b', 'k').value - 1)
         fails('Timeout', '', db.registers.modify, 'b', 'k', disturbed, timeout_ms=200)
+
+
+def check_versions_of_a_listing(registers, b):
+    written = registers.put(b, 'k', 'old', ttl_ms=HOUR_MS)
+    entry, = registers.list(b)
+    assert (entry.value, entry.version) == (None, written.version) and expires_in(entry, HOUR_MS)
+
+
+def check_warnings(registers, b):
+    """An explicit None has no effect, as ever."""
+    with warnings.catch_warnings(record=True) as said:
+        warnings.simplefilter('always')
+        registers.put(b, 'n', '1', if_match=None, if_absent=None, ttl_ms=None)
+        assert registers.add(b, 'n', min=None, max=None, if_exists=None).value == 2
+        assert registers.drop(b, prefix=None) == 2 and registers.drop(b) == 0
+    assert [str(each.message).partition('=')[0] for each in said if each.filename == __file__] == [
+        'if_match', 'if_absent', 'min', 'max', 'if_exists', 'prefix']
+
+
+def test_no_condition_is_dropped_in_silence(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+
+    def as_an_older_node(result):
+        for entry in result.get('entries', ()):
+            if 'value' not in entry['values'][0]:
+                del entry['values']
+
+    with shoal.Client(proxy.address, **PATIENT) as db, asyncio.Runner() as runner:
+        other = shoal.AsyncClient(proxy.address, **PATIENT)
+        for registers in db.registers, Awaiting(runner, other.registers):
+            for proxy.edit in None, as_an_older_node:
+                check_versions_of_a_listing(registers, 'b')
+            check_warnings(registers, 'b')
+        runner.run(other.close())
+        with warnings.catch_warnings():
+            warnings.simplefilter('error')
+            fails('RuntimeWarning', 'context=None', db.change_set, 'b', 'k', remove='e', context=None)
+            fails('RuntimeWarning', 'if_match=None', db.bucket('b').registers.delete, 'k', if_match=None)
+            assert db.bucket('b').registers.drop() == 0
+
+
+def test_a_request_is_repeated_while_nodes_say_that_it_will_soon_succeed(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+
+    def answering(code, retry_after_ms, count):
+        errors = [[code, 'planted', {'retry_after_ms': retry_after_ms, 'may_apply': True}]] * count
+        proxy.faults = types.SimpleNamespace(
+            get=lambda method: errors.pop() if errors and method in ('register_add', 'change') else None)
+
+    with shoal.Client(proxy.address, **PATIENT) as db:
+        answering('unavailable', 100, 9)
+        assert db.registers.add('b', 'k').value == 1
+        assert len({params[-1]['request_id'] for params in proxy.heard('register_add')}) == 1
+        answering('unavailable', 100, 1000)
+        with ThreadPoolExecutor(1) as pool:
+            error = pool.submit(db.registers.add, 'b', 'k', timeout_ms=500).exception(SLOW_S)
+        assert error.code in ('unavailable', 'timeout')
+        answering('unavailable', 100, 1)
+        fails('Unavailable', 'planted', db.add, 'b', 'an increment that may have counted')
+        answering('unavailable', 1000, 1)
+        fails('Unavailable', 'planted', db.registers.add, 'b', 'k')
+        answering('overloaded', 100, 1)
+        fails('Overloaded', 'planted', db.registers.add, 'b', 'k')
 
 
 def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(cluster):
@@ -366,6 +431,100 @@ def test_locks_survive_cancellation_and_a_blocked_event_loop(cluster):
         asyncio.run(asyncio.wait_for(main(), SLOW_S))
 
 
+def test_the_contenders_of_one_client_take_turns(cluster):
+    node, = cluster.start('a')
+    reports, tokens = [], []
+
+    def increased(values):
+        return str(int(max(values, default=0)) + 1)
+
+    async def hold():
+        async with tasks.lock('b', 'lock') as lock:
+            tokens.append(lock.token)
+
+    async def crowd(count, work):
+        reports.clear()
+        await asyncio.gather(*(work() for _ in range(count)))
+        assert len(reports) <= 4 * count
+
+    async def hold_until(done):
+        while not done.done():
+            await hold()
+
+    async def main():
+        async with tasks:
+            await crowd(500, hold)
+            assert tokens == sorted(tokens)
+            await crowd(100, lambda: tasks.registers.modify('b', 'k', lambda old: str(int(old or 0) + 1)))
+            await crowd(100, lambda: tasks.update('b', 'k', increased))
+            other = asyncio.create_task(asyncio.to_thread(hold_in_thread, 0))
+            await asyncio.gather(other, *(hold_until(other) for _ in range(20)))
+
+    def hold_in_thread(_):
+        with threads.lock('b', 'lock', wait_ms=int(SLOW_S * 1000)):
+            pass
+
+    tasks = shoal.AsyncClient(node.address, on_request=reports.append, timeout_ms=60000)
+    with shoal.Client(node.address, on_request=reports.append, timeout_ms=60000) as threads, \
+            ThreadPoolExecutor(50) as pool, mock.patch('shoal._async.STALL_S', SLOW_S):
+        asyncio.run(main())
+        for work in (hold_in_thread, lambda _: threads.update('b', 'k', increased),
+                     lambda _: threads.registers.modify('b', 'k', lambda old: str(int(old) + 1))):
+            reports.clear()
+            assert len(list(pool.map(work, range(100)))) * 4 >= len(reports)
+        assert threads.registers.get('b', 'k').value == b'200'
+
+        def overtaken(old):
+            if old is None:  # neither a nested call nor another thread waits for this function to return
+                threads.registers.modify('b', 'slow', lambda _: 'nested')
+                pool.submit(threads.registers.modify, 'b', 'slow', lambda old: old + b' other').result()
+            return (old or b'') + b' last'
+        assert threads.registers.modify('b', 'slow', overtaken).value == b'nested other last'
+        node.kill()
+        waiters = [pool.submit(hold_in_thread, 0) for _ in range(50)]
+        assert all(isinstance(each.exception(), shoal.Unavailable) for each in waiters)
+
+
+def test_a_lock_is_renewed_beside_any_backlog_but_not_once_it_is_forgotten(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+    released, losses = threading.Event(), []
+    # A put holds up its whole connection.
+    proxy.faults = types.SimpleNamespace(get=lambda method: method == 'put' and not released.wait(SLOW_S))
+
+    def wait_for_renewal(key):
+        wait_until('the puts are under way', lambda: proxy.heard('put'))
+        version = proxy.node.call('register_get', 'b', key)['version']
+        wait_until('it is renewed', lambda: proxy.node.call('register_get', 'b', key)['version'] > version)
+        released.set()
+
+    async def main():
+        async with shoal.AsyncClient(proxy.address, **PATIENT) as db:
+            async with db.lock('b', 'task', ttl_ms=3000):
+                await asyncio.gather(*(db.put('b', str(i), 'v') for i in range(600)),
+                                     asyncio.to_thread(wait_for_renewal, 'task'))
+            await db.lock('b', 'of a task', ttl_ms=900, on_lost=losses.append).acquire()
+            await asyncio.to_thread(wait_for_end, 'of a task')
+
+    def wait_for_end(key):
+        gc.collect()
+        wait_until('it expires', lambda: not proxy.node.call('register_get', 'b', key)['version'])
+        wait_until('a warning names it', lambda: any(key in str(each.message) for each in said))
+        assert losses.pop().lost
+
+    with mock.patch.multiple('shoal._router', _PING_TICKS=9999, _DOUBT_TICKS=9999, _SILENT_TICKS_MAX=9999), \
+            mock.patch('shoal._pool._WORKERS_MAX', 1), warnings.catch_warnings(record=True) as said:
+        warnings.simplefilter('always')
+        asyncio.run(main())
+        released.clear()
+        proxy.requests.clear()
+        with shoal.Client(proxy.address, **PATIENT) as db, ThreadPoolExecutor(1) as pool:
+            with db.lock('b', 'thread', ttl_ms=3000):
+                pool.submit(db.put, 'b', 'k', 'v')
+                wait_for_renewal('thread')
+            db.lock('b', 'of a thread', ttl_ms=900, on_lost=losses.append).acquire()
+            wait_for_end('of a thread')
+
+
 def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
     node, = cluster.start('a', loops=1)
     for first in '', GEVENT:
@@ -382,7 +541,7 @@ def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
             if not child:
                 os._exit(0)
             assert db.registers.get('sums', key).value == b'60'
-            db.lock('b', key, wait_ms=0).acquire()
+            kept = db.lock('b', key, wait_ms=0).acquire()
             atexit.register(db.close)
 
             @atexit.register
@@ -399,7 +558,7 @@ def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
 
         job = Job()
         gc.set_threshold(0)  # a collection now could put a socket's destructor before that of its owner
-        asyncio.run(shoal.AsyncClient(sys.argv[1]).lock('b', 'never released').acquire())
+        kept = asyncio.run(shoal.AsyncClient(sys.argv[1]).lock('b', 'never released').acquire())
     """)
 
 

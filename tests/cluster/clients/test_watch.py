@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import json
 import pathlib
+import shutil
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -158,6 +159,41 @@ def test_a_watch_outlasts_its_nodes(cluster):
         nodes[0].pause()
         nodes[1].call('delete', 'b', 'k')
         assert woken.result().values == [] and line() == 'not found'
+
+
+def test_a_python_watch_reports_outages_and_ends_with_its_cluster(cluster):
+    node, = cluster.start('a')
+    told = {'thread': [], 'task': []}
+
+    async def follow():
+        async with shoal.AsyncClient(node.address, **PATIENT) as db:
+            async for seen in db.registers.watch('b', 'k', on_outage=note):
+                told['task'].append(seen)
+
+    async def note(error):
+        told['task'].append(error)
+
+    def wait_for(count):
+        wait_until('both watches tell it', lambda: all(len(each) >= count for each in told.values()))
+        return [each[count - 1] for each in told.values()]
+
+    with ThreadPoolExecutor(3) as pool, shoal.Client(node.address, **PATIENT) as db:
+        with shoal.Client(node.address, **PATIENT) as closed:
+            next(watch := closed.watch('b', 'k'))
+            waiting = pool.submit(next, watch)
+        assert waiting.exception(SLOW_S).code == 'closed'
+        watch = db.bucket('b').watch('k', on_outage=told['thread'].append)
+        ends = [pool.submit(lambda: [told['thread'].append(seen) for seen in watch]),
+                pool.submit(asyncio.run, asyncio.wait_for(follow(), 2 * SLOW_S))]
+        wait_for(1)
+        node.kill()
+        assert all(isinstance(error, shoal.Unavailable) for error in wait_for(2))
+        node.start()
+        assert wait_for(3) == [None, None]
+        node.kill()
+        shutil.rmtree(node.data)
+        node.start()
+        assert all('another cluster' in end.exception(SLOW_S).message for end in ends)
 
 
 if __name__ == '__main__':

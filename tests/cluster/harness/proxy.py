@@ -61,6 +61,7 @@ class Proxy:
         self.requests = []  # (method, params)
         self.faults = {}  # by method: WITHHOLD, an error, or bytes to send back
         self.hidden = ()  # keys that are removed from results
+        self.edit = None  # a function that may change each result
         self.failing = {}  # by key: the error that takes the place of its next result in a batch
         self.drops = 0  # increase it, and the connections that are open fall silent
         self.swallowed = []  # the methods that they got since
@@ -105,6 +106,8 @@ class Proxy:
             for answer in messages(server):
                 for key in self.hidden if answer[3] else ():
                     answer[3].pop(key, None)
+                if self.edit and answer[3]:
+                    self.edit(answer[3])
                 for index, key in enumerate(batches.pop(answer[1], ())):
                     if answer[3] and key in self.failing:
                         answer[3]['results'][index] = {'error': self.failing.pop(key)}

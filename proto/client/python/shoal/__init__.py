@@ -9,11 +9,12 @@ from ._registers.calls import AsyncRegisters, Registers
 from ._registers.lock import AsyncLock, Lock
 from ._sync import Client
 from ._types import (ChangedMap, Entry, LocalQuorum, Quorum, Read, RegionQuorum, Register, RegisterEntry,
-                     Report, Sum, Typed, Versioned, Written)
+                     Report, Sum, Typed, TypedRead, Versioned, Written)
 
 __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
            'Bucket', 'BucketRegisters', 'ChangedMap', 'Client', 'Codec', 'Conflict', 'ContextExpired',
            'DecodedEntry', 'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry', 'DecodedWritten',
            'Entry', 'Full', 'LocalQuorum', 'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'RegionQuorum',
            'Register', 'RegisterEntry', 'Registers', 'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge',
-           'TooManySiblings', 'Typed', 'Unauthorized', 'Unavailable', 'Versioned', 'Written', 'WrongType']
+           'TooManySiblings', 'Typed', 'TypedRead', 'Unauthorized', 'Unavailable', 'Versioned', 'Written',
+           'WrongType']

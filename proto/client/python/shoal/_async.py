@@ -17,9 +17,10 @@ from ._request import Request
 from ._scan import Scan
 from ._steps import follow_async
 from ._system import new_request_id
+from ._turns import STALL_S, TaskTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
-                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
+                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._update import Update
 from ._watch import Changes
@@ -56,6 +57,7 @@ class _Drivers:
 class AsyncClient(BaseClient):
     """A client for asyncio. It connects when it is first used, and again in each new event loop.
     The arguments are those of Client."""
+    _turn_kind = TaskTurn
 
     async def get(self, bucket: Data, key: Data, **options: Unpack[GetOptions]) -> Read:
         """Reads all values of a key."""
@@ -95,7 +97,8 @@ class AsyncClient(BaseClient):
                      **options: Unpack[UpdateOptions]) -> Written:
         """Replaces the key's values with merge(values). If another client wrote meanwhile, `merge`
         is called again and sees its own earlier result among the values."""
-        with Update(options) as update:
+        with Update(options) as update, self._turn('update', bucket, key) as turn:
+            await follow_async(turn.wait(stall_s=STALL_S), self._run)
             for pause in update.pauses():
                 await asyncio.sleep(pause)
                 seen = await self.get(bucket, key, **update.read)
@@ -105,9 +108,9 @@ class AsyncClient(BaseClient):
                                              **update.write)
         return update.done
 
-    async def read(self, bucket: Data, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
+    async def read(self, bucket: Data, key: Data, **options: Unpack[TypedReadOptions]) -> TypedRead:
         """Reads a counter, a set, a map, or the values of a plain key. An empty set or map is absent."""
-        return cast(Typed, await self._run(self._typed_request('read', options).get(bucket, key)))
+        return cast(TypedRead, await self._run(self._typed_request('read', options).get(bucket, key)))
 
     async def add(self, bucket: Data, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
         """Adds to a counter. Returns its value, which may lack concurrent increments. After an error
@@ -154,7 +157,8 @@ class AsyncClient(BaseClient):
         outlasts temporary errors. It ends when nothing has changed for `wait_ms`; by default never."""
         return Changes(self, 'watch', bucket, key, options).follow_async(self._run)
 
-    def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Typed]:
+    def watch_typed(self, bucket: Data, key: Data,
+                    **options: Unpack[WatchOptions]) -> AsyncIterator[TypedRead]:
         """The same for a counter, a set or a map: it yields what `read` returns."""
         return Changes(self, 'watch', bucket, key, options, typed=True).follow_async(self._run)
 
@@ -180,10 +184,11 @@ class AsyncClient(BaseClient):
     async def close(self) -> None:
         """Requests that are under way fail with the code 'closed'."""
         self._notice_fork()
-        loop = self._drivers.closed_in = asyncio.get_running_loop()
-        if driver := self._drivers.by_loop.pop(id(loop), None):
-            driver.close_now()
-        self._drivers.close()
+        for drivers in self._drivers, self._urgent_drivers:
+            loop = drivers.closed_in = asyncio.get_running_loop()
+            if driver := drivers.by_loop.pop(id(loop), None):
+                driver.close_now()
+            drivers.close()
 
     async def __aenter__(self) -> Self:
         return self
@@ -192,11 +197,11 @@ class AsyncClient(BaseClient):
         await self.close()
 
     def _start(self, cluster: Cluster) -> None:
-        self._drivers = _Drivers()
+        self._drivers, self._urgent_drivers = _Drivers(), _Drivers()
         super()._start(cluster)
 
     async def _run(self, request: Request) -> Any:
-        loop, drivers = asyncio.get_running_loop(), self._drivers
+        loop, drivers = asyncio.get_running_loop(), self._urgent_drivers if request.urgent else self._drivers
         if drivers.closed_in:
             if drivers.closed_in is not loop:
                 raise RuntimeError('this AsyncClient was closed in another event loop')

@@ -8,16 +8,19 @@ from typing import Any, Self
 from ._cluster import Cluster, log
 from ._data_types import TypedRequest
 from ._errors import ShoalError
-from ._options import check_options
+from ._options import check_options, to_bytes
 from ._registers.request import RegisterRequest
 from ._request import Request
 from ._settings import (File, Tls, clean_token, default_nodes, default_token, parse_nodes, parse_regions,
                         parse_url)
 from ._system import now
-from ._types import Hook, Report
+from ._turns import Lines, TaskTurn, ThreadTurn, Turn
+from ._types import Data, Hook, Report
 
 
 class BaseClient:
+    _turn_kind: type[ThreadTurn | TaskTurn]
+
     def __init__(self, nodes: str | Iterable[str] | None = None, *, token: str | None = None,
                  cluster_id: str | None = None, timeout_ms: int | None = 5000,
                  on_request: Hook | None = None, tls: bool = False, ca_file: File | None = None,
@@ -71,6 +74,7 @@ class BaseClient:
     def _start(self, cluster: Cluster) -> None:
         """Begins without connections, in a new client or a new process."""
         self._cluster = cluster
+        self._lines = Lines()
         self._pid = os.getpid()
 
     def _notice_fork(self) -> None:
@@ -90,6 +94,11 @@ class BaseClient:
         self._notice_fork()
         method = 'get' if call == 'read' else 'change'
         return TypedRequest(self._cluster, method, check_options(call, options), self._timeout_ms, now())
+
+    def _turn(self, kind: str, bucket: Data, key: Data) -> Turn:
+        self._notice_fork()
+        name = kind, to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
+        return self._turn_kind(self._lines, name)
 
     def _report(self, request: Request) -> None:
         assert self._on_request

@@ -10,9 +10,10 @@ from ._data_types import convert_fields
 from ._errors import ShoalError
 from ._options import KNOWN, Options, check_options, to_bytes
 from ._registers.bucket import AsyncBucketRegisters, BucketRegisters
-from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes, Entry, Fields,
-                     GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
-                     ScanOptions, Typed, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions, Written)
+from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DecodedTypedRead, DeleteOptions, Deletes,
+                     Entry, Fields, GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions,
+                     PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions, TypedValue, UpdateOptions,
+                     WatchOptions, WriteOptions, Written)
 from ._watch import map_async
 
 if TYPE_CHECKING:
@@ -98,10 +99,10 @@ class _Handle:
         return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values), entry.type,
                             self._decode_value(entry.value))
 
-    def _typed(self, seen: Typed) -> Typed:
-        return replace(seen, value=self._decode_value(seen.value))
+    def _typed(self, seen: Typed) -> DecodedTypedRead:
+        return cast(DecodedTypedRead, replace(seen, value=self._decode_value(seen.value)))
 
-    def _decode_value(self, value: object) -> object:
+    def _decode_value(self, value: TypedValue) -> TypedValue:
         """The codec is for values, not for names or counters."""
         if self._codec and isinstance(value, dict):
             return {name: self._codec.loads(content) if isinstance(content, bytes) else content
@@ -153,13 +154,13 @@ class Bucket(_Handle):
             self.name, key, lambda values: self._encode(merge(self._decode(values))),
             **self._options('update', options)))
 
-    def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
+    def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> DecodedTypedRead:
         return self._typed(self._client.read(self.name, key, **self._options('read', options)))
 
     def watch(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[DecodedRead]:
         return map(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
 
-    def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Typed]:
+    def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[DecodedTypedRead]:
         return map(self._typed, self._client.watch_typed(self.name, key, **self._options('watch', options)))
 
     def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
@@ -236,13 +237,13 @@ class AsyncBucket(_Handle):
         return self._written(
             await self._client.update(self.name, key, encoded, **self._options('update', options)))
 
-    async def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
+    async def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> DecodedTypedRead:
         return self._typed(await self._client.read(self.name, key, **self._options('read', options)))
 
     def watch(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedRead]:
         return map_async(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
 
-    def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Typed]:
+    def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedTypedRead]:
         return map_async(self._typed,
                          self._client.watch_typed(self.name, key, **self._options('watch', options)))
 

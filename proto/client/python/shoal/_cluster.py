@@ -41,6 +41,7 @@ class Node:
         self.label = label  # for messages: with the name that led here
         self.region = ''  # as it told last
         self.failures = 0  # since it last answered
+        self.other_cluster = ''  # its id, if that was the reason of the last failure
         self.failed_at = self.retry_at = -math.inf
         self.shunned_until = [0.0, 0.0]  # for reads, for writes
 
@@ -195,7 +196,7 @@ class Cluster:
             raise error_of('unreachable', f'{node.label} has not joined a cluster yet')
         if cluster_id != self._ids.setdefault('id', cluster_id):
             raise error_of('unreachable', f'{node.label} belongs to another cluster: '
-                                          f'{cluster_id}, not {self.id}')
+                                          f'{cluster_id}, not {self.id}', {'other_cluster': cluster_id})
 
     def admits(self, node: Node, hello: Answer, now: float) -> bool:
         """Whether the node is in the active region, and that serves. An older node is in 'default'."""
@@ -228,6 +229,7 @@ class Cluster:
 
     def connected(self, node: Node) -> None:
         failures, node.failures, node.retry_at = node.failures, 0, -math.inf
+        node.other_cluster = ''
         log.log(logging.INFO if failures else logging.DEBUG, 'connected to %s', node.label)
 
     def failed(self, node: Node, error: ShoalError, now: float, foreign: bool = False) -> None:
@@ -235,6 +237,7 @@ class Cluster:
         node.failed_at = now
         node.retry_at = now + _BACKOFF_S[min(node.failures, len(_BACKOFF_S) - 1)]
         node.failures += 1
+        node.other_cluster = error.details.get('other_cluster', '')
         self.failure = error
         if not foreign:
             self.doubt_layout()  # the node may have a new address
@@ -250,13 +253,19 @@ class Cluster:
 
     def no_node(self) -> ShoalError:
         """The error of a request that found no node."""
+        nodes = self.nodes()
+        strangers = [node for node in nodes if node.other_cluster]
+        if 2 * len(strangers) > len(nodes):  # a few may only have taken over the addresses of stopped nodes
+            label, other = strangers[0].label, strangers[0].other_cluster
+            return error_of('unreachable', f'no node can be used: {label} belongs to another cluster: '
+                                           f'{other}, not {self.id}', {'other_cluster': other})
         code = 'unauthorized' if self.failure.code == 'unauthorized' else 'unreachable'
         slow = [host.name for host in self.hosts.values()
                 if host.lookup_begun is not None and not host.nodes]
         reason = f'the lookup of {slow[0]} has not ended' if slow else self.failure.message
         problem, active = self.regions.problem, self.regions.active
         if code == 'unreachable' and active and not problem and any(
-                node.region not in ('', active) for node in self.nodes()):
+                node.region not in ('', active) for node in nodes):
             advice = '' if self.regions.failover else ' (the setting `failover` allows another region)'
             return error_of(code, f'no node of region {active} answers{advice}: {reason}')
         return error_of(code, f'no node can be used: {reason}{problem and "; "}{problem}')

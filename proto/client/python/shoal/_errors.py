@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The errors of requests."""
+import sys
+import warnings
+from types import FrameType
 from typing import Any
 
 
@@ -84,14 +87,26 @@ _CLASSES: dict[str, type[ShoalError]] = {
     **dict.fromkeys(['unavailable', 'unreachable', 'incomplete', 'stale', 'not_ready', 'refused',
                      'disk_failed', 'unknown'], Unavailable),
 }
+_TEMPORARY = 'unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'
 
 
 def error_of(code: str, message: str, details: dict[str, Any] | None = None) -> ShoalError:
     return _CLASSES.get(code, ShoalError)(code, message, details)
 
 
-# The codes of temporary errors.
-TEMPORARY = 'unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'
+def is_temporary(error: ShoalError) -> bool:
+    """Whether the same request may succeed later."""
+    return error.code in _TEMPORARY and 'other_cluster' not in error.details
+
+
+def warn(message: str) -> None:
+    """The warning names the line that has called this package."""
+    frame: FrameType | None = sys._getframe()
+    level = 1
+    while frame and frame.f_globals.get('__name__', '').startswith(f'{__package__}.'):
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, RuntimeWarning, stacklevel=level)
+
 
 # What reading an answer raises if it does not have the shape that the protocol gives it.
 MALFORMED = (AttributeError, LookupError, TypeError, ValueError)

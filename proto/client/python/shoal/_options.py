@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Checks a caller's arguments, and gives them the form that the protocol wants."""
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from ._errors import error_of
+from ._errors import error_of, warn
 from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, ExpiryOptions,
                      GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions, PutManyOptions,
                      PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteOptions, RegisterPutOptions,
@@ -32,11 +32,11 @@ KNOWN = {
     'watch': WatchOptions.__annotations__.keys(),
     'register_watch': RegisterWatchOptions.__annotations__.keys(),
 }
-_KINDS: dict[str, type | tuple[type, ...]] = {
+_KINDS: dict[str, Any] = {
     **dict.fromkeys(['n', 'limit', 'timeout_ms', 'if_match', 'after_version', 'min', 'max', 'wait_ms'], int),
     **dict.fromkeys(['r', 'pr', 'w', 'pw', 'dw'], (int, str)),
     'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
-    'holder': str, 'expires_ms': int, 'key_ttl_ms': (int, timedelta),
+    'holder': str, 'expires_ms': int, 'key_ttl_ms': (int, timedelta), 'on_outage': Callable,
 }  # all others are bool
 _PARAMETERS = {  # keyword arguments that are not options
     'scan': ['prefix', 'after', 'before', 'reverse', 'limit', 'values'], 'list': ['prefix', 'values'],
@@ -79,6 +79,8 @@ def check_options(method: str, options: Mapping[str, object]) -> Options:
             raise TypeError(f'unknown option {name!r}; known: {known}')
         # A delete that has lost its context would remove values that nobody has read.
         if value is None and (method, name) != ('delete', 'context'):
+            if name in _CONDITIONS or (method, name) == ('change', 'context'):
+                warn(f'{name}=None does not restrict this write; give a value, or leave {name} out')
             continue
         if not isinstance(value, _KINDS.get(name, bool)):
             advice = '; give a datetime.timedelta, or milliseconds as ttl_ms' if name == 'ttl' else ''

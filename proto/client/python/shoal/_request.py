@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """One request: the calls that it consists of, and the rules for repeating them. It does no I/O."""
 import math
+import random
 from collections.abc import Generator
 from typing import Any, TypeVar
 
@@ -13,6 +14,7 @@ from ._types import Answer, Data, Entry, Page, Read, Written, value_of_items
 _ATTEMPTS_MAX = 8
 _REFUSALS_MAX = 3
 _PAUSE_S = 0.01  # before the second attempt; doubles
+_SOON_MS = 100  # a node that names no longer pause expects that its trouble will pass
 _GRACE_S = 0.5  # after the deadline, for the node's own answer
 
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
@@ -38,6 +40,7 @@ class Request:
     waiter: Any = None  # belongs to the driver
     node: Node | None = None  # that was asked last
     changes: Name | None = None  # the register, if this is a write of one
+    urgent = False  # it keeps or frees a lock, so it shares no queue or connection with other requests
     needs = ''  # a method that the node must have named in its hello
     parts: 'list[Request] | None' = None  # if its plan sets them and yields None, it waits for them
     parts_left = 0
@@ -50,6 +53,7 @@ class Request:
     attempts = 0
     failure: ShoalError | None = None
     resume_at = 0.0
+    _passing = False  # a node has said that a retry will soon help
     waiting_since = math.inf  # for a link
 
     _key: tuple[bytes, bytes] | None = None
@@ -128,7 +132,7 @@ class Request:
         self.call = call
         self.writes = call is None or call[0] in ('put', 'delete')
         if self.failure:
-            self.failure, self.refusals = None, {}
+            self.failure, self.refusals, self._passing = None, {}, False
         self.attempts = 0
 
     def attempt(self, link: Link, now: float) -> tuple[str, tuple[object, ...]]:
@@ -139,7 +143,7 @@ class Request:
         if self.writes and self._own_id and not self.may_apply:  # by now a node has told the time
             self._own_id = False
             options['request_id'] = self._cluster.callers.restamp(options['request_id'], now)
-        options = {**options, 'timeout_ms': math.ceil((self.deadline - now) * self._share * 1000)}
+        options = {**options, 'timeout_ms': self._left_ms(now)}
         if self.writes:
             self._retry, self.may_apply = self.may_apply, True
             options.update(link.time_options(self.submitted, self.deadline, self._after_us))
@@ -164,8 +168,9 @@ class Request:
         else:
             return False
         self._cluster.shun(node, error.code not in _CANNOT_WRITE, now)
+        self._passing |= error.details.get('retry_after_ms', math.inf) <= _SOON_MS
         return (self.attempts < _ATTEMPTS_MAX and len(self.refusals) <= _REFUSALS_MAX
-                and max(now, self.resume_at) < self.deadline)
+                and max(now, self.resume_at) < self.deadline) or self._begins_anew(now)
 
     def gives_up(self, now: float, failing_since: float) -> ShoalError | None:
         """For a call that waits for a link. After a refusal it waits only briefly."""
@@ -174,8 +179,18 @@ class Request:
             return self._cluster.no_node() if failing_since > since or now >= self.deadline else None
         if now >= since + min((self.deadline - since) / 4, 1) or all(
                 node.failures or node in self.refusals for node in self._cluster.nodes()):
-            return next(reversed(self.refusals.values()))
+            return None if self._begins_anew(now) else next(reversed(self.refusals.values()))
         return None
+
+    def _begins_anew(self, now: float) -> bool:
+        """Asks all nodes again after a pause, if time is left for their answers. A watch that has had
+        its first state repeats by itself."""
+        pause = random.uniform(1, 1.5) * _SOON_MS / 1000
+        if not self._passing or self.version is not None or now + 2 * pause >= self.deadline:
+            return False
+        self.attempts, self.refusals, self._passing = 0, {}, False
+        self.resume_at, self.waiting_since = now + pause, math.inf
+        return True
 
     def read(self, answer: Answer) -> object:
         context, explain, regions = answer['context'] or b'', answer.get('explain'), answer.get('regions')
@@ -201,9 +216,12 @@ class Request:
         self.version = answer.get('version')
         return self.read(answer)
 
+    def _left_ms(self, now: float) -> int:
+        """Neither a wait nor rounding takes it above the timeout, which may be the most that nodes allow."""
+        return min(math.ceil((self.deadline - now) * self._share * 1000), self._timeout_ms)
+
     def _add_wait(self, options: Options, link: Link, now: float) -> None:
         assert self.wait_until is not None
-        options['timeout_ms'] = min(options['timeout_ms'], self._timeout_ms)
         if link.waits:
             link.waits_until = max(link.waits_until, self.wait_until)
             options.update(wait_ms=max(math.ceil((self.wait_until - now) * 1000), 0),

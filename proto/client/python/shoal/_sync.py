@@ -15,9 +15,10 @@ from ._request import Request
 from ._scan import Scan
 from ._steps import follow
 from ._system import new_request_id
+from ._turns import STALL_S, ThreadTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
-                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
+                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._update import Update
 from ._watch import Changes
@@ -33,6 +34,7 @@ class Client(BaseClient):
 
     It uses TLS for all nodes if one is named 'shoals://host:port', or with `tls`, `ca_file`,
     `certificate_file`, `key_file` or `server_name`. It always verifies their certificates."""
+    _turn_kind = ThreadTurn
 
     def get(self, bucket: Data, key: Data, **options: Unpack[GetOptions]) -> Read:
         """Reads all values of a key."""
@@ -70,7 +72,8 @@ class Client(BaseClient):
                **options: Unpack[UpdateOptions]) -> Written:
         """Replaces the key's values with merge(values). If another client wrote meanwhile, `merge`
         is called again and sees its own earlier result among the values."""
-        with Update(options) as update:
+        with Update(options) as update, self._turn('update', bucket, key) as turn:
+            follow(turn.wait(stall_s=STALL_S), self._run)
             for pause in update.pauses():
                 time.sleep(pause)
                 seen = self.get(bucket, key, **update.read)
@@ -78,9 +81,9 @@ class Client(BaseClient):
                 update.done = self.put(bucket, key, value, context=seen.context, **update.write)
         return update.done
 
-    def read(self, bucket: Data, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
+    def read(self, bucket: Data, key: Data, **options: Unpack[TypedReadOptions]) -> TypedRead:
         """Reads a counter, a set, a map, or the values of a plain key. An empty set or map is absent."""
-        return cast(Typed, self._run(self._typed_request('read', options).get(bucket, key)))
+        return cast(TypedRead, self._run(self._typed_request('read', options).get(bucket, key)))
 
     def add(self, bucket: Data, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
         """Adds to a counter. Returns its value, which may lack concurrent increments. After an error
@@ -124,7 +127,7 @@ class Client(BaseClient):
         outlasts temporary errors. It ends when nothing has changed for `wait_ms`; by default never."""
         return Changes(self, 'watch', bucket, key, options).follow(self._run)
 
-    def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Typed]:
+    def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[TypedRead]:
         """The same for a counter, a set or a map: it yields what `read` returns."""
         return Changes(self, 'watch', bucket, key, options, typed=True).follow(self._run)
 
@@ -151,6 +154,7 @@ class Client(BaseClient):
         """Requests that are under way fail with the code 'closed'."""
         self._notice_fork()
         self._pool.close()
+        self._urgent_pool.close()
 
     def __enter__(self) -> Self:
         return self
@@ -159,12 +163,12 @@ class Client(BaseClient):
         self.close()
 
     def _start(self, cluster: Cluster) -> None:
-        self._pool = Pool(cluster)
+        self._pool, self._urgent_pool = Pool(cluster), Pool(cluster)
         super()._start(cluster)
 
     def _run(self, request: Request) -> Any:
         try:
-            self._pool.run(request)
+            (self._urgent_pool if request.urgent else self._pool).run(request)
         finally:
             if self._on_request:
                 self._report(request)

@@ -4,8 +4,10 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Literal, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar
 from uuid import UUID
+
+from ._errors import ShoalError
 
 Data = bytes | bytearray | memoryview | str
 Quorum = int | Literal['one', 'quorum', 'all']
@@ -15,6 +17,7 @@ RegionCounts = dict[str, dict[str, int]]  # with a global or each quorum: of the
 Answer = dict[str, Any]
 Explanation = list[dict[str, Any]]
 DataType = Literal['counter', 'set', 'map']
+TypedValue = int | set[bytes] | dict[bytes, Any] | list[Any] | None
 Names = Data | Iterable[Data]  # a single str or bytes is one name
 _Content = TypeVar('_Content')
 Fields = Mapping[str, _Content] | Mapping[bytes, _Content] | Mapping[str | bytes, _Content]
@@ -154,11 +157,13 @@ class ScanOptions(TimeoutOptions, total=False):
 
 class RegisterWatchOptions(TimeoutOptions, total=False):
     wait_ms: int | None
+    on_outage: Callable[[ShoalError | None], object] | None
 
 
 class WatchOptions(ReadOptions, total=False):
     notfound_ok: bool | None
     wait_ms: int | None
+    on_outage: Callable[[ShoalError | None], object] | None
 
 
 class ListOptions(TypedDict, total=False):
@@ -176,7 +181,7 @@ class Entry:
     key: bytes
     values: list[bytes]
     type: DataType | None = field(default=None, repr=False)
-    value: Any = field(default=None, repr=False)
+    value: TypedValue = field(default=None, repr=False)
 
 
 Page = tuple[list[object], bytes | None]  # entries, and the cursor of the next page
@@ -215,7 +220,7 @@ class Typed:
     """A key of any type. `value` is an int, a set, a dict, the list of a plain key's values, or None if
     the key is absent. A delete or a remove with `context` takes only what this read saw."""
     type: DataType | Literal['plain'] | None
-    value: Any
+    value: TypedValue
     context: bytes = field(repr=False)
     expires_ms: int | None  # Unix time, if the key is a counter and all its increments expire
     expiry: dict[bytes, int]  # Unix times of the elements or fields that expire
@@ -223,6 +228,33 @@ class Typed:
     key_expires_ms: int | None = field(default=None, kw_only=True, repr=False)  # Unix time, with key_ttl_ms
     explain: Explanation | None = field(default=None, kw_only=True, repr=False)
     regions: RegionCounts | None = field(default=None, kw_only=True, repr=False)
+
+
+if TYPE_CHECKING:  # a test of `type` tells a type checker what `value` is
+    class _Absent(Typed):
+        type: None
+        value: None
+
+    class _Counter(Typed):
+        type: Literal['counter']
+        value: int
+
+    class _Set(Typed):
+        type: Literal['set']
+        value: set[bytes]
+
+    class _Map(Typed, Generic[_Content]):
+        type: Literal['map']
+        value: dict[bytes, _Content | int]
+
+    class _Plain(Typed, Generic[_Content]):
+        type: Literal['plain']
+        value: list[_Content]
+
+    TypedRead = _Absent | _Counter | _Set | _Map[bytes] | _Plain[bytes]
+    DecodedTypedRead = _Absent | _Counter | _Set | _Map[Any] | _Plain[Any]
+else:
+    TypedRead = DecodedTypedRead = Typed
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,11 +273,11 @@ class Register:
 
 @dataclass(frozen=True, slots=True)
 class RegisterEntry:
-    """A listed register. It has only `bucket` and `key`, unless values were asked for."""
+    """A listed register. Its `value` is None unless values were asked for."""
     bucket: bytes
     key: bytes
     value: bytes | None = None
-    version: int | None = None
+    version: int = 0
     expires_ms: int | None = None
 
 
@@ -274,11 +306,11 @@ class Report:
 Hook = Callable[[Report], object]
 
 
-def value_of(answer: Answer) -> object:
+def value_of(answer: Answer) -> TypedValue:
     """Takes the answer to a get with `typed`."""
     match answer['type']:
         case 'counter':
-            return answer['value']
+            return int(answer['value'])
         case 'set':
             return set(answer['elements'])
         case 'map':
@@ -288,7 +320,7 @@ def value_of(answer: Answer) -> object:
     return None
 
 
-def value_of_items(kind: str, items: list[Answer]) -> object:
+def value_of_items(kind: str, items: list[Answer]) -> TypedValue:
     """Takes the items of a listed key. A counter has one for each window."""
     sums: Counter[bytes | None] = Counter()
     for item in items:

@@ -8,10 +8,10 @@ from typing import Any, TypeVar
 
 from ._base import BaseClient
 from ._cluster import log
-from ._errors import TEMPORARY, ShoalError, error_of
+from ._errors import ShoalError, error_of, is_temporary
 from ._options import Options, check_options, to_bytes
 from ._request import Request
-from ._steps import Steps, follow, follow_async, pauses
+from ._steps import Returned, Steps, follow, follow_async, pauses
 from ._system import now
 from ._types import Data, Read, Register, Typed
 
@@ -30,9 +30,12 @@ def _content(state: State) -> object:
 
 
 class Watch:
-    def __init__(self, get: Callable[[Options], Request], version: int | None = None) -> None:
-        """`version` is that of a register, if the caller knows it."""
-        self._get = get
+    def __init__(self, get: Callable[[Options], Request], version: int | None = None,
+                 report: Callable[[ShoalError | None], object] = lambda _: None) -> None:
+        """`version` is that of a register, if the caller knows it. `report` gets the error with which an
+        outage begins, and None at its end."""
+        self._get, self._report = get, report
+        self._cut_off = False
         self._version = version
         self._content: object = version  # None: nothing was read yet
         self._context = b''
@@ -41,7 +44,7 @@ class Watch:
         """Returns the first state that differs from the last one, or None if `until` comes first."""
         waits = pauses()
         while True:
-            seconds = 0 if self._version is None else min(max(until - now(), 0), _WAIT_S)
+            seconds = 0 if self._version is None or self._cut_off else min(max(until - now(), 0), _WAIT_S)
             request = self._get({'context': self._context} if self._context else {})
             try:
                 state: State = yield request.waiting(seconds, self._version)
@@ -49,11 +52,16 @@ class Watch:
                 if self._context and error.code in _OUTDATED:
                     self._context = b''
                     continue
-                if self._content is None or error.code not in TEMPORARY or now() >= until:
+                if self._content is None or not is_temporary(error) or now() >= until:
                     raise
-                log.debug('a watch goes on after an error: %s', error)
+                if not self._cut_off:
+                    self._cut_off = True
+                    yield Returned(self._report(error))
                 pause = next(waits) + error.details.get('retry_after_ms', 0) / 1000
             else:
+                if self._cut_off:  # before the state is taken, so that an exception here cannot lose it
+                    self._cut_off = False
+                    yield Returned(self._report(None))
                 if self._differs(state, request):
                     return state
                 if now() >= until:
@@ -103,6 +111,7 @@ class Changes:
         name = to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
         options = check_options(method, given)
         self._wait_s = options.pop('wait_ms', math.inf) / 1000
+        on_outage = options.pop('on_outage', None)
         if typed:
             options.pop('lww', None)
         if self._wait_s < 0:
@@ -115,7 +124,14 @@ class Changes:
                 return client._typed_request('read', options | more).get(*name)
             return client._request('get', options | more).get(*name)
 
-        self._watch = Watch(get)
+        def report(error: ShoalError | None) -> object:
+            if error:
+                log.warning('the watch of %r in %r is cut off, and keeps trying: %s', key, bucket, error)
+            else:
+                log.info('the watch of %r in %r works again', key, bucket)
+            return on_outage and on_outage(error)
+
+        self._watch = Watch(get, report=report)
 
     def follow(self, run: Callable[[Request], Any]) -> Iterator[Any]:
         return iter(lambda: follow(self._watch.next(now() + self._wait_s), run), None)

@@ -8,7 +8,7 @@ from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOpt
                       RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
                       TimeoutOptions, Versioned)
 from .._watch import map_async
-from .calls import AsyncRegisters, Given, Registers
+from .calls import ALL, AsyncRegisters, Given, Registers
 
 if TYPE_CHECKING:
     from .._bucket import Codec
@@ -84,7 +84,7 @@ class BucketRegisters(_Handle[Registers]):
         return map(self._entry, self._registers.list(self._name, prefix=prefix, values=values,
                                                      **self._options('register_list', options)))
 
-    def drop(self, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+    def drop(self, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:
         return self._registers.drop(self._name, prefix=prefix, **self._options('register_drop', options))
 
 
@@ -127,6 +127,6 @@ class AsyncBucketRegisters(_Handle[AsyncRegisters]):
                                                 **self._options('register_list', options)):
             yield self._entry(entry)
 
-    async def drop(self, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+    async def drop(self, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:
         return await self._registers.drop(self._name, prefix=prefix,
                                           **self._options('register_drop', options))

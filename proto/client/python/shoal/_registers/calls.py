@@ -2,14 +2,15 @@
 """`db.registers` of both clients."""
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Unpack, cast
+from typing import TYPE_CHECKING, Any, Unpack, cast
 
 from .._base import BaseClient
-from .._errors import Conflict, ShoalError, error_of
-from .._options import check_options, to_amount, to_bytes
+from .._errors import Conflict, ShoalError, error_of, warn
+from .._options import Options, check_options, to_amount, to_bytes
 from .._request import Request
 from .._steps import Returned, Steps, follow, follow_async, pauses
 from .._system import new_request_id, now
+from .._turns import STALL_S, Turn
 from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
                       RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
                       TimeoutOptions, Versioned)
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from .._sync import Client
 
 Given = Mapping[str, object]
+ALL: Any = object()  # the prefix of a drop that was given none
 
 # `modify` begins no further round in this last part of its time, because a put that times out
 # leaves its outcome unknown.
@@ -50,7 +52,13 @@ class RegisterCalls:
     def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes, options: Given) -> Request:
         return self._request('register_list', options).page(bucket, prefix, values, cursor)
 
+    def turn(self, kind: str, bucket: Data, key: Data) -> Turn:
+        return self._client._turn(kind, bucket, key)
+
     def drop(self, bucket: Data, prefix: Data | None, options: Given) -> Steps[int]:
+        if prefix is None:
+            warn('prefix=None drops all registers of the bucket; give a prefix, or leave it out')
+        prefix = None if prefix is ALL else prefix
         total, cursor = 0, b''
         while cursor is not None:
             try:
@@ -64,9 +72,18 @@ class RegisterCalls:
     def modify(self, bucket: Data, key: Data, change: Callable[[bytes | None], object],
                given: Given) -> Steps[Register]:
         options = check_options('modify', given)
-        get = self.get(bucket, key, {'timeout_ms': options.get('timeout_ms')})
-        deadline, timeout = get.deadline, get.timeout()
-        last_round = deadline - _RESERVE * (deadline - get.submitted)
+        whole = self._request('register_get', {'timeout_ms': options.get('timeout_ms')})  # for its times
+        seconds = whole.deadline - whole.submitted
+        last_round = whole.deadline - _RESERVE * seconds
+        with self.turn('modify', bucket, key) as turn:
+            if not (yield from turn.wait(last_round, min(STALL_S, seconds / 4))):
+                raise error_of('timeout', 'other calls of this client changed the register, '
+                                          'until the time was over')
+            return (yield from self._rounds(bucket, key, change, options, whole, last_round))
+
+    def _rounds(self, bucket: Data, key: Data, change: Callable[[bytes | None], object], options: Options,
+                whole: Request, last_round: float) -> Steps[Register]:
+        deadline, timeout = whole.deadline, whole.timeout()
 
         def time_left() -> Given:
             if (left := deadline - now()) <= 0:
@@ -75,7 +92,7 @@ class RegisterCalls:
 
         waits = pauses()
         while True:
-            seen = yield get
+            seen = yield self.get(bucket, key, time_left())
             value = yield Returned(change(seen.value))
             if value is None and not seen.version:
                 return Register(None, 0)
@@ -95,7 +112,6 @@ class RegisterCalls:
                 timeout.may_apply = error.may_apply  # the write has reached a node after its deadline
                 raise timeout from error
             yield max(min(next(waits), last_round - now()), 0)
-            get = self.get(bucket, key, time_left())
 
 
 class Registers:
@@ -141,7 +157,7 @@ class Registers:
             entries, cursor = self._run(self._calls.page(bucket, prefix, values, cursor, options))
             yield from entries
 
-    def drop(self, bucket: Data, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+    def drop(self, bucket: Data, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:
         """Deletes the registers of a bucket. Returns their number, which is too low if a node failed."""
         return follow(self._calls.drop(bucket, prefix, options), self._run)
 
@@ -186,5 +202,5 @@ class AsyncRegisters:
             for entry in entries:
                 yield entry
 
-    async def drop(self, bucket: Data, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+    async def drop(self, bucket: Data, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:
         return await follow_async(self._calls.drop(bucket, prefix, options), self._run)

@@ -7,12 +7,13 @@ import socket
 from collections.abc import Callable
 
 from .._cluster import log
-from .._errors import TEMPORARY, Conflict, ShoalError, error_of
+from .._errors import Conflict, ShoalError, error_of, is_temporary, warn
 from .._options import Options
 from .._request import Name, Request
 from .._router import TICK_S
 from .._steps import Returned, Steps, pauses
 from .._system import now
+from .._turns import Turn
 from .._types import Register
 from .._watch import Watch
 from .calls import RegisterCalls
@@ -31,6 +32,7 @@ class Lease:
         self.holder = f'{options.get("holder", f"{socket.gethostname()} {self.pid}")} {os.urandom(8).hex()}'
         self.token = 0
         self.ended = False
+        self.forgotten: object = None  # the lock, once nothing else refers to it
         self._calls, self._name, self._options = calls, name, options
         self._ttl = options['ttl_ms'] / 1000
         self._version = 0
@@ -44,9 +46,17 @@ class Lease:
         return bool(self._loss)
 
     def acquire(self) -> Steps[None]:
-        limit, waits = now() + self._options.get('wait_ms', math.inf) / 1000, pauses()
-        found_held = in_doubt = False
-        expiries = 0
+        """Only the first of a client's waiters asks the nodes, and competes there with other clients."""
+        with self._calls.turn('lock', *self._name) as turn:
+            yield from self._compete(turn, now() + self._options.get('wait_ms', math.inf) / 1000)
+            turn.line.held_version = self._version
+
+    def _compete(self, turn: Turn, limit: float) -> Steps[None]:
+        waits, in_doubt, expiries = pauses(), False, 0
+        yield from turn.wait(limit)
+        found_held = bool(held := turn.line.held_version)
+        if held:
+            yield from self._await_release(held, limit)
         while True:
             held, sent_before = 0, self._sent
             try:
@@ -55,6 +65,7 @@ class Lease:
                 if in_doubt:  # the holder may be an attempt that failed
                     yield from self._undo()
                 found_held, in_doubt, held = True, False, conflict.version
+                turn.line.held_version = held
                 expired = self._sent != sent_before and now() >= self._sent + _LOST_AFTER * self._ttl
                 expiries += expired
                 if expired and (expiries == _EXPIRIES_MAX or now() >= limit):
@@ -63,9 +74,10 @@ class Lease:
                 if now() >= limit:
                     raise error_of('conflict', f'{self._title()} is held', conflict.details) from None
             except ShoalError as error:
-                if not (found_held and error.code in TEMPORARY) or now() >= limit:
+                if not (found_held and is_temporary(error)) or now() >= limit:
                     raise
                 in_doubt = True
+            yield from turn.wait(limit)  # an outage may have broken up the line
             if not (held and (yield from self._await_release(held, limit))):
                 yield max(min(next(waits), limit - now()), 0)
 
@@ -91,6 +103,14 @@ class Lease:
                 yield Returned(on_lost())
             except Exception:
                 log.exception('on_lost failed')
+            if self.forgotten:
+                warn(self._lost_error().message)
+
+    def forget(self, lock: object) -> None:
+        """The lock is left to expire, because the work that it protects may still go on."""
+        if not self.ended:
+            self.forgotten = lock
+            self._loss = self._loss or 'nothing refers to it any more; keep the object until its release'
 
     def end(self) -> None:
         """The holder's work is over: no more renewals, and from now on no expiry is a loss."""
@@ -146,7 +166,7 @@ class Lease:
             condition = {'if_match': self._version, **self._timeout(until)}
             write = self._calls.write(method, *self._name, options | condition)
             try:
-                self._version = (yield _ending(write, until)).version
+                self._version = (yield self._ending(write, until)).version
                 return write.submitted
             except Conflict:
                 # A renewal whose answer has not come, or never will, may have raised the version.
@@ -154,7 +174,7 @@ class Lease:
                     raise
 
     def _is_ours(self, until: float) -> Steps[bool]:
-        seen = yield _ending(self._calls.get(*self._name, self._timeout(until)), until)
+        seen = yield self._ending(self._calls.get(*self._name, self._timeout(until)), until)
         if seen.value != self.holder.encode():
             return False
         self._version = seen.version
@@ -166,6 +186,11 @@ class Lease:
         with contextlib.suppress(ShoalError):
             if (yield from self._is_ours(until)):
                 yield from self._write('register_delete', {}, until)
+
+    def _ending(self, request: Request, until: float) -> Request:
+        request.ends_at = min(request.ends_at, until)
+        request.urgent = self._version > 0  # otherwise it must follow the put, on the same connection
+        return request
 
     def _timeout(self, until: float) -> Options:
         return {'timeout_ms': math.ceil(max(min(self._options['timeout_ms'], (until - now()) * 1000), 1))}
@@ -180,8 +205,3 @@ class Lease:
     def _title(self) -> str:
         bucket, key = (part.decode(errors='replace') for part in self._name)
         return f'the lock {key!r} in {bucket!r}'
-
-
-def _ending(request: Request, until: float) -> Request:
-    request.ends_at = min(request.ends_at, until)
-    return request

@@ -4,6 +4,7 @@ import _thread
 import asyncio
 import contextlib
 import sys
+import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Self
 
@@ -24,6 +25,8 @@ _TTL_MS, _TTL_MIN_MS = 10_000, 100
 
 
 class _BaseLock:
+    _latest: Lease | None = None
+
     def __init__(self, client: BaseClient, bucket: Data, key: Data, on_lost: Callable[[Any], object] | None,
                  options: Given) -> None:
         self._name = to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
@@ -36,7 +39,10 @@ class _BaseLock:
             raise error_of('bad_request', 'timeout_ms must be 1 to 60000')
         self._calls, self._on_lost = RegisterCalls(client), on_lost
         self._in_use: dict[str, Lease] = {}  # so that setdefault picks one winner
-        self._latest: Lease | None = None
+
+    def __del__(self) -> None:
+        if self._latest:
+            self._latest.forget(self)
 
     @property
     def token(self) -> int:
@@ -71,7 +77,13 @@ class _BaseLock:
         return lease
 
     def _renew(self, lease: Lease) -> Steps[None]:
-        return lease.renew(lambda: self._on_lost and self._on_lost(self))
+        """The renewal does not keep this object alive."""
+        def on_lost() -> object:
+            lock: Any = reference() or lease.forgotten
+            return lock and lock._on_lost and lock._on_lost(lock)
+
+        reference = weakref.ref(self)
+        return lease.renew(on_lost)
 
     def _release(self, stop_renewal: Callable[[], object], failed: bool = False) -> Steps[None]:
         """After a block that has `failed`, its own exception matters more than that of the release."""

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A request for registers, and how the rules for repeating it differ. It does no I/O."""
-import math
 from typing import Self
 
 from .._cluster import Node
@@ -59,7 +58,7 @@ class RegisterRequest(Request):
             link.mark_impatient()
         if self._fresh_id and 'request_id' not in options:
             options['request_id'] = self._next_id(now)
-        options = {**options, 'timeout_ms': math.ceil((self.deadline - now) * 1000)}
+        options = {**options, 'timeout_ms': self._left_ms(now)}
         if self.changes or method == 'drop':
             self._retry, self.may_apply = self.may_apply, True
             if times := link.time_options(self.submitted, self.deadline, 0):
@@ -121,13 +120,16 @@ class RegisterRequest(Request):
         return Versioned(answer['version'])
 
     def _entry(self, entry: Answer) -> RegisterEntry:
-        held = entry['values'][0] if entry.get('values') else {}
-        return RegisterEntry(entry['bucket'], entry['key'], held.get('value'), held.get('version'),
-                             held.get('expires_ms'))
+        held = entry['values'][0]
+        value = held.get('value') if self._options['return_body'] else None
+        return RegisterEntry(entry['bucket'], entry['key'], value, held['version'], held.get('expires_ms'))
 
     def _page(self, bucket: bytes | None) -> Plan[Page]:
         self._options['registers'] = True
-        return super()._page(bucket)
+        answer = yield 'list', (bucket,), self._options
+        if any('values' not in each for each in answer['entries']):  # an older node has left out the versions
+            answer = yield 'list', (bucket,), {**self._options, 'return_body': True}
+        return [self._entry(each) for each in answer['entries']], answer['cursor']
 
     def _drop(self, bucket: bytes) -> Plan[tuple[int, bytes | None]]:
         answer = yield 'drop', (bucket,), self._options
