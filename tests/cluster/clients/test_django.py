@@ -88,6 +88,15 @@ def check_timeouts(db):
     wait_until('it expires', lambda: 'brief' not in cache)
 
 
+def check_large_entries():
+    for large in bytes(1_100_000), bytes(9_000_000):
+        cache.set_many({'one': 'old', 'two': 'old'})
+        cache.set('one', large)
+        assert cache.set_many({'two': large, 'small': 1}) == ['two'] and not cache.add('one', large)
+        assert cache.get_or_set('one', large) == large
+        assert cache.get_many(['one', 'two', 'small']) == {'small': 1}
+
+
 async def check_async_variants():
     await cache.aset_many({'n': 0, 'gone': 1})
     assert sorted(await asyncio.gather(*(cache.aincr('n') for _ in range(20)))) == list(range(1, 21))
@@ -104,7 +113,8 @@ def test_the_cache_has_the_whole_api(cluster):
         assert cache.add('k', 1) and not cache.add('k', 2) and cache.get_or_set('k', 3) == 1
         assert (cache.incr('k', 10), cache.decr('k', 20), cache.get('k')) == (11, -9, -9)
         fails('ValueError', 'not found', cache.incr, 'absent')
-        fails('BadRequest', '', cache.incr, 7)
+        wrong = fails('NotAnInteger', '', cache.incr, 7)
+        assert all(isinstance(wrong, kind) for kind in (shoal.BadRequest, ValueError, TypeError))
         assert cache.incr_version('k') == 2 and (cache.get('k'), cache.get('k', version=2)) == (None, -9)
         assert cache.delete('k', version=2) and not cache.delete('k', version=2)
         cache.delete_many([0, 1, 'absent'])
@@ -114,6 +124,7 @@ def test_the_cache_has_the_whole_api(cluster):
             cache.set_many(odd)
             assert cache.get_many(odd) == odd
         check_timeouts(db)
+        check_large_entries()
         asyncio.run(check_async_variants())
 
         session = new_session(user='ann')
@@ -128,11 +139,33 @@ def test_the_cache_has_the_whole_api(cluster):
                 fails('ImproperlyConfigured', words, caches.__getitem__, 'default')
 
 
+def test_the_cache_may_take_an_outage_for_a_miss_but_sessions_never_do(cluster):
+    node, = cluster.start('a')
+    with site([node]):
+        lenient = {**settings.CACHES['default'], 'OPTIONS': {'IGNORE_EXCEPTIONS': True}}
+        with override_settings(CACHES={'default': lenient, 'strict': settings.CACHES['default']}):
+            key = new_session(user='ann')
+            cache.set('k', 1)
+            node.kill()
+            with mock.patch('shoal._cluster._BACKOFF_S', [0.01]):
+                assert (cache.get('k', 7), cache.get_many('kl'), cache.get_or_set('k', 8)) == (7, {}, 8)
+                assert not any(('k' in cache, cache.add('l', 1), cache.touch('k'), cache.delete('k'),
+                                cache.set('k', 2), cache.delete_many('kl')))
+                assert cache.set_many({'k': 2, 'l': 2}) == ['k', 'l']
+                fails('ValueError', 'not found', cache.incr, 'k')
+                for call in cache.clear, store(key).load, lambda: caches['strict'].get('k'):
+                    fails('Unavailable', '', call)
+
+
 def check_cycle_key():
     key = new_session(user='ann')
     cycling = store(key)
     cycling.cycle_key()
     assert store(cycling.session_key)['user'] == 'ann' and not cycling.exists(key)
+    for ending in store(), store(key), cycling:  # the old key was gone before these began
+        ending.delete(key)
+    store(key).flush()
+    assert store(cycling.session_key)['user'] == 'ann'
     for logout_is_first in True, False:
         key = new_session(user='ann')
         cycling, leaving = store(key), store(key)

@@ -11,6 +11,7 @@ from django.core.exceptions import ImproperlyConfigured
 from .. import BucketRegisters, Client, ShoalError
 
 CACHE_BUCKET, SESSIONS_BUCKET = 'django-cache', 'django-sessions'
+IGNORE_OUTAGES = 'IGNORE_EXCEPTIONS'  # as django-redis names it; only for the cache
 _CLIENT_OPTIONS = 'cluster_id', 'failover', 'region', 'timeout_ms', 'token'
 _IGNORED_OPTIONS = 'CULL_FREQUENCY', 'MAX_ENTRIES'  # Django allows them for every backend
 _TTL_MAX_MS = 3_155_760_000_000
@@ -22,7 +23,8 @@ _clients: dict[object, Client] = {}
 def connect(location: str | Iterable[str] | None, options: Mapping[str, Any], bucket: str) -> BucketRegisters:
     for name in options.keys() - {'bucket', *_CLIENT_OPTIONS, *_IGNORED_OPTIONS}:
         raise ImproperlyConfigured(
-            f'Shoal has no option {name!r}; known: bucket, {", ".join(_CLIENT_OPTIONS)}')
+            f'Shoal has no option {name!r}; known: bucket, {", ".join(_CLIENT_OPTIONS)}, '
+            f'and for a cache {IGNORE_OUTAGES}')
     where = location if isinstance(location, str) else ','.join(location or ())
     arguments: dict[str, Any] = {name: options.get(name) for name in _CLIENT_OPTIONS}
     key = where, *map(repr, arguments.values())  # `failover` may be a list
@@ -33,6 +35,10 @@ def connect(location: str | Iterable[str] | None, options: Mapping[str, Any], bu
         return _clients[key].bucket(bucket).registers
     except (ShoalError, TypeError, ValueError) as error:
         raise ImproperlyConfigured(f'the settings for Shoal are wrong: {error}') from None
+
+
+def client_options(cache_options: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in cache_options.items() if name != IGNORE_OUTAGES}
 
 
 def sessions_bucket() -> str:

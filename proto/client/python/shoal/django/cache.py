@@ -1,17 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cache backend for Django. Each entry is a register."""
+import contextlib
 import hashlib
 import pickle
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 from django.core.exceptions import ImproperlyConfigured
 
-from .. import Conflict
-from ._shared import CACHE_BUCKET, connect, in_thread, sessions_bucket, ttl_ms
+from .. import BadRequest, Conflict, Overloaded, Timeout, TooLarge, Unavailable
+from .._cluster import log
+from ._shared import CACHE_BUCKET, IGNORE_OUTAGES, client_options, connect, in_thread, sessions_bucket, ttl_ms
 
 _KEY_BYTES_MAX = 1024
+
+
+class NotAnInteger(BadRequest, ValueError, TypeError):
+    """The value or the sum of `incr` is no integer of 64 bits. Other backends raise one of the last two."""
 
 
 def _dumps(value: object) -> bytes:
@@ -33,53 +39,78 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         if bucket == sessions_bucket():
             raise ImproperlyConfigured(f'the cache and the sessions cannot share the bucket {bucket!r}, '
                                        'because cache.clear() would end all sessions')
-        self._registers = connect(location, options, bucket)
+        self._registers = connect(location, client_options(options), bucket)
+        self._ignored = (Unavailable, Timeout, Overloaded) if options.get(IGNORE_OUTAGES) else ()
 
     def get(self, key: object, default: Any = None, version: int | None = None) -> Any:
-        data = self._registers.get(self._key(key, version)).value
+        data = None
+        with self._outage_as_miss():
+            data = self._registers.get(self._key(key, version)).value
         return default if data is None else _loads(data)
 
+    def get_many(self, keys: Iterable[object], version: int | None = None) -> dict[object, Any]:
+        found = {}
+        with self._outage_as_miss():
+            for key in keys:
+                found[key] = self._registers.get(self._key(key, version)).value
+        return {key: _loads(data) for key, data in found.items() if data is not None}
+
     def has_key(self, key: object, version: int | None = None) -> bool:
-        return self._registers.get(self._key(key, version)).version > 0
+        with self._outage_as_miss():
+            return self._registers.get(self._key(key, version)).version > 0
+        return False
 
     def set(self, key: object, value: object, timeout: Any = DEFAULT_TIMEOUT,
             version: int | None = None) -> None:
-        if (ttl := self._ttl_ms(timeout)) is None:
-            self.delete(key, version)
-        else:
-            self._registers.put(self._key(key, version), _dumps(value), ttl_ms=ttl)
+        with self._outage_as_miss():
+            self._set(self._key(key, version), value, timeout)
+
+    def set_many(self, data: Mapping[object, object], timeout: Any = DEFAULT_TIMEOUT,
+                 version: int | None = None) -> list[object]:
+        """Returns the keys that were not stored."""
+        failed = dict.fromkeys(data)
+        with self._outage_as_miss():
+            for key, value in data.items():
+                if self._set(self._key(key, version), value, timeout):
+                    del failed[key]
+        return list(failed)
 
     def add(self, key: object, value: object, timeout: Any = DEFAULT_TIMEOUT,
             version: int | None = None) -> bool:
-        if (ttl := self._ttl_ms(timeout)) is None:
-            return not self.has_key(key, version)
-        try:
-            self._registers.put(self._key(key, version), _dumps(value), ttl_ms=ttl, if_absent=True)
-        except Conflict:
-            return False
-        return True
+        name = self._key(key, version)
+        with self._outage_as_miss(), contextlib.suppress(Conflict):
+            if (ttl := self._ttl_ms(timeout)) is None:
+                return not self._registers.get(name).version
+            return self._put(name, value, ttl_ms=ttl, if_absent=True)
+        return False
 
     def touch(self, key: object, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         if (ttl := self._ttl_ms(timeout)) is None:
             return self.delete(key, version)
-        try:
+        with self._outage_as_miss(), contextlib.suppress(Conflict):
             self._registers.touch(self._key(key, version), ttl_ms=ttl)
-        except Conflict:
-            return False
-        return True
+            return True
+        return False
 
     def delete(self, key: object, version: int | None = None) -> bool:
-        try:
-            self._registers.delete(self._key(key, version), if_exists=True)
-        except Conflict:
-            return False
-        return True
+        with self._outage_as_miss():
+            return self._delete(self._key(key, version))
+        return False
+
+    def delete_many(self, keys: Iterable[object], version: int | None = None) -> None:
+        with self._outage_as_miss():
+            for key in keys:
+                self._delete(self._key(key, version))
 
     def incr(self, key: object, delta: int = 1, version: int | None = None) -> int:
-        try:
-            return self._registers.add(self._key(key, version), delta, if_exists=True).value
-        except Conflict:
-            raise ValueError(f"Key '{key}' not found") from None
+        with self._outage_as_miss(), contextlib.suppress(Conflict):
+            try:
+                return self._registers.add(self._key(key, version), delta, if_exists=True).value
+            except BadRequest as error:
+                wrong = NotAnInteger(*error.args)
+                wrong.may_apply = error.may_apply
+                raise wrong from None
+        raise ValueError(f"Key '{key}' not found")
 
     def clear(self) -> None:
         self._registers.drop()
@@ -90,6 +121,35 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
     aget_or_set, ahas_key, aincr, aset = map(in_thread, ['get_or_set', 'has_key', 'incr', 'set'])
     aset_many, atouch = map(in_thread, ['set_many', 'touch'])
     adecr_version, aincr_version = map(in_thread, ['decr_version', 'incr_version'])
+
+    @contextlib.contextmanager
+    def _outage_as_miss(self) -> Iterator[None]:
+        try:
+            yield
+        except self._ignored as error:
+            log.warning('the cache ignores an outage: %s', error)
+
+    def _set(self, name: bytes, value: object, timeout: Any) -> bool:
+        """An entry that is not stored still replaces the older one."""
+        ttl = self._ttl_ms(timeout)
+        if ttl is not None and self._put(name, value, ttl_ms=ttl):
+            return True
+        self._delete(name)
+        return ttl is None
+
+    def _put(self, name: bytes, value: object, **options: Any) -> bool:
+        try:
+            self._registers.put(name, _dumps(value), **options)
+        except TooLarge as error:
+            log.warning('the entry %r is not cached: %s', name, error)
+            return False
+        return True
+
+    def _delete(self, name: bytes) -> bool:
+        with contextlib.suppress(Conflict):
+            self._registers.delete(name, if_exists=True)
+            return True
+        return False
 
     def _key(self, key: object, version: int | None) -> bytes:
         """A key that is too long keeps its beginning, and ends with a hash."""

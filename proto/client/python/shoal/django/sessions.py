@@ -9,7 +9,7 @@ from django.contrib.sessions.backends.base import CreateError, SessionBase, Upda
 from django.core.exceptions import ImproperlyConfigured
 
 from .. import BucketRegisters, Conflict
-from ._shared import connect, in_thread, sessions_bucket, ttl_ms
+from ._shared import client_options, connect, in_thread, sessions_bucket, ttl_ms
 
 # After cycle_key, a register with this prefix names the new session, for logouts that are under way.
 _MOVED, _MOVED_MS = b'moved:', 300_000
@@ -22,8 +22,8 @@ def _connect() -> BucketRegisters:
     cache = settings.CACHES.get(settings.SESSION_CACHE_ALIAS, {})
     if 'LOCATION' in own or cache.get('BACKEND') != 'shoal.django.cache.ShoalCache':
         cache = {}
-    return connect(own.get('LOCATION', cache.get('LOCATION')),
-                   {**cache.get('OPTIONS', {}), **own.get('OPTIONS', {})}, sessions_bucket())
+    options = {**client_options(cache.get('OPTIONS', {})), **own.get('OPTIONS', {})}
+    return connect(own.get('LOCATION', cache.get('LOCATION')), options, sessions_bucket())
 
 
 def _name(session_key: str) -> bytes:
@@ -33,6 +33,7 @@ def _name(session_key: str) -> bytes:
 
 class SessionStore(SessionBase):  # type: ignore[misc]
     _session_key: str | None
+    _seen_key: str | None = None  # of the session that this object has last loaded or saved
 
     def exists(self, session_key: str | None) -> bool:
         return bool(session_key and _connect().get(_name(session_key)).version)
@@ -42,6 +43,7 @@ class SessionStore(SessionBase):  # type: ignore[misc]
         if data is None:
             self._session_key = None
             return {}
+        self._seen_key = self._session_key
         return self.decode(data.decode(errors='replace'))
 
     def create(self) -> None:
@@ -59,14 +61,16 @@ class SessionStore(SessionBase):  # type: ignore[misc]
         data, age = self._get_session(no_load=must_create), self.get_expiry_age()
         try:
             if age > 0:
-                _connect().put(name, self.encode(data), ttl_ms=ttl_ms(age),
-                               if_absent=must_create or None, if_exists=not must_create or None)
+                condition: dict[str, Any] = {'if_absent' if must_create else 'if_exists': True}
+                _connect().put(name, self.encode(data), ttl_ms=ttl_ms(age), **condition)
+                self._seen_key = self._session_key
             elif not must_create:
                 _connect().delete(name, if_exists=True)
         except Conflict:
             raise (CreateError if must_create else UpdateError) from None
 
     def delete(self, session_key: str | None = None) -> None:
+        """Follows a cycle_key only if this object has seen the session before that."""
         key = self._session_key if session_key is None else session_key
         registers, name = _connect(), _name(key) if key else None
         while name:
@@ -74,7 +78,7 @@ class SessionStore(SessionBase):  # type: ignore[misc]
                 registers.delete(name, if_exists=True)
                 return
             except Conflict:
-                name = registers.get(_MOVED + name).value
+                name = registers.get(_MOVED + name).value if key == self._seen_key else None
 
     def cycle_key(self) -> None:
         """Django's own would copy a session that a concurrent logout has deleted to the new key."""
