@@ -103,27 +103,30 @@ class Links:
 
     def row_gap(self) -> Iterator[bool]:
         """Local writes fill 80 % of the link, which is cut for 10 s. The spare rate is what they leave
-        with their headers, so it is less than 20 %."""
+        with their headers, so it is less than 20 %. The first 5 s after the cut are left out, because
+        the gap still grows until the nodes have connected again."""
         def missing() -> float:
             return (keys(eu) - statistics.mean(node.status()['keys'] for node in us)) * SIZE
 
         eu, us = self.wan.form('eu', 'us', **self.settings)
         with Paced(eu, 0.8 * self.rate / SIZE, puts(SIZE)) as load:
             load.send_for(3)
-            before, usual, calls = self.crossed(), missing(), load.send_for(6)
+            before, usual, calls = self.crossed(), missing(), load.send_for(12)
             per_write = (self.crossed() - before) / (len(calls) - (missing() - usual) / SIZE)
             self.wan.cut('us')
             load.send_for(10)
             self.wan.heal()
-            healed, before, first, gap = time.monotonic(), self.crossed(), len(load.calls), missing()
-            while (left := missing()) > 2 * usual and time.monotonic() < healed + self.arguments.gap_seconds:
+            at_heal = missing()
+            load.send_for(5)
+            begun, before, first, gap = time.monotonic(), self.crossed(), len(load.calls), missing()
+            while (left := missing()) > 2 * usual and time.monotonic() < begun + self.arguments.gap_seconds:
                 load.send_for(0.5)
-            took_s, extra = time.monotonic() - healed, self.crossed() - before
+            took_s, extra = time.monotonic() - begun, self.crossed() - before
             extra -= (len(load.calls) - first) * per_write
         spare, closed = self.rate - load.per_s * per_write, gap - left
         yield figure('the gap closes, over the spare rate', closed / took_s / spare, 'times', 0.5, 0.7,
                      f'{closed / 1e6:.1f} of {gap / 1e6:.1f} MB in {took_s:.0f} s; '
-                     f'{spare / 1e3:.0f} kB/s spare')
+                     f'{at_heal / 1e6:.1f} MB when the cut ended; {spare / 1e3:.0f} kB/s spare')
         yield figure('bytes that cross for each missing byte', extra / closed if closed > 0 else math.inf,
                      'times', 1.5, 1.2)
 
