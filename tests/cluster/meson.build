@@ -19,6 +19,7 @@ cluster_tests = {
   'build_scripts': 'a release build is configured right',
   'caught_up': 'a node says when it has caught up',
   'client_faults': 'the clients outlast names and networks',
+  'client_options': 'the packages offer the options of the node',
   'client_regions': 'clients keep to their regions, and fail over if allowed',
   'client_repeats': 'all three libraries repeat requests alike',
   'crowds': 'crowds of clients are bounded',
