@@ -146,8 +146,11 @@ static int run_command(struct control *control, const struct note *note,
     if (request->method == RPC_PACE)
         return control_set_pace(control, request, answer, ret_refusal);
     make_plan(control, command, &plan);
-    if (plan.refusal[0])
-        return rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
+    if (plan.refusal[0]) {
+        (void)rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
+        ret_refusal->reason = plan.reason;
+        return RPC_E_REFUSED;
+    }
     if (!request->options.plan)
         want_plan(control, rpc_method_text(request->method), command, &plan);
     sample.partitions = count_owned(control);
@@ -170,8 +173,12 @@ void control_command(struct control *control, unsigned machine, const struct not
     int r = rpc_request_decode(bytes, &request, &refusal);
 
     assert(r == 0); /* the loop has decoded the same bytes */
-    if (run_command(control, note, &request, &answer, &refusal) != 0)
-        rpc_error_encode(&answer, request.id, refusal.error, refusal.message, NULL);
+    if (run_command(control, note, &request, &answer, &refusal) != 0) {
+        struct rpc_details details = RPC_NO_DETAILS;
+
+        details.reason = refusal.reason;
+        rpc_error_encode(&answer, request.id, refusal.error, refusal.message, &details);
+    }
     control_run_epochs(control); /* first: a `status` after the answer must show the change */
     note_tell(control->effects, machine,
               &(struct note){.kind = NOTE_ANSWER, .id = note->id, .method = request.method},

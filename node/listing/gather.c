@@ -141,25 +141,30 @@ static void fail_gather(struct listing *listing, struct gather *gather,
     finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(why, sizeof(*why)));
 }
 
+void gather_name_owner(struct rpc_refusal *why, const char *name, const char *trouble)
+{
+    const size_t size = strlen(why->message);
+
+    (void)snprintf(why->message + size, sizeof(why->message) - size, "%c %s %s",
+                   strchr(why->message, ':') ? ',' : ':', name, trouble);
+    text_make_readable(why->message, strlen(why->message)); /* a name may be cut off */
+    if (strcmp(trouble, gather_trouble(MESSAGE_UNREADABLE)) == 0)
+        why->reason = REASON_DAMAGED;
+}
+
 static void fail_gather_quorum(struct listing *listing, struct gather *gather, enum rpc_error error)
 {
     struct rpc_refusal why = {0};
-    char separator = ':';
 
     assert(merge_state(&gather->merge) != MERGE_DONE);
     (void)rpc_refuse(&why, error, "r=%u is not met in partition %u", gather->merge.needed,
                      gather->partition);
     for (unsigned i = 0; i < gather->merge.owner_count; i++) {
         const struct gather_owner *owner = &gather->owners[i];
-        const size_t size = strlen(why.message);
 
-        if (gather->merge.owners[i] == MERGE_REFUSED || (owner->call && error == RPC_TIMEOUT)) {
-            (void)snprintf(why.message + size, sizeof(why.message) - size, "%c %s %s", separator,
-                           owner->member->name, owner->trouble);
-            separator = ',';
-        }
+        if (gather->merge.owners[i] == MERGE_REFUSED || (owner->call && error == RPC_TIMEOUT))
+            gather_name_owner(&why, owner->member->name, owner->trouble);
     }
-    text_make_readable(why.message, strlen(why.message)); /* a name may be cut off */
     fail_gather(listing, gather, &why);
 }
 
@@ -215,7 +220,8 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     gather->call = message->id;
     if (listing->env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
         fail_gather(listing, gather,
-                    &(struct rpc_refusal){RPC_NOT_READY, "this node is not serving; use another"});
+                    &(struct rpc_refusal){.error = RPC_NOT_READY,
+                                          .message = "this node is not serving; use another"});
         return;
     }
     gather->deadline_ms = listing->env->now_ms + message->timeout_ms;

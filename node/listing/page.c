@@ -81,11 +81,12 @@ static void pack_failure(struct listing *listing, const struct page *page, struc
     const enum rpc_error error = page->failure.error;
     const bool lasting =
         error == RPC_BAD_REQUEST || error == RPC_TOO_LARGE || error == RPC_MEMORY_FULL;
-    const struct rpc_details details =
+    struct rpc_details details =
         RPC_RETRY_AFTER(lasting ? RPC_UNSAID : RETRY_MS,
                         page->request.method == RPC_DROP ? page->deleted : RPC_UNSAID);
 
     assert(error != RPC_OK);
+    details.reason = page->failure.reason;
     rpc_error_encode(answer, page->request.id, error, page->failure.message, &details);
     client_note_error(listing->clients, error, page->failure.message, page->client);
 }
@@ -398,9 +399,10 @@ static int check_feature(const struct listing *listing, struct rpc_refusal *why)
 
     if (!old)
         return 0;
-    return rpc_refuse(why,
-                      strcmp(old, listing->env->config.name) == 0 ? RPC_NOT_READY : RPC_REFUSED,
-                      FEATURE_LACKING_TEXT, "registers", old);
+    (void)rpc_refuse(why, strcmp(old, listing->env->config.name) == 0 ? RPC_NOT_READY : RPC_REFUSED,
+                     FEATURE_LACKING_TEXT, "registers", old);
+    why->reason = REASON_LACKS_FEATURE;
+    return RPC_E_REFUSED;
 }
 
 /* Not 0: page->failure says why it cannot begin. */

@@ -25,6 +25,8 @@ void gathers_wake(struct listing *listing);
 void gathers_fini(struct listing *listing);
 /* For messages to clients: why an owner's answer with this outcome does not count. */
 const char *gather_trouble(uint32_t outcome);
+/* Appends an owner and its trouble to the refusal of a missed quorum. */
+void gather_name_owner(struct rpc_refusal *why, const char *name, const char *trouble);
 /* `key` is empty if the client may not see it. */
 void gather_refuse_oversized(struct rpc_refusal *why, struct bytes key);
 

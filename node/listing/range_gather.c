@@ -250,27 +250,22 @@ static void fail_quorum(struct listing *listing, struct range_gather *gather, un
                         bool late)
 {
     struct rpc_refusal why = {0};
-    char separator = ':';
 
     (void)rpc_refuse(&why, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, "r=%u is not met in partition %u",
                      gather->needed, partition);
     for (unsigned i = 0; i < gather->ask_count; i++) {
         const struct ask *ask = &gather->asks[i];
-        const size_t size = strlen(why.message);
 
         if (!partitions_have(buffer_bytes(&ask->partitions), partition) ||
             has_voted(ask, partition) || (!late && ask->state != ASK_ENDED))
             continue;
-        (void)snprintf(why.message + size, sizeof(why.message) - size, "%c %s %s", separator,
-                       gather->layout->members[ask->member].name,
-                       ask->trouble[0] ? ask->trouble : "has not answered");
-        separator = ',';
+        gather_name_owner(&why, gather->layout->members[ask->member].name,
+                          ask->trouble[0] ? ask->trouble : "has not answered");
         if (ask->state == ASK_BUILDING)
             why.error = RPC_NOT_READY;
         else if (ask->too_large && !late)
             why.error = RPC_MEMORY_FULL;
     }
-    text_make_readable(why.message, strlen(why.message)); /* a name may be cut off */
     fail_gather(listing, gather, &why);
 }
 
@@ -360,7 +355,8 @@ void range_gather_begin(struct listing *listing, uint64_t link, const struct mes
     gather->call = message->id;
     if (env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
         fail_gather(listing, gather,
-                    &(struct rpc_refusal){RPC_NOT_READY, "this node is not serving; use another"});
+                    &(struct rpc_refusal){.error = RPC_NOT_READY,
+                                          .message = "this node is not serving; use another"});
         return;
     }
     buffer_append(&gather->question, message->payload.data, message->payload.size);

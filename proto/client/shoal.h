@@ -411,6 +411,11 @@ struct shoal_reply {
  *
  * Treat a code that you do not know as `unknown`. */
 
+/* A word that tells failures with the same code apart, or "". Decide by it, never by `message`,
+ * whose words may change. CLIENT_PROTOCOL.md lists those of nodes. The library adds `tls`,
+ * `certificate` and `region` for nodes that it cannot use, and `ttl_too_short` for a lock. */
+const char *shoal_reason_of(const struct shoal_reply *reply);
+
 struct shoal_config {
     const char *const *nodes; /* copied; a few of a cluster will do, for it tells the others */
     unsigned node_count;

@@ -76,3 +76,4 @@ bool tls_is_anonymous(const struct tls_stream *stream);
 /* After TLS_E_FAILED: a phrase whose subject is the peer, as "has a certificate that has expired".
  */
 const char *tls_failure(const struct tls_stream *stream);
+bool tls_bad_certificate(const struct tls_stream *stream); /* that failure is a certificate's */

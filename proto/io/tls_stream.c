@@ -17,6 +17,7 @@ struct tls_stream {
     struct buffer *wire;  /* during a call */
     bool starved;         /* in this call OpenSSL wanted more than has arrived */
     bool closed;
+    bool bad_certificate;       /* is the cause of `failure` */
     char host[HOST_SIZE];       /* that a client expects */
     char failure[FAILURE_SIZE]; /* "": none */
 };
@@ -124,8 +125,10 @@ struct tls_stream *tls_connect(struct tls_context *context, const char *host)
         return NULL;
     SSL_set_connect_state(stream->ssl);
     (void)snprintf(stream->host, sizeof(stream->host), "%s", host);
-    if (strlen(host) >= sizeof(stream->host) || !expect_host(stream))
+    if (strlen(host) >= sizeof(stream->host) || !expect_host(stream)) {
         (void)snprintf(stream->failure, FAILURE_SIZE, "has a name that no certificate can have");
+        stream->bad_certificate = true;
+    }
     return stream;
 }
 
@@ -168,6 +171,14 @@ static const char *protocol_fault(int reason)
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_TLSV1_ALERT_PROTOCOL_VERSION:
         return "supports neither TLS 1.3 nor TLS 1.2";
+    default:
+        return NULL;
+    }
+}
+
+static const char *client_certificate_fault(int reason)
+{
+    switch (reason) {
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
         return "showed no client certificate";
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
@@ -188,11 +199,15 @@ static const char *protocol_fault(int reason)
 static int fail(struct tls_stream *stream)
 {
     const long result = SSL_get_verify_result(stream->ssl);
-    const char *known = result == X509_V_OK ? protocol_fault(ERR_GET_REASON(ERR_peek_last_error()))
-                                            : certificate_fault(result);
+    const int code = ERR_GET_REASON(ERR_peek_last_error());
+    const char *known =
+        result == X509_V_OK ? client_certificate_fault(code) : certificate_fault(result);
     const char *reason = tls_take_reason();
     char *failure = stream->failure;
 
+    stream->bad_certificate = known || result != X509_V_OK;
+    if (!stream->bad_certificate)
+        known = protocol_fault(code);
     if (known) {
         (void)snprintf(failure, FAILURE_SIZE, "%s", known);
     } else if (result == X509_V_ERR_HOSTNAME_MISMATCH || result == X509_V_ERR_IP_ADDRESS_MISMATCH) {
@@ -210,6 +225,11 @@ static int fail(struct tls_stream *stream)
 const char *tls_failure(const struct tls_stream *stream)
 {
     return stream->failure;
+}
+
+bool tls_bad_certificate(const struct tls_stream *stream)
+{
+    return stream->bad_certificate;
 }
 
 /* --- bytes --- */

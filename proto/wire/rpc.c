@@ -64,11 +64,20 @@ bool rpc_reserved(struct bytes name)
     return false;
 }
 
+const char *rpc_reason_text(enum rpc_reason reason)
+{
+#define X(name, text) text,
+    static const char *const texts[] = {"", RPC_REASONS(X)};
+#undef X
+    return texts[reason];
+}
+
 int rpc_refuse(struct rpc_refusal *refusal, enum rpc_error error, const char *format, ...)
 {
     va_list arguments;
 
     refusal->error = error;
+    refusal->reason = REASON_NONE;
     va_start(arguments, format);
     (void)vsnprintf(refusal->message, sizeof(refusal->message), format, arguments);
     va_end(arguments);
@@ -307,9 +316,10 @@ void rpc_answer_begin(struct buffer *buffer, uint32_t id)
 
 static void encode_details(struct buffer *buffer, const struct rpc_details *details)
 {
-    pack_map(buffer, (uint32_t)((details->needed >= 0) + (details->got >= 0) +
-                                (details->may_apply >= 0) + (details->retry_after_ms >= 0) +
-                                (details->name != NULL) + (details->region != NULL)));
+    pack_map(buffer,
+             (uint32_t)((details->needed >= 0) + (details->got >= 0) + (details->may_apply >= 0) +
+                        (details->retry_after_ms >= 0) + (details->name != NULL) +
+                        (details->region != NULL) + (details->reason != REASON_NONE)));
     if (details->needed >= 0)
         pack_entry_uint(buffer, "needed", (uint64_t)details->needed);
     if (details->got >= 0)
@@ -322,6 +332,8 @@ static void encode_details(struct buffer *buffer, const struct rpc_details *deta
         pack_entry_uint(buffer, details->name, details->number);
     if (details->region)
         pack_entry_str(buffer, "region", details->region);
+    if (details->reason)
+        pack_entry_str(buffer, "reason", rpc_reason_text(details->reason));
 }
 
 /* Up to the details, which are packed next, and then nil. */

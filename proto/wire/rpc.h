@@ -98,12 +98,33 @@ const char *rpc_error_text(enum rpc_error error);
 /* RPC_OK: a code that this version does not know. */
 enum rpc_error rpc_error_of(struct bytes text);
 
+/* The detail `reason` tells errors with the same code apart (proto/CLIENT_PROTOCOL.md). */
+#define RPC_REASONS(X)                                                                             \
+    X(DAMAGED, "damaged")                                                                          \
+    X(LAST_COPY, "last_copy_damaged")                                                              \
+    X(LACKS_FEATURE, "lacks_feature")                                                              \
+    X(NODE_NOT_FOUND, "node_not_found")                                                            \
+    X(NODE_RUNNING, "node_running")                                                                \
+    X(TLS, "tls")                                                                                  \
+    X(CERTIFICATE, "certificate") /* only libshoal gives this and the next two */                  \
+    X(REGION, "region")                                                                            \
+    X(TTL_TOO_SHORT, "ttl_too_short")
+
+enum rpc_reason {
+    REASON_NONE = 0,
+#define X(name, text) REASON_##name,
+    RPC_REASONS(X)
+#undef X
+};
+const char *rpc_reason_text(enum rpc_reason reason); /* "" for REASON_NONE */
+
 enum { RPC_MESSAGE_SIZE_MAX = 256 };
 
 /* Why a request cannot be carried out. */
 struct rpc_refusal {
     enum rpc_error error;
     char message[RPC_MESSAGE_SIZE_MAX]; /* one sentence: what, and what to do */
+    enum rpc_reason reason;             /* rpc_refuse clears it */
 };
 
 enum rpc_outcome {
@@ -136,6 +157,7 @@ struct rpc_details { /* of a failed request; fields that are RPC_UNSAID are left
     const char *name; /* of one more detail, whose value is `number`; NULL: there is none */
     uint64_t number;
     const char *region; /* that has caused the failure; NULL: none has */
+    enum rpc_reason reason;
 };
 #define RPC_RETRY_AFTER(ms, may)                                                                   \
     ((struct rpc_details){                                                                         \

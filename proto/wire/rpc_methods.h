@@ -2,7 +2,7 @@
  *
  * The table of the methods that clients call; proto/CLIENT_PROTOCOL.md describes them. Decoding,
  * permissions, dispatch, hello, metrics and libshoal all read it. To add a method, append a row and
- * write its handler in node/receive_client.c. */
+ * write its handler in node/receive_client.c. libshoal has a row for it in lib/wire/numbers.c. */
 #pragma once
 
 #include "proto/wire/auth.h"
@@ -39,7 +39,7 @@ enum rpc_trait {
 };
 
 /* Columns: constant, name, role that the client's token needs, parameters, traits, handler.
- * Only the node expands the last column. The order is that of enum shoal_method. */
+ * Only the node expands the last column. */
 /* clang-format off */
 #define RPC_METHODS(X)                                                                             \
     X(HELLO,   "hello",   READ,  NOTHING,       0,                               answer_hello)     \

@@ -43,7 +43,7 @@ enum rpc_option_scope { RPC_PER_REQUEST, RPC_PER_BUCKET /* a bucket may give it 
 static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and each method");
 
 /* Columns: constant, name, type, default, least and greatest value (of bytes: size), scope,
- * methods. Keep the order: it gives the bits, which shoal.h and the digest of buckets share. */
+ * methods. Keep the order: it gives the bits, which the digest of buckets uses. */
 /* clang-format off */
 #define RPC_OPTIONS(X)                                                                             \
     /* n = 0 stands for the number of owners of the partition. */                                  \

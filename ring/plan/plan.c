@@ -21,6 +21,13 @@ void planner_refuse(struct planner *planner, const char *format, ...)
     va_end(arguments);
 }
 
+/* Call it before planner_refuse. */
+static void note_reason(struct planner *planner, enum rpc_reason reason)
+{
+    if (!planner->plan->refusal[0])
+        planner->plan->reason = reason;
+}
+
 /* --- from names to changes ------------------------------------------------------------------- */
 
 void planner_want(struct planner *planner, struct change change)
@@ -82,6 +89,7 @@ static const struct plan_node *newcomer_named(struct planner *planner, const cha
             "a `seed`",
             name);
     } else if (count == 0) {
+        note_reason(planner, REASON_NODE_NOT_FOUND);
         planner_refuse(
             planner,
             "no new node called '%s' is running: start it with the cluster's key and a `seed`",
@@ -133,6 +141,7 @@ static void check_switched_off(struct planner *planner, const struct layout_memb
         planner_refuse(planner, "%s cannot give itself up: stop it, and ask another member",
                        member->name);
     } else if (running(planner, member->id)) {
+        planner->risk_reason = REASON_NODE_RUNNING;
         (void)snprintf(planner->plan->risk, PLAN_TEXT_SIZE,
                        "%s is running, and writes that only it has would be lost; a plain remove "
                        "keeps them. If it has just crashed, try again in a few seconds",
@@ -397,8 +406,10 @@ static void check_risks(struct planner *planner, const struct changes *all, cons
     planner_name_losses(planner, all);
     if (lack[0])
         planner_add_risk(planner, lack);
-    if (planner->plan->risk[0] && !planner->command->force)
+    if (planner->plan->risk[0] && !planner->command->force) {
+        note_reason(planner, planner->risk_reason);
         planner_refuse(planner, "%.230s (--force accepts this)", planner->plan->risk);
+    }
 }
 
 /* --- what moves ------------------------------------------------------------------------------ */
@@ -519,7 +530,7 @@ void plan_init(struct plan *plan, const struct plan_input *input,
     table = table_before_leaving(&kept);
     make(&(struct planner){plan, &kept, command, table,
                            input->epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM,
-                           changes_next_rev(&wanted)});
+                           changes_next_rev(&wanted), REASON_NONE});
 }
 
 void plan_fini(struct plan *plan)

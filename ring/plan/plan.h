@@ -5,6 +5,7 @@
  * changes that are wanted already, and the change under way. */
 #pragma once
 
+#include "proto/wire/rpc.h"
 #include "ring/plan/loss.h"
 #include "ring/room.h"
 
@@ -68,6 +69,7 @@ struct plan_input {
 
 struct plan {
     char refusal[PLAN_TEXT_SIZE]; /* not "": nothing else is valid */
+    enum rpc_reason reason;       /* of the refusal */
     char risk[PLAN_TEXT_SIZE];    /* what `force` accepts; "": the plan is safe */
     char warning[PLAN_TEXT_SIZE]; /* a consequence that loses no data; "": there is none */
     struct changes changes;       /* empty: everything is as asked already */

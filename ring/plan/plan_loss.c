@@ -62,6 +62,7 @@ void planner_name_losses(struct planner *planner, const struct changes *all)
         (loss.staying < before.staying || loss.forced > before.forced)) {
         /* This risk is the greatest, and a refusal has no room for all the others beside it. */
         planner->plan->risk[0] = '\0';
+        planner->risk_reason = REASON_NONE;
         name_unsafe_loss(planner, &loss, &doubts);
     }
     for (unsigned left = loss.regions & ~before.regions; left; left &= left - 1) {

@@ -10,9 +10,10 @@ struct planner {
     struct plan *plan;
     const struct plan_input *input;
     const struct plan_command *command;
-    const struct table *table; /* with the changes that are wanted already */
-    enum table_column now;     /* the owners that reads ask */
-    uint64_t rev;              /* of the next changes */
+    const struct table *table;   /* with the changes that are wanted already */
+    enum table_column now;       /* the owners that reads ask */
+    uint64_t rev;                /* of the next changes */
+    enum rpc_reason risk_reason; /* becomes the plan's `reason` if its risk is refused */
 };
 
 /* plan.c */

@@ -52,9 +52,10 @@ static void stranger_remove(struct connection *connection)
 
 /* Answers the request with an error, and closes the connection. */
 static void refuse(struct connection *connection, struct bytes message, enum rpc_error error,
-                   const char *code, const char *words)
+                   enum rpc_reason reason, const char *code, const char *words)
 {
-    const struct rpc_details details = RPC_RETRY_AFTER(SURPLUS_RETRY_MS, false);
+    struct rpc_details details =
+        RPC_RETRY_AFTER(error == RPC_OVERLOADED ? SURPLUS_RETRY_MS : RPC_UNSAID, false);
     CLEANUP(buffer_fini) struct buffer answer = {0};
     CLEANUP(buffer_fini) struct buffer scratch = {0};
     struct rpc_request request;
@@ -63,8 +64,8 @@ static void refuse(struct connection *connection, struct bytes message, enum rpc
     log_write(LOG_WARNING, "client-refused code=%s client=%s reason=\"%s\"", code,
               connection_name(connection).text, words);
     if (rpc_request_decode(message, &request, &refusal) != RPC_E_GARBAGE) {
-        rpc_error_encode(&answer, request.id, error, words,
-                         error == RPC_OVERLOADED ? &details : &RPC_NOT_APPLIED);
+        details.reason = reason;
+        rpc_error_encode(&answer, request.id, error, words, &details);
         connection_send(connection, request.options.string_errors
                                         ? rpc_with_string_error(buffer_bytes(&answer), &scratch)
                                         : buffer_bytes(&answer));
@@ -80,7 +81,7 @@ static void refuse_surplus(struct connection *connection, struct bytes message)
                    "this node has its connections_max of %u connections; use another node, or one "
                    "connection for many requests",
                    clients_of(connection)->connections_max);
-    refuse(connection, message, RPC_OVERLOADED, "connections_max", words);
+    refuse(connection, message, RPC_OVERLOADED, REASON_NONE, "connections_max", words);
 }
 
 /* How long the client's next message may have lain unread in a stall. */
@@ -105,12 +106,12 @@ static void on_message(struct connection *connection, struct bytes message)
         return;
     }
     if (client->base.kind == CLIENT_UNWANTED) {
-        refuse(connection, message, RPC_REFUSED, "tls_required",
+        refuse(connection, message, RPC_REFUSED, REASON_TLS, "tls_required",
                "this node requires TLS and got plain text: use shoals://HOST:PORT or --tls");
         return;
     }
     if (client->base.kind == CLIENT_SURPLUS) {
-        refuse(connection, message, RPC_OVERLOADED, "tls_memory",
+        refuse(connection, message, RPC_OVERLOADED, REASON_TLS, "tls_memory",
                "TLS connections have used their share of this node's memory_max; use another node, "
                "or fewer connections");
         return;

@@ -148,9 +148,11 @@ static void answer_failure(struct requests *requests, struct request *request)
         break;
     case READ_E_DAMAGED:
         details.got = 0;
+        details.reason =
+            read_quorum_lost(&request->read_quorum) ? REASON_LAST_COPY : REASON_DAMAGED;
         request_fail(
             requests, request, RPC_INCOMPLETE, &details, "%s",
-            read_quorum_lost(&request->read_quorum)
+            details.reason == REASON_LAST_COPY
                 ? "a damaged record may be the last copy of this key; put the key again, or delete "
                   "it"
                 : "a damaged record may be of this key, and no owner that answered has a copy");

@@ -90,7 +90,7 @@ static void fail_unsent(const struct many *many, size_t index)
     struct shoal_reply *reply = &many->replies[index];
 
     reply_init(reply, request.method);
-    reply_fail(reply, "not_sent", "", many->stopped);
+    reply_fail(reply, "not_sent", REASON_NONE, "", many->stopped);
     reply->tag = request.tag;
     if (request.method != SHOAL_GET)
         reply->may_apply = (request.options.set & SHOAL_OPTION_RETRY) && request.options.retry;

@@ -54,6 +54,15 @@ const char *secure_receive(struct secure *secure, struct secure_link *link, stru
     return r == TLS_E_CLOSED ? "closed the connection" : NULL;
 }
 
+enum rpc_reason secure_cause(const struct secure_link *link)
+{
+    if (!link->stream)
+        return REASON_NONE;
+    if (tls_bad_certificate(link->stream))
+        return REASON_CERTIFICATE;
+    return link->shaking || tls_failure(link->stream)[0] ? REASON_TLS : REASON_NONE;
+}
+
 void secure_link_fini(struct secure_link *link)
 {
     tls_free(TAKE(link->stream));

@@ -5,6 +5,7 @@
 
 #include "proto/client/shoal.h"
 #include "proto/io/tls.h"
+#include "proto/wire/rpc.h"
 
 /* All zeroes is a handle without TLS. */
 struct secure {
@@ -30,4 +31,5 @@ void secure_fini(struct secure *secure);
  * `secure->content`, also if it fails afterwards. */
 const char *secure_begin(struct secure *secure, struct secure_link *link, const char *address);
 const char *secure_receive(struct secure *secure, struct secure_link *link, struct bytes arrived);
+enum rpc_reason secure_cause(const struct secure_link *link); /* of a link that has failed */
 void secure_link_fini(struct secure_link *link);

@@ -213,8 +213,10 @@ static void step(struct shoal *shoal, struct client_event event)
 /* The reason may belong to the connection, so that is dropped last. */
 static void give_up(struct shoal *shoal, struct connection *connection, const char *reason)
 {
-    step(shoal,
-         (struct client_event){.kind = CLIENT_CLOSED, .link = connection->link, .reason = reason});
+    step(shoal, (struct client_event){.kind = CLIENT_CLOSED,
+                                      .link = connection->link,
+                                      .reason = reason,
+                                      .cause = secure_cause(&connection->tls)});
     drop(shoal, connection);
 }
 

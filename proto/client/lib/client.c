@@ -88,6 +88,7 @@ static void break_link(struct client_turn *turn, unsigned index, struct link *li
                        const char *reason)
 {
     endpoint_failed(&turn->client->endpoints.at[index], reason, turn->now_us);
+    turn->client->endpoints.at[index].cause = link->cause;
     if (!link->foreign)
         turn->client->refresh_us = 0; /* it may have a new address */
     close_link(turn, index, link, reason);
@@ -489,6 +490,7 @@ void client_step(struct client *client, const struct client_event *event,
         received(&turn, index, link, event->bytes);
         break;
     case CLIENT_CLOSED:
+        link->cause = event->cause;
         break_link(&turn, index, link, event->reason);
         break;
     case CLIENT_TICK:

@@ -73,7 +73,8 @@ struct client_event {
     uint64_t now_us; /* monotonic */
     uint64_t link;
     struct bytes bytes;
-    const char *reason; /* CLOSED: a phrase: "refused the connection" */
+    const char *reason;    /* CLOSED: a phrase: "refused the connection" */
+    enum rpc_reason cause; /* CLOSED: the same for programs, if TLS has failed */
 };
 
 struct client_config {

@@ -196,36 +196,6 @@ static void finish(struct client_turn *turn, struct pending *pending)
         admit_next(turn, pending->gate);
 }
 
-__attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
-                                                       struct pending *pending, int index,
-                                                       const char *code, const char *format, ...)
-{
-    const char *node = index < 0 ? "" : turn->client->endpoints.at[index].address;
-    const struct regions *regions = &turn->client->regions;
-    const bool no_node = index < 0 && !regions->problem[0] && strcmp(code, "unauthorized") != 0;
-    const char *absent = no_node ? regions_absent(turn->client) : NULL;
-    char sentence[SENTENCE_SIZE];
-    va_list arguments;
-    size_t size = 0;
-
-    if (absent) {
-        size = (size_t)snprintf(
-            sentence, sizeof(sentence), "no node of region %s answers%s: ", absent,
-            regions->count > 1 ? "" : " (the setting `failover` allows another region)");
-    }
-    va_start(arguments, format);
-    (void)vsnprintf(sentence + size, sizeof(sentence) - size, format, arguments);
-    va_end(arguments);
-    size = strlen(sentence);
-    if (index < 0 && regions->problem[0]) /* perhaps the reason for having no node */
-        (void)snprintf(sentence + size, sizeof(sentence) - size, "; %s", regions->problem);
-    pending_clear_reply(pending);
-    reply_fail(&pending->reply, code, node, sentence);
-    if (pending_writes(pending))
-        pending->reply.may_apply = pending->maybe_applied;
-    finish(turn, pending);
-}
-
 /* The time since which every node was tried in vain; 0: there is still hope. `ret_index`
  * is the one that failed last. */
 static uint64_t hopeless_since(const struct client_turn *turn, int *ret_index)
@@ -246,6 +216,41 @@ static uint64_t hopeless_since(const struct client_turn *turn, int *ret_index)
             *ret_index = (int)i;
     }
     return *ret_index < 0 ? 0 : since_us;
+}
+
+__attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
+                                                       struct pending *pending, int index,
+                                                       const char *code, const char *format, ...)
+{
+    const char *node = index < 0 ? "" : turn->client->endpoints.at[index].address;
+    const struct regions *regions = &turn->client->regions;
+    const bool no_node = index < 0 && !regions->problem[0] && strcmp(code, "unauthorized") != 0;
+    const char *absent = no_node ? regions_absent(turn->client) : NULL;
+    const enum rpc_reason of_region =
+        absent || (index < 0 && regions->problem[0]) ? REASON_REGION : REASON_NONE;
+    enum rpc_reason cause = REASON_NONE;
+    char sentence[SENTENCE_SIZE];
+    va_list arguments;
+    size_t size = 0;
+
+    if (absent) {
+        size = (size_t)snprintf(
+            sentence, sizeof(sentence), "no node of region %s answers%s: ", absent,
+            regions->count > 1 ? "" : " (the setting `failover` allows another region)");
+    }
+    va_start(arguments, format);
+    (void)vsnprintf(sentence + size, sizeof(sentence) - size, format, arguments);
+    va_end(arguments);
+    size = strlen(sentence);
+    if (index < 0 && regions->problem[0]) /* perhaps the reason for having no node */
+        (void)snprintf(sentence + size, sizeof(sentence) - size, "; %s", regions->problem);
+    pending_clear_reply(pending);
+    if (strcmp(code, "unreachable") == 0 && (index >= 0 || hopeless_since(turn, &index)))
+        cause = turn->client->endpoints.at[index].cause;
+    reply_fail(&pending->reply, code, cause ? cause : of_region, node, sentence);
+    if (pending_writes(pending))
+        pending->reply.may_apply = pending->maybe_applied;
+    finish(turn, pending);
 }
 
 static void fail_hopeless(struct client_turn *turn)

@@ -9,7 +9,7 @@
 #include "proto/base/round_trip.h"
 #include "proto/client/shoal.h"
 #include "proto/wire/remote_clock.h"
-#include "proto/wire/rpc_methods.h"
+#include "proto/wire/rpc.h"
 
 enum {
     ENDPOINTS_MAX = 1024 + SHOAL_NODES_MAX,
@@ -68,6 +68,7 @@ struct link {
     char refusal[ENDPOINT_REASON_SIZE]; /* why the greeting failed; "": it did not */
     bool unauthorized;                  /* because of the token */
     bool foreign;                       /* because of its region */
+    enum rpc_reason cause;              /* of its failure */
     bool tells_region;                  /* its `hello` has the key `region` */
     bool region_serves;                 /* its region is not being added or removed */
     bool retired;                       /* the handle has left its region: it gets no requests */
@@ -93,6 +94,7 @@ struct endpoint {
     bool unauthorized;      /* it failed by refusing this client */
     uint64_t shunned_us[2]; /* until then reads [0] and writes [1] prefer other nodes */
     char reason[ENDPOINT_REASON_SIZE];
+    enum rpc_reason cause;          /* the same for programs */
     char region[SHOAL_REGION_SIZE]; /* as it told last; "": not known */
     struct round_trip round_trip;   /* sampled only in a cluster of several regions */
     struct link *links;             /* [lanes] */

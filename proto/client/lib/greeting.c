@@ -2,6 +2,7 @@
 #include "proto/client/lib/greeting.h"
 
 #include "proto/client/lib/regions/regions.h"
+#include "proto/client/lib/reply.h"
 #include "proto/client/lib/timing.h"
 #include "proto/msgpack/tree.h"
 
@@ -22,6 +23,8 @@ __attribute__((format(printf, 2, 3))) static bool refuse(struct link *link, cons
 static bool refuse_as_told(struct link *link, const struct rpc_response *response)
 {
     link->unauthorized = rpc_error_of(response->code) == RPC_UNAUTHORIZED;
+    if (bytes_equal(reply_reason_in(response), bytes_of_string(rpc_reason_text(REASON_TLS))))
+        link->cause = REASON_TLS;
     return refuse(link, "refused this client: %.*s",
                   (int)MIN(response->message.size, sizeof(link->refusal)),
                   (const char *)response->message.data);

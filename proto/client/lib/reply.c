@@ -74,6 +74,7 @@ static struct shoal_bytes copied(const struct shoal_reply *reply, struct bytes r
 /* What a result has that takes memory besides its own bytes. */
 struct parts {
     bool head;
+    struct bytes reason;            /* of a failure */
     const msgpack_object *values;   /* with `head` sizes; NULL: none */
     const msgpack_object *explains; /* NULL: none */
     unsigned value_count, explanation_count;
@@ -231,8 +232,8 @@ static char *take_memory(struct shoal_reply *reply, const struct parts *parts, s
     const size_t views_size = parts->value_count * sizeof(*reply->values);
     const size_t explanations_size = parts->explanation_count * sizeof(*reply->explanations);
     const struct bytes name = bytes_of_string(node);
-    uint8_t *memory = mem_alloc(views_size + explanations_size + result.size + message.size + 1 +
-                                name.size + 1 + parts->text_size);
+    uint8_t *memory = mem_alloc(views_size + explanations_size + result.size + parts->reason.size +
+                                1 + message.size + 1 + name.size + 1 + parts->text_size);
     uint8_t *at = memory + views_size + explanations_size;
     char *text = (char *)at + result.size;
 
@@ -243,21 +244,77 @@ static char *take_memory(struct shoal_reply *reply, const struct parts *parts, s
     if (parts->explanation_count)
         reply->explanations = (struct shoal_explanation *)(void *)(memory + views_size);
     reply->result = (struct shoal_bytes){bytes_place(&at, result).data, result.size};
+    text = copy_printable(text, parts->reason);
     reply->message = text;
     text = copy_printable(text, message);
     reply->node = text;
     return copy_printable(text, name);
 }
 
+/* Nodes of released versions give no reasons, so their words must do. Add no rows for new errors.
+ */
+static enum rpc_reason reason_of_words(const struct rpc_response *response)
+{
+    static const struct {
+        enum rpc_error code;
+        enum rpc_reason reason;
+        const char *words;
+    } rows[] = {
+        {RPC_INCOMPLETE, REASON_LAST_COPY, "the last copy of this key"},
+        {RPC_INCOMPLETE, REASON_DAMAGED, "a damaged record"},
+        {RPC_UNAVAILABLE, REASON_DAMAGED, "damaged keys"},
+        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'typed' is "},
+        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'registers' is "},
+        {RPC_REFUSED, REASON_LACKS_FEATURE, "work once all members have them"},
+        {RPC_REFUSED, REASON_NODE_NOT_FOUND, "no new node called"},
+        {RPC_REFUSED, REASON_NODE_RUNNING, "If it has just crashed"},
+        {RPC_REFUSED, REASON_TLS, "requires TLS"},
+        {RPC_OVERLOADED, REASON_TLS, "TLS connections"},
+    };
+    const enum rpc_error code = rpc_error_of(response->code);
+    const struct bytes message = response->message;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(rows) && message.size > 0; i++) {
+        if (rows[i].code == code &&
+            memmem(message.data, message.size, rows[i].words, strlen(rows[i].words)))
+            return rows[i].reason;
+    }
+    return REASON_NONE;
+}
+
+struct bytes reply_reason_in(const struct rpc_response *response)
+{
+    CLEANUP(unpacked_fini) struct unpacked details;
+    struct bytes reason;
+
+    if (!unpack_part(&details, response->result) ||
+        !unpack_bytes(unpack_find(&details.root, "reason"), &reason))
+        return bytes_of_string(rpc_reason_text(reason_of_words(response)));
+    return bytes_of(reason.data, MIN(reason.size, (size_t)MESSAGE_SIZE_MAX));
+}
+
+/* A failure has no views, so take_memory has put the reason right behind its details. */
+const char *shoal_reason_of(const struct shoal_reply *reply)
+{
+    if (!reply || !reply->failed || !reply->memory)
+        return "";
+    return (const char *)reply->memory + reply->result.size;
+}
+
+bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason)
+{
+    return strcmp(shoal_reason_of(reply), rpc_reason_text(reason)) == 0;
+}
+
 static void fill_failure(struct shoal_reply *reply, const struct rpc_response *response,
                          const char *node, const msgpack_object *details)
 {
-    const struct parts none = {0};
+    const struct parts parts = {.reason = reply_reason_in(response)};
     struct bytes code = response->code, message = response->message;
 
     code.size = MIN(code.size, sizeof(reply->code) - 1);
     message.size = MIN(message.size, (size_t)MESSAGE_SIZE_MAX);
-    (void)take_memory(reply, &none, response->result, message, node);
+    (void)take_memory(reply, &parts, response->result, message, node);
     (void)copy_printable(reply->code, code);
     fill_details(reply, details);
 }
@@ -271,7 +328,7 @@ static uint64_t find_note(const msgpack_object *map, const char *key, uint64_t m
 
 static void fail_malformed(struct shoal_reply *reply, const char *node)
 {
-    reply_fail(reply, "malformed", node, "the answer is not what the protocol says");
+    reply_fail(reply, "malformed", REASON_NONE, node, "the answer is not what the protocol says");
     if (method_is(reply->method, RPC_WRITES_KEY))
         reply->may_apply = 1;
 }
@@ -329,14 +386,15 @@ struct shoal_register shoal_register_of(const struct shoal_reply *reply)
     return found;
 }
 
-void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message)
+void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason reason,
+                const char *node, const char *message)
 {
-    const struct parts none = {0};
+    const struct parts parts = {.reason = bytes_of_string(rpc_reason_text(reason))};
 
     assert(strlen(code) < sizeof(reply->code));
     reply->failed = true;
     memcpy(reply->code, code, strlen(code) + 1);
-    (void)take_memory(reply, &none, bytes_of(NULL, 0), bytes_of_string(message), node);
+    (void)take_memory(reply, &parts, bytes_of(NULL, 0), bytes_of_string(message), node);
 }
 
 bool reply_may_pass(const struct shoal_reply *failure)

@@ -28,6 +28,12 @@ struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_respon
 void reply_check_typed(struct shoal_reply *reply, const char *node);
 
 /* A failure of the client's own. */
-void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message);
+void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason reason,
+                const char *node, const char *message);
+
+/* The reason of a node's error, as a view into the response or a static text. Empty: it has none.
+ */
+struct bytes reply_reason_in(const struct rpc_response *response);
+bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason);
 
 bool reply_may_pass(const struct shoal_reply *failure); /* waiting may help */

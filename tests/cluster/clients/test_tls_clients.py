@@ -108,6 +108,8 @@ def test_each_failure_names_its_cause(cluster):
     assert nodes[0].status()['keys'] == nodes[1].status()['keys'] == 0
     expect('has expired', expired, ca_file=ca)
     expect('requires a client certificate', mutual, ca_file=ca)
+    for node, reason in (plain, 'tls'), (nodes[3].address, 'tls'), (expired, 'certificate'):
+        assert f'"reason":"{reason}"' in tool('get', 'b', 'k', '--json', '--node', node).stdout
     expect('does not match', mutual, ca_file=ca, certificate_file=own.file, key_file=other.key)
     expect('holds no certificate', mutual, ca_file=own.key)
     expect('ok', nodes[1].address, ca_file=ca, server_name='db.test')

@@ -117,7 +117,11 @@ def test_the_only_copy_of_a_key_moves_with_its_damage(cluster):
         result = shoal(*change, '--wait', '--node', old.address)
         assert result.returncode == 0, result
     wait_until('b names the key', lambda: named(new) == [b'key-007'])
-    refused('incomplete', 'last copy', new.call, 'get', 'b', 'key-007')
+    error = refused('incomplete', 'last copy', new.call, 'get', 'b', 'key-007')
+    assert error.details['reason'] == 'last_copy_damaged', error
+    cursor = new.call('list', 'b')['cursor']  # the first page ends before the damaged key
+    error = refused('unavailable', 'damaged', new.call, 'list', 'b', {'cursor': cursor})
+    assert error.details['reason'] == 'damaged', error
     new.call('delete', 'b', 'key-007')
     assert shoal('list', 'b', '--count', '--node', new.address).stdout == f'{len(KEYS) - 1}\n'
 

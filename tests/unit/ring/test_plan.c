@@ -171,6 +171,7 @@ static void test_a_replacement_takes_the_place_in_both_layouts(void **state)
     assert_int_equal(next(&f), EPOCH_COPYING);
     before = epoch_ref(f.epoch);
     assert_says(ask(&f, PLAN_REPLACE, "bf", 0), "b is running");
+    assert_int_equal(f.plan.reason, REASON_NODE_RUNNING);
     assert_says(ask(&f, PLAN_REPLACE, "bc", 0), "`shoal remove b`");
     f.dead = 1 << B;
     assert_says(ask(&f, PLAN_REPLACE, "bc", 0), "member already");
@@ -191,7 +192,9 @@ static void test_unsafe_plans_are_refused_with_their_reason(void **state)
 
     (void)state;
     assert_says(ask(&f, PLAN_ADD, "z", 0), "no new node called 'z'");
+    assert_int_equal(f.plan.reason, REASON_NODE_NOT_FOUND);
     assert_says(ask(&f, PLAN_REMOVE, "z", 0), "no member is called 'z'");
+    assert_int_equal(f.plan.reason, REASON_NONE);
     assert_says(ask(&f, PLAN_REMOVE, "bb", 0), "twice");
     assert_says(ask(&f, PLAN_REMOVE, "a", LOST | FORCE), "itself");
     assert_says(ask(&f, PLAN_REMOVE, "abc", 0), "only 2 of its 3 copies");

@@ -82,7 +82,7 @@ static void answer(struct shoal_lock *lock, uint64_t now_us)
     lease_answer(&lock->lease, &said, now_us);
     if (lock->lease.too_short) {
         shoal_reply_fini(&lock->last);
-        reply_fail(&lock->last, rpc_error_text(RPC_TIMEOUT), "",
+        reply_fail(&lock->last, rpc_error_text(RPC_TIMEOUT), REASON_TTL_TOO_SHORT, "",
                    "the lock expired before it could be renewed: ttl_ms is too short for the time "
                    "that a request takes");
     }
@@ -147,7 +147,7 @@ static void ask(struct locks *locks, struct shoal_lock *lock, uint64_t now_us)
     if (r == 0)
         return;
     shoal_reply_fini(&lock->last);
-    reply_fail(&lock->last, rpc_error_text(RPC_OVERLOADED), "", shoal_outcome_text(r));
+    reply_fail(&lock->last, rpc_error_text(RPC_OVERLOADED), REASON_NONE, "", shoal_outcome_text(r));
     answer(lock, now_us);
 }
 

@@ -263,6 +263,7 @@ void regions_refuse(const struct client *client, struct link *link)
     const char *why = "but this client uses region ", *active = active_name(&client->regions);
 
     link->foreign = true;
+    link->cause = REASON_REGION;
     if (!link->region_serves) {
         why = "which takes no requests now";
         active = "";

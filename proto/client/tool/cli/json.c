@@ -15,6 +15,9 @@ static json_t *json_of_error(const struct shoal_reply *reply)
 
     (void)json_object_set_new(error, "code", json_text(bytes_of_string(reply->code)));
     (void)json_object_set_new(error, "message", json_text(bytes_of_string(reply->message)));
+    if (*shoal_reason_of(reply))
+        (void)json_object_set_new(error, "reason",
+                                  json_text(bytes_of_string(shoal_reason_of(reply))));
     if (reply->needed >= 0)
         (void)json_object_set_new(error, "needed", json_integer(reply->needed));
     if (reply->got >= 0)

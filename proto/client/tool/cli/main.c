@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
+#include "proto/client/lib/reply.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/client/tool/cli/help.h"
 #include "proto/client/tool/cli/tool.h"
@@ -56,21 +57,21 @@ static const char *advice(const struct shoal_reply *reply)
     const char *code = reply->code;
     const bool is_register = method_is(reply->method, RPC_ON_REGISTER);
 
-    if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "certificate"))
+    if (reply_has_reason(reply, REASON_CERTIFICATE))
         return "see --ca-file, --server-name and --certificate-file in shoal help";
-    if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "TLS"))
+    if (strcmp(code, "unreachable") == 0 && reply_has_reason(reply, REASON_TLS))
         return NULL;
-    if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "region "))
+    if (strcmp(code, "unreachable") == 0 && reply_has_reason(reply, REASON_REGION))
         return "see --region and --failover in shoal help";
-    if (strstr(reply->message, "ttl_ms is too short"))
+    if (reply_has_reason(reply, REASON_TTL_TOO_SHORT))
         return "raise --ttl-ms";
     if (shoal_regions_of(reply).cause[0] && reply->may_apply != 1 && strcmp(code, "stale") != 0) {
         return is_register
                    ? "try again when a majority of the regions answers"
                    : "try again when that region answers; local_quorum does not wait for it";
     }
-    if (strstr(reply->message, "damaged") &&
-        (strcmp(code, "incomplete") == 0 || strcmp(code, "unavailable") == 0)) {
+    if ((reply_has_reason(reply, REASON_DAMAGED) || reply_has_reason(reply, REASON_LAST_COPY)) &&
+        strcmp(code, "timeout") != 0) {
         return "shoal status names damaged keys; put or delete each, or give all up with shoal "
                "repair --lost --wait";
     }

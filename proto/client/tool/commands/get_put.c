@@ -2,6 +2,7 @@
  *
  * get, put, del, locate. */
 #include "proto/base/base64.h"
+#include "proto/client/lib/reply.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/io/terminal.h"
 
@@ -142,8 +143,8 @@ static enum exit_code call_for_key(struct tool *tool, struct shoal_request reque
 
 bool tool_lacks_types(const struct shoal_reply *reply)
 {
-    return reply->failed && reply->method == SHOAL_GET && strcmp(reply->code, "bad_request") == 0 &&
-           strstr(reply->message, "'typed'");
+    return reply->method == SHOAL_GET && reply_has_reason(reply, REASON_LACKS_FEATURE) &&
+           strcmp(reply->code, "bad_request") == 0;
 }
 
 /* Asks for the key's type, unless the node is too old for that. */

@@ -7,6 +7,7 @@
  * A register is written on the condition that it is absent, with a version far above the file's.
  * After a conflict it is only read, for the report. import_types.c has the steps for data types. */
 #include "proto/base/memory.h"
+#include "proto/client/lib/reply.h"
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/commands/import_items.h"
 #include "proto/client/tool/commands/import_job.h"
@@ -398,8 +399,7 @@ static void resume_jobs(struct import *import)
 /* No owner can read the key. A put replaces the damaged record, so there is nothing to compare. */
 static bool found_damage(const struct shoal_reply *reply)
 {
-    return reply->failed && reply->method == SHOAL_GET && strcmp(reply->code, "incomplete") == 0 &&
-           strstr(reply->message, "the last copy of this key");
+    return reply->method == SHOAL_GET && reply_has_reason(reply, REASON_LAST_COPY);
 }
 
 static void get_untyped(struct import *import, struct job *job)

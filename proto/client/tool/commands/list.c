@@ -2,6 +2,7 @@
  *
  * list, drop and export: each asks for page after page, and keeps only the present one. A page
  * has either plain keys or registers, so an export walks the ring twice. */
+#include "proto/client/lib/reply.h"
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/retry.h"
 #include "proto/client/tool/formats/export_file.h"
@@ -54,7 +55,7 @@ static const char *kind_of_keys(const struct arguments *arguments, uint64_t coun
 /* An older node does not know the option, and a newer one refuses it while a member is older. */
 static bool lacks_registers(const struct shoal_reply *reply)
 {
-    return reply->failed && strstr(reply->message, "registers") &&
+    return reply_has_reason(reply, REASON_LACKS_FEATURE) &&
            (strcmp(reply->code, "bad_request") == 0 || strcmp(reply->code, "refused") == 0);
 }
 

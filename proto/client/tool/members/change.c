@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * add, remove, replace, weight, zone, cancel, hold and region. The node checks names and plans. */
+#include "proto/client/lib/reply.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/formats/lines.h"
 #include "proto/client/tool/io/wait.h"
@@ -209,14 +210,14 @@ static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
 }
 
 /* Whether the refusal may only mean that gossip has not yet told the member of a node that was just
- * started or stopped. Members of all versions say so in these words (ring/plan/plan.c). */
+ * started or stopped. */
 static bool may_lack_news(const struct arguments *arguments, const struct shoal_reply *reply)
 {
     if (!reply->failed || (arguments->command != COMMAND_ADD &&
                            arguments->command != COMMAND_REPLACE && !is_action(arguments, "add")))
         return false;
-    return strstr(reply->message, "no new node called") ||
-           strstr(reply->message, "If it has just crashed");
+    return reply_has_reason(reply, REASON_NODE_NOT_FOUND) ||
+           reply_has_reason(reply, REASON_NODE_RUNNING);
 }
 
 /* As tool_call, but it repeats such a refused request for some seconds. */

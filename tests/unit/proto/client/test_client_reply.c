@@ -253,17 +253,46 @@ static void test_a_code_that_is_too_long_is_cut(void **state)
     shoal_reply_fini(&reply);
 }
 
+static void assert_reason(enum rpc_error error, const char *message, enum rpc_reason told,
+                          const char *expected)
+{
+    struct rpc_details details = RPC_NO_DETAILS;
+    struct buffer buffer = {0};
+    struct shoal_reply reply;
+
+    details.reason = told;
+    rpc_error_encode(&buffer, 1, error, message, &details);
+    fill(&buffer, SHOAL_GET, &reply);
+    assert_string_equal(shoal_reason_of(&reply), expected);
+    assert_string_equal(reply.message, message);
+    shoal_reply_fini(&reply);
+}
+
+static void test_the_message_gives_the_reason_only_if_the_node_names_none(void **state)
+{
+    const char *old = "a damaged record may be the last copy of this key";
+
+    (void)state;
+    assert_reason(RPC_INCOMPLETE, "other words", REASON_LAST_COPY, "last_copy_damaged");
+    assert_reason(RPC_INCOMPLETE, old, REASON_DAMAGED, "damaged");
+    assert_reason(RPC_INCOMPLETE, old, REASON_NONE, "last_copy_damaged");
+    assert_reason(RPC_TIMEOUT, old, REASON_NONE, "");
+    assert_reason(RPC_REFUSED, "", REASON_NONE, "");
+}
+
 static void test_a_finished_reply_can_be_finished_again(void **state)
 {
     struct shoal_reply reply;
 
     (void)state;
     reply_init(&reply, SHOAL_PUT);
-    reply_fail(&reply, "timeout", "node:1", "late");
+    reply_fail(&reply, "timeout", REASON_REGION, "node:1", "late");
+    assert_string_equal(shoal_reason_of(&reply), "region");
     assert_string_equal(reply.message, "late");
     shoal_reply_fini(&reply);
     shoal_reply_fini(&reply);
     assert_string_equal(reply.message, "");
+    assert_string_equal(shoal_reason_of(&reply), "");
     shoal_reply_fini(NULL);
 }
 
@@ -278,6 +307,7 @@ int main(void)
         cmocka_unit_test(test_says_whom_a_request_considered),
         cmocka_unit_test(test_a_message_cannot_move_the_cursor),
         cmocka_unit_test(test_a_code_that_is_too_long_is_cut),
+        cmocka_unit_test(test_the_message_gives_the_reason_only_if_the_node_names_none),
         cmocka_unit_test(test_a_finished_reply_can_be_finished_again),
     };
 
