@@ -11,8 +11,10 @@ enum {
     FRUITLESS_MS_MAX = 600000,
     QUESTIONS_PER_MS = 3,        /* of the round trip: so many more are under way */
     ANSWERS_BYTES_MAX = 4 << 20, /* that the questions under way are expected to bring */
-    WINDOW_ANSWERS = 8,          /* a window is divided into so many answers, ... */
+    WINDOW_ANSWERS = 16,         /* a window is divided into so many answers, ... */
     ANSWER_BYTES_MIN = 4 << 10,  /* ... of at least this size */
+    LINK_CREDIT_MS =
+        250, /* of the rate limit: a pause after each answer would leave the link idle */
     PASSING_ON_MS = 200, /* with three round trips: an owner that is silent for so long is done */
 };
 
@@ -212,6 +214,18 @@ static bool may_begin_turn(const struct repair *repair, const struct turns *turn
     return true;
 }
 
+/* Spreads the questions for records over the round trip, or their answers would overflow a queue.
+ */
+static void pace(const struct repair *repair, struct turns *turns, unsigned number)
+{
+    const struct partner *partner = &turns->partners[turns->turn];
+
+    if (partner->window && turns->exchange.asked[number].from == &turns->exchange.wanted)
+        turns->resume_ms = repair->now_ms + MIN(turns->answer_bytes, window_of(turns)) *
+                                                partner->round_trip_ms * 3 / 4 /
+                                                (window_of(turns) + 1);
+}
+
 void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects)
 {
     const bool quiet = turns->exchange.under_way == 0 && turns->merging == 0;
@@ -234,8 +248,10 @@ void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects
         if (partner_is_due(repair, &turns->partners[turns->in_line]))
             begin_turn(repair, turns);
     }
-    if (may_ask(repair, turns))
+    if (may_ask(repair, turns)) {
         number = exchange_ask(&turns->exchange, budget_records(repair->budget), &repair->question);
+        pace(repair, turns, number);
+    }
     if (repair->question.size == 0)
         return;
     turns->asked_ms[number] = repair->now_ms;
@@ -289,7 +305,7 @@ static bool take_answer(struct repair *repair, struct turns *turns,
     pause_ms =
         budget_spend(repair->budget, repair->now_ms, (unsigned)turns->exchange.work, records.size);
     link_ms = budget_spend(&turns->link, repair->now_ms, 0, answer.size);
-    pause_ms = MAX(pause_ms, link_ms);
+    pause_ms = MAX(pause_ms, link_ms - MIN(link_ms, (unsigned)LINK_CREDIT_MS));
     turns->resume_ms = MAX(turns->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
     partner->work += turns->exchange.work + records.size / 1024;
     if (records.size > 0) {

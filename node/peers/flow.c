@@ -70,7 +70,7 @@ bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms)
 }
 
 /* The window gives up its unused part at once. In a round, it loses twice the part that queues
- * beyond the target. */
+ * beyond the target, and a third at most. */
 static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_ms)
 {
     const uint64_t took_ms = round_ms + sample.queue_ms;
@@ -78,7 +78,7 @@ static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_
     const uint64_t excess = used * 2 * (sample.queue_ms - sample.target_ms) / took_ms;
 
     flow->window =
-        MAX(used - MIN(excess, used / 2) * sample.passed_ms / round_ms, (uint64_t)WINDOW_MIN);
+        MAX(used - MIN(excess, used / 3) * sample.passed_ms / round_ms, (uint64_t)WINDOW_MIN);
 }
 
 /* In a round, the window gains half of what the target has room for. */

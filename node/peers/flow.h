@@ -16,6 +16,7 @@ struct flow {
     uint64_t window;
     uint64_t delivered;               /* bytes since the last tick */
     uint64_t bytes_per_s, peak_per_s; /* smoothed; its recent maximum */
+    uint64_t empty_ms;                /* when a probe last met no queue at all */
     uint64_t queued_ms;               /* when the network last had a queue; 0: never */
 };
 

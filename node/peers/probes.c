@@ -6,13 +6,14 @@
 #include "node/peers/private.h"
 
 enum {
-    BUSY_BYTES = 4 << 10, /* a probe follows so many bytes, at most one in each tick */
-    USED_MS = 150,        /* between probes while fewer bytes cross */
+    BUSY_BYTES = 16 << 10, /* a probe follows so many bytes, at most one in each tick */
+    USED_MS = 150,         /* between probes while fewer bytes cross */
     IDLE_MS = 1000,
     OPEN_MAX = 8, /* probes that one peer may owe */
     PERIOD_MS =
         10000, /* a minimum is kept for some periods, because routes change and clocks drift */
     TARGET_MS_MIN = 15,
+    EMPTY_MS = 1,   /* the clocks count whole milliseconds */
     DRAIN_MS = 100, /* with two round trips */
 };
 
@@ -34,15 +35,16 @@ uint64_t path_target_ms(const struct path *path, const struct flow *flow)
 }
 
 /* A queue that never empties would become part of the minimum, and then grow in each period. So all
- * nodes hold back for a moment, at the same Unix time. */
-static bool drains(const struct peers *peers, const struct path *path)
+ * nodes that have not seen it empty hold back for a moment, at the same Unix time. */
+static bool drains(const struct peers *peers, const struct path *path, const struct flow *flow)
 {
-    return peers->env->wall_ms % PERIOD_MS < 2 * path->round_trip_ms + DRAIN_MS;
+    return peers->env->wall_ms % PERIOD_MS < 2 * path->round_trip_ms + DRAIN_MS &&
+           flow->empty_ms + PERIOD_MS / 2 < peers->env->now_ms;
 }
 
 uint64_t path_window(const struct peers *peers, const struct path *path, const struct flow *flow)
 {
-    if (!drains(peers, path) || flow_is_calm(flow, peers->env->now_ms, path->round_trip_ms))
+    if (!drains(peers, path, flow))
         return flow->window;
     return flow->window / (flow == &path->repair ? 4 : 2);
 }
@@ -69,9 +71,7 @@ void probes_tick(struct peers *peers, unsigned region)
 {
     struct path *path = &peers->paths[region];
     struct message ping = {.kind = MESSAGE_PING, .flags = MESSAGE_PROBE};
-    const bool seeks_base =
-        drains(peers, path) &&
-        MAX(path->repair.queued_ms, path->alone.queued_ms) + IDLE_MS > peers->env->now_ms;
+    const bool seeks_base = drains(peers, path, &path->repair) || drains(peers, path, &path->alone);
     struct peer *peer;
 
     if (path->unprobed_bytes < BUSY_BYTES && (!seeks_base) &&
@@ -111,9 +111,13 @@ static uint64_t subtract_bases(struct probe_bases *bases, uint64_t now_ms,
 static void adjust(const struct path *path, struct flow *flow, const struct passages *sent,
                    enum path_direction direction, struct flow_sample sample)
 {
+    const uint64_t latest_ms = path->queue_ms[direction][path->samples % PATH_SAMPLES];
+
+    if (latest_ms <= EMPTY_MS)
+        flow->empty_ms = sample.now_ms;
     sample.queue_ms = path_queue_ms(path, direction);
     sample.target_ms = path_target_ms(path, flow);
-    sample.may_grow = path->queue_ms[direction][path->samples % PATH_SAMPLES] < sample.target_ms &&
+    sample.may_grow = latest_ms < sample.target_ms &&
                       (!sent || 3 * sent->bytes >= 2 * flow->window || flow->window < flow->first);
     flow_adjust(flow, sample);
 }

@@ -9,7 +9,7 @@
  * writes from an earlier run, from former owners or from fallbacks that may not have crossed. */
 #include "node/replica/private.h"
 
-enum { ASK_MS = 250 };
+enum { ASK_MS = 250, ASK_MS_MAX = 1000, ASK_PART = 16 }; /* the pause grows with the lag */
 
 static void note_drop(struct drops *drops, uint64_t at_ms)
 {
@@ -137,7 +137,11 @@ void lag_tick(struct replica *replica)
 
         if (drops->first_ms == 0 || replica->env->now_ms < MAX(drops->ask_ms, drops->last_ms))
             continue;
-        drops->ask_ms = replica->env->now_ms + ASK_MS;
+        drops->ask_ms =
+            replica->env->now_ms +
+            MIN(ASK_MS +
+                    (replica->env->now_ms - MIN(replica->env->now_ms, drops->first_ms)) / ASK_PART,
+                (uint64_t)ASK_MS_MAX);
         clear_drops(replica, region);
         if (drops->first_ms != 0)
             ask_to_compare(replica, region);
