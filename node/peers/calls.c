@@ -152,6 +152,7 @@ void call_end(struct peers *peers, struct call *call)
     assert(lane->outstanding_bytes >= call->bytes);
     lane->outstanding--;
     lane->outstanding_bytes -= call->bytes;
+    lane->ended_bytes += call->bytes;
     if (is_unawaited(call->kind))
         lane->unawaited_bytes -= call->bytes;
     if (call->passage)

@@ -227,6 +227,7 @@ bool lane_ping(struct peers *peers, struct lane *lane, uint32_t flags)
     if (!lane->greeted || lane->pinging || peers->env->now_ms < lane->ping_ms)
         return false;
     lane->ping_ms = peers->env->now_ms + PING_MS;
+    lane->pinged_awake_ms = peers->awake_ms;
     lane->pinging = lane_call(peers, lane, (struct call_for){.kind = CALL_PING}, &message,
                               (struct after){0}) != NULL;
     return lane->pinging;

@@ -165,11 +165,13 @@ void peers_tick(struct peers *peers)
     /* While this loop is stalled, replies wait unread. That time does not count as silence. */
     peers->awake_ms += MIN(passed_ms, (uint64_t)TICK_LATE_MS);
     peers->ticked_ms = peers->env->now_ms;
+    peers->some_slow = false;
     MAP_FOR_EACH (struct peer, peer, &peers->table) {
         keep_dialled(peers, &peer->interactive);
         check_silence(peers, peer);
         check_age(peers, &peer->interactive);
         check_bulk(peers, peer);
+        backlog_tick(peers, peer, passed_ms);
         heard |= peer_usable(peer);
     }
     check_alone(peers, heard);

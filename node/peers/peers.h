@@ -39,15 +39,24 @@ struct lane {
     bool down;              /* it was silent while it owed a reply; the next byte clears this */
     bool pinging;
     unsigned dial_failures;
-    uint64_t dial_ms, ping_ms;          /* not before */
-    uint64_t incarnation;               /* of the process that said hello */
-    uint64_t heard_awake_ms;            /* of the last byte */
+    uint64_t dial_ms, ping_ms; /* not before */
+    uint64_t incarnation;      /* of the process that said hello */
+    uint64_t heard_awake_ms;   /* of the last byte */
+    uint64_t pinged_awake_ms;
+    uint64_t ended_bytes;               /* of calls, since the last tick */
     TAILQ_HEAD(call_queue, call) calls; /* oldest first */
     unsigned outstanding;
     uint64_t outstanding_bytes;
     uint64_t unawaited_bytes; /* of these: abandoned calls and read repair */
     uint64_t late_bytes;      /* of these: calls to another region that are overdue */
     char refusal[256];        /* why either side refused the link; "": neither did */
+};
+
+/* Of the interactive link to a peer in this region. */
+struct backlog {
+    uint64_t bytes_per_s, round_trip_ms;
+    uint64_t until_awake_ms;
+    bool slow; /* until then: the link carries less than is sent */
 };
 
 /* One loop of another node, or a local loop. */
@@ -67,6 +76,7 @@ struct peer {
     struct lane bulk;             /* for hints, repair, and relays without a request */
     struct path *path;            /* to its region; NULL: it is in this one */
     struct probe_bases bases;
+    struct backlog backlog;
     uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
     struct remote_clock clock;
     struct peer_wall wall;
@@ -174,6 +184,7 @@ struct peers {
     uint64_t heard_awake_ms; /* when some peer was last usable */
     bool reached;            /* some other node, since this one started */
     bool alone;              /* for a while no peer was usable, of two or more */
+    bool some_slow;          /* the link to some peer is slow */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
     struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
@@ -237,6 +248,9 @@ static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
+/* Its link is slow and has enough to carry. A write that can do without it should. */
+bool peer_is_backlogged(const struct peer *peer);
+bool peer_is_stuck(const struct peer *peer); /* the same, with a queue of seconds */
 /* Since when it owes a reply and has sent no byte, in `awake_ms`. */
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer);
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */

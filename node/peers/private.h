@@ -42,6 +42,9 @@ void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kin
 MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
                               const struct message *message);
 
+/* backlog.c */
+void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms);
+
 /* paths.c */
 void paths_init(struct peers *peers);
 void paths_tick(struct peers *peers, uint64_t passed_ms);

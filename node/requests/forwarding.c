@@ -16,7 +16,8 @@ enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, OWNERS_CHANGE_MS = 2, FROZEN
  * leave a silent peer before it is believed down. forwarding_watch has pinged it by then. */
 static bool seems_frozen(const struct requests *requests, const struct peer *peer)
 {
-    return peer_silent_since_ms(requests->peers, peer) + FROZEN_MS <= requests->peers->awake_ms;
+    return peer_silent_since_ms(requests->peers, peer) + FROZEN_MS <= requests->peers->awake_ms ||
+           peer_is_stuck(peer);
 }
 
 /* The best owner to hand the request to, or -1. */

@@ -298,6 +298,23 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
         requests->env->config.inflight_bytes_max);
 }
 
+/* Counts nodes behind a slow link as down, if the owners with good links make the quorum. */
+static void spare_slow_links(const struct requests *requests, const struct request *request,
+                             bool down[static PREFLIST_MAX])
+{
+    unsigned good = 0;
+
+    for (unsigned i = 0; i < request->place.list.owner_count; i++)
+        good += (int)i == request->place.self ||
+                (!down[i] && !request_peer(requests, request, i)->backlog.slow);
+    if (request->place.other_owners || good < MAX(request->w, MAX(request->pw, request->dw)))
+        return;
+    for (unsigned i = 0; i < request->place.list.count; i++) {
+        if ((int)i != request->place.self && !down[i])
+            down[i] = peer_is_backlogged(request_peer(requests, request, i));
+    }
+}
+
 enum request_next writing_spread(struct requests *requests, struct request *request)
 {
     struct write_event start = {.kind = WRITE_START};
@@ -309,6 +326,8 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
 
     for (unsigned i = 0; i < request->place.list.count; i++)
         down[i] = request_target_down(requests, request, i);
+    if (requests->peers->some_slow)
+        spare_slow_links(requests, request, down);
     if (request->place.other_owners)
         options_for_other_owners(request, &options);
     write_quorum_init(&request->write_quorum, &options, &request->place.list,

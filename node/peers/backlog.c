@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Notices a slow link to one peer in this region. A write needs only a majority, so nothing slows
+ * the clients down, and the copies for that peer would queue until all its calls time out. Pings
+ * wait in the same queue, but for no disk. While they are slow, the link gets only as many copies
+ * as it carries in a moment. Hints and repair bring the rest. */
+#include "node/peers/private.h"
+
+enum {
+    QUEUE_BYTES = 64 << 10, /* fewer are no backlog */
+    BEGINS_MS = 250,        /* a ping that takes so much longer than usual shows a backlog, ... */
+    LASTS_MS = 75,          /* ... and one that takes so much longer shows that it lasts, ... */
+    HOLD_MS = 3000,         /* ... for this time */
+    ALLOWED_MS = 200,       /* of the link's rate may be under way, with a round trip */
+    SMOOTHING_MS = 250,
+    STUCK_TIMES = 4, /* the allowed bytes: no call would be answered soon */
+};
+
+static uint64_t allowed_bytes(const struct backlog *backlog)
+{
+    return QUEUE_BYTES / 2 + backlog->bytes_per_s * (ALLOWED_MS + backlog->round_trip_ms) / 1000;
+}
+
+/* A peer that says nothing at all is paused or cut off, and liveness.c deals with it. */
+static bool ping_is_queued(const struct peers *peers, const struct peer *peer)
+{
+    const struct lane *lane = &peer->interactive;
+    const uint64_t usual_ms = 2 * peer->backlog.round_trip_ms;
+
+    return lane->pinging && lane->heard_awake_ms > lane->pinged_awake_ms &&
+           peers->awake_ms >=
+               lane->pinged_awake_ms + usual_ms + (peer->backlog.slow ? LASTS_MS : BEGINS_MS);
+}
+
+void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms)
+{
+    struct backlog *backlog = &peer->backlog;
+    struct lane *lane = &peer->interactive;
+    const bool queues = lane->outstanding_bytes > QUEUE_BYTES &&
+                        TAILQ_FIRST(&lane->calls)->sent_awake_ms + BEGINS_MS / 2 <= peers->awake_ms;
+
+    backlog->bytes_per_s = (backlog->bytes_per_s * SMOOTHING_MS + lane->ended_bytes * 1000) /
+                           (SMOOTHING_MS + passed_ms);
+    lane->ended_bytes = 0;
+    if (!backlog->slow && !queues) /* queued pings raise the estimate */
+        backlog->round_trip_ms = peer_round_trip_ms(peer);
+    if (!peer->path && (backlog->slow || queues)) {
+        if (ping_is_queued(peers, peer))
+            backlog->until_awake_ms = peers->awake_ms + HOLD_MS;
+        (void)lane_ping(peers, lane, 0);
+    }
+    backlog->slow = peers->awake_ms < backlog->until_awake_ms;
+    peers->some_slow |= backlog->slow;
+}
+
+bool peer_is_backlogged(const struct peer *peer)
+{
+    return peer->backlog.slow &&
+           peer->interactive.outstanding_bytes > allowed_bytes(&peer->backlog);
+}
+
+bool peer_is_stuck(const struct peer *peer)
+{
+    return peer->backlog.slow &&
+           peer->interactive.outstanding_bytes > STUCK_TIMES * allowed_bytes(&peer->backlog);
+}
