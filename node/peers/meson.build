@@ -15,4 +15,4 @@ peers_lib = static_library('peers',
   'table.c',
   dependencies: [cluster_dep])
 peers_dep = declare_dependency(link_with: peers_lib, dependencies: [cluster_dep])
-unit_tests += {'node/peers/peers': peers_dep}
+unit_tests += {'node/peers/peers': peers_dep, 'node/peers/flow': peers_dep}

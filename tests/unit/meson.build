@@ -21,7 +21,8 @@ foreach name : [
   'type_limits']
   unit_tests += {'node/' + name: node_rig_dep}
 endforeach
-foreach name : ['region_requests', 'region_repair', 'region_moves', 'region_memory']
+foreach name : ['region_requests', 'region_repair', 'region_moves', 'region_memory',
+    'region_links']
   unit_tests += {'node/regions/' + name: node_rig_dep}
 endforeach
 unit_tests += {'node/listing/scan': node_rig_dep, 'node/store/store_names': store_dep}

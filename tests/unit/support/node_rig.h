@@ -77,6 +77,7 @@ struct node_rig {
     struct node_rig_machine machines[NODE_RIG_NODES];
     bool cut[NODE_RIG_NODES][NODE_RIG_NODES]; /* [from][to]: frames wait, datagrams are lost */
     uint32_t bytes_per_ms; /* each way of each link: TCP shares a line by connection; 0: no limit */
+    unsigned fast;         /* machines, by bit: the links between two of these have no limit */
     struct node_rig_link {
         unsigned ends[2]; /* [0] dialled */
         bool up[2];

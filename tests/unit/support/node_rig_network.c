@@ -78,7 +78,7 @@ static void deliver_on(struct node_rig *rig, struct node_rig_link *link, unsigne
     bool cut = rig->cut[link->ends[!end]][link->ends[end]];
     uint64_t due_ms = MAX(rig->now_ms, link->busy_until_ms[end]);
 
-    if (rig->bytes_per_ms)
+    if (rig->bytes_per_ms && !(rig->fast >> link->ends[0] & rig->fast >> link->ends[1] & 1))
         due_ms += event->bytes.size / rig->bytes_per_ms;
     link->busy_until_ms[end] = due_ms;
     if (!cut && TAILQ_EMPTY(&link->waiting[end]) && due_ms <= rig->now_ms)
