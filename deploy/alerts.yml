@@ -153,7 +153,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.region }} may lack writes of the last {{ $value | humanizeDuration }}: check the network and wan_rate"
+          summary: "{{ $labels.region }} may lack writes of the last {{ $value | humanizeDuration }}: check whether the link is cut or full"
       - alert: ShoalNodeWithoutTokens
         expr: shoal_members_differing{setting="client_auth_file"} > 0
         for: 1m

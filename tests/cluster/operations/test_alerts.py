@@ -94,7 +94,7 @@ CASES = [
           **of('shoal_region_members_up', EU, y=NO), **of('shoal_region_own', EU, y=NO),
           **of('shoal_node_ready', a=YES, b=YES, y=NO, z=YES)}),
     case('ShoalRegionLags', 'ticket', 7, {'region': 'us'},
-         'us may lack writes of the last 7m 0s: check the network and wan_rate',
+         'us may lack writes of the last 7m 0s: check whether the link is cut or full',
          {**of('shoal_region_lag_seconds', US, a='0+60x99', b=NO),
           **of('shoal_region_serving', US, a=YES, b=YES),
           **of('shoal_region_lag_seconds', EU, z='0+60x99'), **of('shoal_region_serving', EU, z=NO)}),
