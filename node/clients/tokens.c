@@ -126,7 +126,8 @@ static void deny(struct clients *clients, const struct client *client,
                  const struct rpc_request *request, const char *needs, const char *message)
 {
     bool writes = rpc_method_is(request->method, RPC_WRITES_KEY) ||
-                  request->method == RPC_PUT_MANY || request->method == RPC_DELETE_MANY;
+                  (rpc_method_is(request->method, RPC_BATCH) &&
+                   rpc_methods[request->method].role == AUTH_WRITE);
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     assert(clients->auth.count > 0);

@@ -15,8 +15,9 @@ static bool names_batch(struct bytes bytes)
     if (!packed_next(&reader, &root) || root.type != PACKED_ARRAY || !packed_next(&reader, &type) ||
         !packed_next(&reader, &id) || !packed_bytes(&reader, &name))
         return false;
-    for (enum rpc_method method = RPC_GET_MANY; method <= RPC_DELETE_MANY; method++) {
-        if (bytes_equal(name, bytes_of_string(rpc_method_text(method))))
+    for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
+        if (rpc_method_is(method, RPC_BATCH) &&
+            bytes_equal(name, bytes_of_string(rpc_method_text(method))))
             return true;
     }
     return false;
@@ -53,7 +54,7 @@ int rpc_batch_decode(struct reader *reader, struct rpc_request *request,
 /* How many parameters of a single request stand for one key. */
 static unsigned parameters_of(const struct rpc_batch *batch)
 {
-    return batch->method == RPC_PUT ? 2 : 1;
+    return rpc_methods[batch->method].parameters == RPC_TAKES_VALUE ? 2 : 1;
 }
 
 /* The keys were measured when they were decoded. */
@@ -136,6 +137,16 @@ static bool take_element(struct rpc_batch *batch, struct element *ret_element)
            (options.type == PACKED_ARRAY && options.number == 0);
 }
 
+struct bytes rpc_batch_peek_key(const struct rpc_batch *batch)
+{
+    struct reader inside = batch->rest;
+    struct packed key = take_head(&inside);
+
+    if (key.type == PACKED_ARRAY && key.number > 0)
+        key = take_head(&inside);
+    return packed_is_bytes(&key) ? key.bytes : bytes_of(NULL, 0);
+}
+
 int rpc_batch_next(struct rpc_batch *batch, struct buffer *message, struct rpc_request *ret_request,
                    struct rpc_refusal *ret_refusal)
 {
@@ -160,15 +171,16 @@ int rpc_batch_next(struct rpc_batch *batch, struct buffer *message, struct rpc_r
         *ret_request = (struct rpc_request){.id = index, .method = batch->method};
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "an element of %s must be %s",
                           rpc_method_text(rpc_batch_method(batch->method)),
-                          batch->method == RPC_PUT ? "[key, value] or [key, value, options]"
-                                                   : "a key or [key, options]");
+                          parameters_of(batch) == 2 ? "[key, value] or [key, value, options]"
+                                                    : "a key or [key, options]");
     }
     if (r == 0 && ret_request->options.force != batch->force) /* the batch was authorised without */
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "option 'force' is for the whole batch, not for one key");
     if (r == 0 && (ret_request->options.set & RPC_BATCH_BARRED_OPTIONS))
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
-                          "a key of a batch cannot wait for a change: use get");
+                          "a key of a batch cannot wait for a change: use %s",
+                          rpc_method_text(batch->method));
     return r;
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Batches: get_many, put_many and delete_many (proto/BATCHES.md). A batch is cut into ordinary
- * requests, one for each key, and its answer is put together from theirs. */
+ * Batches: get_many, put_many and delete_many, also of registers (proto/BATCHES.md). A batch is cut
+ * into ordinary requests, one for each key, and its answer is put together from theirs. */
 #pragma once
 
 #include "proto/msgpack/read.h"
@@ -13,7 +13,7 @@ enum {
     RPC_BATCH_ANSWER_VALUES_MAX = 100000, /* of them too; errors for the rest fit in scan_answer */
 };
 /* These options cannot be given for a whole batch. */
-#define RPC_BATCH_KEY_OPTIONS    (RPC_OPTION_CONTEXT | RPC_OPTION_REQUEST_ID)
+#define RPC_BATCH_KEY_OPTIONS    (RPC_OPTION_CONTEXT | RPC_OPTION_REQUEST_ID | RPC_OPTION_IF_MATCH)
 /* These cannot be given in a batch at all. */
 #define RPC_BATCH_BARRED_OPTIONS (RPC_OPTION_WAIT_MS | RPC_OPTION_VERSION)
 /* The error of a key whose result had no room in the answer has this detail. */
@@ -25,6 +25,8 @@ extern const struct scan_limits scan_batch;
 /* From get to get_many and so on, and back. */
 static inline enum rpc_method rpc_batch_method(enum rpc_method single)
 {
+    if (single >= RPC_REGISTER_GET && single <= RPC_REGISTER_DELETE)
+        return single - RPC_REGISTER_GET + RPC_REGISTER_GET_MANY;
     assert(single >= RPC_GET && single <= RPC_DELETE);
     return single - RPC_GET + RPC_GET_MANY;
 }
@@ -34,7 +36,14 @@ static inline enum rpc_method rpc_single_method(enum rpc_method batch)
     static_assert(RPC_PUT_MANY - RPC_GET_MANY == RPC_PUT - RPC_GET &&
                       RPC_DELETE_MANY - RPC_GET_MANY == RPC_DELETE - RPC_GET,
                   "both have the same order");
+    static_assert(RPC_REGISTER_PUT_MANY - RPC_REGISTER_GET_MANY ==
+                          RPC_REGISTER_PUT - RPC_REGISTER_GET &&
+                      RPC_REGISTER_DELETE_MANY - RPC_REGISTER_GET_MANY ==
+                          RPC_REGISTER_DELETE - RPC_REGISTER_GET,
+                  "so have those of registers");
     assert(rpc_method_is(batch, RPC_BATCH));
+    if (batch >= RPC_REGISTER_GET_MANY)
+        return batch - RPC_REGISTER_GET_MANY + RPC_REGISTER_GET;
     return batch - RPC_GET_MANY + RPC_GET;
 }
 
@@ -59,6 +68,8 @@ struct rpc_batch {
 
 void rpc_batch_init(struct rpc_batch *batch, const struct rpc_request *request);
 void rpc_batch_fini(struct rpc_batch *batch);
+/* The key that rpc_batch_next will take. It is empty if the element has none. */
+struct bytes rpc_batch_peek_key(const struct rpc_batch *batch);
 /* Makes `message` the request of the next key, and decodes it. Its id is the key's index. 0 or
  * RPC_E_REFUSED, as rpc_request_decode. */
 MUST_CHECK int rpc_batch_next(struct rpc_batch *batch, struct buffer *message,

@@ -73,7 +73,10 @@ enum rpc_trait {
     X(SCAN,    "scan",    READ,  BUCKET,        RPC_PAGED,                       begin_page)       \
     X(GET_MANY,        "get_many",        READ,  KEYS,   RPC_BATCH,             begin_batch)       \
     X(PUT_MANY,        "put_many",        WRITE, KEYS,   RPC_BATCH,             begin_batch)       \
-    X(DELETE_MANY,     "delete_many",     WRITE, KEYS,   RPC_BATCH,             begin_batch)
+    X(DELETE_MANY,     "delete_many",     WRITE, KEYS,   RPC_BATCH,             begin_batch)       \
+    X(REGISTER_GET_MANY,    "register_get_many",    READ,  KEYS, RPC_BATCH,     begin_batch)       \
+    X(REGISTER_PUT_MANY,    "register_put_many",    WRITE, KEYS, RPC_BATCH,     begin_batch)       \
+    X(REGISTER_DELETE_MANY, "register_delete_many", WRITE, KEYS, RPC_BATCH,     begin_batch)
 /* clang-format on */
 
 enum rpc_method {

@@ -272,13 +272,20 @@ static int decode_value(const struct rpc_option_row *option, const struct packed
     return r;
 }
 
+static bool accepts(enum rpc_method method, const struct rpc_option_row *option)
+{
+    return option->methods & (rpc_methods[method].traits | RPC_FOR(NO_METHOD) << method);
+}
+
 static int refuse_option(const struct rpc_option_row *option, enum rpc_method method,
                          struct rpc_refusal *ret_refusal)
 {
+    const enum rpc_method single =
+        rpc_method_is(method, RPC_BATCH) ? rpc_single_method(method) : method;
     const bool needs_register =
-        (option->bit & CONDITIONS) && !rpc_method_is(method, RPC_ON_REGISTER);
+        (option->bit & CONDITIONS) && !rpc_method_is(single, RPC_ON_REGISTER);
 
-    if (rpc_method_is(method, RPC_BATCH) && (option->bit & RPC_BATCH_KEY_OPTIONS))
+    if (accepts(single, option) && (option->bit & RPC_BATCH_KEY_OPTIONS))
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "option '%s' is for one key, not for the whole batch", option->name);
     return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' has no meaning for %s%s",
@@ -286,11 +293,6 @@ static int refuse_option(const struct rpc_option_row *option, enum rpc_method me
                       needs_register ? "; only registers have conditions: use register_put or "
                                        "register_delete"
                                      : "");
-}
-
-static bool accepts(enum rpc_method method, const struct rpc_option_row *option)
-{
-    return option->methods & (rpc_methods[method].traits | RPC_FOR(NO_METHOD) << method);
 }
 
 static bool batch_accepts(enum rpc_method method, const struct rpc_option_row *option)

@@ -63,6 +63,7 @@ cluster_tests = {
   'types_tool': 'the tool changes, exports and imports data types',
   'region_commands': 'regions are added, resized, shown and removed',
   'registers': 'registers answer as documented',
+  'register_batches': 'many registers go in one request',
   'register_tool': 'the tool changes registers and holds locks',
   'register_listing': 'listings, exports, tokens and monitoring cover registers',
   'released': 'data of released versions opens whole',

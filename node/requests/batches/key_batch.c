@@ -16,6 +16,7 @@ struct key_batch {
     uint64_t held;         /* bytes counted in env->request_bytes */
     uint64_t shown_write;  /* the results may show what the own store has appended up to this */
     struct buffer message; /* of the key that began last */
+    struct map written;    /* hashes of the registers whose writes may be under way */
 
     struct buffer results; /* packed, in the order of their arrival */
     size_t counted_size;   /* so many bytes of `results`... */
@@ -48,6 +49,7 @@ static void batch_free(struct requests *requests, struct key_batch *batch)
     move_to(batch, NULL);
     rpc_batch_fini(&batch->keys);
     buffer_fini(&batch->message);
+    map_fini(&batch->written);
     buffer_fini(&batch->results);
     mem_free(batch);
 }
@@ -210,6 +212,24 @@ static bool must_wait(const struct requests *requests, const struct key_batch *b
             env->request_bytes - batch->held > env->config.inflight_bytes_max / 2);
 }
 
+/* Writes of one register could overtake each other on their way to its proposer. So a repeated key
+ * waits for all keys before it. True: the next key may begin, and has been noted. */
+static bool take_turn(const struct requests *requests, struct key_batch *batch)
+{
+    uint64_t hash;
+
+    if (!rpc_method_is(batch->keys.method, RPC_ON_REGISTER) ||
+        rpc_method_is(batch->keys.method, RPC_READS_KEY))
+        return true;
+    hash = map_key(hash64(requests->env->keys.tree_key, rpc_batch_peek_key(&batch->keys)));
+    if (batch->under_way == 0)
+        map_fini(&batch->written);
+    if (map_get(&batch->written, hash))
+        return false;
+    map_set(&batch->written, hash, batch);
+    return true;
+}
+
 bool requests_continue_batches(struct requests *requests)
 {
     struct key_batch *batch;
@@ -218,7 +238,7 @@ bool requests_continue_batches(struct requests *requests)
     {
         struct client *client = map_get(&requests->clients->connections, batch->client);
 
-        if (client && must_wait(requests, batch, client))
+        if (client && (must_wait(requests, batch, client) || !take_turn(requests, batch)))
             continue;
         if (client)
             begin_key(requests, batch, client);

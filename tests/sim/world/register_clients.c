@@ -116,7 +116,12 @@ static void encode_attempt(struct sim_cluster *cluster, struct register_client *
     history_value_encode(op->value, &value);
     request.value = buffer_bytes(&value);
     set_options(op, &request.options);
-    rpc_request_encode(&request, message);
+    client->batch.keys = 0;
+    if (cluster->workload.style.batches && cluster->registers.drawing &&
+        op->method <= RPC_REGISTER_DELETE && draw_chance(cluster, 500000))
+        workload_encode_batch(&cluster->registers.prng, &request, &client->batch, message);
+    else
+        rpc_request_encode(&request, message);
 }
 
 static network_stream connect_to(struct sim_cluster *cluster, unsigned node)
@@ -285,7 +290,9 @@ static void on_answer(struct sim_cluster *cluster, struct register_client *clien
     struct register_answer answer = {.value = op->value};
     struct rpc_response response;
     bool fits =
-        rpc_response_decode(message, &response) == 0 && unpack_part(&result, response.result);
+        rpc_response_decode(message, &response) == 0 &&
+        (client->batch.keys == 0 || workload_open_batch(&client->batch, op->method, &response)) &&
+        unpack_part(&result, response.result);
 
     if (fits) {
         answer.version = number_in(&result.root, "version");

@@ -8,6 +8,7 @@
 
 #include "tests/sim/checkers/register_checker.h"
 #include "tests/sim/world/operator.h"
+#include "tests/sim/world/workload.h"
 
 enum { REGISTER_CLIENTS = 4, REGISTERS_ENDPOINT = OPERATOR_ENDPOINT + 1 };
 
@@ -51,7 +52,8 @@ struct register_client {
     uint32_t attempt; /* of all its requests: the message id */
     uint32_t timeout_ms;
     uint64_t sent_us;
-    int64_t clock_ms; /* by which its clock is wrong */
+    struct workload_batch batch; /* of its latest attempt */
+    int64_t clock_ms;            /* by which its clock is wrong */
     struct request_id last_id;
     struct {
         uint64_t version, after_ms;

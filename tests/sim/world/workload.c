@@ -141,9 +141,9 @@ static void send_request(struct workload *workload, struct workload_client *clie
     }
     request->id = ++client->attempt;
     client->sent_us = workload->heap->now_us;
-    client->batch_keys = 0;
+    client->batch.keys = 0;
     if (request == &client->request && request->method != RPC_SCAN && draws_batch(workload))
-        workload_encode_batch(workload, client, &message);
+        workload_encode_batch(&workload->prng, request, &client->batch, &message);
     else
         rpc_request_encode(request, &message);
     network_write(workload->network, client->stream, client->endpoint, buffer_bytes(&message));
@@ -441,7 +441,8 @@ static void on_answer(struct workload *workload, struct workload_client *client,
     }
     if (!client->busy || response.id != client->attempt)
         return; /* an attempt that was given up */
-    if (client->batch_keys > 0 && !workload_open_batch(client, &response)) {
+    if (client->batch.keys > 0 &&
+        !workload_open_batch(&client->batch, client->request.method, &response)) {
         checker_broken(workload->checker, 14, -1, "node %u mixes up the results of a batch",
                        client->node);
         return;

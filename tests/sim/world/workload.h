@@ -41,6 +41,11 @@ struct workload_style {
     bool batches;               /* most requests are keys of get_many, put_many and delete_many */
 };
 
+/* A request is this key of so many. With 0 keys it is in no batch. */
+struct workload_batch {
+    unsigned keys, index;
+};
+
 struct workload_client {
     unsigned index, endpoint, node, site;
     unsigned loop;         /* whose port it uses, from 1 on; 0: any */
@@ -55,9 +60,9 @@ struct workload_client {
     uint64_t sent_us;
     struct rpc_request request; /* the one under way; views into the buffers below */
     struct buffer value, context;
-    unsigned batch_keys, batch_index; /* the request is this key of so many; 0: it is no batch */
-    bool asks;                        /* for a status */
-    struct buffer status;             /* packed: the latest answer */
+    struct workload_batch batch;
+    bool asks;            /* for a status */
+    struct buffer status; /* packed: the latest answer */
 };
 
 struct workload {
@@ -106,11 +111,11 @@ struct workload_order {
 unsigned workload_issue(struct workload *workload, const struct workload_order *order);
 /* Sends `status`, or `repair` with `lost`. The client is not busy; the answer is its `status`. */
 void workload_ask(struct workload *workload, unsigned index, unsigned node, enum rpc_method method);
-/* workload_batch.c: a plain client's request as one key of a batch, and that key's result. False:
+/* workload_batch.c: a client's request as one key of a batch, and that key's result. False:
  * the answer is malformed, or has the results in another order. */
-void workload_encode_batch(struct workload *workload, struct workload_client *client,
-                           struct buffer *message);
-MUST_CHECK bool workload_open_batch(const struct workload_client *client,
+void workload_encode_batch(struct prng *prng, const struct rpc_request *request,
+                           struct workload_batch *place, struct buffer *message);
+MUST_CHECK bool workload_open_batch(const struct workload_batch *place, enum rpc_method method,
                                     struct rpc_response *response);
 /* What a client does next, at random (workload_draw.c). */
 void workload_draw(struct workload *workload, struct workload_client *client,
