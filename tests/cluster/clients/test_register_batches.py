@@ -1,10 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Many registers at once: on the wire, and in each client."""
+import asyncio
+import json
 import time
 
 from clients import test_auth
-from clients.test_batches import KEYS, PATIENT, codes, results
+from clients.test_batches import KEYS, MIB, PATIENT, codes, fields, forget, heard, results
+from clients.test_python_client import shoal as python
+from clients.test_python_registers import Awaiting
+from harness.client_rules import behind_proxies, fails
 from harness.cluster import refused, run, wait_until
+from harness.proxy import WITHHOLD
 from operations.test_loops import started
 
 
@@ -36,7 +42,8 @@ def check_conditions(one, other):
 def test_each_register_has_its_own_condition_and_result(cluster):
     nodes = started(cluster, [2, 1, 1, 2])
     with nodes[0].connect() as one, nodes[1].connect() as other:
-        wait_until('all owners vote', lambda: set(codes(results(one, 'register_get_many', 'b', KEYS, PATIENT))) == {'ok'})
+        wait_until('all owners vote',
+                   lambda: set(codes(results(one, 'register_get_many', 'b', KEYS, PATIENT))) == {'ok'})
         check_conditions(one, other)
 
         once = {'request_id': request_id(b'a caller')}
@@ -48,7 +55,7 @@ def test_each_register_has_its_own_condition_and_result(cluster):
         items = [[key, str(turn)] for turn in range(5) for key in KEYS[:20]]
         done = results(one, 'register_put_many', 'repeated', items, PATIENT)
         assert all(early['version'] < late['version'] for early, late in zip(done, done[20:]))
-        assert {each['value'] for each in results(other, 'register_get_many', 'repeated', KEYS[:20])} == {b'4'}
+        assert values(results(other, 'register_get_many', 'repeated', KEYS[:20])) == [b'4'] * 20
 
 
 def test_tokens_hold_for_batches_of_registers(cluster):
@@ -59,6 +66,115 @@ def test_tokens_hold_for_batches_of_registers(cluster):
         assert error.details['may_apply'] is False
         test_auth.needs('write', reader.call, 'register_delete_many', 'b', ['k'])
         test_auth.needs('bucket', app.call, 'register_get_many', 'b', ['k'])
+
+
+def values(seen):
+    return [fields(each).value for each in seen]
+
+
+def versions(done):
+    return [fields(each).version for each in done]
+
+
+def outcomes(error):
+    return [getattr(fields(each), 'code', 'ok') for each in error.results]
+
+
+def check_calls(registers, b, proxies):
+    keys = [f'k{number}' for number in range(1100)]
+    assert registers.get_many(b, []) == registers.put_many(b, []) == []
+    first = versions(registers.put_many(b, [(key, key) for key in keys], ttl_ms=600000))
+    seen = registers.get_many(b, keys + ['absent'])
+    assert values(seen) == [key.encode() for key in keys] + [None] and versions(seen) == first + [0]
+    assert len(heard(proxies, 'register_put') + heard(proxies, 'register_get')) < 100
+    assert len({each[-1]['request_id'][8:] for params in heard(proxies, 'register_put_many')
+                for each in params[1]}) == 1
+
+    error = fails('Conflict', '1100 of 1101 keys', registers.put_many, b,
+                  [(key, 'v') for key in keys + ['new']], if_absent=True)
+    assert error.may_apply and outcomes(error)[-2:] == ['conflict', 'ok']
+    error = fails('TooLarge', "the first, 'k2'", registers.put_many, b, [
+        ('k0', 'new', first[0]), ('k1', 'new', 0), ('k2', bytes(MIB + 1)), ('k3', bytes(MIB)), ('no', 'v')],
+        if_exists=True)
+    assert outcomes(error) == ['ok', 'conflict', 'too_large', 'ok', 'conflict']
+    error = fails('Conflict', '1 of 3', registers.delete_many, b, [('k0', first[0]), ('k1', first[1]), 'k2'])
+    assert values(registers.get_many(b, keys[:3])) == [b'new', None, None]
+    assert values(registers.get_many(b, ['k3'] * 17)) == [bytes(MIB)] * 17
+    fails('TypeError', 'version', registers.put_many, b, [('k0', 'v', None)])
+    fails('TypeError', 'version', registers.delete_many, b, [('k0', None)])
+    fails('TypeError', 'unknown option', registers.delete_many, b, ['k0'], if_match=1)
+
+
+def attempts(proxies, key):
+    """The options of each put of that key, in a batch or alone."""
+    batched = [{**dict(*params[2:]), **each[2]} for params in heard(proxies, 'register_put_many')
+               for each in params[1] if each[0] == key]
+    return batched + [params[3] for params in heard(proxies, 'register_put') if params[1] == key]
+
+
+def fail_once(proxies, key, error):
+    failing = {key: error}
+    forget(proxies)
+    for proxy in proxies:
+        proxy.failing = failing
+
+
+def check_repeats(registers, b, proxies):
+    forget(proxies)
+    proxies[0].faults = {'register_put_many': WITHHOLD}
+    registers.put_many(b, [(f'r{number}', 'v') for number in range(60)], if_absent=True)
+    assert all(len({each['request_id'] for each in attempts(proxies, b'r%d' % number)}) == 1
+               for number in range(60))
+
+    # The first attempt is applied. Only its own id makes the repeat a success.
+    fail_once(proxies, b'lost', ['unknown', 'lost', {'may_apply': True}])
+    registers.put_many(b, [('lost', 'v'), ('other', 'v')], if_absent=True)
+    assert sorted(bool(each.get('retry')) for each in attempts(proxies, b'lost')) == [False, True]
+    assert len(attempts(proxies, b'other')) == 1
+
+    fail_once(proxies, b'lost', ['not_ready', 'not applied', {'may_apply': False}])
+    done = versions(registers.put_many(b, [('lost', '1'), ('other', '1'), ('lost', '2'), ('lost', '3')]))
+    assert done[0] < done[2] < done[3] and values(registers.get_many(b, ['lost'])) == [b'3']
+
+    fail_once(proxies, b'lost', ['timeout', 'lost', {'may_apply': True}])
+    error = fails('Timeout', 'lost', registers.put_many, b, [('lost', '4'), ('lost', '5'), ('other', '2')])
+    assert error.may_apply and outcomes(error) == ['timeout', 'not_sent', 'ok']
+
+
+def check_library(connect, name, proxies):
+    addresses = ','.join(proxy.address for proxy in proxies)
+    forget(proxies)
+    with connect(addresses) as db:
+        check_calls(db.registers, name, proxies)
+        check_repeats(db.registers, name, proxies)
+    for proxy in proxies:
+        proxy.unlisted = 'register_get_many', 'register_put_many', 'register_delete_many'
+    forget(proxies)
+    with connect(addresses) as db:
+        db.registers.put_many(name, [(key, 'older') for key in KEYS[:20]])
+        db.registers.delete_many(name, KEYS[:1])
+        assert values(db.registers.get_many(name, KEYS[:20])) == [None] + [b'older'] * 19
+    assert not any(heard(proxies, method) for method in proxies[0].unlisted)
+    for proxy in proxies:
+        proxy.unlisted = ()
+
+
+def test_python_splits_and_repeats_batches_of_registers(cluster):
+    proxies = behind_proxies(cluster)
+    check_library(lambda nodes: python.Client(nodes, **PATIENT), 'python', proxies)
+    with asyncio.Runner() as runner:
+        client = python.AsyncClient(proxies[0].address, **PATIENT)
+        check_repeats(Awaiting(runner, client.registers), 'asyncio', proxies)
+        people = Awaiting(runner, client.bucket('people', codec=json, ttl_ms=600000).registers)
+        people.put_many({'ann': {'age': 3}, 'bob': [], 'cid': 1})
+        people.delete_many(['cid'])
+        runner.run(client.close())
+    with python.Client(proxies[0].address, **PATIENT) as db:
+        people = db.bucket('people', codec=json).registers
+        seen = people.get_many(['ann', 'bob', 'cid'])
+        assert values(seen) == [{'age': 3}, [], None] and seen[0].expires_ms
+        fail_once(proxies, b'bob', ['timeout', 'lost', {}])
+        assert fails('Timeout', 'lost', people.get_many, ['ann', 'bob']).results[0].value == {'age': 3}
 
 
 if __name__ == '__main__':

@@ -62,6 +62,7 @@ class Proxy:
         self.faults = {}  # by method: WITHHOLD, an error, or bytes to send back
         self.hidden = ()  # keys that are removed from results
         self.edit = None  # a function that may change each result
+        self.unlisted = ()  # methods that are removed from the answer to hello
         self.failing = {}  # by key: the error that takes the place of its next result in a batch
         self.drops = 0  # increase it, and the connections that are open fall silent
         self.swallowed = []  # the methods that they got since
@@ -108,6 +109,8 @@ class Proxy:
                     answer[3].pop(key, None)
                 if self.edit and answer[3]:
                     self.edit(answer[3])
+                if self.unlisted and 'methods' in (answer[3] or ()):
+                    answer[3]['methods'] = [it for it in answer[3]['methods'] if it not in self.unlisted]
                 for index, key in enumerate(batches.pop(answer[1], ())):
                     if answer[3] and key in self.failing:
                         answer[3]['results'][index] = {'error': self.failing.pop(key)}

@@ -8,9 +8,10 @@ from uuid import UUID
 from ._errors import error_of, warn
 from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, ExpiryOptions,
                      GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions, PutManyOptions,
-                     PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteOptions, RegisterPutOptions,
-                     RegisterTouchOptions, RegisterWatchOptions, ScanOptions, TimeoutOptions,
-                     TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions)
+                     PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteManyOptions,
+                     RegisterDeleteOptions, RegisterPutManyOptions, RegisterPutOptions, RegisterTouchOptions,
+                     RegisterWatchOptions, ScanOptions, TimeoutOptions, TypedReadOptions, UpdateOptions,
+                     WatchOptions, WriteOptions)
 
 Options = dict[str, Any]
 
@@ -21,6 +22,9 @@ KNOWN = {
     'ping': TimeoutOptions.__annotations__.keys(), 'register_get': TimeoutOptions.__annotations__.keys(),
     'register_put': RegisterPutOptions.__annotations__.keys(),
     'register_delete': RegisterDeleteOptions.__annotations__.keys(),
+    'register_get_many': TimeoutOptions.__annotations__.keys(),
+    'register_put_many': RegisterPutManyOptions.__annotations__.keys(),
+    'register_delete_many': RegisterDeleteManyOptions.__annotations__.keys(),
     'register_touch': RegisterTouchOptions.__annotations__.keys(),
     'register_add': RegisterAddOptions.__annotations__.keys(),
     'register_list': PageOptions.__annotations__.keys(), 'register_drop': PageOptions.__annotations__.keys(),

@@ -24,6 +24,9 @@ Fields = Mapping[str, _Content] | Mapping[bytes, _Content] | Mapping[str | bytes
 Puts = (Mapping[str, _Content] | Mapping[bytes, _Content] | Mapping[str | bytes, _Content]
         | Iterable[tuple[Data, _Content] | tuple[Data, _Content, bytes | None]])  # perhaps with a context
 Deletes = Iterable[Data | tuple[Data, bytes]]  # keys, perhaps with a context
+RegisterPuts = (Mapping[str, _Content] | Mapping[bytes, _Content] | Mapping[str | bytes, _Content]
+                | Iterable[tuple[Data, _Content] | tuple[Data, _Content, int]])  # perhaps with a version
+RegisterDeletes = Iterable[Data | tuple[Data, int]]
 
 
 class ReadOptions(TypedDict, total=False):
@@ -140,6 +143,15 @@ class RegisterAddOptions(RegisterTouchOptions, total=False):
     if_absent: bool | None
     min: int | None
     max: int | None
+
+
+class RegisterDeleteManyOptions(TimeoutOptions, total=False):
+    if_exists: bool | None
+
+
+class RegisterPutManyOptions(ExpiryOptions, total=False):
+    if_absent: bool | None
+    if_exists: bool | None
 
 
 class PageOptions(TimeoutOptions, total=False):

@@ -12,7 +12,7 @@ from .._options import Options, split_options
 from .._request import REPEATABLE, Call, Plan, Request
 from .._types import Answer
 
-_BATCH_BYTES_MAX, _ELEMENT_BYTES_MAX = 256 << 10, 64 << 10
+BATCH_BYTES_MAX, ELEMENT_BYTES_MAX = 256 << 10, 64 << 10
 _turns = itertools.count()  # spreads reads over the owners
 
 
@@ -131,7 +131,7 @@ class Many(Request):
         options = self._options
         for index, write in enumerate(writes):
             write.request_id = self._cluster.callers.restamp(write.request_id, self.submitted)
-            if write.size > _ELEMENT_BYTES_MAX or write.context == b'':
+            if write.size > ELEMENT_BYTES_MAX or write.context == b'':
                 self._alone[index] = self._single_write(write, options)
         together = [index for index in range(len(writes)) if index not in self._alone]
         self.may_apply = True
@@ -229,7 +229,7 @@ class Many(Request):
         for index in indexes:
             owners = layout.owners(self._bucket, writes[index].key)
             batch, size = filling.get(owners[0], (None, 0))
-            if not batch or size >= _BATCH_BYTES_MAX:
+            if not batch or size >= BATCH_BYTES_MAX:
                 batch, size = self._batch(method, options, [], owners), 0
                 batches.append(batch)
             batch.indexes.append(index)

@@ -6,23 +6,26 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._errors import ShoalError, error_of
 from .._options import check_options, to_bytes
+from .._request import Request
 from .._steps import Steps
 from .._system import new_request_id, now
-from .._types import Data, Deletes, Puts, Read, Written
+from .._types import Data, Deletes, Puts, Read, Versioned, Written
 from .batch_request import Many, Write
+from .register_request import ManyRegisters, RegisterWrite
 
 if TYPE_CHECKING:
     from .._base import BaseClient
 
 _SLICE_KEYS, _SLICE_BYTES = 1000, 8 << 20
 T = TypeVar('T')
+Kind = TypeVar('Kind', Many, ManyRegisters)
+Row = TypeVar('Row', Write, RegisterWrite)
 
 
 def get_many(client: 'BaseClient', bucket: Data, keys: Iterable[Data],
              options: Mapping[str, object]) -> Steps[list[Read]]:
-    names = [to_bytes('key', key, 1, 1024) for key in _several(keys)]
-    slices = (names[first:first + _SLICE_KEYS] for first in range(0, len(names), _SLICE_KEYS))
-    return _run(_maker(client, 'get_many', bucket, options), Many.get_all, slices, names)
+    names, make = key_names(keys), maker(Many, client, 'get_many', bucket, options)
+    return run_slices(lambda piece: make().get_all(piece), key_slices(names), names)
 
 
 def put_many(client: 'BaseClient', bucket: Data, items: Puts[Data],
@@ -30,33 +33,44 @@ def put_many(client: 'BaseClient', bucket: Data, items: Puts[Data],
     writes = [Write(to_bytes('key', key, 1, 1024), to_bytes('value', value, 0, 8 << 20),
                     None if context is None else _context(context))
               for key, value, context in triples(items)]
-    return _run(_maker(client, 'put_many', bucket, options), Many.write_all, _slices(writes),
-                (write.key for write in writes))
+    return _write(maker(Many, client, 'put_many', bucket, options), writes)
 
 
 def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
                 options: Mapping[str, object]) -> Steps[list[Written]]:
     writes = []
-    for each in _several(keys):
+    for each in several(keys):
         if isinstance(each, tuple) and len(each) != 2:
             raise TypeError('an item must be a key or (key, context)')
         # A context of None is refused: that delete would remove values that nobody has read.
         key, context = (each[0], _context(each[1])) if isinstance(each, tuple) else (each, None)
         writes.append(Write(to_bytes('key', key, 1, 1024), None, context))
-    return _run(_maker(client, 'delete_many', bucket, options), Many.write_all, _slices(writes),
-                (write.key for write in writes))
+    return _write(maker(Many, client, 'delete_many', bucket, options), writes)
+
+
+def _write(make: Callable[[], Many], writes: list[Write]) -> Steps[list[Written]]:
+    def begin(piece: list[Write]) -> Many:
+        for write in piece:  # only now, because the ids hold the time
+            write.request_id = new_request_id()
+        return make().write_all(piece)
+
+    return run_slices(begin, write_slices(writes), (write.key for write in writes))
+
+
+def key_names(keys: Iterable[Data]) -> list[bytes]:
+    return [to_bytes('key', key, 1, 1024) for key in several(keys)]
 
 
 def triples(items: Puts[T]) -> Iterator[tuple[Data, T, bytes | None]]:
     """Key, value and context."""
-    rows: Iterable[Any] = items.items() if isinstance(items, Mapping) else _several(items)
+    rows: Iterable[Any] = items.items() if isinstance(items, Mapping) else several(items)
     for row in rows:
         if not isinstance(row, (tuple, list)) or not 2 <= len(row) <= 3:
             raise TypeError('an item must be (key, value) or (key, value, context)')
         yield row[0], row[1], row[2] if len(row) == 3 else None
 
 
-def _several(keys: Iterable[T]) -> Iterable[T]:
+def several(keys: Iterable[T]) -> Iterable[T]:
     if isinstance(keys, (str, bytes, bytearray, memoryview)):
         raise TypeError(f'give a list of keys or items, not one {type(keys).__name__}')
     return keys
@@ -68,53 +82,60 @@ def _context(context: object) -> bytes:
     return to_bytes('context', context, 0, 4 << 20)
 
 
-def _maker(client: 'BaseClient', method: str, bucket: Data,
-           options: Mapping[str, object]) -> Callable[[], Many]:
-    def make() -> Many:
+def maker(kind: type[Kind], client: 'BaseClient', method: str, bucket: Data,
+          options: Mapping[str, object]) -> Callable[[], Kind]:
+    def make() -> Kind:
         client._notice_fork()
-        return Many(client._cluster, method, name, dict(checked), client._timeout_ms, now())
+        return kind(client._cluster, method, name, dict(checked), client._timeout_ms, now())
 
     name, checked = to_bytes('bucket', bucket, 1, 255), check_options(method, options)
     return make
 
 
-def _slices(writes: list[Write]) -> Iterator[list[Write]]:
-    """Draws the request ids late, because they hold the time."""
-    piece: list[Write] = []
+def key_slices(names: list[bytes]) -> Iterator[list[bytes]]:
+    return (names[first:first + _SLICE_KEYS] for first in range(0, len(names), _SLICE_KEYS))
+
+
+def write_slices(writes: list[Row]) -> Iterator[list[Row]]:
+    piece: list[Row] = []
     size = 0
     for write in writes:
         if len(piece) == _SLICE_KEYS or size >= _SLICE_BYTES:
             yield piece
             piece, size = [], 0
-        write.request_id = new_request_id()
         piece.append(write)
         size += write.size
     if piece:
         yield piece
 
 
-def _run(make: Callable[[], Many], begin: Callable[[Many, list[T]], Many],
-         slices: Iterable[list[T]], keys: Iterable[bytes]) -> Steps[list[Any]]:
+def _is_failure(result: object) -> bool:
+    """A conflict is an ordinary outcome. It neither ends a call nor hides another error."""
+    return isinstance(result, ShoalError) and result.code != 'conflict'
+
+
+def run_slices(begin: Callable[[list[T]], Request], slices: Iterable[list[T]],
+               keys: Iterable[bytes]) -> Steps[list[Any]]:
     results: list[Any] = []
     unsent = None
     for piece in slices:
         if unsent:
             results += [unsent] * len(piece)
             continue
-        request = begin(make(), piece)
+        request = begin(piece)
         try:
             results += yield request
         except ShoalError as error:
             results += [error] * len(piece)
-        if len(results) >= _SLICE_KEYS and all(isinstance(it, ShoalError) for it in results[-_SLICE_KEYS:]):
+        if len(results) >= _SLICE_KEYS and all(map(_is_failure, results[-_SLICE_KEYS:])):
             unsent = error_of('not_sent', 'a thousand keys before this one have failed')
     if errors := [each for each in results if isinstance(each, ShoalError)]:
-        first = errors[0]
+        first = next(filter(_is_failure, errors), errors[0])
         key = next(key for key, each in zip(keys, results) if each is first).decode(errors='replace')
         message = f'{len(errors)} of {len(results)} keys failed; the first, {key!r}: {first.message}'
         whole = error_of(first.code, message, first.details)
         whole.results = results
-        whole.may_apply = any(isinstance(each, Written) for each in results) or any(
+        whole.may_apply = any(isinstance(each, (Written, Versioned)) for each in results) or any(
             each.may_apply for each in errors)
         raise whole
     return results

@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """`registers` of a bucket handle, with its default expiry and timeout, and with decoded values."""
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
+from .._batches.registers import rows
+from .._errors import ShoalError
 from .._options import KNOWN, Options, check_options
-from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
-                      RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
-                      TimeoutOptions, Versioned)
+from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
+                      RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
+                      RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
+                      RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
 from .._watch import map_async
 from .calls import ALL, AsyncRegisters, Given, Registers
 
@@ -35,6 +39,22 @@ class _Handle(Generic[R]):
 
     def _encode(self, value: Any) -> Data:
         return self._codec.dumps(value) if self._codec else cast(Data, value)
+
+    def _encode_all(self, items: RegisterPuts[Any]) -> RegisterPuts[Data]:
+        if not self._codec:
+            return items
+        encoded: list[Any] = [(key, self._encode(value), *version) for key, value, *version in rows(items)]
+        return encoded
+
+    @contextlib.contextmanager
+    def _decoding_results(self) -> Iterator[None]:
+        """For a call that fails in part."""
+        try:
+            yield
+        except ShoalError as error:
+            error.results = error.results and [
+                each if isinstance(each, ShoalError) else self._register(each) for each in error.results]
+            raise
 
     def _changed(self, value: Any) -> Data | None:
         return None if value is None else self._encode(value)
@@ -66,6 +86,21 @@ class BucketRegisters(_Handle[Registers]):
 
     def delete(self, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
         return self._registers.delete(self._name, key, **self._options('register_delete', options))
+
+    def get_many(self, keys: Iterable[Data], **options: Unpack[TimeoutOptions]) -> list[DecodedRegister]:
+        with self._decoding_results():
+            seen = self._registers.get_many(self._name, keys, **self._options('register_get', options))
+        return [self._register(each) for each in seen]
+
+    def put_many(self, items: RegisterPuts[Any],
+                 **options: Unpack[RegisterPutManyOptions]) -> list[Versioned]:
+        given = self._options('register_put_many', options)
+        return self._registers.put_many(self._name, self._encode_all(items), **given)
+
+    def delete_many(self, keys: RegisterDeletes,
+                    **options: Unpack[RegisterDeleteManyOptions]) -> list[Versioned]:
+        given = self._options('register_delete_many', options)
+        return self._registers.delete_many(self._name, keys, **given)
 
     def touch(self, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
         return self._registers.touch(self._name, key, **self._options('register_touch', options))
@@ -105,6 +140,22 @@ class AsyncBucketRegisters(_Handle[AsyncRegisters]):
 
     async def delete(self, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
         return await self._registers.delete(self._name, key, **self._options('register_delete', options))
+
+    async def get_many(self, keys: Iterable[Data],
+                       **options: Unpack[TimeoutOptions]) -> list[DecodedRegister]:
+        with self._decoding_results():
+            seen = await self._registers.get_many(self._name, keys, **self._options('register_get', options))
+        return [self._register(each) for each in seen]
+
+    async def put_many(self, items: RegisterPuts[Any],
+                       **options: Unpack[RegisterPutManyOptions]) -> list[Versioned]:
+        given = self._options('register_put_many', options)
+        return await self._registers.put_many(self._name, self._encode_all(items), **given)
+
+    async def delete_many(self, keys: RegisterDeletes,
+                          **options: Unpack[RegisterDeleteManyOptions]) -> list[Versioned]:
+        given = self._options('register_delete_many', options)
+        return await self._registers.delete_many(self._name, keys, **given)
 
     async def touch(self, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
         return await self._registers.touch(self._name, key, **self._options('register_touch', options))

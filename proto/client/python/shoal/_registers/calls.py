@@ -1,19 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """`db.registers` of both clients."""
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Unpack, cast
 
 from .._base import BaseClient
+from .._batches import registers as many
 from .._errors import Conflict, ShoalError, error_of, warn
 from .._options import Options, check_options, to_amount, to_bytes
 from .._request import Request
 from .._steps import Returned, Steps, follow, follow_async, pauses
 from .._system import new_request_id, now
 from .._turns import STALL_S, Turn
-from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
-                      RegisterEntry, RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, Sum,
-                      TimeoutOptions, Versioned)
+from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
+                      RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
+                      RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
+                      RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
 from .._watch import Changes
 
 if TYPE_CHECKING:
@@ -120,7 +122,7 @@ class Registers:
     does not hold."""
 
     def __init__(self, client: 'Client') -> None:
-        self._calls, self._run = RegisterCalls(client), client._run
+        self._client, self._calls, self._run = client, RegisterCalls(client), client._run
 
     def get(self, bucket: Data, key: Data, **options: Unpack[TimeoutOptions]) -> Register:
         return cast(Register, self._run(self._calls.get(bucket, key, options)))
@@ -134,6 +136,22 @@ class Registers:
 
     def delete(self, bucket: Data, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
         return cast(Versioned, self._run(self._calls.write('register_delete', bucket, key, options)))
+
+    def get_many(self, bucket: Data, keys: Iterable[Data],
+                 **options: Unpack[TimeoutOptions]) -> list[Register]:
+        """Reads any number of registers, each at a moment of its own. It fails like Client.get_many."""
+        return follow(many.get_many(self._client, bucket, keys, options), self._run)
+
+    def put_many(self, bucket: Data, items: RegisterPuts[Data],
+                 **options: Unpack[RegisterPutManyOptions]) -> list[Versioned]:
+        """Stores a mapping, or (key, value) and (key, value, version) tuples; a version is that key's
+        `if_match`. It is not atomic, and raises Conflict only if no key has another error."""
+        return follow(many.put_many(self._client, bucket, items, options), self._run)
+
+    def delete_many(self, bucket: Data, keys: RegisterDeletes,
+                    **options: Unpack[RegisterDeleteManyOptions]) -> list[Versioned]:
+        """Deletes keys, or (key, version) tuples. It fails like `put_many`."""
+        return follow(many.delete_many(self._client, bucket, keys, options), self._run)
 
     def touch(self, bucket: Data, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
         """Changes only the expiry; `ttl_ms=0` removes it. An absent register is a Conflict."""
@@ -166,7 +184,7 @@ class AsyncRegisters:
     """Has the methods of Registers, for asyncio."""
 
     def __init__(self, client: 'AsyncClient') -> None:
-        self._calls, self._run = RegisterCalls(client), client._run
+        self._client, self._calls, self._run = client, RegisterCalls(client), client._run
 
     async def get(self, bucket: Data, key: Data, **options: Unpack[TimeoutOptions]) -> Register:
         return cast(Register, await self._run(self._calls.get(bucket, key, options)))
@@ -181,6 +199,18 @@ class AsyncRegisters:
 
     async def delete(self, bucket: Data, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
         return cast(Versioned, await self._run(self._calls.write('register_delete', bucket, key, options)))
+
+    async def get_many(self, bucket: Data, keys: Iterable[Data],
+                       **options: Unpack[TimeoutOptions]) -> list[Register]:
+        return await follow_async(many.get_many(self._client, bucket, keys, options), self._run)
+
+    async def put_many(self, bucket: Data, items: RegisterPuts[Data],
+                       **options: Unpack[RegisterPutManyOptions]) -> list[Versioned]:
+        return await follow_async(many.put_many(self._client, bucket, items, options), self._run)
+
+    async def delete_many(self, bucket: Data, keys: RegisterDeletes,
+                          **options: Unpack[RegisterDeleteManyOptions]) -> list[Versioned]:
+        return await follow_async(many.delete_many(self._client, bucket, keys, options), self._run)
 
     async def touch(self, bucket: Data, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
         return cast(Versioned, await self._run(self._calls.write('register_touch', bucket, key, options)))

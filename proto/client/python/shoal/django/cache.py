@@ -9,11 +9,11 @@ from typing import Any
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 from django.core.exceptions import ImproperlyConfigured
 
-from .. import BadRequest, Conflict, Overloaded, Timeout, TooLarge, Unavailable
+from .. import BadRequest, Conflict, Overloaded, ShoalError, Timeout, TooLarge, Unavailable
 from .._cluster import log
 from ._shared import CACHE_BUCKET, IGNORE_OUTAGES, client_options, connect, in_thread, sessions_bucket, ttl_ms
 
-_KEY_BYTES_MAX = 1024
+_KEY_BYTES_MAX, _VALUE_BYTES_MAX = 1024, 8 << 20
 
 
 class NotAnInteger(BadRequest, ValueError, TypeError):
@@ -49,11 +49,10 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         return default if data is None else _loads(data)
 
     def get_many(self, keys: Iterable[object], version: int | None = None) -> dict[object, Any]:
-        found = {}
+        keys, seen = list(keys), []
         with self._outage_as_miss():
-            for key in keys:
-                found[key] = self._registers.get(self._key(key, version)).value
-        return {key: _loads(data) for key, data in found.items() if data is not None}
+            seen = self._registers.get_many([self._key(key, version) for key in keys])
+        return {key: _loads(each.value) for key, each in zip(keys, seen) if each.value is not None}
 
     def has_key(self, key: object, version: int | None = None) -> bool:
         with self._outage_as_miss():
@@ -68,11 +67,16 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
     def set_many(self, data: Mapping[object, object], timeout: Any = DEFAULT_TIMEOUT,
                  version: int | None = None) -> list[object]:
         """Returns the keys that were not stored."""
-        failed = dict.fromkeys(data)
+        names = {key: self._key(key, version) for key in data}
+        failed, ttl = dict(names), self._ttl_ms(timeout)
         with self._outage_as_miss():
-            for key, value in data.items():
-                if self._set(self._key(key, version), value, timeout):
-                    del failed[key]
+            if ttl is None:
+                self._delete_all(names.values())
+                return []
+            self._put_all(failed, {key: _dumps(value) for key, value in data.items()}, ttl)
+            for name in failed.values():
+                log.warning('the entry %r is not cached, because it is too large', name)
+            self._delete_all(failed.values())
         return list(failed)
 
     def add(self, key: object, value: object, timeout: Any = DEFAULT_TIMEOUT,
@@ -99,8 +103,7 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
 
     def delete_many(self, keys: Iterable[object], version: int | None = None) -> None:
         with self._outage_as_miss():
-            for key in keys:
-                self._delete(self._key(key, version))
+            self._delete_all(self._key(key, version) for key in keys)
 
     def incr(self, key: object, delta: int = 1, version: int | None = None) -> int:
         with self._outage_as_miss(), contextlib.suppress(Conflict):
@@ -144,6 +147,26 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
             log.warning('the entry %r is not cached: %s', name, error)
             return False
         return True
+
+    def _put_all(self, names: dict[object, bytes], values: dict[object, bytes], ttl: int) -> None:
+        """Removes the keys that it stores from `names`. If it returns, the others are too large."""
+        keys = [key for key in names if len(values[key]) <= _VALUE_BYTES_MAX]
+        results: list[Any]
+        try:
+            results = self._registers.put_many([(names[key], values[key]) for key in keys], ttl_ms=ttl)
+        except ShoalError as error:
+            if not (results := error.results or []):
+                raise
+        for key, result in zip(keys, results):
+            if not isinstance(result, ShoalError):
+                del names[key]
+        for result in results:
+            if isinstance(result, ShoalError) and not isinstance(result, TooLarge):
+                raise result
+
+    def _delete_all(self, names: Iterable[bytes]) -> None:
+        with contextlib.suppress(Conflict):
+            self._registers.delete_many(names, if_exists=True)
 
     def _delete(self, name: bytes) -> bool:
         with contextlib.suppress(Conflict):
