@@ -252,6 +252,8 @@ export interface RegisterWatchOptions extends TimeoutOptions {
   waitMs?: number;
   /** Ends the waiting: the iterator throws the signal's reason. */
   signal?: AbortSignal;
+  /** Gets the error when the watch is cut off and keeps trying, and null when it works again. */
+  onOutage?: (error: ShoalError | null) => unknown;
 }
 
 export type WatchOptions = Omit<GetOptions, 'context' | 'head'> & RegisterWatchOptions;
@@ -312,8 +314,9 @@ export interface Sum<Integer> extends Versioned {
   value: Integer;
 }
 
-/** Has only `bucket` and `key` without the option `values`. */
-export interface RegisterEntry<Value = Buffer> extends Partial<Register<Value>> {
+export interface RegisterEntry<Value = Buffer> extends Omit<Register<Value>, 'value'> {
+  /** Only with the option `values`. */
+  value?: Value | null;
   bucket: Buffer;
   key: Buffer;
 }
@@ -369,7 +372,7 @@ export interface LockOptions {
   timeoutMs?: number;
 }
 
-/** Renews itself until it is released or lost. It does not keep the process alive. */
+/** Renews itself until it is released or lost, or nothing refers to it or its signal. It does not keep the process alive. */
 export interface Lock {
   /** The fencing token. It is higher than that of every earlier holder. */
   readonly token: number;
@@ -400,6 +403,7 @@ export interface SessionStore {
   destroy(id: string, callback?: Callback<void>): Promise<void>;
   /** The sessions, each with its `id`. */
   all(callback?: Callback<any[]>): Promise<any[]>;
+  ids(callback?: Callback<string[]>): Promise<string[]>;
   length(callback?: Callback<number>): Promise<number>;
   clear(callback?: Callback<void>): Promise<void>;
 }
@@ -424,8 +428,8 @@ export interface Bucket<Value = Buffer, Input = Value> {
   watchTyped(key: Data, options?: WatchOptions): AsyncGenerator<Typed<Value>, void>;
   add(key: Data, amount: bigint, options?: AddOptions): Promise<bigint>;
   add(key: Data, amount?: number | bigint, options?: AddOptions): Promise<number | bigint>;
-  changeSet(key: Data, change: SetChange): Promise<number>;
-  changeMap(key: Data, change: MapChange<Input>): Promise<ChangedMap>;
+  changeSet(key: Data, change: SetChange, options?: Omit<ChangeOptions, 'remove'>): Promise<number>;
+  changeMap(key: Data, change: MapChange<Input>, options?: Omit<ChangeOptions, 'remove'>): Promise<ChangedMap>;
   list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
   scan(options?: ScanOptions): AsyncGenerator<Entry<Value>, void>;
 }
@@ -452,7 +456,7 @@ export class Client {
    * whose `results` has the result or the error of each key.
    */
   getMany(bucket: Data, keys: Iterable<Data>, options?: GetManyOptions): Promise<Read[]>;
-  /** It is not atomic, and fails like `getMany`. */
+  /** It is not atomic, and fails like `getMany`. With `overwrite` or `lww`, the last row of a key wins. */
   putMany(bucket: Data, entries: Puts, options?: PutManyOptions): Promise<Written[]>;
   /** It is not atomic, and fails like `getMany`. */
   deleteMany(bucket: Data, keys: Deletes, options?: WriteOptions): Promise<Written[]>;
@@ -475,9 +479,9 @@ export class Client {
   add(bucket: Data, key: Data, amount: bigint, options?: AddOptions): Promise<bigint>;
   add(bucket: Data, key: Data, amount?: number | bigint, options?: AddOptions): Promise<number | bigint>;
   /** Removes and adds elements in one step, and returns the size of the set. */
-  changeSet(bucket: Data, key: Data, change: SetChange): Promise<number>;
+  changeSet(bucket: Data, key: Data, change: SetChange, options?: Omit<ChangeOptions, 'remove'>): Promise<number>;
   /** Removes fields, sets values and adds to counters in one step. */
-  changeMap(bucket: Data, key: Data, change: MapChange): Promise<ChangedMap>;
+  changeMap(bucket: Data, key: Data, change: MapChange, options?: Omit<ChangeOptions, 'remove'>): Promise<ChangedMap>;
   /** Yields the keys of a bucket, or with `null` of all buckets, unsorted. */
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
   /** Yields keys of a bucket in byte order. */

@@ -115,12 +115,39 @@ async function methods() {
   equal(await store.get('new'), null);
 }
 
+async function touchesSoonAfterASave() {
+  const dateOf = async () => Date.parse((await store.get('soon')).cookie.expires);
+  const date = Date.now() + HOUR_MS;
+  await store.set('soon', { cookie: { expires: new Date(date) }, user: 'ann' });
+  equal(await dateOf(), date);
+  for (const [later, session] of [[200, { user: 'not saved' }], [400, await store.get('soon')]]) {
+    await store.touch('soon', Object.assign(session, { cookie: { expires: new Date(date + later) } }));
+    equal([await dateOf(), (await store.get('soon')).user], [date + later, 'ann']);
+  }
+  const { expiresMs } = await db.registers.get('b', 'soon');
+  await db.registers.touch('b', 'soon', { ttlMs: expiresMs + 900 - db.unixMs() });
+  await store.set('soon', await store.get('soon'));
+  ok((await db.registers.get('b', 'soon')).expiresMs > expiresMs + 450);
+}
+
+async function copies() {
+  const [other, twin] = ['other', 'b'].map((bucket) => sessionStore(session, new Client(nodes), { bucket }));
+  const [loaded] = await store.all();
+  await other.set('soon', loaded);
+  equal(await promisify(other.ids)(), ['soon']);
+  for (const each of [store, other]) await each.destroy('soon');
+  for (const each of [twin, store, other]) await each.set('soon', loaded);
+  equal([await store.ids(), await other.ids()], [[], []]);
+}
+
 const here = await serve();
 if (process.send) {
   process.on('disconnect', () => process.exit()).send(here);
 } else {
   const [there] = await once(fork(process.argv[1], process.argv.slice(2)), 'message');
   await methods();
+  await touchesSoonAfterASave();
+  await copies();
   const { cookie } = await visit(here, 'resave', 'login');
   for (const mode of MODES) {
     await saves(here, there, mode);

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Registers, locks and the session store of the Node.js client, against real nodes. The scenarios are
-in node_registers.mjs and node_express.mjs. Each must end by itself."""
+in node_registers.mjs, node_mistakes.mjs and node_express.mjs. Each must end by itself."""
 import json
 import pathlib
+import shutil
+import subprocess
 
 from clients.test_node_client import PACKAGE, install_tools
 from harness.client_rules import behind_proxies, execute
-from harness.cluster import run, wait_until
+from harness.cluster import SLOW_S, run, wait_until
 from harness.proxy import WITHHOLD
 
 
@@ -37,6 +39,25 @@ def test_calls_sums_and_locks(cluster):
     node, = cluster.start('a')
     for scenario in 'calls', 'crowds', 'locks':
         play('node_registers.mjs', scenario, [node.address], pid=node.pid)
+
+
+def test_nothing_is_dropped_in_silence_and_contenders_take_turns(cluster):
+    node, = cluster.start('a')
+    for scenario in 'silence', 'contention':
+        play('node_mistakes.mjs', scenario, [node.address])
+
+
+def test_a_watch_reports_outages_and_ends_with_its_cluster(cluster):
+    node, = cluster.start('a')
+    script, facts = pathlib.Path(__file__).with_name('node_mistakes.mjs'), {'nodes': [node.address]}
+    with subprocess.Popen(['timeout', str(2 * SLOW_S), 'node', script, 'outage', json.dumps(facts)],
+                          stdout=subprocess.PIPE, text=True) as process:
+        for line, step in ('0', node.kill), ('unreachable', node.start), ('back', node.kill):
+            assert process.stdout.readline().strip() == line
+            step()
+        shutil.rmtree(node.data)
+        node.start()
+        assert process.wait() == 0
 
 
 def test_requests_go_to_the_first_owner_from_few_callers(cluster):

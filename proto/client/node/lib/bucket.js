@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // A handle for one bucket, with default options and decoded values; index.d.ts describes it.
+import { joined, refuseSurplus } from './arguments.js';
 import { toFields } from './data_types.js';
 import { ShoalError } from './errors.js';
 import { entryOf, several } from './many.js';
 import { KNOWN, exact, given, protocolOptions, toBytes } from './options.js';
+import { converted } from './watch.js';
 
 /** @import { Bucket as Api, BucketOptions, BucketRegisters as RegistersApi, Client, Codec, Data } from '../index.js' */
 /** @import { Options } from './options.js' */
@@ -55,10 +57,9 @@ class BucketRegisters {
   }
 
   /** @type {RegistersApi<any>['watch']} */
-  async* watch(key, options) {
-    for await (const seen of this.#registers.watch(this.#name, key, this.#options('register_watch', options))) {
-      yield this.#decoded(seen);
-    }
+  watch(key, options) {
+    return converted(() => this.#registers.watch(this.#name, key, this.#options('register_watch', options)),
+      (seen) => this.#decoded(seen));
   }
 
   /** @type {RegistersApi<any>['put']} */
@@ -186,27 +187,26 @@ export class Bucket {
   }
 
   /** @type {Api<any>['watch']} */
-  async* watch(key, options) {
-    for await (const read of this.#client.watch(this.#name, key, this.#options('watch', options))) {
-      yield this.#decoded(read);
-    }
+  watch(key, options) {
+    return converted(() => this.#client.watch(this.#name, key, this.#options('watch', options)),
+      (read) => this.#decoded(read));
   }
 
   /** @type {Api<any>['watchTyped']} */
-  async* watchTyped(key, options) {
-    for await (const seen of this.#client.watchTyped(this.#name, key, this.#options('watch', options))) {
-      yield this.#decodedValue(seen);
-    }
+  watchTyped(key, options) {
+    return converted(() => this.#client.watchTyped(this.#name, key, this.#options('watch', options)),
+      (seen) => this.#decodedValue(seen));
   }
 
   /** @type {Api<any>['changeSet']} */
-  async changeSet(key, change) {
-    return this.#client.changeSet(this.#name, key, this.#options('changeSet', change));
+  async changeSet(key, change, options) {
+    return this.#client.changeSet(this.#name, key, this.#options('changeSet', joined(change, options)));
   }
 
   /** @type {Api<any>['changeMap']} */
-  async changeMap(key, change) {
-    const set = toFields('set', change?.set, (value) => this.#codec.encode(value));
+  async changeMap(key, change, options) {
+    change = joined(change, options);
+    const set = toFields('set', change.set, (value) => this.#codec.encode(value));
     return this.#client.changeMap(this.#name, key, { ...this.#options('changeMap', change), set });
   }
 
@@ -267,3 +267,6 @@ export class Bucket {
     return result;
   }
 }
+
+refuseSurplus(BucketRegisters, ['list', 'watch']);
+refuseSurplus(Bucket, ['list', 'scan', 'watch', 'watchTyped']);

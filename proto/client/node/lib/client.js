@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The package's entry point; index.d.ts describes it.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { checkCount, joined, refuseSurplus } from './arguments.js';
 import { Bucket } from './bucket.js';
 import { Cluster } from './cluster.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
 import { ShoalError, errorOf } from './errors.js';
 import { Lock } from './lock.js';
 import { many } from './many.js';
-import { exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
+import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';
 import { asksForTls, defaultNodes, defaultToken, parseNodes, parseRegions, parseUrl } from './settings.js';
 import { Tls } from './tls.js';
+import { FIRST_TURN_MS, Turn } from './turns.js';
 import { changes } from './watch.js';
 
 export {
@@ -22,6 +24,7 @@ export { sessionStore } from './session_store.js';
 
 /** @import { Client as Api, ClientOptions, Data } from '../index.js' */
 /** @import { Options } from './options.js' */
+/** @import { Lines } from './turns.js' */
 
 const UPDATE_ROUNDS = 8;
 
@@ -38,9 +41,14 @@ export class Client {
   #timeoutMs;
   #onRequest;
   #registers;
+  /** @type {Lines} */
+  #updates = new Map();
+  /** @type {Lines} */
+  #locks = new Map();
 
   /** @param {string | readonly string[] | null} [nodes] @param {ClientOptions} [options] */
   constructor(nodes, options) {
+    checkCount('new Client', [...arguments], 2);
     const named = nodes !== undefined && nodes !== null;
     if (named && typeof nodes !== 'string' && !Array.isArray(nodes)) {
       throw new TypeError('nodes must be a string or an array; options come second, as in new Client(null, options)');
@@ -70,6 +78,7 @@ export class Client {
 
   /** @param {string | URL} url @param {ClientOptions} [options] */
   static fromUrl(url, options) {
+    checkCount('fromUrl', [...arguments], 2);
     const parsed = parseUrl(url);
     return new this(parsed.nodes, { ...parsed.options, ...given(options), ...parsed.tls && { tls: true } });
   }
@@ -119,18 +128,27 @@ export class Client {
   /** @type {Api['update']} */
   async update(bucket, key, merge, options) {
     const [read, write] = splitOptions(protocolOptions('update', options));
-    for (let round = 1; ; round++) {
-      try {
-        const seen = await this.#request([bucket, key], { ...read }).get();
+    const timeoutMs = checkTimeout(read.timeout_ms ?? this.#timeoutMs);
+    /** @type {[Buffer, Buffer]} */
+    const names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
+    const turn = new Turn(this.#updates, names);
+    let round = 1;
+    try {
+      for (; ; round++) {
+        await turn.take(Infinity, round === 1 ? FIRST_TURN_MS : timeoutMs);
+        const seen = await this.#request(names, { ...read }).get();
         const value = await merge(seen.values);
         const context = seen.context.length > 0 ? seen.context : null;
-        const done = await this.#request([bucket, key], { ...write, context }).put(value);
+        const done = await this.#request(names, { ...write, context }).put(value);
         if (done.siblings <= 1 || round === UPDATE_ROUNDS) return done;
-      } catch (error) {
-        if (error instanceof ShoalError && round > 1) error.mayApply = true;
-        throw error;
+        await sleep(Math.random() * (2 << round)); // so that writers fall out of step
       }
-      await sleep(Math.random() * (2 << round)); // so that writers fall out of step
+    } catch (error) {
+      if (error instanceof ShoalError && round > 1) error.mayApply = true;
+      turn.failed(error);
+      throw error;
+    } finally {
+      turn.pass();
     }
   }
 
@@ -139,21 +157,22 @@ export class Client {
     return this.#request([bucket, key], protocolOptions('read', options)).read(typedOf);
   }
 
-  /** @param {Data} bucket @param {Data} key @param {number | bigint} amount @param {Options} [options] */
-  async add(bucket, key, amount = 1, options = undefined) {
+  /** @param {Data} bucket @param {Data} key @param {number | bigint} [amount] @param {Options} [options] */
+  async add(bucket, key, amount, options) {
+    if (amount === undefined) amount = 1;
     return this.#request([bucket, key], protocolOptions('add', options)).change(Change.ofCounter(amount),
       ({ value }) => /** @type {any} */ (typeof amount === 'bigint' ? BigInt(value) : exact(BigInt(value))));
   }
 
   /** @type {Api['changeSet']} */
-  async changeSet(bucket, key, change) {
-    const { add, remove, ...options } = protocolOptions('changeSet', change);
+  async changeSet(bucket, key, change, more) {
+    const { add, remove, ...options } = protocolOptions('changeSet', joined(change, more));
     return this.#request([bucket, key], options).change(Change.ofSet(add, remove), ({ size }) => Number(BigInt(size)));
   }
 
   /** @type {Api['changeMap']} */
-  async changeMap(bucket, key, change) {
-    const { set, add, remove, ...options } = protocolOptions('changeMap', change);
+  async changeMap(bucket, key, change, more) {
+    const { set, add, remove, ...options } = protocolOptions('changeMap', joined(change, more));
     return this.#request([bucket, key], options).change(Change.ofMap(set, add, remove),
       ({ size, counters = [] }) => ({ size: Number(BigInt(size)), counters: mapOf(counters) }));
   }
@@ -191,14 +210,14 @@ export class Client {
   }
 
   /** @type {Api['watch']} */
-  async* watch(bucket, key, options) {
-    yield* changes((sent) => this.#request([bucket, key], sent), 'get', protocolOptions('watch', options), readOf);
+  watch(bucket, key, options) {
+    return changes((sent) => this.#request([bucket, key], sent), 'get', () => protocolOptions('watch', options), readOf);
   }
 
   /** @type {Api['watchTyped']} */
-  async* watchTyped(bucket, key, options) {
-    yield* changes((sent) => this.#request([bucket, key], sent), 'get',
-      { ...protocolOptions('watch', options), typed: true }, typedOf);
+  watchTyped(bucket, key, options) {
+    return changes((sent) => this.#request([bucket, key], sent), 'get',
+      () => ({ ...protocolOptions('watch', options), typed: true }), typedOf);
   }
 
   /** @type {Api['unixMs']} */
@@ -218,7 +237,7 @@ export class Client {
 
   /** @type {Api['lock']} */
   lock(bucket, key, options) {
-    return Lock.acquire(this.#registers, [bucket, key], options, this.#timeoutMs);
+    return Lock.acquire(this.#registers, this.#locks, [bucket, key], options, this.#timeoutMs);
   }
 
   close() {
@@ -230,3 +249,5 @@ export class Client {
     return new Request(this.#cluster, names, options, this.#timeoutMs, this.#onRequest);
   }
 }
+
+refuseSurplus(Client, ['list', 'scan', 'watch', 'watchTyped', 'unixMs', 'bucket', 'close']);

@@ -32,7 +32,7 @@ export class Cluster {
   time = new ClusterTime();
   timestampUs = 0; // that the next lww write must exceed
   schedule = new Schedule();
-  /** Gets that wait for a change. Nodes do not count them toward the limit of a connection. */
+  /** Gets that wait for a change, which nodes do not count toward the limit of a connection, and urgent requests. */
   waits = new Schedule(Infinity);
   #seeds;
   #token;
@@ -147,6 +147,28 @@ export class Cluster {
     throw errorOf('closed', 'the client is closed');
   }
 
+  /**
+   * A connection to the same node on which a request does not wait behind large values.
+   * @param {Connection} usual
+   */
+  async unhindered(usual) {
+    if (usual.idleSince(Infinity)) return usual;
+    if (!usual.spare) {
+      const connection = new Connection(usual.node, this);
+      const forget = () => { usual.spare = undefined; };
+      const greeted = this.#greet(connection).catch(() => false).then((admitted) => {
+        connection.onLost = forget;
+        if (admitted && connection.responsive) return true;
+        connection.close('was not accepted');
+        forget();
+        return false;
+      });
+      usual.spare = { connection, greeted };
+    }
+    const { connection, greeted } = usual.spare;
+    return await greeted && connection.responsive ? connection : usual;
+  }
+
   /** For a while, requests prefer other nodes. @param {Node} node @param {Use[]} uses */
   shun(node, uses) {
     this.#layoutDoubted = true; // the node may have been removed
@@ -180,6 +202,11 @@ export class Cluster {
   }
 
   #noNode() {
+    // One such node may have taken over the address of a member. So many mean a cluster that was formed anew.
+    const strangers = [...this.#nodes.values()].flatMap(({ stranger }) => stranger ?? []);
+    if (2 * strangers.length > this.#nodes.size) {
+      return errorOf('unreachable', `no node can be used: ${strangers[0].message}`, { ...strangers[0].details });
+    }
     const slow = [...this.#hosts.values()].find((host) => host.lookingUp && host.nodes.length === 0);
     const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#failure.message;
     const code = this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable';
@@ -336,7 +363,7 @@ export class Cluster {
       if (!connection.responsive) throw errorOf('unreachable', `${node.label} broke off`);
       connection.onLost = (error) => node.connection === connection && this.#failed(node, error);
       if (node.failures > 0) this.log('info', `connected to ${node.label}`);
-      [node.connection, node.dialling, node.failures] = [connection, undefined, 0];
+      [node.connection, node.dialling, node.failures, node.stranger] = [connection, undefined, 0, undefined];
     } catch (error) {
       if (node.dialling === connection) { // else the client itself has closed it
         this.#failed(node, error instanceof ShoalError
@@ -352,6 +379,7 @@ export class Cluster {
     node.failedAt = now();
     node.retryAt = node.failedAt + BACKOFF_MS[Math.min(node.failures++, BACKOFF_MS.length - 1)];
     this.#failure = error;
+    node.stranger = error.details.other_cluster ? error : undefined;
     if (foreign) return;
     this.#layoutDoubted = true; // the node may have a new address
     if (node.failures === 1) this.log('warn', error.message);
@@ -415,7 +443,7 @@ export class Cluster {
     if (!id) throw errorOf('unreachable', `${label} has not joined a cluster yet`);
     this.id ||= id;
     if (id !== this.id) {
-      throw errorOf('unreachable', `${label} belongs to another cluster: ${id}, not ${this.id}`);
+      throw errorOf('unreachable', `${label} belongs to another cluster: ${id}, not ${this.id}`, { other_cluster: id });
     }
   }
 

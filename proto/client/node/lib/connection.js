@@ -45,6 +45,8 @@ export class Connection {
   waits = false;
   /** When its last waiting get ends. */
   waitsUntil = 0;
+  /** A second connection to the node, for urgent requests. @type {{connection: Connection, greeted: Promise<boolean>} | undefined} */
+  spare;
   /** @type {Slots<Caller>} */
   #calls = new Slots();
   #output = new Output();
@@ -149,6 +151,7 @@ export class Connection {
     this.#lost = `${this.node.label} ${reason}`;
     this.#socket.destroy();
     clearInterval(this.#timer);
+    this.spare?.connection.close(reason);
     for (const call of this.#calls.all()) call.reject(errorOf('unreachable', this.#lost));
     this.#calls = new Slots();
     this.#gatherer?.flush(); // fails its requests

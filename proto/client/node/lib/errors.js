@@ -55,5 +55,15 @@ export function asShoalError(cause) {
   return Object.assign(errorOf('malformed', 'the answer is not what the protocol says'), { cause });
 }
 
+/** Whether a repeat may succeed some time. @param {ShoalError} error */
+export function isTemporary({ code, details }) {
+  return TEMPORARY.includes(code) && !details?.other_cluster;
+}
+
+/** @param {string} message */
+export function warn(message) {
+  process.emitWarning(message, 'ShoalWarning');
+}
+
 /** The codes of temporary errors. */
 export const TEMPORARY = ['unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'];

@@ -8,6 +8,8 @@ import { splitAddress } from './layout.js';
 
 /** One numeric address. */
 export class Node {
+  /** Set if it belongs to another cluster. @type {import('./errors.js').ShoalError | undefined} */
+  stranger;
   /** @type {Connection | undefined} */
   connection;
   /** A connection that is not verified yet. @type {Connection | undefined} */

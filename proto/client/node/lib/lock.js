@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // A lock: a register that names its holder and expires. index.d.ts describes it.
 import { randomBytes } from 'node:crypto';
+import { getEventListeners } from 'node:events';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
-import { Conflict, TEMPORARY, errorOf } from './errors.js';
-import { checkTimeout, protocolOptions, toBytes } from './options.js';
+import { Conflict, errorOf, isTemporary, warn } from './errors.js';
+import { URGENT, checkTimeout, protocolOptions, toBytes } from './options.js';
 import { backoffMs } from './schedule.js';
+import { Turn } from './turns.js';
 
 /** @import { Data, Lock as Api, LockOptions, Versioned } from '../index.js' */
 /** @import { ShoalError } from './errors.js' */
@@ -18,6 +21,9 @@ const TRUSTED_SHARE = 0.9; // of the ttl; the rest is for late timers and the no
 const EXPIRIES_MAX = 3; // of its own puts, before the first renewal arrived
 const WATCH_MS = 250; // timers stop while the machine is suspended
 const RETRY_MS_MAX = 600; // long enough for an idle client to let the process end
+
+/** A program that keeps only the signal keeps the lock. @type {WeakMap<AbortSignal, Lock>} */
+const locksOfSignals = new WeakMap();
 
 /** @implements {Api} */
 export class Lock {
@@ -36,43 +42,25 @@ export class Lock {
   #loss = new AbortController();
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
+  /** All that the timer knows of the lock. @type {{weak: WeakRef<Lock>, strong?: Lock, name: string}} */
+  #reference;
   /** @type {Promise<void> | undefined} */
   #released;
 
   /**
-   * @param {Registers} registers @param {[Data, Data]} names @param {LockOptions | undefined} options
-   * @param {number} timeoutMs
+   * @param {Registers} registers @param {import('./turns.js').Lines} lines @param {[Data, Data]} names
+   * @param {LockOptions | undefined} options @param {number} timeoutMs
    */
-  static async acquire(registers, names, options, timeoutMs) {
+  static async acquire(registers, lines, names, options, timeoutMs) {
     const { wait_ms: waitMs = Infinity, signal, ...settings } = protocolOptions('lock', options);
     if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
     const lock = new Lock(registers, names, { timeout_ms: timeoutMs, ...settings });
-    const until = now() + waitMs;
-    for (let round = 1, foundHeld = false, expiries = 0; ; round++) {
-      signal?.throwIfAborted();
-      const trustedBefore = lock.#trustedUntil;
-      try {
-        await lock.#take();
-        break;
-      } catch (cause) {
-        const error = /** @type {ShoalError} */ (cause);
-        if (error instanceof Conflict) {
-          if (lock.#inDoubt) await lock.#delete().catch(() => {}); // the holder may be an attempt that failed
-          [foundHeld, lock.#inDoubt] = [true, false];
-          const expired = lock.#trustedUntil !== trustedBefore && now() >= lock.#trustedUntil;
-          if (expired && (++expiries === EXPIRIES_MAX || now() >= until)) {
-            throw errorOf('timeout', `the lock ${lock.#names.join('/')} expired before it could be renewed: ` +
-              'ttlMs is too short for the time that a request takes');
-          }
-          if (now() >= until) throw errorOf('conflict', `the lock ${lock.#names.join('/')} is held`, error.details);
-          const options = { timeout_ms: lock.#timeoutMs };
-          if (error.version && await registers.awaitAbsence(lock.#names, error.version, options, until, signal)) continue;
-        } else {
-          if (!(foundHeld && TEMPORARY.includes(error.code)) || now() >= until) throw error;
-          lock.#inDoubt = true;
-        }
-      }
-      await sleep(Math.max(Math.min(backoffMs(round), until - now()), 0));
+    const turn = new Turn(lines, lock.#names);
+    try {
+      await lock.#contend(turn, now() + waitMs, signal);
+    } finally {
+      // The next task watches the register like any other client, so all have the same chance.
+      turn.pass(lock.#version || turn.version);
     }
     if (signal?.aborted) await lock.release().catch(() => {}); // otherwise it expires
     signal?.throwIfAborted();
@@ -91,6 +79,8 @@ export class Lock {
     this.#names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
     this.#ttlMs = ttlMs;
     this.#timeoutMs = checkTimeout(timeoutMs);
+    this.#reference = { weak: new WeakRef(this), name: this.#names.join('/') };
+    locksOfSignals.set(this.#loss.signal, this);
   }
 
   get lost() {
@@ -100,6 +90,7 @@ export class Lock {
   /** Reads the clock, because no timer runs while the program computes. */
   get signal() {
     if (!this.#released && now() >= this.#trustedUntil) this.#lose('it was not renewed in time');
+    this.#reference.strong = this; // the caller may add a listener
     return this.#loss.signal;
   }
 
@@ -111,6 +102,39 @@ export class Lock {
     return this.release();
   }
 
+  /** @param {Turn} turn @param {number} until @param {AbortSignal} [signal] */
+  async #contend(turn, until, signal) {
+    for (let round = 1, foundHeld = false, expiries = 0; ; round++) {
+      await turn.take(until, Infinity, signal);
+      foundHeld ||= turn.version > 0;
+      const absent = turn.version > 0 &&
+        await this.#registers.awaitAbsence(this.#names, turn.version, { timeout_ms: this.#timeoutMs }, until, signal);
+      if (!absent && round > 1 && !signal?.aborted) await sleep(Math.max(Math.min(backoffMs(round), until - now()), 0));
+      signal?.throwIfAborted();
+      const trustedBefore = this.#trustedUntil;
+      try {
+        return await this.#take();
+      } catch (cause) {
+        const error = /** @type {ShoalError} */ (cause);
+        turn.version = error instanceof Conflict ? error.version : 0;
+        if (error instanceof Conflict) {
+          if (this.#inDoubt) await this.#delete().catch(() => {}); // the holder may be an attempt that failed
+          [foundHeld, this.#inDoubt] = [true, false];
+          const expired = this.#trustedUntil !== trustedBefore && now() >= this.#trustedUntil;
+          if (expired && (++expiries === EXPIRIES_MAX || now() >= until)) {
+            throw errorOf('timeout', `the lock ${this.#names.join('/')} expired before it could be renewed: ` +
+              'ttlMs is too short for the time that a request takes');
+          }
+          if (now() >= until) throw errorOf('conflict', `the lock ${this.#names.join('/')} is held`, error.details);
+        } else {
+          if (!foundHeld) turn.failed(error);
+          if (!(foundHeld && isTemporary(error)) || now() >= until) throw error;
+          this.#inDoubt = true;
+        }
+      }
+    }
+  }
+
   async #take() {
     const options = { ttlMs: this.#ttlMs, timeoutMs: this.#timeoutMs };
     const sent = now();
@@ -118,7 +142,8 @@ export class Lock {
     this.token = this.#version;
     if (now() < this.#renewAt) return;
     // A slow put, as in a failover, has used up much of the ttl.
-    this.#extend(now(), await this.#registers.touch(...this.#names, { ...options, ifMatch: this.#version }));
+    this.#extend(now(), await this.#registers.touch(...this.#names,
+      /** @type {typeof options} */ ({ ...options, ifMatch: this.#version, [URGENT]: true })));
   }
 
   /** @param {number} sent @param {Versioned} done */
@@ -134,7 +159,15 @@ export class Lock {
     if (this.#released || this.lost) return;
     if (!this.#renewing && now() >= this.#renewAt) this.#renew();
     const next = this.#renewing ? this.#trustedUntil : Math.min(this.#renewAt, this.#trustedUntil);
-    this.#timer = setTimeout(() => this.#watch(), Math.max(Math.min(next - now(), WATCH_MS), 1)).unref();
+    this.#reference.strong = getEventListeners(this.#loss.signal, 'abort').length > 0 ? this : undefined;
+    this.#timer = setTimeout(Lock.#tick, Math.max(Math.min(next - now(), WATCH_MS), 1), this.#reference).unref();
+  }
+
+  /** @param {{weak: WeakRef<Lock>, name: string}} reference */
+  static #tick({ weak, name }) {
+    const lock = weak.deref();
+    if (lock) lock.#watch();
+    else warn(`the lock ${name} was not released, and nothing refers to it any more; it will expire`);
   }
 
   /** Never rejects. */
@@ -142,7 +175,7 @@ export class Lock {
     this.#renewing = true;
     const sent = now();
     try {
-      const done = await this.#asHolder(Math.min(sent + this.#timeoutMs, this.#trustedUntil),
+      const done = await this.#asHolder(Math.min(sent + this.#timeoutMs, this.#trustedUntil), true,
         (options) => this.#registers.touch(...this.#names, { ...options, ttlMs: this.#ttlMs }));
       if (!this.#released && !this.lost) this.#extend(sent, done);
     } catch (cause) {
@@ -170,15 +203,16 @@ export class Lock {
   }
 
   #delete() {
-    return this.#asHolder(now() + this.#timeoutMs, (options) => this.#registers.delete(...this.#names, options));
+    return this.#asHolder(now() + this.#timeoutMs, false, (options) => this.#registers.delete(...this.#names, options));
   }
 
   /**
    * Writes if the register is still this lock's, and throws a Conflict otherwise.
-   * @param {number} deadline @param {(options: {ifMatch: number, timeoutMs: number}) => Promise<Versioned>} write
+   * @param {number} deadline @param {boolean} urgent
+   * @param {(options: {ifMatch: number, timeoutMs: number}) => Promise<Versioned>} write
    */
-  async #asHolder(deadline, write) {
-    const left = () => ({ timeoutMs: Math.max(Math.floor(deadline - now()), 1) });
+  async #asHolder(deadline, urgent, write) {
+    const left = () => ({ timeoutMs: Math.max(Math.floor(deadline - now()), 1), [URGENT]: urgent });
     for (let ifMatch = this.#version; ;) {
       try {
         return await write({ ifMatch, ...left() });
@@ -199,3 +233,5 @@ export class Lock {
     }
   }
 }
+
+refuseSurplus(Lock, []);

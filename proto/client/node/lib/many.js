@@ -37,7 +37,22 @@ function itemOf(method, given) {
     };
   }
   if (method === 'get' || !Array.isArray(given)) return { key: toBytes('key', given, 1, 1024), own: {} };
+  if (given.length > 2) throw new TypeError('a key to delete must be key or [key, context]');
   return { key: toBytes('key', given[0], 1, 1024), own: protocolOptions(method, { context: given[1] }) };
+}
+
+/**
+ * For each row, the row that is sent in its place: the last later one that replaces its key, or itself.
+ * @param {Item[]} rows @param {Options} options
+ */
+function winnersOf(rows, { overwrite, lww }) {
+  /** @type {Map<string, Item>} */
+  const last = new Map();
+  return [...rows].reverse().map((row) => {
+    const name = row.key.toString('latin1');
+    if (!last.has(name) && (lww || (overwrite && !('context' in row.own)))) last.set(name, row);
+    return last.get(name) ?? row;
+  }).reverse();
 }
 
 /** @param {Item[]} items */
@@ -71,7 +86,9 @@ export async function many(newRequest, method, bucket, given, options) {
   const name = toBytes('bucket', bucket, 1, 255);
   const shared = protocolOptions(`${method}Many`, options);
   const withContext = splitOptions(shared)[1]; // nothing is read then
-  const items = several(given).map((each) => itemOf(method, each));
+  const rows = several(given).map((each) => itemOf(method, each));
+  const winners = method === 'put' && (shared.overwrite || shared.lww) ? winnersOf(rows, shared) : rows;
+  const items = rows.filter((row, index) => row === winners[index]);
   checkTimeout(shared.timeout_ms ?? 1);
   const run = (/** @type {Item} */ { key, value, own }) => {
     const request = newRequest([name, key], 'context' in own ? { ...withContext, ...own } : { ...shared });
@@ -79,12 +96,17 @@ export async function many(newRequest, method, bucket, given, options) {
     return (value ? request.put(value) : method === 'get' ? request.get() : request.delete()).catch((error) => error);
   };
   /** @type {any[]} */
-  const results = [];
+  let results = [];
   for (const slice of slices(items)) {
     const hopeless = results.length >= SLICE_KEYS && results.slice(-SLICE_KEYS).every((each) => each instanceof ShoalError);
     results.push(...hopeless ? Array(slice.length).fill(errorOf('not_sent', 'a thousand keys before this one have failed'))
       : await Promise.all(slice.map(run)));
   }
-  throwIfFailed(items, results, method !== 'get');
+  if (items.length < rows.length) {
+    const byItem = new Map(items.map((item, index) => [item, results[index]]));
+    // Each row gets a copy, because a bucket handle decodes results in place.
+    results = winners.map((item) => byItem.get(item)).map((each) => each instanceof Error ? each : { ...each });
+  }
+  throwIfFailed(rows, results, method !== 'get');
   return results;
 }

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks a caller's arguments, and gives options their names in the protocol.
 import { isUint8Array } from 'node:util/types';
-import { errorOf } from './errors.js';
+import { optionEntries } from './arguments.js';
+import { errorOf, warn } from './errors.js';
 
-/** @typedef {Record<string, any>} Options */
+/** @typedef {Record<string | symbol, any>} Options */
+
+/** An option of the library's own: the request waits behind no other. */
+export const URGENT = Symbol('urgent');
 
 const READ = ['n', 'r', 'pr', 'sloppy', 'lww', 'explain', 'timeoutMs'];
 const WRITE = [...READ, 'w', 'pw', 'dw', 'returnBody'];
@@ -11,6 +15,8 @@ const INCREMENT = ['n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expiresMs', 'keyTtl
 const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId', 'retry'];
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
+// Without these a write does more than its caller may have meant.
+const GUARDS = [...CONDITIONS, 'afterVersion'];
 const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap', 'putMany', 'deleteMany'];
 const OLDER_WORDS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]); // older nodes know these
 export const KNOWN = {
@@ -32,8 +38,8 @@ export const KNOWN = {
   changeSet: CHANGE,
   changeMap: [...CHANGE, 'set'],
   register_get: ['timeoutMs'],
-  watch: [...READ, 'notfoundOk', 'waitMs', 'signal'],
-  register_watch: ['timeoutMs', 'waitMs', 'signal'],
+  watch: [...READ, 'notfoundOk', 'waitMs', 'signal', 'onOutage'],
+  register_watch: ['timeoutMs', 'waitMs', 'signal', 'onOutage'],
   register_put: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'afterVersion'],
   register_delete: CONDITIONAL,
   register_touch: [...CONDITIONAL, 'ttlMs'],
@@ -89,7 +95,7 @@ export function checkTimeout(timeoutMs) {
 /** Without those that are undefined or null. @param {Options?} [options] @returns {Options} */
 export function given(options) {
   return Object.fromEntries(
-    Object.entries(options ?? {}).filter(([, value]) => value !== undefined && value !== null));
+    optionEntries(options).filter(([, value]) => value !== undefined && value !== null));
 }
 
 /** @param {string} name @param {any} value */
@@ -121,7 +127,7 @@ function protocolValue(name, value) {
   case 'signal':
     if (value instanceof AbortSignal) return value;
     throw new TypeError("option 'signal' must be an AbortSignal");
-  case 'onRequest':
+  case 'onRequest': case 'onOutage':
     if (typeof value === 'function') return value;
     break;
   case 'logger':
@@ -133,12 +139,27 @@ function protocolValue(name, value) {
   throw new TypeError(`option '${name}' cannot be ${typeof value}`);
 }
 
+/** @type {Set<string>} */
+const warned = new Set();
+
+/** Warns once of each option whose missing value widens a write. @param {string} method @param {string} name @param {Options} options */
+function warnOfMissing(method, name, options) {
+  const { ifAbsent, ifExists, ifMatch, remove } = given(options);
+  const widens = name.startsWith('if') ? !ifAbsent && !ifExists && ifMatch === undefined
+    : GUARDS.includes(name) || (name === 'prefix' && method === 'register_drop') || (name === 'context' && remove);
+  if (!widens) return;
+  const message = `option '${name}' of ${method.replace('register_', 'registers.')} is ${options[name]}, ` +
+    'so it does not restrict the write; if you mean that, leave the option out';
+  if (!warned.has(message)) warn(message);
+  warned.add(message);
+}
+
 /** @param {keyof KNOWN} method @param {Options?} [options] */
 export function protocolOptions(method, options) {
   /** @type {Options} */
   const result = {};
   if (options === undefined || options === null) return result;
-  for (const [name, value] of Object.entries(options)) {
+  for (const [name, value] of optionEntries(options)) {
     if (!KNOWN[method].includes(name)) {
       if (CONDITIONS.includes(name) && PLAIN_WRITES.includes(method)) {
         throw new TypeError(`unknown option '${name}'; only registers have conditions: use .registers`);
@@ -148,8 +169,11 @@ export function protocolOptions(method, options) {
     // A delete that has lost its context would remove values that nobody has read.
     if ((value !== undefined && value !== null) || (method === 'delete' && name === 'context')) {
       result[PROTOCOL_NAMES[name]] = protocolValue(name, value);
+    } else {
+      warnOfMissing(method, name, options);
     }
   }
+  if (options[URGENT]) result[URGENT] = true;
   return result;
 }
 

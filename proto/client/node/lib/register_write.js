@@ -3,7 +3,7 @@
 // that name a caller. A caller has one write under way at a time, and its ids grow.
 import { randomBytes } from 'node:crypto';
 import { now } from './clock.js';
-import { Lanes } from './lanes.js';
+import { Lanes } from './schedule.js';
 
 /** @import { Key } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // A client's calls for registers; index.d.ts describes them.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
-import { Conflict, ShoalError, errorOf } from './errors.js';
-import { Lanes } from './lanes.js';
-import { registerName } from './layout.js';
+import { Conflict, ShoalError, Timeout, errorOf } from './errors.js';
 import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { Callers, RegisterWrite } from './register_write.js';
 import { PAUSE_MS_MAX, backoffMs } from './schedule.js';
+import { FIRST_TURN_MS, Turn } from './turns.js';
 import { Watch, changes } from './watch.js';
 
 /** @import { Data, Register, Registers as Api } from '../index.js' */
@@ -26,9 +26,10 @@ function registerOf(answer) {
   return answer.expires_ms ? { ...register, expiresMs: Number(answer.expires_ms) } : register;
 }
 
-/** @param {Answer} entry */
-function entryOf({ bucket, key, values }) {
-  return { bucket, key, ...values && registerOf(values[0]) };
+/** @param {Answer} entry @param {boolean} withValue */
+function entryOf({ bucket, key, values }, withValue) {
+  const { value, ...rest } = registerOf(values[0]);
+  return { bucket, key, ...withValue && { value }, ...rest };
 }
 
 /** Settles like `result`, or fails at the deadline. @template T @param {T} result @param {number} deadline */
@@ -51,7 +52,8 @@ export class Registers {
   #request;
   #timeoutMs;
   #callers = new Callers();
-  #contenders = new Lanes(1);
+  /** @type {import('./turns.js').Lines} */
+  #contenders = new Map();
 
   /** @param {(names: [Data, Data] | null, options: Options) => Request} request @param {number} timeoutMs */
   constructor(request, timeoutMs) {
@@ -66,9 +68,9 @@ export class Registers {
   }
 
   /** @type {Api['watch']} */
-  async* watch(bucket, key, options) {
-    yield* changes((sent) => this.#request([bucket, key], sent), 'register_get',
-      protocolOptions('register_watch', options), registerOf);
+  watch(bucket, key, options) {
+    return changes((sent) => this.#request([bucket, key], sent), 'register_get',
+      () => protocolOptions('register_watch', options), registerOf);
   }
 
   /**
@@ -102,8 +104,9 @@ export class Registers {
     return this.#write('register_touch', [bucket, key], [], options, versionOf);
   }
 
-  /** @param {Data} bucket @param {Data} key @param {number | bigint} amount @param {Options} [options] */
-  async add(bucket, key, amount = 1, options = undefined) {
+  /** @param {Data} bucket @param {Data} key @param {number | bigint} [amount] @param {Options} [options] */
+  async add(bucket, key, amount, options) {
+    if (amount === undefined) amount = 1;
     return this.#write('register_add', [bucket, key], [toInt64('amount', amount)], options, (answer) => {
       const sum = BigInt(answer.value);
       return { value: /** @type {any} */ (typeof amount === 'bigint' ? sum : exact(sum)), ...versionOf(answer) };
@@ -115,28 +118,24 @@ export class Registers {
     const { ttl_ms: ttlMs, timeout_ms: timeoutMs = this.#timeoutMs } = protocolOptions('register_modify', options);
     /** @type {[Buffer, Buffer]} */
     const names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
-    const submitted = now(), deadline = submitted + checkTimeout(timeoutMs);
-    let leave;
+    const deadline = now() + checkTimeout(timeoutMs);
+    const turn = new Turn(this.#contenders, names);
     try {
-      for (let round = 1; ; round++) {
+      // A round that begins too late would end without a known outcome.
+      for (let round = 1, latest = deadline; ; round++) {
+        await turn.take(latest, round === 1 ? FIRST_TURN_MS : Infinity);
         const begun = now();
+        if (begun >= latest) throw errorOf('timeout', `others kept changing the register for ${timeoutMs} ms`);
         const done = await this.#modifyOnce(names, change, ttlMs, deadline);
         if (done) return done;
-        // A round that begins too late would end without a known outcome.
-        const latest = deadline - Math.min(now() - begun, PAUSE_MS_MAX);
-        if (leave) {
-          await sleep(Math.max(Math.min(backoffMs(round), latest - now()), 0));
-        } else { // this client's contenders take turns, and then compete only with other clients
-          await new Promise((wake) => {
-            const start = () => wake(undefined);
-            leave = this.#contenders.enter(registerName(names)[1],
-              { submitted, deadline, slot: -1, start, expire: start });
-          });
-        }
-        if (now() >= latest) throw errorOf('timeout', `others kept changing the register for ${timeoutMs} ms`);
+        latest = deadline - Math.min(now() - begun, PAUSE_MS_MAX);
+        await sleep(Math.max(Math.min(backoffMs(round), latest - now()), 0));
       }
+    } catch (error) {
+      if (!(error instanceof Timeout)) turn.failed(error); // the waiters have deadlines of their own
+      throw error;
     } finally {
-      /** @type {(() => void) | undefined} */ (leave)?.();
+      turn.pass();
     }
   }
 
@@ -144,17 +143,30 @@ export class Registers {
   async* list(bucket, options) {
     const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
     const { values = false, ...sent } = protocolOptions('register_list', options);
-    const entries = (/** @type {Answer} */ page) => page.entries.map(entryOf);
-    for await (const page of this.#pages('list', name, { ...sent, return_body: values }, entries)) yield* page;
+    let bodies = values;
+    // An older node tells versions only with the values.
+    const entries = (/** @type {Answer} */ page) => bodies || page.entries.every((/** @type {Answer} */ each) => each.values)
+      ? page.entries.map((/** @type {Answer} */ each) => entryOf(each, values)) : undefined;
+    for (let cursor = Buffer.alloc(0); cursor !== null;) {
+      const page = await this.#request(null, { ...sent, return_body: bodies, registers: true, cursor })
+        .page('list', name, entries);
+      if (page.result) cursor = page.cursor;
+      else bodies = true;
+      yield* page.result ?? [];
+    }
   }
 
   /** @type {Api['drop']} */
   async drop(bucket, options) {
-    const pages = this.#pages('drop', toBytes('bucket', bucket, 1, 255), protocolOptions('register_drop', options),
-      (page) => Number(page.dropped));
+    const [name, sent] = [toBytes('bucket', bucket, 1, 255), protocolOptions('register_drop', options)];
     let dropped = 0;
     try {
-      for await (const count of pages) dropped += count;
+      for (let cursor = Buffer.alloc(0); cursor !== null;) {
+        const page = await this.#request(null, { ...sent, registers: true, cursor })
+          .page('drop', name, (answer) => Number(answer.dropped));
+        cursor = page.cursor;
+        dropped += page.result;
+      }
     } catch (error) {
       if (error instanceof ShoalError) error.mayApply ||= dropped > 0;
       throw error;
@@ -191,16 +203,6 @@ export class Registers {
       if (!(error instanceof Conflict)) throw error;
     }
   }
-
-  /**
-   * @template T @param {'list' | 'drop'} method @param {Buffer?} bucket @param {Options} options
-   * @param {(page: Answer) => T} resultOf
-   */
-  async* #pages(method, bucket, options, resultOf) {
-    for (let cursor = Buffer.alloc(0); cursor !== null;) {
-      const page = await this.#request(null, { ...options, registers: true, cursor }).page(method, bucket, resultOf);
-      cursor = page.cursor;
-      yield page.result;
-    }
-  }
 }
+
+refuseSurplus(Registers, ['list', 'watch']);

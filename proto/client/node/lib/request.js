@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
 import { asShoalError, errorOf } from './errors.js';
 import { registerName } from './layout.js';
-import { checkTimeout, splitOptions, toBytes } from './options.js';
+import { URGENT, checkTimeout, splitOptions, toBytes } from './options.js';
 
 /** @import { ClientOptions, Data, Read, Written } from '../index.js' */
 /** @import { Cluster, Key, Use } from './cluster.js' */
@@ -19,6 +19,7 @@ import { checkTimeout, splitOptions, toBytes } from './options.js';
 const ATTEMPTS_MAX = 8;
 const REFUSALS_MAX = 3;
 const PAUSE_MS = 10; // before the second attempt; doubles
+const SOON_MS = 100; // the `retry_after_ms` of a register whose owners may be restarting
 
 const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 // Another node may not have these troubles. Not `overloaded`: overload must not create load.
@@ -27,6 +28,11 @@ const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
 const TOO_OLD = ['refused', 'unknown_method']; // an old member rules out registers and changes
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
+
+/** After such a refusal, a request is repeated until its timeout. @param {ShoalError} error */
+function passesSoon({ details }) {
+  return Number(details.retry_after_ms) <= SOON_MS;
+}
 
 /** @param {unknown} values */
 function arrayOf(values) {
@@ -72,6 +78,7 @@ export class Request {
   #onRequest;
   #afterUs;
   #mayApply;
+  #urgent;
   #method = '';
   /** Of a get that waits for a change. @type {{until: number, version: bigint} | undefined} */
   #wait;
@@ -97,6 +104,7 @@ export class Request {
     this.#timeoutMs = timeoutMs;
     this.#onRequest = onRequest;
     this.#mayApply = Boolean(options.retry);
+    this.#urgent = URGENT in options;
     // Fixed now: a repeated attempt must not overtake writes that were submitted later.
     this.#afterUs = cluster.timestampUs;
   }
@@ -240,12 +248,13 @@ export class Request {
     this.#method = method;
     return new Promise((resolve, reject) => {
       this.#task = { work, resolve, reject };
-      if (this.#registerWrite) this.#registerWrite.begin(this, this.#place, this.#cluster.schedule);
+      if (this.#registerWrite) this.#registerWrite.begin(this, this.#place, this.#schedule);
       else this.#schedule.add(this);
     });
   }
 
   get #schedule() {
+    if (this.#urgent) return this.#cluster.waits;
     return this.#wait ? this.#cluster.waits : this.#cluster.schedule;
   }
 
@@ -342,8 +351,9 @@ export class Request {
       !!this.#registerWrite;
     const use = writes || this.#place !== this.#key ? 'write' : 'read'; // the first owner serves a register
     for (; ; attempt++) {
-      const connection = this.#cluster.ready(this.#place, use, refusals, now()) ??
+      let connection = this.#cluster.ready(this.#place, use, refusals, now()) ??
         await this.#pick(use, refusals);
+      if (this.#urgent) connection = await this.#cluster.unhindered(connection);
       const sent = Object.assign({}, options);
       const retry = this.#mayApply;
       try {
@@ -368,6 +378,7 @@ export class Request {
         const error = asShoalError(cause);
         // The request must last until the failover.
         if (error.code === 'not_ready' && this.#cluster.regions.givesHope) attempt = Math.min(attempt, 4);
+        if (passesSoon(error)) attempt = Math.min(attempt, 4);
         if (error.details.may_apply === false && error.code !== 'unknown') this.#mayApply = retry;
         if (this.#change && error.code === 'unknown_method') this.#mayApply = retry;
         if (error.code === 'conflict') this.#mayApply = false; // it is the outcome of all attempts
@@ -406,7 +417,9 @@ export class Request {
     if (this.#change?.increments && this.#mayApply) {
       throw error.code === 'unreachable' ? errorOf('unknown', `the increment may have counted: ${error.message}`) : error;
     }
-    const pause = TRANSIENT.includes(error.code) ? PAUSE_MS << (attempt - 1) : 0;
+    // An attempt without time would turn this clear refusal into a timeout. A watch repeats by itself.
+    const soon = passesSoon(error) && !this.#wait && now() + 2 * SOON_MS < this.deadline;
+    const pause = soon || TRANSIENT.includes(error.code) ? PAUSE_MS << (attempt - 1) : 0;
     if (!pause) refusals.set(connection.node, error);
     if (attempt === ATTEMPTS_MAX || refusals.size > REFUSALS_MAX || now() + pause >= this.deadline) {
       throw error;

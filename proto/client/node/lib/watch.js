@@ -3,10 +3,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { now } from './clock.js';
-import { TEMPORARY, asShoalError, errorOf } from './errors.js';
+import { asShoalError, errorOf, isTemporary, warn } from './errors.js';
 import { backoffMs } from './schedule.js';
 
 /** @import { Answer } from './connection.js' */
+/** @import { ShoalError } from './errors.js' */
 /** @import { Options } from './options.js' */
 /** @import { Request } from './request.js' */
 /** @typedef {(context: Options) => Request} Ask makes a request for the key, with these further options */
@@ -21,6 +22,9 @@ async function pause(ms, signal) {
 }
 
 export class Watch {
+  /** Gets the first error of an outage, and null at its end. @type {((error: ShoalError?) => unknown) | undefined} */
+  onOutage;
+  #cutOff = false;
   #ask;
   #method;
   #version;
@@ -44,12 +48,14 @@ export class Watch {
     for (let round = 1; ; round++) {
       signal?.throwIfAborted();
       const begun = now();
-      const waitMs = this.#version === undefined ? 0 : Math.min(Math.max(until - begun, 0), WAIT_MS);
+      // After an outage the first get does not wait, so that its end shows at once.
+      const waitMs = this.#version === undefined || this.#cutOff ? 0 : Math.min(Math.max(until - begun, 0), WAIT_MS);
       let pauseMs = backoffMs(round);
       try {
         const answer = await this.#ask(this.#context ? { context: this.#context } : {})
           .wait(this.#method, waitMs, this.#version, signal);
         if (!answer) continue;
+        this.#report(null);
         if (this.#differs(answer)) return answer;
         if (now() >= until) return;
         if (waitMs > 0 && now() >= begun + waitMs) pauseMs = 0;
@@ -60,11 +66,19 @@ export class Watch {
           continue;
         }
         const first = this.#version === undefined && !this.#content;
-        if (first || !TEMPORARY.includes(error.code) || now() >= until) throw error;
+        if (first || !isTemporary(error) || now() >= until) throw error;
+        this.#report(error);
         pauseMs += Number(error.details.retry_after_ms ?? 0);
       }
       await pause(Math.min(pauseMs, until - now()), signal);
     }
+  }
+
+  /** @param {ShoalError?} error */
+  #report(error) {
+    if (this.#cutOff === Boolean(error)) return;
+    this.#cutOff = Boolean(error);
+    (async () => this.onOutage?.(error))().catch((cause) => warn(`onOutage failed: ${cause}`));
   }
 
   /** @param {Answer} answer */
@@ -81,13 +95,53 @@ export class Watch {
 }
 
 /**
+ * A generator's `return` and `throw` wait for a pending `next`, so they first call `end` to settle it.
+ * @template T @param {AsyncGenerator<T, void>} generator @param {() => unknown} end
+ */
+function endable(generator, end) {
+  for (const name of /** @type {const} */ (['return', 'throw'])) {
+    const method = generator[name];
+    generator[name] = (/** @type {any} */ value) => {
+      end();
+      return method.call(generator, value);
+    };
+  }
+  return generator;
+}
+
+/** @template T @param {() => AsyncGenerator<T, void>} open @param {(state: T) => T} convert */
+export function converted(open, convert) {
+  /** @type {AsyncGenerator<T, void> | undefined} */
+  let watch;
+  async function* states() {
+    for await (const state of watch = open()) yield convert(state);
+  }
+  return endable(states(), () => watch?.return());
+}
+
+/**
  * @template T
  * @param {(options: Options) => Request} request @param {'get' | 'register_get'} method
- * @param {Options} options @param {(answer: Answer) => T} resultOf @returns {AsyncGenerator<T, void>}
+ * @param {() => Options} options @param {(answer: Answer) => T} resultOf @returns {AsyncGenerator<T, void>}
  */
-export async function* changes(request, method, { wait_ms: waitMs = Infinity, signal, ...sent }, resultOf) {
-  if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
-  request(sent); // checks the arguments
-  const watch = new Watch((context) => request({ ...sent, ...context }), method);
-  for (let answer; (answer = await watch.next(now() + waitMs, signal));) yield resultOf(answer);
+export function changes(request, method, options, resultOf) {
+  const stop = new AbortController();
+  const end = () => stop.abort();
+  async function* states() {
+    const { wait_ms: waitMs = Infinity, signal, on_outage: onOutage, ...sent } = options();
+    if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
+    request(sent); // checks the arguments
+    const watch = Object.assign(new Watch((context) => request({ ...sent, ...context }), method), { onOutage });
+    for (;;) {
+      signal?.throwIfAborted();
+      signal?.addEventListener('abort', end);
+      const answer = await watch.next(now() + waitMs, stop.signal).catch((error) => {
+        signal?.throwIfAborted();
+        if (!stop.signal.aborted) throw error;
+      }).finally(() => signal?.removeEventListener('abort', end));
+      if (!answer) return;
+      yield resultOf(answer);
+    }
+  }
+  return endable(states(), end);
 }
