@@ -18,7 +18,8 @@ from datetime import timedelta
 from unittest import mock
 
 from clients.test_auth import start as start_with_tokens
-from harness.client_rules import CLIENTS, LICENCE, adding, examples, execute, fails, publish, rules_for
+from harness.client_rules import (CLIENTS, LICENCE, adding, behind_proxies, examples, execute, fails, publish,
+                                  rules_for)
 from harness.cluster import SLOW_S, free_port, run, shoal as tool, slow, wait_until
 
 PACKAGE = CLIENTS / 'python'
@@ -120,6 +121,23 @@ def test_the_hash_is_that_of_the_protocol(_):
         'members': [{'address': 'others:1'}, {'address': 'owner:1'}],
         'owners': b''.join(int(partition == 946).to_bytes(2, 'big') for partition in range(1024))})
     assert layout.owners(b'b', b'k') == layout.owners(b'b', b'k') == ['owner:1']
+
+
+def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
+    proxies = behind_proxies(cluster, 'abcd')
+
+    def asks_the_other_node(**options):
+        proxies[3].requests.clear()
+        for _ in range(200):
+            db.get('b', 'k', **options)
+        return bool(proxies[3].heard('get'))
+
+    with shoal.Client(proxies[0].address, timeout_ms=30000) as db:
+        db.put('b', 'k', 'small')
+        wait_until('any node is asked', asks_the_other_node)
+        wait_until('r=1 goes to owners', lambda: not asks_the_other_node(r=1))
+        db.put('b', 'k', bytes(5000))
+        wait_until('large values come from owners', lambda: not asks_the_other_node())
 
 
 def test_urls_and_variables_name_nodes_and_token(cluster):

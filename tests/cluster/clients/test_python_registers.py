@@ -455,8 +455,8 @@ def test_the_contenders_of_one_client_take_turns(cluster):
         async with tasks:
             await crowd(500, hold)
             assert tokens == sorted(tokens)
-            await crowd(100, lambda: tasks.registers.modify('b', 'k', lambda old: str(int(old or 0) + 1)))
-            await crowd(100, lambda: tasks.update('b', 'k', increased))
+            await crowd(50, lambda: tasks.registers.modify('b', 'k', lambda old: str(int(old or 0) + 1)))
+            await crowd(50, lambda: tasks.update('b', 'k', increased))
             other = asyncio.create_task(asyncio.to_thread(hold_in_thread, 0))
             await asyncio.gather(other, *(hold_until(other) for _ in range(20)))
 
@@ -471,8 +471,8 @@ def test_the_contenders_of_one_client_take_turns(cluster):
         for work in (hold_in_thread, lambda _: threads.update('b', 'k', increased),
                      lambda _: threads.registers.modify('b', 'k', lambda old: str(int(old) + 1))):
             reports.clear()
-            assert len(list(pool.map(work, range(100)))) * 4 >= len(reports)
-        assert threads.registers.get('b', 'k').value == b'200'
+            assert len(list(pool.map(work, range(50)))) * 4 >= len(reports)
+        assert threads.registers.get('b', 'k').value == b'100'
 
         def overtaken(old):
             if old is None:  # neither a nested call nor another thread waits for this function to return

@@ -22,6 +22,7 @@ _REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,02
 _REGISTER_WRITES_MAX = 64
 _NO_NODE = 'not_ready', 'unreachable'
 _UNREADY_ATTEMPTS_MAX = 3
+_SMALL_BYTES, _SMALL_IN_A_ROW = 4096, 64
 _EXPIRY_BATCH, _EXPIRY_PAUSE_S = 128, 0.002
 
 
@@ -63,6 +64,7 @@ class Engine:
         self._queue: deque[Request] = deque()  # not active yet
         self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queued and held ones
         self._turns: dict[Name, _Turns] = {}
+        self._small_answers = 0  # to the latest shortcuts
         self._serials = itertools.count()
         self._due_at = math.inf
 
@@ -91,13 +93,15 @@ class Engine:
         router.now = now
         if now >= router.tick_at or now >= self._cluster.refresh_at or now >= request.deadline:
             return None
-        link = router.pick(request.owners(), request.writes, ())
+        owners = request.likely_owners() if self._small_answers >= _SMALL_IN_A_ROW else request.owners()
+        link = router.pick(owners, request.writes, ())
         if not link or link.calls or router.changed or router.lookups:
             return None
         return link, link.encode(*request.attempt(link, now))
 
     def end_shortcut(self, request: Request, link: Link, data: bytes, now: float) -> None:
         """Unless `data` is the whole result, the request goes on as if it had been submitted."""
+        self._small_answers = self._small_answers + 1 if len(data) <= _SMALL_BYTES else 0
         try:
             answer = link.sole_result(data, now)
             if self._cluster.layout and answer['layout'] == self._cluster.layout.digest:

@@ -70,9 +70,11 @@ class Layout:
         if max(self._owners) >= len(self._members):
             raise ValueError('an owner is no member of the layout')
         self.addresses = {address for loops in self._members for address in loops}
-        # In a small cluster all keys have the same owners, so a read needs no hash.
-        small = len(self._members) == self._count == len(self.addresses)
-        self.owners_of_all = sorted(self.addresses) if small else None
+        # In a small cluster each node owns all keys, or at least half of them, so a read may do without the
+        # hash. A node with several loops has several addresses.
+        small = len(self._members) == len(self.addresses) <= 2 * self._count
+        self.likely_owners = sorted(self.addresses) if small else None
+        self.owners_of_all = self.likely_owners if len(self._members) == self._count else None
 
     def owners(self, bucket: bytes, key: bytes) -> list[str]:
         """Their addresses, the best for writes first."""

@@ -128,6 +128,14 @@ class Request:
             self._owners = layout.owners(*self._key) if self._key else sorted(layout.addresses)
         return self._owners
 
+    def likely_owners(self) -> list[str]:
+        """For a small value that is read alone. Hashing its key and changing the node for each get take
+        more time than a node needs to ask one more owner. Options such as r=1 may call for an owner."""
+        layout = self._cluster.layout
+        if layout and layout.likely_owners and self.method == 'get' and not self._options:
+            return layout.likely_owners
+        return self.owners()
+
     def begin(self, call: Call | None) -> None:
         self.call = call
         self.writes = call is None or call[0] in ('put', 'delete')
