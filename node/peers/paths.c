@@ -251,6 +251,19 @@ static void find_late(const struct peers *peers, const struct path *path, struct
     }
 }
 
+/* A window that is still growing fast explains a wait. Once refusals keep the waits short, a short
+ * one is enough. */
+static bool shows_full(const struct peers *peers, const struct path *path)
+{
+    const uint64_t wait_ms = longest_wait_ms(peers, path, PATH_LARGE);
+
+    if (flow_has_kept_up(&path->awaited, path->round_trip_ms) &&
+        flow_is_calm(&path->awaited, peers->env->now_ms, path->round_trip_ms))
+        return false;
+    return peers->awake_ms < path->full_until_ms ? wait_ms > SHORT_WAIT_MS / 2
+                                                 : wait_ms > LONG_WAIT_MS + 2 * path->round_trip_ms;
+}
+
 static void path_tick(struct peers *peers, struct path *path, uint64_t passed_ms)
 {
     flow_tick(&path->awaited, passed_ms, path->round_trip_ms);
@@ -261,9 +274,7 @@ static void path_tick(struct peers *peers, struct path *path, uint64_t passed_ms
     find_late(peers, path, &path->awaited_sent);
     find_late(peers, path, &path->alone_sent);
     send_waiting(peers, path);
-    if (longest_wait_ms(peers, path, PATH_LARGE) > LONG_WAIT_MS + 2 * path->round_trip_ms &&
-        (!flow_has_kept_up(&path->awaited, path->round_trip_ms) ||
-         !flow_is_calm(&path->awaited, peers->env->now_ms, path->round_trip_ms)))
+    if (shows_full(peers, path))
         path->full_until_ms = peers->awake_ms + FULL_MS;
 }
 
