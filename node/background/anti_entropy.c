@@ -136,15 +136,19 @@ static void append_to_answer(void *owner, struct replica_op *op, int outcome,
         end_answer(background, batch);
 }
 
+static const struct peer *asker_on(const struct background *background, uint64_t link)
+{
+    return peer_of(background->peers, peers_link_node(background->peers, link));
+}
+
 static void begin_answer(struct background *background, uint64_t link,
                          const struct message *question, struct exchange_answer *answer)
 {
     const struct tree_item *items = (const struct tree_item *)answer->reads.data;
     const unsigned count = (unsigned)(answer->reads.size / sizeof(*items));
     struct repair_batch *batch = repair_batch_new(background, count, answer->work.bytes);
-    const struct peer *asker = peer_of(background->peers, peers_link_node(background->peers, link));
-    const unsigned path_ms =
-        path_note_served(background->peers, asker, answer->work.bytes, question->credit > 0);
+    const unsigned path_ms = path_note_served(background->peers, asker_on(background, link),
+                                              answer->work.bytes, question->credit > 0);
 
     assert(question->payload.size > 0);
     batch->link = link;
@@ -177,6 +181,8 @@ void anti_entropy_question(struct background *background, uint64_t link,
         background->replica->repair && background_works(background) &&
         cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
         background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2;
+    const uint32_t bytes =
+        message->credit ? message->credit : path_unpaced_bytes(asker_on(background, link));
     struct exchange_answer answer = {0};
 
     assert(message->kind == MESSAGE_EXCHANGE);
@@ -185,8 +191,7 @@ void anti_entropy_question(struct background *background, uint64_t link,
     if (ready && question.size > 1 && question.data[0] == EXCHANGE_PASS_ON &&
         take_passed_on(background, bytes_of(question.data + 1, question.size - 1))) {
         send_exchanged(background, link, (struct message){.id = message->id}, false);
-    } else if (ready && repair_answer(background->replica->repair, question, message->credit,
-                                      &answer) == 0) {
+    } else if (ready && repair_answer(background->replica->repair, question, bytes, &answer) == 0) {
         begin_answer(background, link, message, &answer);
     } else {
         send_exchanged(background, link,

@@ -77,8 +77,8 @@ static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_
     const uint64_t used = MIN(flow->window, window_for(flow, took_ms));
     const uint64_t excess = used * 2 * (sample.queue_ms - sample.target_ms) / took_ms;
 
-    flow->window =
-        MAX(used - MIN(excess, used / 3) * sample.passed_ms / round_ms, (uint64_t)WINDOW_MIN);
+    flow->window = MAX(used - MIN(excess, used / 3) * sample.passed_ms / round_ms,
+                       MAX(flow->least, (uint64_t)WINDOW_MIN));
 }
 
 /* In a round, the window gains half of what the target has room for. */

@@ -12,7 +12,7 @@
 #include "proto/base/base.h"
 
 struct flow {
-    uint64_t first; /* the window after a rest */
+    uint64_t first, least; /* the window after a rest; the smallest, if it has a floor */
     uint64_t window;
     uint64_t delivered;               /* bytes since the last tick */
     uint64_t bytes_per_s, peak_per_s; /* smoothed; its recent maximum */

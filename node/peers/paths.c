@@ -17,7 +17,7 @@ enum {
     REPEAT_PART = 10,          /* of the bytes that are sent may be repeats */
     REPEAT_BYTES = 64 << 10,   /* that the budget can save, with a quarter second of traffic */
     REPEAT_BYTES_PER_MS = 4,   /* that it gains without traffic */
-    UNPACED_PAUSES = 8,        /* times the queue's delay, for a partner without a window */
+    UNPACED_QUESTIONS = 32,    /* that a partner without a window has under way */
     PAUSE_MS_MAX = 2000,
 };
 
@@ -43,6 +43,8 @@ void paths_init(struct peers *peers)
         path->awaited = flow_new(MAX(AWAITED_FIRST / loops, (uint64_t)FIRST_MIN));
         path->alone = flow_new(MAX(ALONE_FIRST / loops, (uint64_t)FIRST_MIN));
         path->repair = flow_new(MAX(REPAIR_FIRST / loops, (uint64_t)FIRST_MIN));
+        path->served = path->repair;
+        path->awaited.least = path->awaited.first / 4; /* a busy machine also delays probes */
         path->repeat_bytes = REPEAT_BYTES;
         for (unsigned i = 0; i < PATH_CLASSES; i++)
             TAILQ_INIT(&path->waiting[i].list);
@@ -269,6 +271,7 @@ static void path_tick(struct peers *peers, struct path *path, uint64_t passed_ms
     flow_tick(&path->awaited, passed_ms, path->round_trip_ms);
     flow_tick(&path->alone, passed_ms, path->round_trip_ms);
     flow_tick(&path->repair, passed_ms, path->round_trip_ms);
+    flow_tick(&path->served, passed_ms, path->round_trip_ms);
     path->repeat_bytes = MIN(path->repeat_bytes + (int64_t)(passed_ms * REPEAT_BYTES_PER_MS),
                              (int64_t)(REPEAT_BYTES + path->awaited.peak_per_s / 4));
     find_late(peers, path, &path->awaited_sent);
@@ -335,6 +338,13 @@ unsigned path_note_fetched(const struct peer *partner, uint64_t bytes)
     return (unsigned)flow_pause_ms(&path->repair, bytes, path->round_trip_ms);
 }
 
+uint32_t path_unpaced_bytes(const struct peer *partner)
+{
+    if (!partner || !partner->path)
+        return 0;
+    return (uint32_t)MIN(partner->path->served.window / UNPACED_QUESTIONS, (uint64_t)UINT32_MAX);
+}
+
 /* The partner lacks the writes that wait here, and would fetch them a second time. */
 unsigned path_note_served(const struct peers *peers, const struct peer *partner, uint64_t bytes,
                           bool paced)
@@ -345,10 +355,11 @@ unsigned path_note_served(const struct peers *peers, const struct peer *partner,
     if (!path)
         return 0;
     pause_ms = longest_wait_ms(peers, path, PATH_ALONE);
-    if (!paced)
+    if (!paced) {
         path->unprobed_bytes += bytes;
-    if (!paced && path_queue_ms(path, PATH_OUT) > path_target_ms(path, &path->repair))
-        pause_ms += UNPACED_PAUSES * path_queue_ms(path, PATH_OUT);
+        path->served.delivered += bytes;
+        pause_ms += flow_pause_ms(&path->served, bytes * UNPACED_QUESTIONS, path->round_trip_ms);
+    }
     return (unsigned)MIN(pause_ms, (uint64_t)PAUSE_MS_MAX);
 }
 

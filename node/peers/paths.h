@@ -40,6 +40,7 @@ struct probe_bases {
 
 struct path {
     struct flow awaited, alone, repair; /* repair flows from the region to this loop */
+    struct flow served; /* repair in the other direction, for partners that keep no window */
     struct passages waiting[PATH_CLASSES], awaited_sent, alone_sent;
     uint64_t alone_ms;      /* no write without a request leaves earlier */
     uint64_t delivered_ms;  /* when a call that a client waits for was last answered */
@@ -68,6 +69,8 @@ void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes);
 uint64_t path_repair_window(const struct peers *peers, const struct peer *partner);
 /* Counts an answer. Returns the pause before the next question. */
 unsigned path_note_fetched(const struct peer *partner, uint64_t bytes);
+/* The size of an answer for a partner of an older version, which names none; 0: it is near. */
+uint32_t path_unpaced_bytes(const struct peer *partner);
 /* Counts an answer for a partner. Returns the pause to ask of it. `paced`: it keeps a window. */
 unsigned path_note_served(const struct peers *peers, const struct peer *partner, uint64_t bytes,
                           bool paced);

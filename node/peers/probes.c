@@ -31,7 +31,7 @@ uint64_t path_target_ms(const struct path *path, const struct flow *flow)
 {
     const uint64_t repair_ms = MAX(path->round_trip_ms / 5, (uint64_t)TARGET_MS_MIN);
 
-    return repair_ms * (flow == &path->repair ? 2 : flow == &path->alone ? 4 : 5) / 2;
+    return repair_ms * (flow == &path->awaited ? 5 : flow == &path->alone ? 4 : 2) / 2;
 }
 
 /* A queue that never empties would become part of the minimum, and then grow in each period. So all
@@ -107,7 +107,7 @@ static uint64_t subtract_bases(struct probe_bases *bases, uint64_t now_ms,
     return MIN((uint64_t)base_ms, (uint64_t)ROUND_TRIP_MS_MAX);
 }
 
-/* `sent` NULL: the partner sends, and the window is taken to be in use. */
+/* `sent` NULL: repair, whose window is taken to be in use. */
 static void adjust(const struct path *path, struct flow *flow, const struct passages *sent,
                    enum path_direction direction, struct flow_sample sample)
 {
@@ -141,6 +141,7 @@ void probe_answered(struct peers *peers, struct peer *peer, uint64_t asked_ms, u
         path->queue_ms[i][path->samples % PATH_SAMPLES] =
             (uint32_t)MIN(took_ms[i], took_ms[PATH_BOTH]);
     adjust(path, &path->repair, NULL, PATH_IN, sample);
+    adjust(path, &path->served, NULL, PATH_OUT, sample);
     adjust(path, &path->alone, &path->alone_sent, PATH_OUT, sample);
     adjust(path, &path->awaited, &path->awaited_sent,
            path->reply_bytes > PATH_SMALL_BYTES ? PATH_BOTH : PATH_OUT, sample);

@@ -182,6 +182,19 @@ static void test_the_lag_ends_only_when_an_absent_owners_share_is_fetched_too(vo
     assert_int_equal(root_of(f, 4).count, KEYS);
 }
 
+/* An older version names no size for the answer. */
+static void test_a_partner_without_a_window_gets_small_answers_and_pauses(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 1, set_region);
+    const struct peers *peers = &node_of(f, 0)->peers;
+    const struct peer *partner = peer_of(peers, node_rig_id(1));
+
+    assert_in_range(path_unpaced_bytes(partner), 1, BIG);
+    partner->path->round_trip_ms = 100;
+    assert_int_equal(path_note_served(peers, partner, BIG, true), 0);
+    assert_in_range(path_note_served(peers, partner, BIG, false), 100, 300);
+}
+
 static bool keep_passed_on(void *context, unsigned from, unsigned to, const struct message *message)
 {
     struct buffer *kept = context;
@@ -284,6 +297,7 @@ int main(void)
         TEST(test_a_relay_that_has_waited_for_half_its_time_is_not_sent),
         TEST(test_a_missed_record_crosses_once_for_all_owners),
         TEST(test_the_lag_ends_only_when_an_absent_owners_share_is_fetched_too),
+        TEST(test_a_partner_without_a_window_gets_small_answers_and_pauses),
         TEST(test_late_or_malformed_records_of_another_owner_are_refused),
         TEST(test_a_slow_link_within_a_region_gets_only_what_it_carries),
         TEST(test_registers_leave_an_owner_whose_link_has_a_long_queue),
