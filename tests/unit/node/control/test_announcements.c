@@ -92,6 +92,23 @@ static void queue_message(void *context, uint64_t peer, struct bytes message)
     buffer_append(context, message.data, message.size);
 }
 
+/* Announces news, and takes the messages that have arrived. Returns how many those were. */
+static unsigned take_step(struct announcements *own_end, uint64_t peer, unsigned step,
+                          const struct buffer *arrived)
+{
+    const struct announcement own = {.wanted = step};
+    struct reader reader = {.rest = buffer_bytes(arrived)};
+    unsigned count = 0;
+
+    (void)announcements_flush(own_end, &own, NOW_MS + step);
+    for (; reader.rest.size > 0; count++) {
+        announcements_receive(own_end, peer, reader_bytes(&reader, reader_u32(&reader)),
+                              NOW_MS + step);
+        (void)announcements_flush(own_end, &own, NOW_MS + step);
+    }
+    return count;
+}
+
 /* Two peers have news in each step, and a message takes a step. */
 static void test_news_faster_than_a_round_trip_causes_no_storm(void **state)
 {
@@ -111,20 +128,12 @@ static void test_news_faster_than_a_round_trip_causes_no_storm(void **state)
         announcements_meet(&ends[i], agreements[!i].self, true);
     }
     for (unsigned step = 1; step <= 40; step++) {
-        const struct announcement own = {.wanted = step};
         struct buffer arrived[2] = {sent[1], sent[0]};
 
         sent[0] = sent[1] = (struct buffer){0};
         for (unsigned i = 0; i < 2; i++) {
-            struct reader reader = {.rest = buffer_bytes(&arrived[i])};
-            unsigned count = 0;
+            const unsigned count = take_step(&ends[i], agreements[!i].self, step, &arrived[i]);
 
-            (void)announcements_flush(&ends[i], &own, NOW_MS + step);
-            for (; reader.rest.size > 0; count++) {
-                announcements_receive(&ends[i], agreements[!i].self,
-                                      reader_bytes(&reader, reader_u32(&reader)), NOW_MS + step);
-                (void)announcements_flush(&ends[i], &own, NOW_MS + step);
-            }
             if (step > 10) /* the news, and the answer to the other's */
                 assert_int_equal(count, 2);
             buffer_fini(&arrived[i]);
