@@ -82,7 +82,9 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
     const bool is_own = key->space == STORE_OWN, lost = is_own && !replica_votes(replica, key);
     const bool behind = is_own && replica->repair && repair_behind(replica->repair, key->partition);
 
-    if (!lost && !behind && !typed_has_ended(change->object, wall_ms))
+    if (typed_has_ended(change->object, wall_ms))
+        request->r = MAX(request->r, request->place.list.owner_count / 2 + 1);
+    else if (!lost && !behind)
         return REQUEST_WRITES;
     if (!request->reading.started)
         return REQUEST_READS;
@@ -97,7 +99,9 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
         read_quorum_owners(&request->read_quorum) < request->r) {
         return request_fail(
             requests, request, RPC_INCOMPLETE, &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
-            "the key seems to have expired, but fewer than r=%u owners could say so", request->r);
+            "the key seems to have expired, but %u of its owners must confirm that before a change "
+            "drops its items; try again when they are back",
+            request->r);
     }
     return REQUEST_WRITES;
 }

@@ -243,6 +243,34 @@ static bool loses_reads(void *context, unsigned from, unsigned to, const struct 
     return message->kind != MESSAGE_READ;
 }
 
+static void test_a_lone_owner_that_missed_the_renewal_drops_nothing(void **state)
+{
+    struct fixture *f = begin(state);
+    uint32_t request;
+
+    f->options.set |= RPC_OPTION_KEY_TTL_MS;
+    f->options.key_ttl_ms = 2000;
+    (void)add(f, 0, 0);
+    f->rig.no_exchange = true;
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 1800);
+    f->options.key_ttl_ms = 600000;
+    (void)add(f, 0, 1);
+    node_rig_kill(&f->rig, 0);
+    node_rig_kill(&f->rig, 1);
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, 3000);
+    f->options.set |= RPC_OPTION_R | RPC_OPTION_W | RPC_OPTION_PW;
+    f->options.r = f->options.w = 1;
+    f->options.pw = 0;
+    request = change(f, 2, 2, NONE);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, request), "incomplete");
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 3000);
+    assert_int_equal(add(f, 2, 2), 3);
+}
+
 static void test_an_outdated_coordinator_reads_before_it_counts(void **state)
 {
     struct fixture *f = begin(state);
@@ -274,6 +302,7 @@ int main(void)
         TEST(test_a_counter_is_not_shed_while_an_owner_lacks_its_reset),
         TEST(test_a_key_expires_after_its_last_change),
         TEST(test_an_owner_that_missed_the_renewal_keeps_the_items),
+        TEST(test_a_lone_owner_that_missed_the_renewal_drops_nothing),
         TEST(test_an_outdated_coordinator_reads_before_it_counts),
     };
 
