@@ -307,7 +307,8 @@ enum exit_code tool_repair(struct tool *tool)
     if (tool_call(tool, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
     if (tool->arguments.lost && !tool->arguments.json)
-        puts("all damaged keys are given up; each node logs its count as damaged-keys-given-up");
+        puts("the damaged keys of all members that answer are given up; each logs its count as "
+             "damaged-keys-given-up");
     tool->arguments.options.set &= ~(uint32_t)SHOAL_OPTION_LOST; /* for the first request only */
     r = tool_stay_with(tool, reply.node); /* only it knows which members have got the demand */
     if (r)
