@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The CPU time that a client spends on a get, beside redis-py and ioredis: `tests/bench/run clients`.
 
+A second table has the time for batches of registers (register_batches.py).
+
 Each pair takes turns in one process, and a row shows the medians of its rounds. Exits with 1 if a
 ratio is above its limit."""
 import argparse
@@ -18,6 +20,8 @@ import time
 
 import redis
 import redis.asyncio
+
+import register_batches
 
 HERE = pathlib.Path(__file__).resolve().parent
 CLIENTS = HERE.parents[1] / 'proto/client'
@@ -109,20 +113,22 @@ def compare(cluster, port, arguments):
     print(f'redis-py {redis.__version__} {"with" if redis.utils.HIREDIS_AVAILABLE else "without"} hiredis, '
           f'{IOREDIS}\n\n| CPU a get | Shoal, us | redis, us | ratio | limit |\n|---|---|---|---|---|')
     within = True
-    for name, run, limit in ROWS:
+    for name, run, limit in () if arguments.only_batches else ROWS:
         ours, theirs = map(statistics.median, run(node.address, port, arguments.rounds))
         print(f'| {name} | {ours:.1f} | {theirs:.1f} | {ours / theirs:.2f} | {limit} |', flush=True)
         within &= ours / theirs <= limit
-    return within
+    with shoal.Client(node.address) as db:
+        return register_batches.compare(db.registers, port, KEYS, VALUE, arguments.rounds) and within
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--nodes', type=int, default=3, choices=range(1, 7))
     parser.add_argument('--rounds', type=int, default=5)
+    parser.add_argument('--only-batches', action='store_true', help='measure only the batches of registers')
     arguments, port = parser.parse_args(), free_port()
     with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory, subprocess.Popen(
-            ['redis-server', '--bind', '127.0.0.1', '--port', str(port), '--save', ''],
+            ['redis-server', '--bind', '127.0.0.1', '--port', str(port), '--save', '', '--appendonly', 'yes'],
             executable=PROGRAM, cwd=directory, stdout=subprocess.DEVNULL) as server:
         cluster = Cluster(directory)
         try:
