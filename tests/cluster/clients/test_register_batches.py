@@ -122,7 +122,8 @@ def fail_once(proxies, key, error):
 def check_repeats(registers, b, proxies):
     forget(proxies)
     proxies[0].faults = {'register_put_many': WITHHOLD}
-    registers.put_many(b, [(f'r{number}', 'v') for number in range(60)], if_absent=True)
+    registers.put_many(b, [(f'r{number}', bytes(5000)) for number in range(60)], if_absent=True)
+    assert proxies[0].heard('register_put_many')
     assert all(len({each['request_id'] for each in attempts(proxies, b'r%d' % number)}) == 1
                for number in range(60))
 

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A request for up to a thousand registers. It sends a batch to each first owner. A key that fails there,
-or cannot go in a batch, goes on as a request of its own. It does no I/O.
+"""A request for up to a thousand registers. A key that fails in its batch, or cannot go in one, goes on as
+a request of its own. It does no I/O.
+
+One node gets the batch and forwards its keys, because that costs less than hashing them in Python.
+Only large values go to their first owners.
 
 A register knows only its own request ids. So the writes of different keys share one caller and one id."""
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, Self, TypeVar
 
 from .._cluster import Cluster
@@ -17,6 +20,7 @@ from .._types import Answer, Register, Versioned
 from .batch_request import BATCH_BYTES_MAX, ELEMENT_BYTES_MAX
 
 _CONDITIONS = 'if_absent', 'if_exists'
+_FORWARDED_BYTES_MAX = 4096
 Part = TypeVar('Part', bound=RegisterRequest)
 
 
@@ -29,9 +33,9 @@ class RegisterWrite(NamedTuple):
 
 class _Batch(RegisterRequest):
     """It is routed and repeated like a request for its first key. Its outcome has an answer for each key."""
-    indexes: list[int]  # of its keys, in the whole request
+    indexes: Sequence[int]  # of its keys, in the whole request
 
-    def send(self, bucket: bytes, first_key: bytes, indexes: list[int], elements: list[Any]) -> Self:
+    def send(self, bucket: bytes, first_key: bytes, indexes: Sequence[int], elements: list[Any]) -> Self:
         self.needs, self.indexes, self._key = self.method, indexes, (bucket, first_key)
         self.changes = None if self.method == 'register_get_many' else self._key
         self.plan = self._send(bucket, elements)
@@ -79,12 +83,8 @@ class ManyRegisters(RegisterRequest):
         return self
 
     def _get_all(self, keys: list[bytes]) -> Plan[list[Any]]:
-        if not self._cluster.layout:
-            yield None
-        failed = yield from self._run_batches([
-            self._part(_Batch, self.method, self._options).send(
-                self._bucket, keys[group[0]], group, [keys[index] for index in group])
-            for group in self._by_owner(keys, range(len(keys)))])
+        batch = self._part(_Batch, self.method, self._options)
+        failed = yield from self._run_batches([batch.send(self._bucket, keys[0], range(len(keys)), keys)])
         yield from self._run_singles({
             index: self._part(RegisterRequest, self._single, self._options).get(self._bucket, keys[index])
             for index in failed})
@@ -100,19 +100,19 @@ class ManyRegisters(RegisterRequest):
                 if keys[index] in in_doubt:
                     self._results[index] = error_of('not_sent', 'an earlier write of the key may still apply')
             turn = [index for index in turn if self._results[index] is None]
-            yield from self._write_once(writes, keys, turn)
+            yield from self._write_once(writes, turn)
             in_doubt.update(keys[index] for index in turn
                             if isinstance(result := self._results[index], ShoalError) and result.may_apply)
         return self._results
 
-    def _write_once(self, writes: list[RegisterWrite], keys: list[bytes], indexes: list[int]) -> Plan[None]:
+    def _write_once(self, writes: list[RegisterWrite], indexes: list[int]) -> Plan[None]:
         """The keys differ. The caller stays with this request, so no later id makes this one too old."""
         request_id = self._next_id(self.submitted)
         large = [index for index in indexes if writes[index].size > ELEMENT_BYTES_MAX]
         small = [index for index in indexes if writes[index].size <= ELEMENT_BYTES_MAX] if large else indexes
         failed = yield from self._run_batches([
             self._write_batch(writes, piece, request_id)
-            for group in self._by_owner(keys, small) for piece in _pieces(writes, group)])
+            for group in self._groups(writes, small) for piece in _pieces(writes, group)])
         yield from self._run_singles({
             index: self._single_write(writes[index], request_id if may_apply else None)
             for index, may_apply in (failed | dict.fromkeys(large, False)).items()})
@@ -141,12 +141,14 @@ class ManyRegisters(RegisterRequest):
     def _part(self, kind: type[Part], method: str, options: Options) -> Part:
         return kind(self._cluster, method, dict(options), self._timeout_ms, self.submitted)
 
-    def _by_owner(self, keys: list[bytes], indexes: Iterable[int]) -> Iterable[list[int]]:
+    def _groups(self, writes: list[RegisterWrite], indexes: list[int]) -> Iterable[list[int]]:
         layout, prefix = self._cluster.layout, bytes([len(self._bucket)]) + self._bucket
         assert layout
         groups: dict[str, list[int]] = {}
         for index in indexes:
-            groups.setdefault(layout.owners(b'', prefix + keys[index])[0], []).append(index)
+            write = writes[index]
+            owner = layout.owners(b'', prefix + write.key)[0] if write.size > _FORWARDED_BYTES_MAX else ''
+            groups.setdefault(owner, []).append(index)
         return groups.values()
 
     def _run_batches(self, batches: list[_Batch]) -> Plan[dict[int, bool]]:
