@@ -295,6 +295,11 @@ export interface RegisterModifyOptions {
   timeoutMs?: number;
 }
 
+export type RegisterPutManyOptions = Pick<RegisterPutOptions, 'ifAbsent' | 'ifExists' | 'ttlMs' | 'timeoutMs'>;
+export type RegisterDeleteManyOptions = Pick<RegisterWriteOptions, 'ifExists' | 'timeoutMs'>;
+/** Key, value, and perhaps a version, which is that key's `ifMatch`. A Map is such entries. */
+export type RegisterPuts<Input = Data> = Iterable<readonly [Data, Input] | readonly [Data, Input, number]>;
+export type RegisterDeletes = Iterable<Data | readonly [Data, number]>;
 export type RegisterListOptions = Omit<ListOptions, 'r' | 'returnBody'>;
 export type RegisterDropOptions = Omit<RegisterListOptions, 'values'>;
 
@@ -331,6 +336,11 @@ export interface Registers {
   watch(bucket: Data, key: Data, options?: RegisterWatchOptions): AsyncGenerator<Register, void>;
   put(bucket: Data, key: Data, value: Data, options?: RegisterPutOptions): Promise<Versioned>;
   delete(bucket: Data, key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
+  /** Reads each register at a moment of its own. It fails like the client's `getMany`. */
+  getMany(bucket: Data, keys: Iterable<Data>, options?: TimeoutOptions): Promise<Register[]>;
+  /** It is not atomic, and rejects with a Conflict only if no key has another error. */
+  putMany(bucket: Data, entries: RegisterPuts, options?: RegisterPutManyOptions): Promise<Versioned[]>;
+  deleteMany(bucket: Data, keys: RegisterDeletes, options?: RegisterDeleteManyOptions): Promise<Versioned[]>;
   /** Changes only the expiry. An absent register is a Conflict. */
   touch(bucket: Data, key: Data, options: RegisterTouchOptions): Promise<Versioned>;
   /** Adds `amount`, by default 1. The sum is a BigInt if `amount` is one, and from 2^53 on. */
@@ -351,6 +361,9 @@ export interface BucketRegisters<Value = Buffer, Input = Value> {
   watch(key: Data, options?: RegisterWatchOptions): AsyncGenerator<Register<Value>, void>;
   put(key: Data, value: Input, options?: RegisterPutOptions): Promise<Versioned>;
   delete(key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
+  getMany(keys: Iterable<Data>, options?: TimeoutOptions): Promise<Register<Value>[]>;
+  putMany(entries: RegisterPuts<Input>, options?: RegisterPutManyOptions): Promise<Versioned[]>;
+  deleteMany(keys: RegisterDeletes, options?: RegisterDeleteManyOptions): Promise<Versioned[]>;
   touch(key: Data, options?: Partial<RegisterTouchOptions>): Promise<Versioned>;
   add(key: Data, amount: bigint, options?: RegisterAddOptions): Promise<Sum<bigint>>;
   add(key: Data, amount?: number | bigint, options?: RegisterAddOptions): Promise<Sum<number | bigint>>;

@@ -60,7 +60,8 @@ class Client:
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.inboxes = {}  # by thread
         self.registers = types.SimpleNamespace(
-            **{name: getattr(self, f'registers.{name}') for name in ('get', 'put', 'add')})
+            **{name: getattr(self, f'registers.{name}')
+               for name in ('get', 'put', 'add', 'get_many', 'put_many', 'delete_many')})
         spawn(self._receive)
 
     def __enter__(self):

@@ -4,14 +4,30 @@ import asyncio
 import json
 import time
 
-from clients import test_auth
+from clients import test_auth, test_node_client
 from clients.test_batches import KEYS, MIB, PATIENT, codes, fields, forget, heard, results
 from clients.test_python_client import shoal as python
 from clients.test_python_registers import Awaiting
-from harness.client_rules import behind_proxies, fails
+from harness.client_rules import CLIENTS, behind_proxies, execute, fails
 from harness.cluster import refused, run, wait_until
 from harness.proxy import WITHHOLD
 from operations.test_loops import started
+
+NODE_ONLY = """
+import assert from 'node:assert';
+import { Client } from './lib/client.js';
+
+const db = new Client(process.argv[1], { timeoutMs: 30000 });
+const people = db.bucket('people', { codec: JSON, ttlMs: 600000 }).registers;
+const [ann] = await people.putMany(new Map([['ann', { age: 4 }], ['bob', 1]]));
+await assert.rejects(people.putMany([['ann', 1, undefined]]), TypeError);
+await assert.rejects(people.deleteMany([['ann', 1], 'bob']),
+  ({ results }) => results[0].details.version === ann.version);
+const seen = await people.getMany(['ann', 'bob']);
+assert.deepEqual([seen[0].value, seen[0].expiresMs > 0, seen[1]],
+  [{ age: 4 }, true, { value: null, version: 0 }]);
+db.close();
+"""
 
 
 def request_id(caller):
@@ -176,6 +192,12 @@ def test_python_splits_and_repeats_batches_of_registers(cluster):
         assert values(seen) == [{'age': 3}, [], None] and seen[0].expires_ms
         fail_once(proxies, b'bob', ['timeout', 'lost', {}])
         assert fails('Timeout', 'lost', people.get_many, ['ann', 'bob']).results[0].value == {'age': 3}
+
+
+def test_node_js_splits_and_repeats_batches_of_registers(cluster):
+    proxies = behind_proxies(cluster)
+    check_library(lambda nodes: test_node_client.Client(nodes, **PATIENT), 'node', proxies)
+    execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_ONLY, proxies[0].address)
 
 
 if __name__ == '__main__':

@@ -3,8 +3,9 @@
 import { joined, refuseSurplus } from './arguments.js';
 import { toFields } from './data_types.js';
 import { ShoalError } from './errors.js';
-import { entryOf, several } from './many.js';
+import { entryOf, several } from './batches/many.js';
 import { KNOWN, exact, given, protocolOptions, toBytes } from './options.js';
+import { registerEntryOf } from './batches/register_many.js';
 import { converted } from './watch.js';
 
 /** @import { Bucket as Api, BucketOptions, BucketRegisters as RegistersApi, Client, Codec, Data } from '../index.js' */
@@ -34,6 +35,21 @@ const EXACT_JSON = {
 /** @param {keyof KNOWN} method @param {Options} defaults */
 function defaultsFor(method, defaults) {
   return Object.fromEntries(Object.entries(defaults).filter(([name]) => KNOWN[method].includes(name)));
+}
+
+/**
+ * Also decodes the results of a call that has failed in part.
+ * @template T @param {Promise<T[]>} call @param {(result: T) => T} decode works in place
+ */
+async function decodedAll(call, decode) {
+  try {
+    return (await call).map(decode);
+  } catch (error) {
+    for (const result of /** @type {any} */ (error).results ?? []) {
+      if (!(result instanceof ShoalError)) decode(result);
+    }
+    throw error;
+  }
 }
 
 /** @implements {RegistersApi<any>} */
@@ -70,6 +86,25 @@ class BucketRegisters {
   /** @type {RegistersApi<any>['delete']} */
   async delete(key, options) {
     return this.#registers.delete(this.#name, key, this.#options('register_delete', options));
+  }
+
+  /** @type {RegistersApi<any>['getMany']} */
+  async getMany(keys, options) {
+    return decodedAll(this.#registers.getMany(this.#name, keys, this.#options('register_getMany', options)),
+      (seen) => this.#decoded(seen));
+  }
+
+  /** @type {RegistersApi<any>['putMany']} */
+  async putMany(entries, options) {
+    /** @type {any[]} */
+    const encoded = several(entries).map(registerEntryOf).map(([key, value, ...version]) =>
+      [key, this.#codec.encode(value), ...version]);
+    return this.#registers.putMany(this.#name, encoded, this.#options('register_putMany', options));
+  }
+
+  /** @type {RegistersApi<any>['deleteMany']} */
+  async deleteMany(keys, options) {
+    return this.#registers.deleteMany(this.#name, keys, this.#options('register_deleteMany', options));
   }
 
   /** @type {RegistersApi<any>['touch']} */
@@ -246,16 +281,9 @@ export class Bucket {
     return result;
   }
 
-  /** Also decodes the results of a call that has failed in part. @template {{values?: Buffer[]}} T @param {Promise<T[]>} call */
-  async #decodedAll(call) {
-    try {
-      return (await call).map((result) => this.#decoded(result));
-    } catch (error) {
-      for (const result of /** @type {any} */ (error).results ?? []) {
-        if (!(result instanceof ShoalError)) this.#decoded(result);
-      }
-      throw error;
-    }
+  /** @template {{values?: Buffer[]}} T @param {Promise<T[]>} call */
+  #decodedAll(call) {
+    return decodedAll(call, (result) => this.#decoded(result));
   }
 
   /** The codec is for values, not for names or counters. @template {{type?: string?, value?: any}} T @param {T} result */

@@ -7,7 +7,7 @@ import { Cluster } from './cluster.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
 import { ShoalError, errorOf } from './errors.js';
 import { Lock } from './lock.js';
-import { many } from './many.js';
+import { many } from './batches/many.js';
 import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';

@@ -3,9 +3,9 @@
 import { connect } from 'node:net';
 import { setImmediate } from 'node:timers';
 import { now } from './clock.js';
-import { errorOf } from './errors.js';
+import { errorOf, withNumbers } from './errors.js';
 import { Framer } from './framer.js';
-import { Gatherer } from './gatherer.js';
+import { Gatherer } from './batches/gatherer.js';
 import { splitAddress } from './layout.js';
 import { Output, decode } from './msgpack.js';
 import { Slots } from './slots.js';
@@ -27,14 +27,6 @@ const CLOCK_AGE_MAX_MS = 10_000;
 const NEAR_MS = 10;
 const ROUND_TRIP_MS_MAX = 500;
 const WRITE_BYTES = 64 << 10;
-
-/** JSON.stringify would refuse an error that holds a BigInt. @param {Answer} [details] */
-function withNumbers(details) {
-  for (const name of ['version', 'after_ms']) {
-    if (typeof details?.[name] === 'bigint') details[name] = Number(details[name]);
-  }
-  return details;
-}
 
 export class Connection {
   /** Set once the node is verified. @type {((error: ShoalError) => void) | undefined} */
@@ -102,7 +94,7 @@ export class Connection {
   /** A `batched` request may share a batch. @param {string} method @param {unknown[]} params @param {Caller} caller */
   send(method, params, caller, batched = false) {
     if (this.#lost) return caller.reject(errorOf('unreachable', this.#lost));
-    if (batched && this.#gatherer) this.#gatherer.add(method, params, caller);
+    if (batched && this.#gatherer?.takes(method)) this.#gatherer.add(method, params, caller);
     else this.#output.write([0, this.#calls.add(caller), method, params]);
     if (!this.#flushing) setImmediate(() => this.#flush());
     this.#flushing = true;
@@ -114,7 +106,7 @@ export class Connection {
     const { buckets } = hello.defaults;
     [this.tellsRegion, this.#mayBeFar] = ['region' in hello, hello.regions?.length > 1];
     this.lwwBuckets = new Set(Object.keys(buckets).filter((name) => buckets[name].lww));
-    if (hello.methods?.includes('get_many')) this.#gatherer ??= new Gatherer((...call) => this.send(...call));
+    if (hello.methods?.includes('get_many')) this.#gatherer ??= new Gatherer(hello.methods, (...call) => this.send(...call));
     this.waits = Boolean(hello.limits?.wait_ms);
     return hello;
   }

@@ -67,3 +67,11 @@ export function warn(message) {
 
 /** The codes of temporary errors. */
 export const TEMPORARY = ['unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'];
+
+/** JSON.stringify would refuse an error that holds a BigInt. @param {Record<string, any>} [details] */
+export function withNumbers(details) {
+  for (const name of ['version', 'after_ms']) {
+    if (typeof details?.[name] === 'bigint') details[name] = Number(details[name]);
+  }
+  return details;
+}

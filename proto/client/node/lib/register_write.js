@@ -39,10 +39,15 @@ export class Callers {
   lanes = new Lanes(WRITES_OF_A_KEY_MAX);
   /** The nodes' Unix time minus now(), once a node has found an id too old. */
   offsetMs = -Infinity;
+
+  take() {
+    return this.free.pop() ?? new Caller();
+  }
 }
 
 export class RegisterWrite {
   #callers;
+  #borrowed;
   /** @type {Caller | undefined} */
   #caller;
   /** @type {Buffer | undefined} */
@@ -51,9 +56,10 @@ export class RegisterWrite {
   /** @type {(() => void) | undefined} */
   #leave;
 
-  /** @param {Callers} callers */
-  constructor(callers) {
+  /** @param {Callers} callers @param {Caller} [borrowed] writes of other keys use it too */
+  constructor(callers, borrowed) {
     this.#callers = callers;
+    this.#borrowed = borrowed;
   }
 
   /**
@@ -71,8 +77,8 @@ export class RegisterWrite {
     sent.retry = retry;
     if (sent.request_id) return;
     const ms = Math.max(unixMs, Math.floor(now() + this.#callers.offsetMs), this.#afterMs + 1);
-    this.#caller ??= this.#callers.free.pop() ?? new Caller();
-    sent.request_id = this.#id ??= this.#caller.nextId(ms);
+    const caller = this.#borrowed ?? (this.#caller ??= this.#callers.take());
+    sent.request_id = this.#id ??= caller.nextId(ms);
   }
 
   /** Whether a first attempt has failed only for the age of its id. @param {ShoalError} error */

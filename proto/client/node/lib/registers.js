@@ -5,6 +5,7 @@ import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
 import { Conflict, ShoalError, Timeout, errorOf } from './errors.js';
 import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
+import { manyRegisters } from './batches/register_many.js';
 import { Callers, RegisterWrite } from './register_write.js';
 import { PAUSE_MS_MAX, backoffMs } from './schedule.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
@@ -98,6 +99,21 @@ export class Registers {
     return this.#write('register_delete', [bucket, key], [], options, versionOf);
   }
 
+  /** @type {Api['getMany']} */
+  getMany(bucket, keys, options) {
+    return manyRegisters(this.#client, 'register_get', registerOf, bucket, keys, options);
+  }
+
+  /** @type {Api['putMany']} */
+  putMany(bucket, entries, options) {
+    return manyRegisters(this.#client, 'register_put', versionOf, bucket, entries, options);
+  }
+
+  /** @type {Api['deleteMany']} */
+  deleteMany(bucket, keys, options) {
+    return manyRegisters(this.#client, 'register_delete', versionOf, bucket, keys, options);
+  }
+
   /** @type {Api['touch']} */
   async touch(bucket, key, options) {
     if (typeof options?.ttlMs !== 'number') throw new TypeError("touch needs the option 'ttlMs'; 0 means never");
@@ -172,6 +188,10 @@ export class Registers {
       throw error;
     }
     return dropped;
+  }
+
+  get #client() {
+    return { newRequest: this.#request, callers: this.#callers };
   }
 
   /**

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gathers the gets, puts and deletes that one connection is to send into batches, and hands each
 // caller its part of the answer.
-import { errorOf } from './errors.js';
+import { errorOf, withNumbers } from '../errors.js';
 
-/** @import { Answer, Caller } from './connection.js' */
+/** @import { Answer, Caller } from '../connection.js' */
 /** @typedef {(method: string, params: unknown[], caller: Caller) => void} Send */
 /** @typedef {{method: string, bucket: Buffer, elements: any[][], callers: Caller[], bytes: number}} Batch */
 
@@ -15,18 +15,25 @@ const TIMEOUTS_APART_MS = 100; // within a batch, which is answered when its slo
 export class Gatherer {
   /** @type {Batch | undefined} */
   #batch;
+  #methods;
   #send;
 
-  /** @param {Send} send */
-  constructor(send) {
+  /** @param {string[]} methods of the node @param {Send} send */
+  constructor(methods, send) {
+    this.#methods = new Set(methods.filter((name) => name.endsWith('_many')).map((name) => name.replace('_many', '')));
     this.#send = send;
+  }
+
+  /** @param {string} method */
+  takes(method) {
+    return this.#methods.has(method);
   }
 
   /** Takes the parameters of a single request. @param {string} method @param {any[]} params @param {Caller} caller */
   add(method, params, caller) {
     const [bucket, ...element] = params;
     const options = element.at(-1);
-    const bytes = element[0].length + (method === 'put' ? element[1].length : 0) + (options.context?.length ?? 0);
+    const bytes = element[0].length + (method.endsWith('put') ? element[1].length : 0) + (options.context?.length ?? 0);
     if (bytes > ELEMENT_BYTES_MAX) return this.#send(method, params, caller);
     let batch = this.#batch;
     if (!batch || batch.method !== method || !batch.bucket.equals(bucket) ||
@@ -62,9 +69,9 @@ export class Gatherer {
   #hand({ method, bucket, elements, callers }, index, result) {
     const error = result?.error;
     if (!error) return callers[index].resolve(result);
-    if (!error[2]?.batch_answer_bytes) return callers[index].reject(errorOf(error[0], error[1], error[2]));
+    if (!error[2]?.batch_answer_bytes) return callers[index].reject(errorOf(error[0], error[1], withNumbers(error[2])));
     // Its result had no room in the answer. A write was done, and its repeat brings the result.
-    if (method !== 'get') elements[index].at(-1).retry = true;
+    if (!method.endsWith('get')) elements[index].at(-1).retry = true;
     this.#send(method, [bucket, ...elements[index]], callers[index]);
   }
 }

@@ -3,12 +3,12 @@
 // others (gatherer.js). All arguments are checked before the first is sent.
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
-import { ShoalError, errorOf } from './errors.js';
-import { checkTimeout, protocolOptions, splitOptions, toBytes } from './options.js';
+import { ShoalError, errorOf } from '../errors.js';
+import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options.js';
 
-/** @import { Data } from '../index.js' */
-/** @import { Options } from './options.js' */
-/** @import { Request } from './request.js' */
+/** @import { Data } from '../../index.js' */
+/** @import { Options } from '../options.js' */
+/** @import { Request } from '../request.js' */
 /** @typedef {{key: Buffer, value?: Buffer, own: Options}} Item */
 
 const SLICE_KEYS = 1000; // under way; so many failures in a row end the call
@@ -65,12 +65,30 @@ function* slices(items) {
   }
 }
 
+/** A conflict is an ordinary outcome. It neither ends a call nor hides another error. @param {unknown} result */
+function isFailure(result) {
+  return result instanceof ShoalError && result.code !== 'conflict';
+}
+
+/** The result or the error of each item. @param {Item[]} items @param {(item: Item) => Promise<unknown>} run */
+export async function settle(items, run) {
+  /** @type {any[]} */
+  const results = [];
+  for (const slice of slices(items)) {
+    const hopeless = results.length >= SLICE_KEYS && results.slice(-SLICE_KEYS).every(isFailure);
+    results.push(...hopeless ? Array(slice.length).fill(errorOf('not_sent', 'a thousand keys before this one have failed'))
+      : await Promise.all(slice.map(run)));
+  }
+  return results;
+}
+
 /** @param {Item[]} items @param {any[]} results @param {boolean} writes */
-function throwIfFailed(items, results, writes) {
+export function throwIfFailed(items, results, writes) {
   const errors = results.filter((each) => each instanceof ShoalError);
   if (errors.length === 0) return;
-  const { code, message, details } = errors[0];
-  const key = inspect(String(items[results.indexOf(errors[0])].key), { breakLength: Infinity });
+  const first = errors.find(isFailure) ?? errors[0];
+  const { code, message, details } = first;
+  const key = inspect(String(items[results.indexOf(first)].key), { breakLength: Infinity });
   const mayApply = writes && (errors.length < results.length || errors.some((each) => each.mayApply));
   throw Object.assign(
     errorOf(code, `${errors.length} of ${results.length} keys failed; the first, ${key}: ${message}`, details),
@@ -95,13 +113,7 @@ export async function many(newRequest, method, bucket, given, options) {
     request.batched = true;
     return (value ? request.put(value) : method === 'get' ? request.get() : request.delete()).catch((error) => error);
   };
-  /** @type {any[]} */
-  let results = [];
-  for (const slice of slices(items)) {
-    const hopeless = results.length >= SLICE_KEYS && results.slice(-SLICE_KEYS).every((each) => each instanceof ShoalError);
-    results.push(...hopeless ? Array(slice.length).fill(errorOf('not_sent', 'a thousand keys before this one have failed'))
-      : await Promise.all(slice.map(run)));
-  }
+  let results = await settle(items, run);
   if (items.length < rows.length) {
     const byItem = new Map(items.map((item, index) => [item, results[index]]));
     // Each row gets a copy, because a bucket handle decodes results in place.
