@@ -47,6 +47,29 @@ def test_the_last_row_of_a_key_wins(cluster):
     assert load.get('k') == ['k;131072']
 
 
+def test_json_in_a_code_fence_loads_like_json_without_one(cluster):
+    load = Loader(cluster)
+    rows = [{'id': 'a', 'n': '```'}, {'id': 'b', 'n': 2}]
+    for text in json.dumps(rows, indent=2), json.dumps(rows), *(
+            '\n'.join(json.dumps(row, indent=indent) for row in rows) for indent in (None, 2)):
+        for name, fence in ('a.json', '```json'), ('a.txt', '\n```'), ('a.md', '``` JSON '):
+            for content in saved_variants(f'{fence}\n{text}\n```\n')[:3]:
+                assert load(name, content).stdout.startswith('2 stored, 0 failed, 0 skipped'), content
+                assert [json.loads(value) for value in load.get('a')] == rows[:1]
+
+
+def test_one_object_around_an_array_names_the_remedy(cluster):
+    load = Loader(cluster)
+    rows = [{'id': 'a'}, {'id': 'b'}]
+    geo = {'type': 'FeatureCollection', 'bbox': [1, 2, 3], 'features': rows}
+    for text, code, path in ((json.dumps(geo), 0, '.features'), (json.dumps(geo, indent=1), 0, '.features'),
+                             (json.dumps(geo).replace('[{', '[\n{'), 0, '.features'),
+                             (json.dumps({'hits': {'all hits': rows}}), 2, '.hits."all hits"'),
+                             (json.dumps({'rows': rows * 400000}), 2, '.ARRAY')):
+        assert f"jq -c '{path}[]' FILE | shoal load" in load('a.json', text, code=code).stderr
+    assert 'jq' not in load('a.json', json.dumps([geo, geo])).stderr
+
+
 def test_encodings_and_line_ends_make_no_difference(cluster):
     load = Loader(cluster)
     rows = {'Doe; Jane': '"Doe; Jane",1', 'say "hi"': '"say ""hi""","two\n\nlines"',

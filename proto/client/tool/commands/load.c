@@ -332,6 +332,24 @@ static void print_warning(const struct warning *warning, const char *text)
                       warning->count, warning->first_line);
 }
 
+/* GeoJSON and the answers of many services have their rows inside one object. */
+static void print_wrapped_rows(const struct rows *rows)
+{
+    const bool too_long = rows->dialect.format == FORMAT_JSONL && rows->objects == 0 &&
+                          rows_error(rows) && rows->lines.text.size > LINE_SIZE_MAX;
+
+    if (too_long)
+        tool_complain("if the file is one object around an array, load the array's elements:");
+    else if (rows->objects == 1 && rows->inner_count > 0)
+        tool_complain("the file is one object, and so one row; to give a key to each of the %zu "
+                      "objects in its array:",
+                      rows->inner_count);
+    else
+        return;
+    (void)fprintf(stderr, "jq -c '%s[]' FILE | shoal load BUCKET - --key MEMBER\n",
+                  too_long ? ".ARRAY" : rows->inner_path);
+}
+
 static void report_json(const struct load *load, double seconds, bool complete)
 {
     const struct dialect *dialect = &load->rows.dialect;
@@ -363,6 +381,7 @@ static void report(const struct load *load, bool complete)
     if (load->rows.header_repeats > 0)
         (void)fprintf(stderr, "shoal: rows that repeat the header, left out: %" PRIu64 "\n",
                       load->rows.header_repeats);
+    print_wrapped_rows(&load->rows);
     key_set_warn(&load->keys);
     if (load->tool->arguments.json) {
         report_json(load, seconds, complete);

@@ -4,6 +4,7 @@
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #define EXACT_MAX 0x1p53 /* a double holds every integer below this */
@@ -44,6 +45,53 @@ json_t *json_key_find(json_t *object, const char *name)
         name += size + 1;
     }
     return found;
+}
+
+static size_t count_rows(const json_t *member)
+{
+    return json_is_object(json_array_get(member, 0)) ? json_array_size(member) : 0;
+}
+
+/* The path is for a shell's single quotes, so a name with other signs is left to the user. */
+static void append_step(char *path, size_t path_size, const char *name)
+{
+    const size_t size = strlen(path);
+    bool bare = *name && !isdigit((uint8_t)*name), quotable = true;
+
+    for (const char *at = name; *at; at++) {
+        bare &= isalnum((uint8_t)*at) || *at == '_';
+        quotable &= !strchr("'\"\\", *at);
+    }
+    (void)snprintf(path + size, path_size - size, bare ? ".%s" : ".\"%s\"",
+                   quotable ? name : "NAME");
+}
+
+size_t json_key_find_rows(json_t *object, char *ret_path, size_t path_size)
+{
+    const char *name, *inner_name, *found[2] = {NULL, NULL};
+    json_t *member, *inner;
+    size_t most = 0;
+
+    json_object_foreach(object, name, member)
+    {
+        if (count_rows(member) > most) {
+            most = count_rows(member);
+            found[0] = name;
+            found[1] = NULL;
+        }
+        json_object_foreach(member, inner_name, inner)
+        {
+            if (count_rows(inner) <= most)
+                continue;
+            most = count_rows(inner);
+            found[0] = name;
+            found[1] = inner_name;
+        }
+    }
+    ret_path[0] = '\0';
+    for (unsigned i = 0; i < ARRAY_SIZE(found) && found[i]; i++)
+        append_step(ret_path, path_size, found[i]);
+    return most;
 }
 
 static bool append_plain(const json_t *member, struct buffer *key)

@@ -16,3 +16,7 @@ json_t *json_key_find(json_t *object, const char *name);
 /* Appends a string, an integer, or the value in one of MongoDB's wrappers, such as {"$oid": ...}.
  * False: it is none of these. */
 MUST_CHECK bool json_key_append(json_t *member, struct buffer *key);
+
+/* Finds the longest array of objects among the members, or those of a member, and writes its path
+ * as jq takes it: .features, .hits.hits. Returns its length; 0: there is none. */
+size_t json_key_find_rows(json_t *object, char *ret_path, size_t path_size);

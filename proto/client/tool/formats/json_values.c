@@ -4,6 +4,7 @@
 #include <ctype.h>
 
 enum { INTEGER_DIGITS_MAX = 18, EXPONENT_DIGITS_MAX = 2 }; /* that always fit */
+enum { FENCE_SIZE_MAX = 64 };
 
 static bool is_one_of(uint8_t character, const char *set)
 {
@@ -42,9 +43,18 @@ static struct bytes first_line(struct bytes sample)
     return line_trim(bytes_of(sample.data, size));
 }
 
-bool json_values_recognise(struct bytes sample)
+static struct bytes behind_fence(struct bytes text)
 {
-    const struct bytes line = first_line(sample);
+    const struct bytes line = first_line(text);
+
+    if (!line_is_fence(line))
+        return text;
+    return bytes_of(line.data + line.size, (size_t)(text.data + text.size - line.data) - line.size);
+}
+
+bool json_values_recognise(struct bytes text)
+{
+    const struct bytes sample = behind_fence(text), line = first_line(sample);
     struct nesting nesting = {0};
     char head[4] = ""; /* without blanks */
 
@@ -61,12 +71,29 @@ bool json_values_recognise(struct bytes sample)
 
 bool json_values_span_lines(struct bytes sample)
 {
-    const struct bytes line = first_line(sample);
+    const struct bytes line = first_line(behind_fence(sample));
+    struct nesting nesting = {0};
 
-    return line.size > 0 && (line.data[0] == '[' || (line.size == 1 && line.data[0] == '{'));
+    for (size_t i = 0; i < line.size; i++)
+        (void)nesting_take(&nesting, line.data[i]);
+    if (line.size > 0 && line.data[0] == '[')
+        return true;
+    return nesting.depth > 0 && !nesting.quoted && is_one_of(line.data[line.size - 1], "{[,");
 }
 
 /* --- one value after another --- */
+
+/* False: no code fence begins here. */
+static bool skip_fence(struct lines *lines)
+{
+    const struct bytes text = lines_peek(lines, FENCE_SIZE_MAX);
+    const struct bytes line = first_line(text);
+
+    if (!line_is_fence(line))
+        return false;
+    lines_skip(lines, line.size);
+    return true;
+}
 
 /* False: the file has ended. */
 static bool skip_to_value(struct json_values *values, struct lines *lines)
@@ -77,6 +104,8 @@ static bool skip_to_value(struct json_values *values, struct lines *lines)
 
         if (text.size == 0)
             return false;
+        if (text.data[0] == '`' && skip_fence(lines))
+            continue;
         line_drop_marks(&unmarked);
         if (text.data[0] == (values->in_array ? ']' : '['))
             values->in_array = !values->in_array;

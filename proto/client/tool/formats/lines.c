@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/formats/lines.h"
 
+#include <ctype.h>
 #include <errno.h>
 
 enum {
@@ -43,6 +44,19 @@ struct bytes line_trim(struct bytes line)
     for (unsigned i = 0; i < ARRAY_SIZE(blanks);)
         i = drop_prefix(&line, blanks[i]) || drop_suffix(&line, blanks[i]) ? 0 : i + 1;
     return line;
+}
+
+bool line_is_fence(struct bytes line)
+{
+    size_t end = 0;
+
+    line = line_trim(line);
+    if (!drop_prefix(&line, "```"))
+        return false;
+    line = line_trim(line);
+    while (end < line.size && isalnum(line.data[end]))
+        end++;
+    return end == line.size;
 }
 
 /* Without a byte order mark, UTF-16 is recognised by two leading ASCII characters. */

@@ -48,3 +48,5 @@ void lines_fini(struct lines *lines); /* leaves the file open */
 /* Without blanks at either end, including the invisible ones that copying from a page adds. */
 struct bytes line_trim(struct bytes line);
 void line_drop_marks(struct bytes *line); /* leading byte order marks, which lines_peek keeps */
+/* Markdown's code fence. Text that was copied from a page or a chat may stand between two. */
+bool line_is_fence(struct bytes line);

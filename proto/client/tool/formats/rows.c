@@ -5,7 +5,6 @@
 #include "proto/client/tool/formats/json_key.h"
 
 #include <csv.h>
-#include <ctype.h>
 #include <inttypes.h>
 
 static void fail(struct rows *rows, const char *why)
@@ -157,6 +156,9 @@ static void split_json(struct rows *rows, struct bytes text)
     if (!rows->dialect.key_name && json_object_get(object, "shoal_export")) {
         fail(rows, "this file is an export; use 'shoal import'");
     } else if (json_is_object(object)) {
+        if (rows->objects++ == 0)
+            rows->inner_count =
+                json_key_find_rows(object, rows->inner_path, sizeof(rows->inner_path));
         if (!rows->dialect.key_name)
             rows->dialect.key_name = rows->member = mem_string(json_key_default_name(object));
         take_member(row, object, rows->dialect.key_name);
@@ -189,17 +191,6 @@ static bool read_spread_json(struct rows *rows)
     return !row->empty && !rows_error(rows);
 }
 
-/* Text that was copied from a page or a chat may stand between two such lines. */
-static bool is_code_fence(struct bytes line)
-{
-    size_t end = 3;
-
-    line = line_trim(line);
-    while (end < line.size && islower(line.data[end]))
-        end++;
-    return line.size == end && memcmp(line.data, "```", 3) == 0;
-}
-
 static bool read_row(struct rows *rows)
 {
     const enum format format = rows->dialect.format;
@@ -214,7 +205,7 @@ static bool read_row(struct rows *rows)
         clear_row(row);
         row->line = rows->lines.number;
         buffer_append(&row->text, line.data, line.size);
-        if (line_trim(line).size == 0 || (format != FORMAT_KEYS && is_code_fence(line)))
+        if (line_trim(line).size == 0 || (format != FORMAT_KEYS && line_is_fence(line)))
             continue;
         if (format == FORMAT_JSONL)
             split_json(rows, line);

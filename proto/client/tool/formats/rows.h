@@ -28,6 +28,9 @@ struct rows {
     struct buffer header;           /* its text */
     uint64_t header_repeats;        /* as in files that were joined; they are left out */
     char *member;                   /* JSON Lines without --key: `dialect.key_name` points here */
+    uint64_t objects;               /* of JSON, so far */
+    size_t inner_count;             /* objects in an array of the first one */
+    char inner_path[128];           /* of that array, for jq */
     char error[DIALECT_ERROR_SIZE]; /* see rows_error */
 };
 
