@@ -71,7 +71,9 @@
  *
  * A node may have a full or failed disk, or be cut off. So after `unavailable`, `incomplete`,
  * `stale`, `refused`, `disk_full`, `disk_failed`, `memory_full` and `clock_skew` up to three other
- * nodes are asked, and later requests prefer other nodes for 5 s.
+ * nodes are asked, and later requests prefer other nodes for 5 s. While such a refusal has a
+ * `retry_after_ms` of at most 100, as when a register's owners restart, the request is repeated
+ * until shortly before its timeout.
  *
  * LATE ATTEMPTS. Each write carries its deadline, and no node begins it after that. For a put with
  * `overwrite` and a delete without a context, the handle first reads the key's context. So all
@@ -106,7 +108,7 @@
  * under way; past that shoal_submit refuses with SHOAL_E_FULL: take replies first. Answers that
  * nobody takes are bounded too: past SHOAL_REPLY_BYTES_MAX a request fails with `no_room`. A
  * connection that receives keeps at most 64 MiB of an incomplete answer. Descriptors: one for the
- * handle, and `connections` for each node it talks to.
+ * handle, and `connections` for each node it talks to; a busy handle with locks opens one more.
  *
  * MEMORY. Nothing that a caller, a node or a network can do makes the library end the process. Only
  * the system can: requests and answers for which there is no memory are refused (-ENOMEM, or the
@@ -413,7 +415,8 @@ struct shoal_reply {
 
 /* A word that tells failures with the same code apart, or "". Decide by it, never by `message`,
  * whose words may change. CLIENT_PROTOCOL.md lists those of nodes. The library adds `tls`,
- * `certificate` and `region` for nodes that it cannot use, and `ttl_too_short` for a lock. */
+ * `certificate` and `region` for nodes that it cannot use, `other_cluster` if most nodes belong to
+ * another cluster, and `ttl_too_short` for a lock. */
 const char *shoal_reason_of(const struct shoal_reply *reply);
 
 struct shoal_config {

@@ -42,6 +42,9 @@ SHOAL_MUST_CHECK int shoal_batch_submit(struct shoal *shoal, const struct shoal_
  * Positive: one request is wrong, and none was sent. Negative: the system refused to wait, as in
  * shoal_call.
  *
+ * A put with `lww`, or with `overwrite` and no context, wins over the earlier puts of its key:
+ * those are not sent, and get a copy of its reply. Other requests for one key run concurrently.
+ *
  * If a thousand fail in a row, or the handle has no room, the rest fails with the code `not_sent`.
  */
 SHOAL_MUST_CHECK int shoal_call_many(struct shoal *shoal, const struct shoal_request *requests,

@@ -143,7 +143,9 @@ SHOAL_MUST_CHECK int shoal_register_modify(struct shoal *shoal, struct shoal_byt
  * There is no thread: shoal_step, and so every blocking call, acquires, renews and releases the
  * locks of its handle. Call it several times in each third of the ttl, or as shoal_fd and
  * shoal_wait_ms ask. For long work that blocks, give the lock a handle and a thread of its own.
- * Requests of locks count in shoal_under_way, but shoal_next never gives their replies.
+ * Requests of locks count in shoal_under_way, but shoal_next never gives their replies. They
+ * overtake the handle's other requests, and get a connection of their own if the others are busy.
+ * Locks of one handle that wait for the same register take turns, the oldest first.
  *
  * A lock is lost when a renewal finds it gone, or when nine tenths of the ttl have passed since the
  * last successful renewal was sent. No lock can stop a holder that was paused: let the protected

@@ -54,10 +54,21 @@ SHOAL_MUST_CHECK int shoal_watch_open(struct shoal *shoal,
 /* The first call reads the key. Each further one waits until the key differs from the last reply
  * (`*ret_changed`), but at most `wait_ms`; negative: without limit. Once a read has succeeded, it
  * outlasts temporary failures: its reply is then a failure only if waiting cannot help, or if the
- * time is over. The watch stays usable after a failure. Older nodes are polled. */
+ * time is over. Waiting cannot help if most nodes belong to another cluster: the reason is then
+ * `other_cluster`. The watch stays usable after a failure. Older nodes are polled. */
 SHOAL_MUST_CHECK int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms,
                                       struct shoal_reply *ret_reply, bool *ret_changed);
-void shoal_watch_close(struct shoal_watch *watch); /* `watch` may be NULL */
+void shoal_watch_close(struct shoal_watch *watch); /* never blocks; `watch` may be NULL */
+
+/* shoal_watch_next calls `report` with the first failure of an outage, and with NULL when a read
+ * has succeeded again. `report` must not use the watch. */
+void shoal_watch_on_cut_off(struct shoal_watch *watch,
+                            void (*report)(void *context, const struct shoal_reply *failure),
+                            void *context);
+/* shoal_watch_next returns -ECANCELED, without a reply, as soon as poll reports `events`, an error
+ * or a hang-up for `fd`; -1: none. So another thread or a signal handler can end it, by a write to
+ * a pipe. The watch stays usable. */
+void shoal_watch_cancel_on(struct shoal_watch *watch, int fd, short events);
 
 /* For event loops: submits one get, which is answered when the key's version differs from
  * `version`, or else after `wait_ms`. It delays no other request. */

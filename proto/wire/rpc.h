@@ -106,7 +106,8 @@ enum rpc_error rpc_error_of(struct bytes text);
     X(NODE_NOT_FOUND, "node_not_found")                                                            \
     X(NODE_RUNNING, "node_running")                                                                \
     X(TLS, "tls")                                                                                  \
-    X(CERTIFICATE, "certificate") /* only libshoal gives this and the next two */                  \
+    X(CERTIFICATE, "certificate") /* only libshoal gives this and those below */                   \
+    X(OTHER_CLUSTER, "other_cluster")                                                              \
     X(REGION, "region")                                                                            \
     X(TTL_TOO_SHORT, "ttl_too_short")
 

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The calls of shoal_batch.h. */
+#include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/shoal_batch.h"
+
+#include <errno.h>
+#include <stdlib.h>
 
 enum { SLICE = 1000 }; /* requests under way; so many failures in a row end the call */
 
@@ -15,6 +19,7 @@ struct many {
     const struct shoal_pair *pairs;
     struct shoal_request common;
 
+    size_t *winners; /* for each request: the later put that replaces it, or 0; NULL: all are 0 */
     struct shoal_reply *replies;
     size_t submitted, taken, failed_in_a_row;
     uint64_t first_id;
@@ -47,6 +52,84 @@ static struct shoal_request request_at(const struct many *many, size_t index)
     return request;
 }
 
+static bool replaces_all(const struct shoal_request *request)
+{
+    const struct shoal_options *options = &request->options;
+
+    return request->method == SHOAL_PUT &&
+           (options->lww || ((options->set & SHOAL_OPTION_OVERWRITE) && options->overwrite &&
+                             options->context.size == 0));
+}
+
+struct put_row {
+    struct bytes bucket, key;
+    size_t index;
+};
+
+static int by_name(const struct put_row *a, const struct put_row *b)
+{
+    const int order = bytes_compare(a->key, b->key);
+
+    return order ? order : bytes_compare(a->bucket, b->bucket);
+}
+
+static int by_name_then_latest(const void *left, const void *right)
+{
+    const struct put_row *a = left, *b = right;
+    const int order = by_name(a, b);
+
+    return order ? order : (a->index < b->index) - (a->index > b->index);
+}
+
+/* Concurrent puts of one key would leave siblings, although the later one is to replace all. */
+static int find_winners(struct many *many)
+{
+    CLEANUP(mem_freep) struct put_row *rows = NULL;
+    size_t count = 0, winner = 0;
+    bool replaces = false;
+
+    for (size_t i = 1; !replaces && i < many->count; i++) {
+        const struct shoal_request request = request_at(many, i);
+
+        replaces = replaces_all(&request);
+    }
+    if (!replaces)
+        return 0;
+    if (many->count > SLICE && !mem_available(many->count * (sizeof(*rows) + sizeof(size_t))))
+        return -ENOMEM;
+    rows = mem_resize(NULL, many->count, sizeof(*rows));
+    many->winners = mem_alloc(many->count * sizeof(size_t));
+    for (size_t i = 0; i < many->count; i++) {
+        const struct shoal_request put = request_at(many, i);
+
+        if (put.method == SHOAL_PUT)
+            rows[count++] = (struct put_row){bytes_of(put.bucket.data, put.bucket.size),
+                                             bytes_of(put.key.data, put.key.size), i};
+    }
+    qsort(rows, count, sizeof(*rows), by_name_then_latest);
+    for (size_t i = 0; i < count; i++) {
+        const struct shoal_request put = request_at(many, rows[i].index);
+
+        if (i > 0 && by_name(&rows[i - 1], &rows[i]) != 0)
+            winner = 0;
+        many->winners[rows[i].index] = winner;
+        if (winner == 0 && replaces_all(&put))
+            winner = rows[i].index;
+    }
+    return 0;
+}
+
+static void share_replies(const struct many *many)
+{
+    for (size_t i = 0; many->winners && i < many->count; i++) {
+        if (many->winners[i] == 0)
+            continue;
+        shoal_reply_fini(&many->replies[i]);
+        reply_copy(&many->replies[i], &many->replies[many->winners[i]]);
+        many->replies[i].tag = request_at(many, i).tag;
+    }
+}
+
 static void submit_some(struct shoal *shoal, struct many *many)
 {
     while (!many->stopped && many->submitted < MIN(many->count, many->taken + SLICE)) {
@@ -54,13 +137,19 @@ static void submit_some(struct shoal *shoal, struct many *many)
         uint64_t id = 0;
         int r;
 
+        if (many->winners && many->winners[many->submitted]) {
+            many->submitted++;
+            many->taken++;
+            continue;
+        }
         request.tag = many->submitted;
         r = shoal_batch_submit(shoal, &request, &id);
         if (r && many->taken == many->submitted)
             many->stopped = shoal_outcome_text(r);
         if (r)
             return;
-        if (many->submitted++ == 0)
+        many->submitted++;
+        if (many->first_id == 0)
             many->first_id = id;
     }
 }
@@ -108,6 +197,8 @@ static int call_many(struct shoal *shoal, struct many *many)
 
         r = pending_check_batched(&request);
     }
+    if (r == 0)
+        r = find_winners(many);
     if (r)
         return r;
     for (size_t i = 0; i < many->count; i++)
@@ -123,6 +214,9 @@ static int call_many(struct shoal *shoal, struct many *many)
         shoal_reply_fini(&many->replies[i]);
     for (size_t i = many->submitted; r == 0 && i < many->count; i++)
         fail_unsent(many, i);
+    if (r == 0)
+        share_replies(many);
+    mem_free(many->winners);
     return r;
 }
 

@@ -21,6 +21,5 @@ struct shoal {
     uint8_t *input;
 };
 
-/* call.c: these call shoal_step until the reply is there, or the time has come. */
+/* call.c: calls shoal_step until the reply is there. */
 MUST_CHECK int handle_await(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply);
-MUST_CHECK int handle_step_until(struct shoal *shoal, uint64_t end_us);

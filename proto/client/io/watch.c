@@ -6,6 +6,9 @@
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/watch/waits.h"
 
+#include <errno.h>
+#include <poll.h>
+
 enum { WAIT_MS = 30000 };
 
 struct shoal_watch {
@@ -14,6 +17,10 @@ struct shoal_watch {
     struct buffer bucket, key, context;
     bool has_read, has_version;
     uint64_t digest; /* of the last reply */
+    bool cut_off;    /* the last attempt has failed */
+    void (*report)(void *context, const struct shoal_reply *failure);
+    void *report_context;
+    struct pollfd cancel;
 };
 
 int shoal_watch_submit(struct shoal *shoal, const struct shoal_watch_request *request,
@@ -58,6 +65,7 @@ int shoal_watch_open(struct shoal *shoal, const struct shoal_watch_request *requ
         return r;
     watch = mem_alloc(sizeof(*watch));
     watch->shoal = shoal;
+    watch->cancel.fd = -1;
     watch->request.options = request->options;
     watch->request.bucket = keep(&watch->bucket, request->bucket);
     watch->request.key = keep(&watch->key, request->key);
@@ -74,6 +82,54 @@ void shoal_watch_close(struct shoal_watch *watch)
     buffer_fini(&watch->key);
     buffer_fini(&watch->context);
     mem_free(watch);
+}
+
+void shoal_watch_on_cut_off(struct shoal_watch *watch,
+                            void (*report)(void *context, const struct shoal_reply *failure),
+                            void *context)
+{
+    if (!watch)
+        return;
+    watch->report = report;
+    watch->report_context = context;
+}
+
+void shoal_watch_cancel_on(struct shoal_watch *watch, int fd, short events)
+{
+    if (watch)
+        watch->cancel = (struct pollfd){.fd = fd, .events = events};
+}
+
+static void note_outage(struct shoal_watch *watch, const struct shoal_reply *reply)
+{
+    if (reply->failed == watch->cut_off ||
+        (reply->failed && !(watch->has_read && reply_may_pass(reply))))
+        return;
+    watch->cut_off = reply->failed;
+    if (watch->report)
+        watch->report(watch->report_context, reply->failed ? reply : NULL);
+}
+
+/* As shoal_step, or -ECANCELED. */
+static int step(const struct shoal_watch *watch, int wait_ms)
+{
+    struct pollfd watched[] = {watch->cancel, {.fd = shoal_fd(watch->shoal), .events = POLLIN}};
+    const int due_ms = shoal_wait_ms(watch->shoal);
+
+    if (due_ms >= 0 && (wait_ms < 0 || due_ms < wait_ms))
+        wait_ms = due_ms;
+    if (poll(watched, ARRAY_SIZE(watched), wait_ms) < 0 && errno != EINTR)
+        return -errno;
+    return watched[0].revents ? -ECANCELED : shoal_step(watch->shoal, 0);
+}
+
+static int pause_until(const struct shoal_watch *watch, uint64_t end_us)
+{
+    int r = 0;
+
+    for (uint64_t now_us = shoal_now_us(); r == 0 && now_us < end_us; now_us = shoal_now_us())
+        r = step(watch, (int)((end_us - now_us + 999) / 1000));
+    return r;
 }
 
 /* Takes a result. True: it differs from the last one. */
@@ -113,10 +169,15 @@ static int ask(struct shoal_watch *watch, uint64_t until_us, struct shoal_reply 
     uint64_t id = 0;
     int r;
 
-    watch->request.wait_ms =
-        watch->has_version ? (uint32_t)((MIN(left_us, WAIT_MS * UINT64_C(1000)) + 999) / 1000) : 0;
+    watch->request.wait_ms = (uint32_t)((MIN(left_us, WAIT_MS * UINT64_C(1000)) + 999) / 1000);
+    if (!watch->has_version || watch->cut_off) /* the end of an outage is reported at once */
+        watch->request.wait_ms = 0;
     r = shoal_watch_submit(watch->shoal, &watch->request, &id);
-    return r ? r : handle_await(watch->shoal, id, ret_reply);
+    while (r == 0 && !shoal_take(watch->shoal, id, ret_reply))
+        r = step(watch, -1);
+    if (r)
+        waits_abandon(&watch->shoal->client, id);
+    return r;
 }
 
 int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms, struct shoal_reply *ret_reply,
@@ -133,6 +194,7 @@ int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms, struct shoal_re
 
         if (r)
             return r;
+        note_outage(watch, ret_reply);
         *ret_changed = !ret_reply->failed && differs(watch, ret_reply);
         if (*ret_changed || (ret_reply->failed && !outlasts(watch, ret_reply)) ||
             shoal_now_us() >= until_us)
@@ -142,7 +204,7 @@ int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms, struct shoal_re
         else if (watch->has_version)
             pause_us = 0;
         shoal_reply_fini(ret_reply);
-        r = handle_step_until(watch->shoal, MIN(until_us, shoal_now_us() + pause_us));
+        r = pause_until(watch, MIN(until_us, shoal_now_us() + pause_us));
         if (r)
             return r;
     }

@@ -399,11 +399,11 @@ static int submit_register(struct client_turn turn, const struct shoal_register_
     r = pending_check_register(request, &plain);
     if (r)
         return r;
-    r = pending_add(&turn.client->pending, &plain, turn.now_us, &pending);
+    r = (hidden ? pending_add_urgent : pending_add)(&turn.client->pending, &plain, turn.now_us,
+                                                    &pending);
     if (r)
         return r;
     *ret_id = pending->id;
-    pending->hidden = hidden;
     pending_set_register(pending, request);
     if (pending_writes(pending) && !hidden)
         pending->gate = gate_of(&pending->request);

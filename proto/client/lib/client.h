@@ -12,7 +12,8 @@
  * What is repeated, unless a request says `once`: reads, when their link breaks; writes, only under
  * their request id and with `retry`, when their link breaks or the coordinator is
  * `unknown`; both, when a node is `not_ready`, or refuses for a reason that another node may not
- * have. Nothing is repeated after its deadline or more than PENDING_ATTEMPTS_MAX times. */
+ * have. Nothing is repeated after its deadline, nor more than PENDING_ATTEMPTS_MAX times unless the
+ * node says that a retry will soon help. */
 #pragma once
 
 #include "proto/client/lib/endpoint.h"

@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 enum { SENTENCE_SIZE = 768, REPEATS_SHIFT_MAX = 6, REPLY_SIZE_LARGE = 1 << 16 };
+enum { SOON_MS = 100, SOON_ATTEMPTS = 4, SOON_MARGIN_US = 400 * 1000 };
 
 void dispatch_wake(struct client *client, uint64_t at_us)
 {
@@ -196,28 +197,6 @@ static void finish(struct client_turn *turn, struct pending *pending)
         admit_next(turn, pending->gate);
 }
 
-/* The time since which every node was tried in vain; 0: there is still hope. `ret_index`
- * is the one that failed last. */
-static uint64_t hopeless_since(const struct client_turn *turn, int *ret_index)
-{
-    const struct endpoints *endpoints = &turn->client->endpoints;
-    uint64_t since_us = UINT64_MAX;
-
-    *ret_index = -1;
-    for (unsigned i = 0; i < endpoints->count; i++) {
-        const struct endpoint *endpoint = &endpoints->at[i];
-
-        if (endpoint->address[0] == '\0')
-            continue;
-        if (!endpoint_hopeless(endpoints, i))
-            return 0;
-        since_us = MIN(since_us, endpoint->failed_us);
-        if (*ret_index < 0 || endpoint->failed_us > endpoints->at[*ret_index].failed_us)
-            *ret_index = (int)i;
-    }
-    return *ret_index < 0 ? 0 : since_us;
-}
-
 __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
                                                        struct pending *pending, int index,
                                                        const char *code, const char *format, ...)
@@ -228,6 +207,8 @@ __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
     const char *absent = no_node ? regions_absent(turn->client) : NULL;
     const enum rpc_reason of_region =
         absent || (index < 0 && regions->problem[0]) ? REASON_REGION : REASON_NONE;
+    const struct endpoint *stranger =
+        index < 0 ? endpoints_stranger(&turn->client->endpoints) : NULL;
     enum rpc_reason cause = REASON_NONE;
     char sentence[SENTENCE_SIZE];
     va_list arguments;
@@ -245,8 +226,11 @@ __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
     if (index < 0 && regions->problem[0]) /* perhaps the reason for having no node */
         (void)snprintf(sentence + size, sizeof(sentence) - size, "; %s", regions->problem);
     pending_clear_reply(pending);
-    if (strcmp(code, "unreachable") == 0 && (index >= 0 || hopeless_since(turn, &index)))
+    if (strcmp(code, "unreachable") == 0 &&
+        (index >= 0 || endpoints_hopeless_since(&turn->client->endpoints, &index)))
         cause = turn->client->endpoints.at[index].cause;
+    if (stranger || cause == REASON_OTHER_CLUSTER)
+        cause = stranger ? REASON_OTHER_CLUSTER : REASON_NONE;
     reply_fail(&pending->reply, code, cause ? cause : of_region, node, sentence);
     if (pending_writes(pending))
         pending->reply.may_apply = pending->maybe_applied;
@@ -258,12 +242,13 @@ static void fail_hopeless(struct client_turn *turn)
     struct pending_table *table = &turn->client->pending;
     struct pending *pending, *next;
     int index;
-    const uint64_t since_us = hopeless_since(turn, &index);
+    const uint64_t since_us = endpoints_hopeless_since(&turn->client->endpoints, &index);
 
     if (since_us == 0 || regions_give_hope(&turn->client->regions))
         return;
     for (pending = pending_at(table, table->waiting.first); pending; pending = next) {
-        const struct endpoint *last = &turn->client->endpoints.at[index];
+        const struct endpoint *stranger = endpoints_stranger(&turn->client->endpoints);
+        const struct endpoint *last = stranger ? stranger : &turn->client->endpoints.at[index];
 
         next = pending_at(table, pending->next);
         if (pending->submitted_us > since_us)
@@ -406,10 +391,20 @@ static bool ends_change(const struct pending *pending, enum rpc_error error)
             (pending->request.change.counts && pending->reply.may_apply != 0));
 }
 
+/* The node expects that its trouble will pass, as while a register's owners restart. An attempt
+ * without time would turn its clear refusal into a timeout. A watch repeats by itself. */
+static bool helps_soon(const struct client_turn *turn, const struct pending *pending)
+{
+    return pending->reply.retry_after_ms >= 0 && pending->reply.retry_after_ms <= SOON_MS &&
+           !pending->waits && turn->now_us + SOON_MARGIN_US < pending->deadline_us;
+}
+
 /* Takes a node's error. False: the error is final. */
 static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
                       struct link *link, enum rpc_error error)
 {
+    const bool soon = error_rules[error].repeat == ELSEWHERE && helps_soon(turn, pending);
+
     if (pending_sends_write(pending))
         pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
     if (error == RPC_NOT_READY && has_deadline(pending))
@@ -419,10 +414,14 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         turn->client->layout_us = MIN(turn->client->layout_us, turn->now_us + CLIENT_PAUSE_US);
     }
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
+    if (soon && pending->attempts > SOON_ATTEMPTS) { /* neither they nor their pauses grow */
+        pending->read_repeats += pending->attempts - SOON_ATTEMPTS;
+        pending->attempts = SOON_ATTEMPTS;
+    }
     if (!dispatch_may_repeat(turn, pending) || ends_change(pending, error))
         return false;
-    if (error_rules[error].repeat == AFTER_PAUSE) {
-        repeat(turn, pending, index, false);
+    if (soon || error_rules[error].repeat == AFTER_PAUSE) {
+        repeat(turn, pending, index, soon);
         return true;
     }
     if (error_rules[error].repeat == FINAL || pending->refusal_count == PENDING_REFUSALS_MAX)
@@ -491,7 +490,7 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
 
     if (client->regions.count > 1)
         regions_note_answer(turn, pending, link, response);
-    if (!room_for(&client->pending, response->result.size)) {
+    if (!pending_is_urgent(pending) && !room_for(&client->pending, response->result.size)) {
         pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "no_room",
              "answers that nobody took fill the handle (256 MiB): take them, then repeat this");

@@ -6,14 +6,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static_assert((ENDPOINTS_MAX * SHOAL_CONNECTIONS_MAX) < (1 << LINK_PLACE_BITS),
+static_assert((ENDPOINTS_MAX * (SHOAL_CONNECTIONS_MAX + 1)) < (1 << LINK_PLACE_BITS),
               "every link has a place");
 
 void endpoints_init(struct endpoints *endpoints, unsigned lanes)
 {
     assert(lanes >= 1);
     assert(lanes <= SHOAL_CONNECTIONS_MAX);
-    *endpoints = (struct endpoints){.lanes = lanes};
+    *endpoints = (struct endpoints){.lanes = lanes + 1};
 }
 
 static void links_free(struct endpoint *endpoint, unsigned lanes)
@@ -116,11 +116,44 @@ struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsi
     return link;
 }
 
+static unsigned lock_lane(const struct endpoints *endpoints)
+{
+    return endpoints->lanes - 1;
+}
+
+struct link *endpoint_lock_link(const struct endpoints *endpoints, unsigned index)
+{
+    return &endpoints->at[index].links[lock_lane(endpoints)];
+}
+
 /* A link that owes an answer to a probe is not given more to lose. */
+static bool link_answers(const struct link *link)
+{
+    return link->state == LINK_UP && (!link->probe_us || link->routine_probe);
+}
+
+struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index)
+{
+    const struct endpoint *endpoint = &endpoints->at[index];
+    struct link *best = NULL;
+
+    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+        struct link *link = &endpoint->links[lane];
+        const unsigned load = link->under_way - link->waits;
+
+        if (!link_answers(link) || link->retired || load >= ENDPOINT_URGENT_MAX)
+            continue;
+        if (load == 0)
+            return link;
+        if (!best || lane == lock_lane(endpoints) || link->under_way < best->under_way)
+            best = link;
+    }
+    return best;
+}
+
 bool link_is_ready(const struct link *link)
 {
-    return link->state == LINK_UP && (!link->probe_us || link->routine_probe) &&
-           link->under_way - link->waits < ENDPOINT_PIPELINE_MAX &&
+    return link_answers(link) && link->under_way - link->waits < ENDPOINT_PIPELINE_MAX &&
            link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
 }
 
@@ -129,7 +162,7 @@ struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
     const struct endpoint *endpoint = &endpoints->at[index];
     struct link *best = NULL;
 
-    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+    for (unsigned lane = 0; endpoint->links && lane < lock_lane(endpoints); lane++) {
         struct link *link = &endpoint->links[lane];
 
         if (!link_is_ready(link))
@@ -146,7 +179,7 @@ static bool endpoint_dialling(const struct endpoints *endpoints, unsigned index)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
 
-    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+    for (unsigned lane = 0; endpoint->links && lane < lock_lane(endpoints); lane++) {
         const enum link_state state = endpoint->links[lane].state;
 
         if (state == LINK_DIALLING || state == LINK_GREETING)
@@ -159,7 +192,7 @@ bool endpoint_open(const struct endpoints *endpoints, unsigned index)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
 
-    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+    for (unsigned lane = 0; endpoint->links && lane < lock_lane(endpoints); lane++) {
         if (endpoint->links[lane].state != LINK_NONE)
             return true;
     }
@@ -174,6 +207,43 @@ bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index)
            !endpoint_open(endpoints, index);
 }
 
+uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_index)
+{
+    uint64_t since_us = UINT64_MAX;
+
+    *ret_index = -1;
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        const struct endpoint *endpoint = &endpoints->at[i];
+
+        if (endpoint->address[0] == '\0')
+            continue;
+        if (!endpoint_hopeless(endpoints, i))
+            return 0;
+        since_us = MIN(since_us, endpoint->failed_us);
+        if (*ret_index < 0 || endpoint->failed_us > endpoints->at[*ret_index].failed_us)
+            *ret_index = (int)i;
+    }
+    return *ret_index < 0 ? 0 : since_us;
+}
+
+/* A few nodes of another cluster may only have taken over the addresses of stopped members. */
+const struct endpoint *endpoints_stranger(const struct endpoints *endpoints)
+{
+    const struct endpoint *found = NULL;
+    unsigned known = 0, strangers = 0;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        const struct endpoint *endpoint = &endpoints->at[i];
+
+        known += endpoint->address[0] != '\0';
+        if (endpoint->failures == 0 || endpoint->cause != REASON_OTHER_CLUSTER)
+            continue;
+        strangers++;
+        found = endpoint;
+    }
+    return 2 * strangers > known ? found : NULL;
+}
+
 struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
@@ -181,7 +251,7 @@ struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, u
 
     if (now_us < endpoint->retry_us || endpoint_dialling(endpoints, index))
         return NULL;
-    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+    for (unsigned lane = 0; endpoint->links && lane < lock_lane(endpoints); lane++) {
         struct link *link = &endpoint->links[lane];
 
         if (link->state == LINK_UP && link->under_way == 0)

@@ -14,6 +14,7 @@
 enum {
     ENDPOINTS_MAX = 1024 + SHOAL_NODES_MAX,
     ENDPOINT_PIPELINE_MAX = 512, /* requests under way on one link; servers stop at 1,024 */
+    ENDPOINT_URGENT_MAX = 768,   /* the same for a lock's request */
     ENDPOINT_PIPELINE_BYTES_MAX = 4 << 20, /* their bytes; servers stop at 8 MiB */
     ENDPOINT_BACKOFF_US_MIN = 100 * 1000,
     ENDPOINT_BACKOFF_US_MAX = 3200 * 1000,
@@ -102,7 +103,7 @@ struct endpoint {
 
 struct endpoints {
     unsigned count; /* places in use or free again */
-    unsigned lanes; /* links per endpoint */
+    unsigned lanes; /* links per endpoint; the last is only for locks */
     uint64_t serial;
     struct endpoint *at;
 };
@@ -125,15 +126,23 @@ struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsi
 
 /* The least busy link that is up and has room; NULL: none. */
 struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index);
+/* The same for a lock's request: an idle link, else the one for locks, else even a full one. */
+struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index);
+struct link *endpoint_lock_link(const struct endpoints *endpoints, unsigned index);
 bool link_is_ready(const struct link *link);
 /* A link that should be dialled now, because the node has none that is idle, no dial to it is
  * under way and it is not being left alone; NULL: none. */
 struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us);
 
-/* Whether it has a link, up or on its way. */
+/* Whether it has a link for all requests, up or on its way. */
 bool endpoint_open(const struct endpoints *endpoints, unsigned index);
 /* Whether it failed again and again, at each of its addresses. */
 bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index);
+/* The time since which every node was tried in vain; 0: there is still hope. `ret_index` is the one
+ * that failed last. */
+uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_index);
+/* A node of another cluster, if most nodes are such; else NULL. */
+const struct endpoint *endpoints_stranger(const struct endpoints *endpoints);
 
 /* Links that exist at the same time have different places, which are small numbers. */
 static inline unsigned link_place(uint64_t id)

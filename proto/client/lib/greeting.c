@@ -87,9 +87,11 @@ static bool verify(struct client_turn *turn, struct link *link, struct bytes id)
 {
     char *own = turn->client->cluster_id;
 
-    if (own[0] && !bytes_equal(id, bytes_of_string(own)))
+    if (own[0] && !bytes_equal(id, bytes_of_string(own))) {
+        link->cause = REASON_OTHER_CLUSTER;
         return refuse(link, "belongs to another cluster: %.*s, not %s", (int)id.size,
                       (const char *)id.data, own);
+    }
     link->verified = true;
     if (!own[0]) {
         memcpy(own, id.data, id.size);

@@ -8,7 +8,7 @@
 
 #include <errno.h>
 
-enum { PLACE_BITS = 15 };
+enum { PLACE_BITS = 15, KEPT_PLACES_MAX = 1024 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
 enum { REQUEST_SIZE_LARGE = 4 << 10 };
@@ -89,6 +89,11 @@ static void enter(struct pending_table *table, struct pending *pending, bool at_
         return;
     pending->previous = at_front ? PENDING_NONE : list->last;
     pending->next = at_front ? list->first : PENDING_NONE;
+    while (pending->next != PENDING_NONE && !pending_is_urgent(pending) &&
+           pending_is_urgent(&table->at[pending->next])) {
+        pending->previous = pending->next;
+        pending->next = table->at[pending->next].next;
+    }
     if (pending->previous == PENDING_NONE)
         list->first = place;
     else
@@ -316,15 +321,17 @@ static int grow(struct pending_table *table)
     return 0;
 }
 
-int pending_add(struct pending_table *table, const struct shoal_request *request, uint64_t now_us,
-                struct pending **ret_pending)
+static int add(struct pending_table *table, const struct shoal_request *request, bool urgent,
+               uint64_t now_us, struct pending **ret_pending)
 {
     const uint64_t size = request->bucket.size + request->key.size + request->value.size +
                           request->options.context.size;
     struct pending *pending;
     int r;
 
-    if (table->used > 0 && table->bytes + size > SHOAL_REQUEST_BYTES_MAX)
+    if (!urgent && table->used > 0 && table->bytes + size > SHOAL_REQUEST_BYTES_MAX)
+        return SHOAL_E_FULL;
+    if (!urgent && table->used + MIN(table->locks, (unsigned)KEPT_PLACES_MAX) >= SHOAL_REQUESTS_MAX)
         return SHOAL_E_FULL;
     if (size > REQUEST_SIZE_LARGE && !mem_available(3 * size))
         return -ENOMEM;
@@ -338,8 +345,9 @@ int pending_add(struct pending_table *table, const struct shoal_request *request
                                 .id = ++table->serial,
                                 .submitted_us = now_us,
                                 .size = size,
-                                .avoid = -1};
-    enter(table, pending, false);
+                                .avoid = -1,
+                                .hidden = urgent};
+    enter(table, pending, urgent);
     table->used++;
     table->bytes += size;
     copy_request(pending, request);
@@ -354,6 +362,18 @@ int pending_add(struct pending_table *table, const struct shoal_request *request
     }
     *ret_pending = pending;
     return 0;
+}
+
+int pending_add(struct pending_table *table, const struct shoal_request *request, uint64_t now_us,
+                struct pending **ret_pending)
+{
+    return add(table, request, false, now_us, ret_pending);
+}
+
+int pending_add_urgent(struct pending_table *table, const struct shoal_request *request,
+                       uint64_t now_us, struct pending **ret_pending)
+{
+    return add(table, request, true, now_us, ret_pending);
 }
 
 uint32_t pending_msgid(const struct pending_table *table, const struct pending *pending)

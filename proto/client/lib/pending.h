@@ -62,7 +62,7 @@ struct pending {
     unsigned stale_ids;   /* attempts under earlier ids; they are not in `attempts` */
 
     enum pending_read read;
-    unsigned read_repeats; /* and attempts that only waited for a failover; not in `attempts` */
+    unsigned read_repeats; /* and attempts that only waited for the cluster; not in `attempts` */
     struct buffer context; /* that was read */
 
     int refused_by[PENDING_REFUSALS_MAX]; /* endpoints */
@@ -85,6 +85,7 @@ struct pending_table {
     struct pending *at;
     struct pending_list free, waiting, paused, done, hidden;
     uint64_t serial;
+    unsigned locks; /* of the handle; places are kept for their requests */
 };
 
 void pending_init(struct pending_table *table);
@@ -104,9 +105,13 @@ void pending_set_register(struct pending *pending, const struct shoal_register_r
  * table is full, by number or by bytes. -ENOMEM. Pointers to other places die. */
 MUST_CHECK int pending_add(struct pending_table *table, const struct shoal_request *request,
                            uint64_t now_us, struct pending **ret_pending);
+/* The same for a lock's request, which goes to the front of that list and takes a kept place. */
+MUST_CHECK int pending_add_urgent(struct pending_table *table, const struct shoal_request *request,
+                                  uint64_t now_us, struct pending **ret_pending);
 
 /* Moves a request to another state and, if that has one, to the end of its list; a request that
- * is to wait again goes to the front, because it is older than the others. */
+ * is to wait again goes to the front, because it is older than the others. Only
+ * urgent ones stay before it. */
 void pending_move(struct pending_table *table, struct pending *pending, enum pending_state state);
 
 /* The request that an answer with this msgid belongs to; NULL: to none that awaits one. */
@@ -122,6 +127,12 @@ bool pending_writes(const struct pending *pending);  /* one key or register */
 bool pending_on_register(const struct pending *pending);
 /* Empties the reply for the answer to the next attempt. */
 void pending_clear_reply(struct pending *pending);
+
+/* It acquires, renews or releases a lock, and must not wait behind other requests. */
+static inline bool pending_is_urgent(const struct pending *pending)
+{
+    return pending->hidden && !pending->waits;
+}
 
 static inline bool pending_reads_first(const struct pending *pending)
 {

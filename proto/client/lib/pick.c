@@ -6,17 +6,47 @@
 /* Which nodes a request may go to; each level includes those before it. */
 enum choice { CHOOSE_UNSHUNNED, CHOOSE_UNTRIED, CHOOSE_ANY };
 
-static bool dial(struct client_turn *turn, unsigned index)
+/* A link with so much under way might delay the renewal of a lock. */
+enum { BACKLOG_REQUESTS = 8, BACKLOG_BYTES = 64 << 10 };
+
+static void dial_link(struct client_turn *turn, unsigned index, struct link *link)
 {
     struct endpoints *endpoints = &turn->client->endpoints;
-    struct link *link = endpoint_spare(endpoints, index, turn->now_us);
 
-    if (!link)
-        return false;
     link_dial(endpoints, index, link, turn->now_us);
     dispatch_emit(turn, CLIENT_DIAL, link->id, endpoints->at[index].dials);
     dispatch_wake(turn->client, turn->now_us + CLIENT_DIAL_US);
-    return true;
+}
+
+static bool dial(struct client_turn *turn, unsigned index)
+{
+    struct link *link = endpoint_spare(&turn->client->endpoints, index, turn->now_us);
+
+    if (link)
+        dial_link(turn, index, link);
+    return link != NULL;
+}
+
+/* The link for locks is dialled as a backlog begins, so that a renewal need not wait for that. */
+static void prepare_for_locks(struct client_turn *turn, const struct link *link, uint64_t size)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+    unsigned index = 0;
+
+    if ((link->under_way - link->waits < BACKLOG_REQUESTS &&
+         link->under_way_bytes + size < BACKLOG_BYTES) ||
+        !endpoints_link(endpoints, link->id, &index))
+        return;
+    if (endpoint_lock_link(endpoints, index)->state == LINK_NONE &&
+        turn->now_us >= endpoints->at[index].retry_us)
+        dial_link(turn, index, endpoint_lock_link(endpoints, index));
+}
+
+static struct link *ready_for(const struct client *client, const struct pending *pending,
+                              unsigned index)
+{
+    return pending_is_urgent(pending) ? endpoint_urgent(&client->endpoints, index)
+                                      : endpoint_ready(&client->endpoints, index);
 }
 
 void pick_dial(struct client_turn *turn, unsigned index)
@@ -25,9 +55,9 @@ void pick_dial(struct client_turn *turn, unsigned index)
 }
 
 /* A link that is ready now. One that is busy makes a further one be dialled beside it. */
-static struct link *use(struct client_turn *turn, unsigned index)
+static struct link *use(struct client_turn *turn, const struct pending *pending, unsigned index)
 {
-    struct link *link = endpoint_ready(&turn->client->endpoints, index);
+    struct link *link = ready_for(turn->client, pending, index);
 
     if (!link || link->under_way > 0)
         (void)dial(turn, index);
@@ -93,7 +123,7 @@ static struct link *pick_owner(struct client_turn *turn, const struct pending *p
         const uint16_t owner = owners[(first + i) % client->route.owner_count];
         const int index = client->route.nodes[owner].endpoint;
         struct link *link =
-            eligible(turn, pending, index, choice) ? use(turn, (unsigned)index) : NULL;
+            eligible(turn, pending, index, choice) ? use(turn, pending, (unsigned)index) : NULL;
 
         if (link)
             return link;
@@ -115,7 +145,7 @@ static struct link *pick_any(struct client_turn *turn, const struct pending *pen
         if (!eligible(turn, pending, (int)index, choice))
             continue;
         /* Without routing the named nodes take turns, so all of them are wanted. */
-        link = client->routing ? endpoint_ready(&client->endpoints, index) : use(turn, index);
+        link = client->routing ? ready_for(client, pending, index) : use(turn, pending, index);
         if (link)
             return link;
     }
@@ -134,6 +164,8 @@ struct link *pick_link(struct client_turn *turn, const struct pending *pending)
         link = pick_any(turn, pending, CHOOSE_UNTRIED);
     if (!link && !pending_holds_refusal(pending))
         link = pick_any(turn, pending, CHOOSE_ANY);
+    if (link && turn->client->pending.locks > 0)
+        prepare_for_locks(turn, link, pending->size);
     return link;
 }
 

@@ -397,6 +397,20 @@ void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason rea
     (void)take_memory(reply, &parts, bytes_of(NULL, 0), bytes_of_string(message), node);
 }
 
+void reply_copy(struct shoal_reply *ret_copy, const struct shoal_reply *reply)
+{
+    const struct bytes result = bytes_of(reply->result.data, reply->result.size);
+    const struct parts parts = {.reason = bytes_of_string(shoal_reason_of(reply))};
+
+    *ret_copy = *reply;
+    ret_copy->memory = NULL;
+    ret_copy->value_count = ret_copy->explanation_count = 0;
+    if (reply->failed)
+        (void)take_memory(ret_copy, &parts, result, bytes_of_string(reply->message), reply->node);
+    else
+        (void)reply_fill(ret_copy, &(struct rpc_response){.result = result}, false, reply->node);
+}
+
 bool reply_may_pass(const struct shoal_reply *failure)
 {
     static const char *const codes[] = {"unreachable", "unavailable", "incomplete", "timeout",
@@ -404,6 +418,6 @@ bool reply_may_pass(const struct shoal_reply *failure)
 
     for (unsigned i = 0; i < ARRAY_SIZE(codes); i++)
         if (strcmp(failure->code, codes[i]) == 0)
-            return true;
+            return !reply_has_reason(failure, REASON_OTHER_CLUSTER);
     return false;
 }

@@ -36,4 +36,7 @@ void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason rea
 struct bytes reply_reason_in(const struct rpc_response *response);
 bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason);
 
+/* Of a put's reply. `ret_copy` gets memory of its own. */
+void reply_copy(struct shoal_reply *ret_copy, const struct shoal_reply *reply);
+
 bool reply_may_pass(const struct shoal_reply *failure); /* waiting may help */

@@ -44,9 +44,16 @@ void lease_check(struct lease *lease, uint64_t now_us)
         lease->state = SHOAL_LOCK_LOST;
 }
 
+static uint64_t next_request_us(const struct lease *lease)
+{
+    if (lease->asked || ended(lease))
+        return UINT64_MAX;
+    return lease->queued ? lease->wait_until_us : lease->due_us;
+}
+
 uint64_t lease_wake_us(const struct lease *lease)
 {
-    const uint64_t due_us = lease->asked || ended(lease) ? UINT64_MAX : lease->due_us;
+    const uint64_t due_us = next_request_us(lease);
 
     return lease->state == SHOAL_LOCK_HELD ? MIN(due_us, end_us(lease)) : due_us;
 }
@@ -65,8 +72,9 @@ bool lease_ask(struct lease *lease, uint64_t now_us, struct shoal_register_reque
     struct shoal_register_options *options = &request->options;
 
     lease_check(lease, now_us);
-    if (ended(lease) || lease->asked || now_us < lease->due_us)
+    if (now_us < next_request_us(lease))
         return false;
+    lease->queued = false;
     if (now_us >= lease->wait_until_us)
         lease->rival = 0; /* a last put decides */
     if (lease->rival)
@@ -217,7 +225,16 @@ void lease_release(struct lease *lease, uint64_t now_us)
     if (lease->rival) /* its answer is not needed */
         lease->asked = 0;
     lease->rival = 0;
+    lease->queued = false;
     lease->state = SHOAL_LOCK_RELEASING;
     lease->due_us = now_us;
     skip_needless_release(lease);
+}
+
+/* It waits for the release like any other client, so that all have the same chance. */
+void lease_take_turn(struct lease *lease, const struct lease *before)
+{
+    lease->queued = false;
+    lease->reached = before->reached && before->state != SHOAL_LOCK_FAILED;
+    lease->rival = before->state == SHOAL_LOCK_HELD ? before->version : before->rival;
 }

@@ -33,6 +33,7 @@ struct lease {
     uint64_t version;  /* of the register, while it is known to name this holder; else 0 */
     uint64_t token;    /* the version of the put */
     uint64_t since_us; /* the register lives at least a ttl from then on */
+    bool queued;       /* it sends nothing before lease_take_turn, or the end of its wait */
     bool granted;      /* it has been SHOAL_LOCK_HELD */
     bool reached;      /* a node has answered */
     bool must_read;    /* the next request is a get */
@@ -58,6 +59,8 @@ MUST_CHECK bool lease_ask(struct lease *lease, uint64_t now_us,
                           struct shoal_register_request *request);
 void lease_answer(struct lease *lease, const struct lease_answer *answer, uint64_t now_us);
 void lease_release(struct lease *lease, uint64_t now_us);
+/* A queued lease goes on with what the one before it has learned. */
+void lease_take_turn(struct lease *lease, const struct lease *before);
 
 uint64_t lease_until_us(const struct lease *lease); /* as shoal_lock_until_us */
 uint64_t lease_wake_us(const struct lease *lease);  /* UINT64_MAX: only an answer changes it */

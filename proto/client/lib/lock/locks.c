@@ -8,6 +8,43 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+static bool same_register(const struct shoal_lock *a, const struct shoal_lock *b)
+{
+    return bytes_equal(buffer_bytes(&a->key), buffer_bytes(&b->key)) &&
+           bytes_equal(buffer_bytes(&a->bucket), buffer_bytes(&b->bucket));
+}
+
+static void line_up(const struct locks *locks, struct shoal_lock *lock)
+{
+    for (const struct shoal_lock *other = locks->first; other; other = other->next)
+        lock->lease.queued |= other->has_turn && same_register(lock, other);
+    lock->has_turn = !lock->lease.queued;
+}
+
+static bool turn_is_over(const struct shoal_lock *lock)
+{
+    return lock->has_turn && lock->lease.state != SHOAL_LOCK_WAITING;
+}
+
+/* After a failure all go on at once, or each would wait for the timeouts of all before it. */
+static void pass_turn(const struct locks *locks, struct shoal_lock *lock)
+{
+    struct shoal_lock *oldest = NULL;
+
+    lock->has_turn = false;
+    for (struct shoal_lock *other = locks->first; other; other = other->next) {
+        if (!other->lease.queued || !same_register(lock, other))
+            continue;
+        oldest = other;
+        if (lock->lease.state == SHOAL_LOCK_FAILED)
+            lease_take_turn(&other->lease, &lock->lease);
+    }
+    if (!oldest)
+        return;
+    lease_take_turn(&oldest->lease, &lock->lease);
+    oldest->has_turn = true;
+}
+
 int locks_add(struct locks *locks, const struct lock_wish *wish, uint64_t entropy, uint64_t now_us,
               struct shoal_lock **ret_lock)
 {
@@ -36,6 +73,8 @@ int locks_add(struct locks *locks, const struct lock_wish *wish, uint64_t entrop
     buffer_append(&lock->value, options->holder.data, options->holder.size);
     buffer_append(&lock->value, unique, strlen(unique));
     lock->timeout_ms = options->timeout_ms;
+    line_up(locks, lock);
+    locks->client->pending.locks++;
     lock->next = locks->first;
     *ret_lock = locks->first = lock;
     return 0;
@@ -48,6 +87,9 @@ void locks_remove(struct locks *locks, struct shoal_lock *lock)
     while (*at != lock)
         at = &(*at)->next;
     *at = lock->next;
+    locks->client->pending.locks--;
+    if (lock->has_turn)
+        pass_turn(locks, lock);
     waits_abandon(locks->client, lock->request);
     buffer_fini(&lock->bucket);
     buffer_fini(&lock->key);
@@ -154,6 +196,10 @@ static void ask(struct locks *locks, struct shoal_lock *lock, uint64_t now_us)
 void locks_step(struct locks *locks, uint64_t now_us)
 {
     take_replies(locks, now_us);
+    for (struct shoal_lock *lock = locks->first; lock; lock = lock->next) {
+        if (turn_is_over(lock))
+            pass_turn(locks, lock);
+    }
     for (struct shoal_lock *lock = locks->first; lock; lock = lock->next)
         ask(locks, lock, now_us);
 }
@@ -163,6 +209,6 @@ uint64_t locks_wake_us(const struct locks *locks)
     uint64_t wake_us = locks->client->pending.hidden.count > 0 ? 0 : UINT64_MAX;
 
     for (const struct shoal_lock *lock = locks->first; lock; lock = lock->next)
-        wake_us = MIN(wake_us, lease_wake_us(&lock->lease));
+        wake_us = MIN(wake_us, turn_is_over(lock) ? 0 : lease_wake_us(&lock->lease));
     return wake_us;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The locks of a handle: sends the requests of their leases through the client machine. */
+ * The locks of a handle: sends the requests of their leases through the client machine. Of those
+ * that wait for the same register only the oldest sends requests, and the others are queued. */
 #pragma once
 
 #include "proto/client/lib/client.h"
@@ -14,6 +15,7 @@ struct shoal_lock {
     struct lease lease;
     struct buffer bucket, key, value;
     uint32_t timeout_ms;
+    bool has_turn;    /* later locks of its register are queued behind it */
     uint64_t request; /* the id of the one under way */
     struct shoal_reply last;
 };

@@ -64,6 +64,7 @@ void waits_abandon(struct client *client, uint64_t id)
 
         if (pending->id != id || !pending->waits || pending->state == PENDING_FREE)
             continue;
+        pending->hidden |= pending->state != PENDING_DONE;
         pending->deadline_us = pending->submitted_us;
         client->wake_us = MIN(client->wake_us, pending->deadline_us);
     }

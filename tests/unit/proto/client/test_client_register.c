@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * How the client machine routes, names and repeats the requests for registers. */
+#include "proto/client/lib/lock/locks.h"
 #include "proto/model/register.h"
 #include "tests/unit/proto/client/client_rig.h"
 
@@ -212,6 +213,120 @@ static void test_a_condition_that_would_not_be_sent_is_refused(void **state)
     finish(&f);
 }
 
+static void refuse_for_now(struct fixture *f, int64_t retry_after_ms)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    rpc_error_encode(&buffer, f->heard.request.id, RPC_UNAVAILABLE, "no",
+                     &RPC_RETRY_AFTER(retry_after_ms, false));
+    answer_bytes(f, f->heard.link, &buffer);
+}
+
+static void test_a_refusal_that_will_soon_pass_is_repeated_until_the_timeout(void **state)
+{
+    struct shoal_reply reply;
+    struct heard first;
+    struct fixture f;
+
+    (void)state;
+    (void)start_with_one(&f);
+    first = send_add(&f, "k");
+    refuse_for_now(&f, 100);
+    for (; !client_take(&f.client, 0, &reply); wait_us(&f, 1000)) {
+        if (!hear(&f))
+            continue;
+        assert_memory_equal(id_of(&f.heard), id_of(&first), REQUEST_ID_SIZE);
+        refuse_for_now(&f, 100);
+    }
+    assert_string_equal(reply.code, "unavailable");
+    assert_int_equal(reply.may_apply, 0);
+    assert_in_range(reply.latency_us, 4500 * 1000, 5000 * 1000);
+    assert_in_range(reply.attempts, 20, 50);
+    shoal_reply_fini(&reply);
+    (void)send_add(&f, "k");
+    refuse_for_now(&f, 1000);
+    expect_reply(&f, 0, "unavailable");
+    finish(&f);
+}
+
+static struct shoal_lock *add_lock(struct locks *locks, int64_t wait_ms, uint64_t now_us)
+{
+    const struct lock_wish wish = {.bucket = {"b", 1}, .key = {"k", 1}, .wait_ms = wait_ms};
+    struct shoal_lock *lock = NULL;
+
+    assert_int_equal(locks_add(locks, &wish, 1, now_us, &lock), 0);
+    locks_step(locks, now_us);
+    return lock;
+}
+
+static void test_a_renewal_overtakes_a_full_handle(void **state)
+{
+    const struct shoal_request get = {
+        .method = SHOAL_GET,
+        .bucket = {"b", 1},
+        .key = {"k", 1},
+        .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = SHOAL_TIMEOUT_MS_MAX}};
+
+    (void)state;
+    for (unsigned connects = 0; connects < 2; connects++) {
+        struct fixture f;
+        const uint64_t usual = start_with_one(&f);
+        struct locks locks = {&f.client, &f.effects, NULL};
+        const struct shoal_lock *lock = add_lock(&locks, 0, f.now_us);
+        uint64_t id, expected = usual;
+
+        assert_int_equal(hear(&f)->method, RPC_REGISTER_PUT);
+        answer_sum(&f, &f.heard, 0);
+        locks_step(&locks, f.now_us);
+        while (client_submit(&f.client, &get, f.now_us, &f.effects, &id) == 0)
+            continue;
+        while (hear(&f))
+            assert_int_equal(f.heard.link, usual);
+        if (connects)
+            expected = let_connect(&f);
+        assert_null(hear(&f));
+        f.now_us = lease_wake_us(&lock->lease);
+        locks_step(&locks, f.now_us);
+        assert_non_null(hear(&f));
+        assert_int_equal(f.heard.request.method, RPC_REGISTER_TOUCH);
+        assert_int_equal(f.heard.link, expected);
+        locks_fini(&locks);
+        finish(&f);
+    }
+}
+
+static void test_queued_locks_keep_their_limits_and_share_a_failure(void **state)
+{
+    struct fixture f;
+    struct locks locks = {&f.client, &f.effects, NULL};
+    struct shoal_lock *first, *hasty;
+
+    (void)state;
+    (void)start_with_one(&f);
+    first = add_lock(&locks, -1, f.now_us);
+    assert_non_null(hear(&f));
+    for (unsigned i = 0; i < 4; i++)
+        (void)add_lock(&locks, -1, f.now_us);
+    hasty = add_lock(&locks, 50, f.now_us);
+    assert_null(hear(&f));
+    f.now_us = locks_wake_us(&locks);
+    locks_step(&locks, f.now_us);
+    refuse_next(&f, RPC_CONFLICT, false);
+    locks_step(&locks, f.now_us);
+    assert_int_equal(hasty->lease.state, SHOAL_LOCK_BUSY);
+    assert_null(hear(&f));
+
+    locks_remove(&locks, first);
+    locks_step(&locks, f.now_us);
+    refuse_next(&f, RPC_BAD_REQUEST, false);
+    assert_null(hear(&f));
+    locks_step(&locks, f.now_us);
+    for (unsigned i = 0; i < 3; i++)
+        assert_non_null(hear(&f));
+    locks_fini(&locks);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +337,9 @@ int main(void)
         cmocka_unit_test(test_further_writes_of_one_register_wait_their_turn),
         cmocka_unit_test(test_an_answer_without_its_version_is_malformed),
         cmocka_unit_test(test_a_condition_that_would_not_be_sent_is_refused),
+        cmocka_unit_test(test_a_refusal_that_will_soon_pass_is_repeated_until_the_timeout),
+        cmocka_unit_test(test_a_renewal_overtakes_a_full_handle),
+        cmocka_unit_test(test_queued_locks_keep_their_limits_and_share_a_failure),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
