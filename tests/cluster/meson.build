@@ -48,6 +48,7 @@ cluster_tests = {
   'loops': 'loops share a node and answer as one',
   'manual': 'the manual is whole and its examples work',
   'memory': 'a node keeps to memory_max',
+  'mistakes': 'libshoal and the tool forgive ordinary mistakes',
   'node_client': 'the Node.js client keeps the rules',
   'node_registers': 'registers, locks and sessions work in Node.js',
   'members': 'copies, strays and differing members are noticed',
@@ -91,6 +92,8 @@ cluster_tests = {
 # Compiled by its test, against the library as it is installed; here so that it is linted.
 executable('libshoal_user', 'clients/libshoal_user.c', link_with: libshoal, build_by_default: false,
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
+mistakes = executable('libshoal_mistakes', 'clients/libshoal_mistakes.c', link_with: libshoal,
+  include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 # `tests/run --quick` runs these, and leaves out the suite `slow`.
 quick_tests = ['admin', 'auth', 'client_repeats', 'config', 'damage', 'founding', 'kill', 'limits',
   'listing', 'manual', 'members', 'protocol', 'purge', 'python_client', 'registers', 'released', 'requests',
@@ -105,7 +108,7 @@ cluster_env = {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS
 foreach file, claim : cluster_tests
   test(claim, find_program('run'), args: file,
     suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
-    depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a], timeout: 120,
+    depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes], timeout: 120,
     workdir: meson.current_source_dir(), env: cluster_env)
 endforeach
 # tests/run builds the last release beside other suites, and runs this afterwards.

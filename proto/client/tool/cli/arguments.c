@@ -15,6 +15,8 @@
 
 #define NODE_DEFAULT "127.0.0.1:7401"
 
+enum { OPTIONAL_MAX = 4 }; /* arguments that a command reads without asking for their number */
+
 /* Returns false. */
 __attribute__((format(printf, 1, 2))) static bool complain(const char *format, ...)
 {
@@ -259,6 +261,11 @@ static bool is_only_for_registers(const struct flag *flag)
     return true;
 }
 
+bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
+{
+    return (arguments->positional_count > at) + !!arguments->value + !!arguments->file == 1;
+}
+
 /* What only makes sense once everything was read. */
 static bool check(struct arguments *arguments, flag_set seen)
 {
@@ -277,11 +284,8 @@ static bool check(struct arguments *arguments, flag_set seen)
     if (arguments->positional_count < command->min ||
         (arguments->command == COMMAND_LOCK && !arguments->program))
         return complain("usage: shoal %s %s", command->name, command->arguments);
-    if (arguments->command == COMMAND_PUT &&
-        (arguments->positional_count == 3) == (arguments->file != NULL)) {
-        return complain(
-            "put takes one value: as an argument, as '-' for standard input, or with --file");
-    }
+    if (arguments->command == COMMAND_PUT && !arguments_have_one_value(arguments, 2))
+        return complain("put takes one value: " ARGUMENTS_VALUE_FORMS);
     if (arguments->watch && arguments->wait)
         return complain("--watch and --wait exclude each other");
     if ((arguments->options.set & SHOAL_OPTION_TTL_MS) &&
@@ -359,6 +363,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
     flag_set seen = 0;
 
     set_defaults(arguments);
+    arguments->positional = mem_alloc(((size_t)argc + OPTIONAL_MAX) * sizeof(const char *));
     for (int i = 1; i < argc; i++) {
         const bool flag = !flags_over && looks_like_flag(arguments, argv[i]);
         const bool dashes = strcmp(argv[i], "--") == 0;
@@ -389,6 +394,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
 
 void arguments_fini(struct arguments *arguments)
 {
+    mem_free(arguments->positional);
     mem_free(arguments->nodes_text);
     buffer_fini(&arguments->context);
 }

@@ -36,11 +36,9 @@ struct integer_flag {
     int64_t value;
 };
 
-enum { ARGUMENTS_POSITIONAL_MAX = 120 }; /* as many names as a request takes */
-
 struct arguments {
     enum command command;
-    const char *positional[ARGUMENTS_POSITIONAL_MAX];
+    const char **positional; /* those that a command may take and lacks are NULL */
     unsigned positional_count;
 
     const char *nodes[SHOAL_NODES_MAX];
@@ -55,7 +53,7 @@ struct arguments {
     uint64_t after_us;
     struct buffer context; /* of --context, decoded; `options` looks into it */
     bool sibling;          /* put: no overwrite */
-    const char *file, *token_file;
+    const char *value, *file, *token_file;
 
     bool reset; /* map add */
 
@@ -91,6 +89,11 @@ struct arguments {
 MUST_CHECK bool arguments_parse(struct arguments *arguments, int argc, char *const *argv,
                                 const char *nodes);
 void arguments_fini(struct arguments *arguments);
+
+/* Whether a put's value is given in exactly one form. As an argument it has the index `at`. */
+bool arguments_have_one_value(const struct arguments *arguments, unsigned at);
+#define ARGUMENTS_VALUE_FORMS                                                                      \
+    "as an argument, as '-' for standard input, with --value or with --file"
 
 /* False: the text is no decimal integer of 64 bits. */
 MUST_CHECK bool arguments_integer(const char *text, int64_t *ret_number);

@@ -27,8 +27,9 @@ COMMAND(GET, tool_get, ROUTES, "get", "BUCKET KEY", 2, 2,
     "--json, or shoal counter|set|map get.\n")
 COMMAND(PUT, tool_put, ROUTES, "put", "BUCKET KEY [VALUE | -]", 2, 3,
     "n r w pr pw dw no-sloppy lww context explain return-body overwrite sibling ttl-ms after-us "
-    "request-id retry file", "stores a value",
-    "The value is an argument, '-' for standard input, or --file.\n"
+    "request-id retry value file", "stores a value",
+    "The value is an argument, '-' for standard input, or --file. For a variable,\n"
+    "scripts use --value, which takes any text: shoal put --value \"$v\" -- BUCKET \"$k\"\n"
     "It replaces all values of the key. With --context it replaces only the values\n"
     "that were read with that context. With --sibling it replaces none.\n")
 COMMAND(DEL, tool_del, ROUTES, "del", "BUCKET KEY", 2, 2,
@@ -70,11 +71,11 @@ COMMAND(MAP, tool_data_type, ROUTES | SIGNED, "map", "get|set|add|remove BUCKET 
     TYPES_MORE)
 COMMAND(REGISTER, tool_register, ROUTES | SIGNED, "register",
     "get|put|del|add|touch BUCKET KEY [VALUE]", 3, 4,
-    "ttl-ms if-absent if-exists if-match min max file", "reads or changes a register, atomically",
+    "ttl-ms if-absent if-exists if-match min max value file", "reads or changes a register, atomically",
     "A register has one value and a version, and needs a majority of its owners.\n"
     "Registers are apart from plain keys, even if they have the same name.\n"
     "  get BUCKET KEY          prints the value; --json and --verbose add the version\n"
-    "  put BUCKET KEY VALUE    prints the new version; '-' or --file as for shoal put\n"
+    "  put BUCKET KEY VALUE    prints the new version; '-', --value, --file as for put\n"
     "  del BUCKET KEY          deletes it\n"
     "  add BUCKET KEY AMOUNT   adds an integer, and prints the sum; absent counts as 0\n"
     "  touch BUCKET KEY        sets the expiry to --ttl-ms, and prints the new version\n"
@@ -95,7 +96,8 @@ COMMAND(WATCH, tool_watch, ROUTES, "watch", "BUCKET KEY", 2, 2, "r lww wait-ms r
     "Each line has the key's values in quotes, or 'not found'. A counter, set or map\n"
     "is shown as by shoal get. Scripts use --json, which prints one object a line.\n"
     "Quick changes may show as one. Once its first read has succeeded, the command\n"
-    "goes on when nodes fail.\n"
+    "goes on when nodes fail, and says on standard error while it is cut off. It ends\n"
+    "when its reader has gone, or when the nodes belong to another cluster.\n"
     "Exit code 0: nothing has changed for --wait-ms; 2: error.\n")
 COMMAND(STATUS, tool_status, 0, "status", "", 0, 0, "seconds wait watch",
     "shows one node and the members it knows",
@@ -196,21 +198,21 @@ COMMAND(REPAIR, tool_repair, 0, "repair", "[--wait | --pace PACE]", 0, 0, "secon
     "\"not found\". Use it while all members are up.\n"
     "Exit code 0: begun, or with --wait done; 2: error, not done in --seconds, or\n"
     "damaged keys are left.\n")
-COMMAND(ADD, tool_change, 0, "add", "NAME...", 1, MANY, "seconds wait plan force",
+COMMAND(ADD, tool_change, 0, "add", "NAME...", 1, NAMES, "seconds wait plan force",
     "makes running nodes members",
     "Start each node first, with an empty data_dir, the cluster's key and a seed.\n"
     "The command waits up to 10 s for nodes that were just started.\n" CHANGE_MORE)
-COMMAND(REMOVE, tool_change, 0, "remove", "NAME...", 1, MANY, "seconds wait plan force lost",
+COMMAND(REMOVE, tool_change, 0, "remove", "NAME...", 1, NAMES, "seconds wait plan force lost",
     "moves the data off members, then removes them",
     "Keep the nodes running until the change is complete. With --lost they are given\n"
     "up at once, and the other members restore the missing copies.\n" CHANGE_MORE)
 COMMAND(REPLACE, tool_change, 0, "replace", "OLD NEW", 2, 2, "seconds wait plan force",
     "puts a new node in the place of a lost member",
     "Switch OLD off, and start NEW as for add. Both may have the same name.\n" CHANGE_MORE)
-COMMAND(WEIGHT, tool_change, 0, "weight", "NAME=WEIGHT...", 1, MANY, "seconds wait plan force",
+COMMAND(WEIGHT, tool_change, 0, "weight", "NAME=WEIGHT...", 1, NAMES, "seconds wait plan force",
     "changes the members' shares of the data",
     "A weight is 0 to 1000, at first 100. A member of weight 0 owns no data.\n" CHANGE_MORE)
-COMMAND(ZONE, tool_change, 0, "zone", "NAME=ZONE...", 1, MANY, "seconds wait plan force",
+COMMAND(ZONE, tool_change, 0, "zone", "NAME=ZONE...", 1, NAMES, "seconds wait plan force",
     "moves members to other zones",
     "The copies of a key are in different zones, if there are enough zones.\n" CHANGE_MORE)
 COMMAND(CANCEL, tool_change, 0, "cancel", "", 0, 0, "seconds wait plan force",
@@ -221,7 +223,7 @@ COMMAND(HOLD, tool_change, 0, "hold", "TIME", 1, 1, "seconds wait",
     "pauses purging and changes of members, for a backup",
     "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
     "Returns when all members have agreed. Requests go on.\n")
-COMMAND(REGION, tool_change, 0, "region", "add|copies|remove REGION ...", 2, MANY,
+COMMAND(REGION, tool_change, 0, "region", "add|copies|remove REGION ...", 2, NAMES,
     "seconds wait plan force lost copies", "adds or removes a region, or sets its copies",
     "  add REGION NAME...     makes running nodes a new region with --copies copies.\n"
     "                         Start them as for shoal add, with the setting `region`\n"

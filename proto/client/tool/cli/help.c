@@ -3,7 +3,11 @@
 
 #include <stdio.h>
 
-enum { COPIES_MAX = 64, MANY = ARGUMENTS_POSITIONAL_MAX };
+enum {
+    COPIES_MAX = 64,
+    NAMES = 120, /* of members, as many as one request takes */
+    MANY = INT32_MAX,
+};
 
 /* The flags that every command takes. The others are named in command_table.h. */
 static const char common_flags[] =
@@ -104,6 +108,8 @@ const struct flag help_flags[] = {
     {"holder", FLAG_TEXT, ARGUMENT(holder), 0, 0, 0, "NAME",
      "names this holder in the register (host and process id)"},
 
+    {"value", FLAG_TEXT, ARGUMENT(value), 0, 0, 0, "TEXT",
+     "the value, taken literally even if it is '-' or like a flag"},
     {"file", FLAG_TEXT, ARGUMENT(file), 0, 0, 0, "FILE",
      "take the value from a file; get-many: the keys"},
     {"delimiter", FLAG_TEXT, ARGUMENT(delimiter), 0, 0, 0, "C",

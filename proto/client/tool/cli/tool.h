@@ -61,8 +61,8 @@ enum exit_code tool_refused(int outcome); /* of shoal_open, shoal_submit, shoal_
 /* Opens a file for reading; "-" is standard input. NULL: the cause was printed. */
 FILE *tool_open_input(const char *name);
 
-/* Reads the value of a put from --file, or else from `word`, where "-" is standard input. False:
- * the cause was printed. */
+/* Reads the value of a put from --file, --value, or else `word`, where "-" is standard input.
+ * False: the cause was printed. */
 MUST_CHECK bool tool_read_value(const struct tool *tool, const char *word, struct buffer *value);
 void tool_print_value(struct shoal_bytes value); /* a terminal gets a newline after it */
 

@@ -5,6 +5,7 @@
 #include "proto/client/lib/reply.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/io/terminal.h"
+#include "proto/client/tool/reads/hints.h"
 
 enum { READ_SIZE = 1 << 16, FILE_SIZE_MAX = 8 << 20 };
 
@@ -198,9 +199,11 @@ enum exit_code tool_get(struct tool *tool)
     }
     if (has_data_type)
         return typed.others ? TOOL_SIBLINGS : TOOL_OK;
-    if (reply.value_count == 0)
-        return TOOL_NOT_FOUND;
-    return reply.value_count > 1 ? TOOL_SIBLINGS : TOOL_OK;
+    if (reply.value_count > 0)
+        return reply.value_count > 1 ? TOOL_SIBLINGS : TOOL_OK;
+    hint_at_register(tool, shoal_text(tool->arguments.positional[0]),
+                     shoal_text(tool->arguments.positional[1]), "shoal register get reads it");
+    return TOOL_NOT_FOUND;
 }
 
 static enum exit_code write_key(struct tool *tool, struct shoal_request request)
@@ -242,8 +245,16 @@ static bool read_value(const char *name, struct buffer *value)
 
 bool tool_read_value(const struct tool *tool, const char *word, struct buffer *value)
 {
-    if (tool->arguments.file || strcmp(word, "-") == 0)
-        return read_value(tool->arguments.file ? tool->arguments.file : word, value);
+    if (tool->arguments.file)
+        return read_value(tool->arguments.file, value);
+    if (tool->arguments.value) {
+        word = tool->arguments.value;
+    } else if (strcmp(word, "-") == 0) {
+        if (ftell(stdin) > 0) /* as in a loop of `while read` */
+            tool_complain("warning: '-' takes the rest of standard input, which was read in part "
+                          "before; --value - stores a dash, and --file - avoids this warning");
+        return read_value(word, value);
+    }
     buffer_append(value, word, strlen(word));
     return true;
 }
@@ -266,7 +277,11 @@ enum exit_code tool_put(struct tool *tool)
 
 enum exit_code tool_del(struct tool *tool)
 {
-    return write_key(tool, (struct shoal_request){.method = SHOAL_DELETE});
+    if (write_key(tool, (struct shoal_request){.method = SHOAL_DELETE}) != TOOL_OK)
+        return TOOL_ERROR;
+    hint_at_register(tool, shoal_text(tool->arguments.positional[0]),
+                     shoal_text(tool->arguments.positional[1]), "shoal register del deletes it");
+    return TOOL_OK;
 }
 
 static void print_nodes(const json_t *nodes, const char *role)

@@ -8,6 +8,7 @@
 #include "proto/client/tool/formats/export_file.h"
 #include "proto/client/tool/io/interrupt.h"
 #include "proto/client/tool/io/terminal.h"
+#include "proto/client/tool/reads/hints.h"
 
 #include <inttypes.h>
 
@@ -158,37 +159,16 @@ static enum exit_code walk_pages(struct walk *walk)
     return TOOL_OK;
 }
 
-/* Explains why a bucket of registers looks empty. A failure only costs this hint. */
-static void hint_at_registers(const struct walk *walk, const char *verb)
-{
-    const struct arguments *arguments = &walk->tool->arguments;
-    struct shoal_page page = {0};
-
-    if (walk->count > 0 || arguments->json || arguments->options.set & SHOAL_OPTION_REGISTERS)
-        return;
-    do {
-        struct shoal_request request = page_request(arguments, SHOAL_LIST, &page);
-        CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-
-        request.options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
-        request.options.set |= SHOAL_OPTION_REGISTERS;
-        request.once = true;
-        if (interrupted() || shoal_call(walk->tool->shoal, &request, &reply) != 0 ||
-            !shoal_page_open(&reply, &page))
-            return;
-    } while (page.count == 0 && page.cursor_size > 0);
-    if (page.count > 0)
-        tool_complain("found no plain keys, but there are registers; --registers %s them", verb);
-}
-
 static void print_key(struct walk *walk, const struct listed *listed)
 {
     const struct shoal_bytes key = listed->entry.key;
     const enum shoal_type type = listed->typed.type;
+    const uint64_t version = shoal_entry_version(&listed->entry);
 
     if (walk->tool->arguments.json) {
-        json_print(json_pack("{s:o, s:s*}", "key", json_bytes(bytes_of(key.data, key.size)), "type",
-                             type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type)));
+        json_print(json_pack("{s:o, s:s*, s:o*}", "key", json_bytes(bytes_of(key.data, key.size)),
+                             "type", type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type),
+                             "version", version ? json_integer((json_int_t)version) : NULL));
         return;
     }
     (void)fwrite(key.data, 1, key.size, stdout);
@@ -208,7 +188,8 @@ enum exit_code tool_list(struct tool *tool)
         json_print(json_pack("{s:I}", "count", (json_int_t)walk.count));
     else if (tool->arguments.count)
         printf("%" PRIu64 "\n", walk.count);
-    hint_at_registers(&walk, "lists");
+    if (walk.count == 0)
+        hint_at_registers(tool, tool->arguments.prefix, "--registers lists them");
     return TOOL_OK;
 }
 
@@ -258,8 +239,8 @@ enum exit_code tool_drop(struct tool *tool)
                kind_of_keys(&tool->arguments, walk.count),
                code == TOOL_OK ? "" : "; stopped early");
     }
-    if (code == TOOL_OK)
-        hint_at_registers(&walk, "drops");
+    if (code == TOOL_OK && walk.count == 0)
+        hint_at_registers(tool, tool->arguments.prefix, "--registers drops them");
     return code;
 }
 

@@ -2,6 +2,7 @@
  *
  * register get, put, del, add, touch. */
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/reads/hints.h"
 
 #include <inttypes.h>
 
@@ -35,6 +36,7 @@ static const char *misplaced_flag(const struct arguments *arguments, enum shoal_
         {"if-match", arguments->if_match.given, writes},
         {"min", arguments->min.given, adds},
         {"max", arguments->max.given, adds},
+        {"value", arguments->value != NULL, method == SHOAL_REGISTER_PUT},
         {"file", arguments->file != NULL, method == SHOAL_REGISTER_PUT},
         {"ttl-ms", (arguments->options.set & SHOAL_OPTION_TTL_MS) != 0,
          creates || method == SHOAL_REGISTER_TOUCH},
@@ -58,10 +60,8 @@ static enum exit_code check(const struct arguments *arguments, enum shoal_method
         return tool_complain("--%s has no meaning for register %s", flag, verb);
     if (arguments->if_absent + arguments->if_exists + arguments->if_match.given > 1)
         return tool_complain("--if-absent, --if-exists and --if-match exclude each other");
-    if (method == SHOAL_REGISTER_PUT && (last != NULL) == (arguments->file != NULL)) {
-        return tool_complain("register put takes one value: as an argument, as '-' for standard "
-                             "input, or with --file");
-    }
+    if (method == SHOAL_REGISTER_PUT && !arguments_have_one_value(arguments, 3))
+        return tool_complain("register put takes one value: " ARGUMENTS_VALUE_FORMS);
     if (method == SHOAL_REGISTER_ADD && !last)
         return tool_complain("usage: shoal register add BUCKET KEY AMOUNT");
     if (method != SHOAL_REGISTER_PUT && method != SHOAL_REGISTER_ADD && last)
@@ -128,6 +128,10 @@ static enum exit_code call(struct tool *tool, const struct shoal_register_reques
         json_print(json_of_reply(&reply));
     else
         print_result(&tool->arguments, &reply, &found);
+    if (request->method == SHOAL_REGISTER_DELETE)
+        hint_at_plain_key(tool, request->bucket, request->key, "shoal del deletes it");
+    else if (request->method == SHOAL_REGISTER_GET && !found.exists)
+        hint_at_plain_key(tool, request->bucket, request->key, "shoal get reads it");
     return request->method == SHOAL_REGISTER_GET && !found.exists ? TOOL_NOT_FOUND : TOOL_OK;
 }
 

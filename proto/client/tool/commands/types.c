@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * counter, set and map. */
+#include "proto/base/memory.h"
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/reads/hints.h"
+#include "proto/wire/rpc_change.h"
 
 #include <inttypes.h>
 
-enum {
-    NAMES_AT = 3,
-    ANY = ARGUMENTS_POSITIONAL_MAX
-}; /* the verb, the bucket and the key come first */
+enum { NAMES_AT = 3, ANY = INT32_MAX }; /* the verb, the bucket and the key come first */
 
 static const struct verb {
     enum command command;
@@ -160,6 +160,8 @@ static enum exit_code read_key(struct tool *tool, enum shoal_type type)
         print_items(typed, type);
     if (!arguments->json)
         tool_print_details(tool, &reply);
+    if (typed.type == SHOAL_TYPE_NONE)
+        hint_at_register(tool, request.bucket, request.key, "shoal register get reads it");
     return found ? TOOL_OK : TOOL_NOT_FOUND;
 }
 
@@ -185,11 +187,32 @@ static unsigned make_edits(const struct arguments *arguments, const struct verb 
     return count;
 }
 
+/* Sends further changes only for the edits that one cannot hold. The reply is that of the last. */
+static int change_in_parts(const struct tool *tool, struct shoal_change_request request,
+                           struct shoal_reply *ret_reply)
+{
+    const size_t count = request.edit_count;
+
+    for (size_t done = 0;; shoal_reply_fini(ret_reply)) {
+        int r;
+
+        request.edit_count = MIN(count - done, (size_t)RPC_CHANGE_ITEMS_MAX);
+        r = shoal_change_call(tool->shoal, &request, ret_reply);
+        if (done > 0 && (r || ret_reply->failed))
+            tool_complain("only the first %zu of %zu items are done", done, count);
+        done += request.edit_count;
+        request.edits += request.edit_count;
+        if (r || ret_reply->failed || done == count)
+            return r;
+    }
+}
+
 static enum exit_code change_key(struct tool *tool, const struct verb *verb)
 {
     const struct arguments *arguments = &tool->arguments;
     const char *word = increments(verb) ? arguments->positional[NAMES_AT + verb->min] : NULL;
-    struct shoal_edit edits[ARGUMENTS_POSITIONAL_MAX];
+    CLEANUP(mem_freep)
+    struct shoal_edit *edits = mem_resize(NULL, arguments->positional_count, sizeof(*edits));
     struct shoal_change_request request = {.type = type_of(verb->command),
                                            .bucket = shoal_text(arguments->positional[1]),
                                            .key = shoal_text(arguments->positional[2]),
@@ -207,7 +230,7 @@ static enum exit_code change_key(struct tool *tool, const struct verb *verb)
         request.amount = amount;
     else
         request.edit_count = make_edits(arguments, verb, amount, edits);
-    r = shoal_change_call(tool->shoal, &request, &reply);
+    r = change_in_parts(tool, request, &reply);
     if (r)
         return tool_refused(r);
     if (!shoal_typed_open(&reply, &typed))

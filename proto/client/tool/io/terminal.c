@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -142,4 +143,15 @@ void terminal_new_page(void)
 {
     (void)fflush(stdout);
     write_all(&standard_output, bytes_of_string(standard_output.terminal ? "\x1b[H\x1b[J" : "\n"));
+}
+
+int terminal_output_fd(void)
+{
+    return standard_output.fd;
+}
+
+void terminal_lose_reader(void)
+{
+    (void)raise(SIGPIPE);
+    standard_output.error = EPIPE;
 }

@@ -20,3 +20,8 @@ bool terminal_is(FILE *file);    /* `file` is stdout or stderr */
 unsigned terminal_columns(void); /* of standard error; 80 if it is no terminal */
 void terminal_erase_line(void);  /* of standard error, which must be a terminal */
 void terminal_new_page(void);    /* standard output: clears a terminal; else an empty line */
+
+int terminal_output_fd(
+    void); /* of standard output; poll reports an error when its reader is gone */
+/* Does what a write without a reader does: raises SIGPIPE, and else makes terminal_end fail. */
+void terminal_lose_reader(void);

@@ -5,6 +5,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/formats/lines.h"
+#include "proto/client/tool/reads/hints.h"
 
 #include <inttypes.h>
 
@@ -49,6 +50,9 @@ static void take_reply(struct get_many *job, struct shoal_bytes key,
         tool_complain("cannot get %.*s:", (int)key.size, (const char *)key.data);
         tool_print_failure(reply);
     }
+    if (!reply->failed && reply->value_count == 0 && job->missing == 1)
+        hint_at_register(job->tool, shoal_text(job->tool->arguments.positional[0]), key,
+                         "shoal register get reads it");
     for (unsigned i = 0; i < reply->value_count; i++) {
         tool_print_escaped(key, "\t\n\\");
         (void)fputc('\t', stdout);

@@ -3,6 +3,7 @@
  * scan: asks for page after page of sorted keys, and prints them. */
 #include "proto/client/tool/cli/retry.h"
 #include "proto/client/tool/io/wait.h"
+#include "proto/client/tool/reads/hints.h"
 
 static json_t *json_view(struct shoal_bytes view)
 {
@@ -82,7 +83,8 @@ enum exit_code tool_scan(struct tool *tool)
                                          .before = shoal_text(arguments->before),
                                          .reverse = arguments->reverse,
                                          .options = arguments->options};
-    uint64_t left = arguments->limit ? arguments->limit : UINT64_MAX;
+    const uint64_t limit = arguments->limit ? arguments->limit : UINT64_MAX;
+    uint64_t left = limit;
     struct shoal_scan_page page = {0};
     struct patience patience = {0};
 
@@ -95,5 +97,7 @@ enum exit_code tool_scan(struct tool *tool)
             return TOOL_ERROR;
         left -= MIN(page.keys.count, left);
     } while (page.cursor_size > 0 && left > 0);
+    if (left == limit) /* with the prefix, the nodes might read all registers of the bucket */
+        hint_at_registers(tool, NULL, "shoal list --registers lists them");
     return TOOL_OK;
 }

@@ -2,6 +2,10 @@
  *
  * watch. */
 #include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/io/terminal.h"
+#include "proto/client/tool/reads/hints.h"
+
+#include <errno.h>
 
 static void print_values(const struct shoal_bytes *values, unsigned count)
 {
@@ -34,17 +38,44 @@ static void print_state(const struct tool *tool, const struct shoal_reply *reply
     }
 }
 
+static void hint_at_other_kind(const struct tool *tool, const struct shoal_reply *reply)
+{
+    const struct shoal_bytes bucket = shoal_text(tool->arguments.positional[0]);
+    const struct shoal_bytes key = shoal_text(tool->arguments.positional[1]);
+    struct shoal_typed typed;
+
+    if (tool->arguments.registers && !shoal_register_of(reply).exists)
+        hint_at_plain_key(tool, bucket, key, "leave out --registers to watch it");
+    else if (!tool->arguments.registers && shoal_typed_open(reply, &typed) &&
+             typed.type == SHOAL_TYPE_NONE)
+        hint_at_register(tool, bucket, key, "--registers watches it");
+}
+
+static void print_cut_off(void *context, const struct shoal_reply *failure)
+{
+    (void)context;
+    if (failure)
+        tool_complain("the watch is cut off, and keeps trying: %s: %s", failure->code,
+                      failure->message);
+    else
+        tool_complain("the watch is connected again");
+}
+
 /* `*ret_too_old`: a node does not know data types, and nothing was printed about that. */
 static enum exit_code print_changes(struct tool *tool, struct shoal_watch *watch, bool *ret_too_old)
 {
     const struct integer_flag *wait_ms = &tool->arguments.wait_ms;
 
-    for (;;) {
+    for (bool first = true;; first = false) {
         CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
         bool changed = false;
         const int r =
             shoal_watch_next(watch, wait_ms->given ? wait_ms->value : -1, &reply, &changed);
 
+        if (r == -ECANCELED) {
+            terminal_lose_reader();
+            return TOOL_ERROR;
+        }
         if (r)
             return tool_refused(r);
         *ret_too_old = tool_lacks_types(&reply);
@@ -55,6 +86,8 @@ static enum exit_code print_changes(struct tool *tool, struct shoal_watch *watch
         print_state(tool, &reply);
         if (fflush(stdout) != 0 || ferror(stdout))
             return TOOL_ERROR;
+        if (first)
+            hint_at_other_kind(tool, &reply);
     }
 }
 
@@ -69,6 +102,8 @@ static enum exit_code follow(struct tool *tool, uint32_t options, bool *ret_too_
 
     request.options.set |= options;
     r = shoal_watch_open(tool->shoal, &request, &watch);
+    shoal_watch_on_cut_off(watch, print_cut_off, NULL);
+    shoal_watch_cancel_on(watch, terminal_output_fd(), 0);
     code = r ? tool_refused(r) : print_changes(tool, watch, ret_too_old);
     shoal_watch_close(watch);
     return code;
