@@ -220,10 +220,11 @@ static void pace(const struct repair *repair, struct turns *turns, unsigned numb
 {
     const struct partner *partner = &turns->partners[turns->turn];
 
-    if (partner->window && turns->exchange.asked[number].from == &turns->exchange.wanted)
-        turns->resume_ms = repair->now_ms + MIN(turns->answer_bytes, window_of(turns)) *
-                                                partner->round_trip_ms * 3 / 4 /
-                                                (window_of(turns) + 1);
+    if (partner->window && turns->exchange.asked[number].from == &turns->exchange.wanted) {
+        const uint64_t window = window_of(turns) + 1, bytes = MIN(turns->answer_bytes, window);
+
+        turns->resume_ms = repair->now_ms + bytes * partner->round_trip_ms * 3 / 4 / window;
+    }
 }
 
 void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects)

@@ -18,7 +18,7 @@ enum {
     REPEAT_BYTES = 64 << 10,   /* that the budget can save, with a quarter second of traffic */
     REPEAT_BYTES_PER_MS = 4,   /* that it gains without traffic */
     UNPACED_QUESTIONS = 32,    /* that a partner without a window has under way */
-    PAUSE_MS_MAX = 2000,
+    QUEUED_PAUSE_MS = 300, /* at most; a longer pause would outlast the queue and idle the link */
 };
 
 /* A call on its way through a path: it waits, is under way, or is late. */
@@ -168,7 +168,7 @@ static bool move_first(struct peers *peers, struct path *path, enum path_class c
         first->patience_ms = patience_ms(path);
         move(peers, first, &path->waiting[PATH_ALONE]);
     } else if (has_room(peers, path, class, first->bytes) &&
-               bytes_ahead(path, class) == first->in->bytes) {
+               bytes_ahead(path, class) == path->waiting[class].bytes) {
         effects_add(peers->env->effects,
                     &(struct effect){
                         .kind = EFFECT_LINK_SEND, .to = call->lane->link, .after = first->after},
@@ -354,13 +354,13 @@ unsigned path_note_served(const struct peers *peers, const struct peer *partner,
 
     if (!path)
         return 0;
-    pause_ms = longest_wait_ms(peers, path, PATH_ALONE);
+    pause_ms = MIN(longest_wait_ms(peers, path, PATH_ALONE), (uint64_t)QUEUED_PAUSE_MS);
     if (!paced) {
         path->unprobed_bytes += bytes;
         path->served.delivered += bytes;
         pause_ms += flow_pause_ms(&path->served, bytes * UNPACED_QUESTIONS, path->round_trip_ms);
     }
-    return (unsigned)MIN(pause_ms, (uint64_t)PAUSE_MS_MAX);
+    return (unsigned)pause_ms;
 }
 
 /* --- status --- */
