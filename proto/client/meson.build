@@ -13,7 +13,7 @@ client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
 client_io_lib = static_library('shoal_client_io',
   'io/call.c', 'io/call_many.c', 'io/lock.c', 'io/secure.c', 'io/shoal.c', 'io/socket.c',
-  'io/region.c', 'io/watch.c',
+  'io/region.c', 'io/register_many.c', 'io/watch.c',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
 client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: [client_dep, tls_dep])
 

@@ -76,6 +76,38 @@ SHOAL_MUST_CHECK int shoal_delete_many(struct shoal *shoal, struct shoal_bytes b
                                        struct shoal_keys keys, const struct shoal_options *options,
                                        struct shoal_reply *ret_replies);
 
+/* REGISTERS. shoal_register.h has these two. */
+struct shoal_register_request;
+struct shoal_register_options;
+
+/* As shoal_batch_submit, for a get, put or delete of a register. Requests that are under way
+ * together take effect in any order. */
+SHOAL_MUST_CHECK int shoal_register_batch_submit(struct shoal *shoal,
+                                                 const struct shoal_register_request *request,
+                                                 uint64_t *ret_id);
+
+/* As shoal_call_many. Each request has its own condition, and a `conflict` does not count toward
+ * the thousand failures. The requests for one register take effect in order. After a write that
+ * fails with `may_apply`, the later writes of that register fail with `not_sent`. */
+SHOAL_MUST_CHECK int shoal_register_call_many(struct shoal *shoal,
+                                              const struct shoal_register_request *requests,
+                                              size_t count, struct shoal_reply *ret_replies);
+
+/* shoal_register_call_many in short. `options` are for all keys, and may be NULL. SHOAL_E_OPTIONS
+ * also: they have SHOAL_IF_MATCH or `retry_of`, which belong to one key. */
+SHOAL_MUST_CHECK int shoal_register_get_many(struct shoal *shoal, struct shoal_bytes bucket,
+                                             struct shoal_keys keys,
+                                             const struct shoal_register_options *options,
+                                             struct shoal_reply *ret_replies);
+SHOAL_MUST_CHECK int shoal_register_put_many(struct shoal *shoal, struct shoal_bytes bucket,
+                                             struct shoal_pairs pairs,
+                                             const struct shoal_register_options *options,
+                                             struct shoal_reply *ret_replies);
+SHOAL_MUST_CHECK int shoal_register_delete_many(struct shoal *shoal, struct shoal_bytes bucket,
+                                                struct shoal_keys keys,
+                                                const struct shoal_register_options *options,
+                                                struct shoal_reply *ret_replies);
+
 #ifdef __cplusplus
 }
 #endif

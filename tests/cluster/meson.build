@@ -94,6 +94,8 @@ executable('libshoal_user', 'clients/libshoal_user.c', link_with: libshoal, buil
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 mistakes = executable('libshoal_mistakes', 'clients/libshoal_mistakes.c', link_with: libshoal,
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
+many_registers = executable('libshoal_registers', 'clients/libshoal_registers.c', link_with: libshoal,
+  include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 # `tests/run --quick` runs these, and leaves out the suite `slow`.
 quick_tests = ['admin', 'auth', 'client_repeats', 'config', 'damage', 'founding', 'kill', 'limits',
   'listing', 'manual', 'members', 'protocol', 'purge', 'python_client', 'registers', 'released', 'requests',
@@ -108,7 +110,8 @@ cluster_env = {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS
 foreach file, claim : cluster_tests
   test(claim, find_program('run'), args: file,
     suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
-    depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes], timeout: 120,
+    depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes, many_registers],
+    timeout: 120,
     workdir: meson.current_source_dir(), env: cluster_env)
 endforeach
 # tests/run builds the last release beside other suites, and runs this afterwards.

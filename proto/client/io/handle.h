@@ -23,3 +23,7 @@ struct shoal {
 
 /* call.c: calls shoal_step until the reply is there. */
 MUST_CHECK int handle_await(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply);
+
+MUST_CHECK int handle_submit_register(struct shoal *shoal,
+                                      const struct shoal_register_request *request,
+                                      enum client_manner manner, uint64_t *ret_id);

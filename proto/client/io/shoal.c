@@ -366,8 +366,8 @@ int shoal_submit(struct shoal *shoal, const struct shoal_request *request, uint6
     return r;
 }
 
-int shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
-                          uint64_t *ret_id)
+int handle_submit_register(struct shoal *shoal, const struct shoal_register_request *request,
+                           enum client_manner manner, uint64_t *ret_id)
 {
     const uint64_t now_us = shoal_now_us();
     uint64_t id = 0;
@@ -376,10 +376,16 @@ int shoal_register_submit(struct shoal *shoal, const struct shoal_register_reque
     if (!shoal || !request)
         return SHOAL_E_ARGUMENT;
     follow_wall_clock(shoal);
-    r = client_submit_register(&shoal->client, request, now_us, &shoal->effects, &id);
+    r = client_submit_register_as(&shoal->client, request, manner, now_us, &shoal->effects, &id);
     if (r == 0 && ret_id)
         *ret_id = id;
     return r;
+}
+
+int shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
+                          uint64_t *ret_id)
+{
+    return handle_submit_register(shoal, request, CLIENT_ALONE, ret_id);
 }
 
 int shoal_change_submit(struct shoal *shoal, const struct shoal_change_request *request,

@@ -389,9 +389,11 @@ static uint16_t gate_of(const struct rpc_request *request)
     return (uint16_t)(1 + ring_position(seed, request->bucket, request->key) % (CLIENT_GATES - 1));
 }
 
-static int submit_register(struct client_turn turn, const struct shoal_register_request *request,
-                           bool hidden, uint64_t *ret_id)
+int client_submit_register_as(struct client *client, const struct shoal_register_request *request,
+                              enum client_manner manner, uint64_t now_us,
+                              struct client_effects *effects, uint64_t *ret_id)
 {
+    const bool hidden = manner == CLIENT_HIDDEN;
     struct shoal_request plain;
     struct pending *pending;
     int r;
@@ -399,28 +401,16 @@ static int submit_register(struct client_turn turn, const struct shoal_register_
     r = pending_check_register(request, &plain);
     if (r)
         return r;
-    r = (hidden ? pending_add_urgent : pending_add)(&turn.client->pending, &plain, turn.now_us,
-                                                    &pending);
+    r = (hidden ? pending_add_urgent : pending_add)(&client->pending, &plain, now_us, &pending);
     if (r)
         return r;
     *ret_id = pending->id;
+    pending->batched = manner == CLIENT_BATCHED;
     pending_set_register(pending, request);
     if (pending_writes(pending) && !hidden)
         pending->gate = gate_of(&pending->request);
-    begin(&turn, pending);
+    begin(&(struct client_turn){client, effects, now_us}, pending);
     return 0;
-}
-
-int client_submit_register(struct client *client, const struct shoal_register_request *request,
-                           uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
-{
-    return submit_register((struct client_turn){client, effects, now_us}, request, false, ret_id);
-}
-
-int client_submit_hidden(struct client *client, const struct shoal_register_request *request,
-                         uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
-{
-    return submit_register((struct client_turn){client, effects, now_us}, request, true, ret_id);
 }
 
 int client_submit_change(struct client *client, const struct shoal_change_request *request,

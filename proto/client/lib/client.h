@@ -123,13 +123,30 @@ MUST_CHECK int client_submit(struct client *client, const struct shoal_request *
 MUST_CHECK int client_submit_batched(struct client *client, const struct shoal_request *request,
                                      uint64_t now_us, struct client_effects *effects,
                                      uint64_t *ret_id);
-MUST_CHECK int client_submit_register(struct client *client,
-                                      const struct shoal_register_request *request, uint64_t now_us,
-                                      struct client_effects *effects, uint64_t *ret_id);
+
+enum client_manner { CLIENT_ALONE, CLIENT_BATCHED, CLIENT_HIDDEN };
+MUST_CHECK int client_submit_register_as(struct client *client,
+                                         const struct shoal_register_request *request,
+                                         enum client_manner manner, uint64_t now_us,
+                                         struct client_effects *effects, uint64_t *ret_id);
+
+MUST_CHECK static inline int client_submit_register(struct client *client,
+                                                    const struct shoal_register_request *request,
+                                                    uint64_t now_us, struct client_effects *effects,
+                                                    uint64_t *ret_id)
+{
+    return client_submit_register_as(client, request, CLIENT_ALONE, now_us, effects, ret_id);
+}
+
 /* The same for a lock. The reply is left in the list `hidden`, where client_take does not look. */
-MUST_CHECK int client_submit_hidden(struct client *client,
-                                    const struct shoal_register_request *request, uint64_t now_us,
-                                    struct client_effects *effects, uint64_t *ret_id);
+MUST_CHECK static inline int client_submit_hidden(struct client *client,
+                                                  const struct shoal_register_request *request,
+                                                  uint64_t now_us, struct client_effects *effects,
+                                                  uint64_t *ret_id)
+{
+    return client_submit_register_as(client, request, CLIENT_HIDDEN, now_us, effects, ret_id);
+}
+
 MUST_CHECK int client_submit_change(struct client *client,
                                     const struct shoal_change_request *request, uint64_t now_us,
                                     struct client_effects *effects, uint64_t *ret_id);

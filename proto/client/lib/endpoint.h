@@ -75,6 +75,7 @@ struct link {
     bool retired;                       /* the handle has left its region: it gets no requests */
 
     bool takes_batches; /* its `hello` names the methods */
+    bool takes_register_batches;
     struct link_batch batch;
     struct buffer batched; /* the msgids in the batches that have no answer yet */
 

@@ -184,6 +184,8 @@ static void note_hello(const struct client_turn *turn, struct link *link,
 
     note_lww_buckets(link, unpack_find(unpack_find(hello, "defaults"), "buckets"));
     link->takes_batches = lists_method(unpack_find(hello, "methods"), RPC_GET_MANY);
+    link->takes_register_batches =
+        lists_method(unpack_find(hello, "methods"), RPC_REGISTER_GET_MANY);
     link->knows_waits = unpack_find(unpack_find(hello, "limits"), "wait_ms") != NULL;
     link->read_only = unpack_bytes(allow, &role) && bytes_equal(role, bytes_of_string("read"));
     timing_note_clocks(turn, link, hello, link->since_us);

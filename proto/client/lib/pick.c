@@ -79,13 +79,14 @@ static bool eligible(const struct client_turn *turn, const struct pending *pendi
            turn->now_us >= turn->client->endpoints.at[index].shunned_us[pending_writes(pending)];
 }
 
-/* A write joins a batch that its first owner is about to be sent. A read joins that of any owner.
- */
+/* A write, or a get of a register, joins a batch that its first owner is about to be sent. Other
+ * reads join that of any owner. */
 static struct link *pick_open_batch(const struct client_turn *turn, const struct pending *pending,
                                     const uint16_t *owners, enum choice choice)
 {
     const struct client *client = turn->client;
-    const unsigned count = pending_writes(pending) ? 1 : client->route.owner_count;
+    const unsigned count =
+        pending_writes(pending) || pending_on_register(pending) ? 1 : client->route.owner_count;
 
     for (unsigned i = 0; i < count; i++) {
         const int index = client->route.nodes[owners[i]].endpoint;

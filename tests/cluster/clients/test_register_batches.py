@@ -2,6 +2,7 @@
 """Many registers at once: on the wire, and in each client."""
 import asyncio
 import json
+import os
 import time
 
 from clients import test_auth, test_node_client
@@ -9,7 +10,7 @@ from clients.test_batches import KEYS, MIB, PATIENT, codes, fields, forget, hear
 from clients.test_python_client import shoal as python
 from clients.test_python_registers import Awaiting
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import refused, run, wait_until
+from harness.cluster import refused, run, shoal, wait_until
 from harness.proxy import WITHHOLD
 from operations.test_loops import started
 
@@ -198,6 +199,37 @@ def test_node_js_splits_and_repeats_batches_of_registers(cluster):
     proxies = behind_proxies(cluster)
     check_library(lambda nodes: test_node_client.Client(nodes, **PATIENT), 'node', proxies)
     execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_ONLY, proxies[0].address)
+
+
+def test_libshoal_and_the_tool_use_batches_of_registers(cluster):
+    def program(part):
+        execute(cluster.directory, f'{os.environ["BUILD"]}/tests/cluster/libshoal_registers', part,
+                proxy.address)
+
+    def tool(*words, stdin='', code=0):
+        done = shoal('--node', proxy.address, '--timeout-ms', 30000, *words, stdin=stdin)
+        assert done.returncode == code, done
+        return done.stdout
+
+    proxy, = behind_proxies(cluster, 'a')
+    wait_until('registers work', lambda: proxy.node.call('register_get', 'b', 'k'))
+    proxy.failing = {b'refused': ['not_ready', 'not applied', {'may_apply': False}],
+                     b'lost': ['timeout', 'lost', {'may_apply': True}]}
+    program('order')
+    program('calls')
+    proxy.node.call('register_put_many', 'b', [[key, key] for key in KEYS], PATIENT)
+    exported = tool('export', 'b')
+    tool('drop', 'b', '--registers')
+    tool('import', '-', stdin=exported)
+    assert tool('get-many', 'b', '--registers', *KEYS, 'absent', code=1) == ''.join(
+        f'{key}\t{key}\n' for key in KEYS)
+    assert json.loads(tool('get-many', 'b', 'k1', '--registers', '--json'))['version'] > 0
+    tool('get-many', 'b', 'k1', '--registers', '--r', 1, code=2)
+    assert not any(proxy.heard(f'register_{method}') for method in ('get', 'put', 'delete'))
+
+    proxy.unlisted = 'register_get_many', 'register_put_many', 'register_delete_many'
+    forget([proxy])
+    assert tool('get-many', 'b', 'k1', '--registers') == 'k1\tk1\n' and not proxy.heard('register_get_many')
 
 
 if __name__ == '__main__':

@@ -82,6 +82,7 @@ static void open_batch(struct client_turn *turn, struct link *link,
 static void add_key(struct link *link, const struct rpc_request *request)
 {
     const uint64_t options = request->options.set & ~RPC_OPTION_FORCE;
+    const bool has_value = rpc_methods[request->method].parameters == RPC_TAKES_VALUE;
     struct link_batch *batch = &link->batch;
     const struct gathered gathered = {batch->msgid, request->id};
     struct buffer *out = &link->out;
@@ -90,9 +91,9 @@ static void add_key(struct link *link, const struct rpc_request *request)
     assert(batch->tail_size <= sizeof(tail));
     out->size -= batch->tail_size;
     memcpy(tail, out->data + out->size, batch->tail_size);
-    pack_array(out, request->method == RPC_PUT ? 3 : 2);
+    pack_array(out, 2 + has_value);
     pack_bin(out, request->key);
-    if (request->method == RPC_PUT)
+    if (has_value)
         pack_bin(out, request->value);
     pack_map(out, (uint32_t)__builtin_popcountll(options));
     rpc_options_encode(&request->options, options, out);
@@ -107,7 +108,9 @@ static void add_key(struct link *link, const struct rpc_request *request)
 
 void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request)
 {
-    if (!link->takes_batches ||
+    const bool on_register = rpc_method_is(request->method, RPC_ON_REGISTER);
+
+    if (!(on_register ? link->takes_register_batches : link->takes_batches) ||
         request->value.size + request->options.context.size > VALUE_SIZE_MAX) {
         dispatch_write(turn, link, request);
         return;

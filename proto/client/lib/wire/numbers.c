@@ -11,8 +11,10 @@
     X(DROP, FORM_PLAIN) X(TOP, FORM_PLAIN) X(ADD, FORM_PLAIN) X(REMOVE, FORM_PLAIN)                \
     X(REPLACE, FORM_PLAIN) X(WEIGHT, FORM_PLAIN) X(ZONE, FORM_PLAIN) X(CANCEL, FORM_PLAIN)         \
     X(HOLD, FORM_PLAIN) X(PACE, FORM_PLAIN) X(REGION, FORM_PLAIN)                                  \
-    X(REGISTER_GET, FORM_REGISTER) X(REGISTER_PUT, FORM_REGISTER) X(REGISTER_ADD, FORM_REGISTER)   \
-    X(REGISTER_DELETE, FORM_REGISTER) X(REGISTER_TOUCH, FORM_REGISTER)                             \
+    X(REGISTER_GET, FORM_REGISTER | FORM_REGISTER_BATCHED)                                         \
+    X(REGISTER_PUT, FORM_REGISTER | FORM_REGISTER_BATCHED)                                         \
+    X(REGISTER_DELETE, FORM_REGISTER | FORM_REGISTER_BATCHED)                                      \
+    X(REGISTER_ADD, FORM_REGISTER) X(REGISTER_TOUCH, FORM_REGISTER)                                \
     X(CHANGE, FORM_OWN) X(SCAN, FORM_OWN)
 
 /* The options of struct shoal_request that are sent to the node. */

@@ -9,10 +9,11 @@
 
 /* The calls that take a method. */
 enum method_form {
-    FORM_PLAIN = 1 << 0,    /* shoal_submit */
-    FORM_BATCHED = 1 << 1,  /* shoal_submit_batched */
-    FORM_REGISTER = 1 << 2, /* those with a struct shoal_register_request */
-    FORM_OWN = 1 << 3,      /* it has a struct for itself */
+    FORM_PLAIN = 1 << 0,            /* shoal_submit */
+    FORM_BATCHED = 1 << 1,          /* shoal_submit_batched */
+    FORM_REGISTER = 1 << 2,         /* those with a struct shoal_register_request */
+    FORM_OWN = 1 << 3,              /* it has a struct for itself */
+    FORM_REGISTER_BATCHED = 1 << 4, /* shoal_register_batch_submit */
 };
 
 /* `method` may be any number: a caller may have put anything there. */

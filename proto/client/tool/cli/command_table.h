@@ -37,7 +37,7 @@ COMMAND(DEL, tool_del, ROUTES, "del", "BUCKET KEY", 2, 2,
     "deletes a key (also: delete)",
     "With --context it deletes only the values that were read with that context.\n")
 COMMAND(GET_MANY, tool_get_many, ROUTES, "get-many", "BUCKET [KEY...]", 1, MANY,
-    "n r pr no-sloppy lww notfound-ok file", "prints the values of many keys",
+    "n r pr no-sloppy lww notfound-ok file registers", "prints the values of many keys",
     "The keys are arguments, or the lines of --file; '-' there is standard input.\n"
     "--file is for text keys: it drops a byte order mark and the CR of a line end.\n"
     "For other keys, use scan --values or export.\n"

@@ -154,6 +154,8 @@ static int submit_register(struct bench *bench, const struct shoal_request *plai
         request.options.condition = SHOAL_IF_MATCH;
         request.options.version = bench->versions[plain->tag];
     }
+    if (bench->arguments->batch && request.method != SHOAL_REGISTER_ADD)
+        return shoal_register_batch_submit(bench->tool->shoal, &request, NULL);
     return shoal_register_submit(bench->tool->shoal, &request, NULL);
 }
 

@@ -120,7 +120,7 @@ static int submit_register(const struct import *import, const struct job *job)
         if (given->overwrite)
             request.options.condition = SHOAL_ALWAYS;
     }
-    return shoal_register_submit(import->tool->shoal, &request, NULL);
+    return shoal_register_batch_submit(import->tool->shoal, &request, NULL);
 }
 
 static void submit(struct import *import, struct job *job)

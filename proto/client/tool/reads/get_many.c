@@ -39,9 +39,14 @@ static void print_json(struct shoal_bytes key, const struct shoal_reply *reply)
 static void take_reply(struct get_many *job, struct shoal_bytes key,
                        const struct shoal_reply *reply)
 {
+    const bool registers = job->tool->arguments.registers;
+    const struct shoal_register found = shoal_register_of(registers ? reply : NULL);
+    const struct shoal_bytes *values = registers ? &found.value : reply->values;
+    const size_t count = registers ? found.exists : reply->value_count;
+
     job->failed += reply->failed;
-    job->missing += !reply->failed && reply->value_count == 0;
-    job->with_siblings += reply->value_count > 1;
+    job->missing += !reply->failed && count == 0;
+    job->with_siblings += count > 1;
     if (job->tool->arguments.json) {
         print_json(key, reply);
         return;
@@ -50,29 +55,38 @@ static void take_reply(struct get_many *job, struct shoal_bytes key,
         tool_complain("cannot get %.*s:", (int)key.size, (const char *)key.data);
         tool_print_failure(reply);
     }
-    if (!reply->failed && reply->value_count == 0 && job->missing == 1)
+    if (!registers && !reply->failed && count == 0 && job->missing == 1)
         hint_at_register(job->tool, shoal_text(job->tool->arguments.positional[0]), key,
                          "shoal register get reads it");
-    for (unsigned i = 0; i < reply->value_count; i++) {
+    for (unsigned i = 0; i < count; i++) {
         tool_print_escaped(key, "\t\n\\");
         (void)fputc('\t', stdout);
-        tool_print_escaped(reply->values[i], "\t\n\\");
+        tool_print_escaped(values[i], "\t\n\\");
         (void)fputc('\n', stdout);
     }
 }
 
-static void fetch(struct get_many *job)
+static int ask(struct get_many *job)
 {
     const struct arguments *arguments = &job->tool->arguments;
+    const struct shoal_bytes bucket = shoal_text(arguments->positional[0]);
+    const struct shoal_keys keys = {job->keys, job->count};
+    const struct shoal_register_options options = {.timeout_ms = arguments->options.timeout_ms};
+
+    if (arguments->registers)
+        return shoal_register_get_many(job->tool->shoal, bucket, keys, &options, job->replies);
+    return shoal_get_many(job->tool->shoal, bucket, keys, &arguments->options, job->replies);
+}
+
+static void fetch(struct get_many *job)
+{
     const uint64_t failed_before = job->failed;
     size_t at = 0, bytes = 1;
     int r;
 
     for (unsigned i = 0; i < job->count; at += job->keys[i++].size)
         job->keys[i].data = job->names.data + at;
-    r = shoal_get_many(job->tool->shoal, shoal_text(arguments->positional[0]),
-                       (struct shoal_keys){job->keys, job->count}, &arguments->options,
-                       job->replies);
+    r = ask(job);
     if (r)
         tool_refused(r);
     for (unsigned i = 0; r == 0 && i < job->count; i++) {
@@ -144,6 +158,10 @@ enum exit_code tool_get_many(struct tool *tool)
     if ((arguments->positional_count > 1) == (arguments->file != NULL))
         return tool_complain("get-many takes its keys as arguments, or with --file; '-' there is "
                              "standard input");
+    if (arguments->registers &&
+        (arguments->options.set & ~(SHOAL_OPTION_REGISTERS | SHOAL_OPTION_TIMEOUT_MS)))
+        return tool_complain(
+            "--n, --r, --pr, --no-sloppy, --lww and --notfound-ok have no meaning for registers");
     job->tool = tool;
     job->wanted = KEYS_FIRST;
     if (arguments->file)
