@@ -10,8 +10,9 @@ from clients.test_batches import KEYS, MIB, PATIENT, codes, fields, forget, hear
 from clients.test_python_client import shoal as python
 from clients.test_python_registers import Awaiting
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import refused, run, shoal, wait_until
+from harness.cluster import free_port, refused, run, shoal, wait_until
 from harness.proxy import WITHHOLD
+from operations.test_admin import metrics
 from operations.test_loops import started
 
 NODE_ONLY = """
@@ -73,6 +74,21 @@ def test_each_register_has_its_own_condition_and_result(cluster):
         done = results(one, 'register_put_many', 'repeated', items, PATIENT)
         assert all(early['version'] < late['version'] for early, late in zip(done, done[20:]))
         assert values(results(other, 'register_get_many', 'repeated', KEYS[:20])) == [b'4'] * 20
+
+
+def test_a_repeated_register_waits_for_its_earlier_write(cluster):
+    """Writes that reach a proposer together share a round."""
+    def accepts():
+        return metrics(node)['shoal_register_accepts_total']
+
+    node, = cluster.add_group('a', loops=1)
+    node.admin_port = free_port()
+    node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
+    node.start()
+    wait_until('registers work', lambda: node.call('register_put', 'b', 'k', 'v'))
+    before = accepts()
+    assert codes(results(node, 'register_put_many', 'b', [['k', 'v']] * 20, PATIENT)) == ['ok'] * 20
+    assert accepts() - before >= 20
 
 
 def test_tokens_hold_for_batches_of_registers(cluster):
