@@ -177,10 +177,11 @@ int rpc_batch_next(struct rpc_batch *batch, struct buffer *message, struct rpc_r
     if (r == 0 && ret_request->options.force != batch->force) /* the batch was authorised without */
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "option 'force' is for the whole batch, not for one key");
-    if (r == 0 && (ret_request->options.set & RPC_BATCH_BARRED_OPTIONS))
+    if (r == 0 && (ret_request->options.set & RPC_BATCH_BARRED_OPTIONS)) {
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "a key of a batch cannot wait for a change: use %s",
                           rpc_method_text(batch->method));
+    }
     return r;
 }
 
