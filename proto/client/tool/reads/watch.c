@@ -54,11 +54,12 @@ static void hint_at_other_kind(const struct tool *tool, const struct shoal_reply
 static void print_cut_off(void *context, const struct shoal_reply *failure)
 {
     (void)context;
-    if (failure)
+    if (failure) {
         tool_complain("the watch is cut off, and keeps trying: %s: %s", failure->code,
                       failure->message);
-    else
+    } else {
         tool_complain("the watch is connected again");
+    }
 }
 
 /* `*ret_too_old`: a node does not know data types, and nothing was printed about that. */
