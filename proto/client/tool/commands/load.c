@@ -338,14 +338,15 @@ static void print_wrapped_rows(const struct rows *rows)
     const bool too_long = rows->dialect.format == FORMAT_JSONL && rows->objects == 0 &&
                           rows_error(rows) && rows->lines.text.size > LINE_SIZE_MAX;
 
-    if (too_long)
+    if (too_long) {
         tool_complain("if the file is one object around an array, load the array's elements:");
-    else if (rows->objects == 1 && rows->inner_count > 0)
+    } else if (rows->objects == 1 && rows->inner_count > 0) {
         tool_complain("the file is one object, and so one row; to give a key to each of the %zu "
                       "objects in its array:",
                       rows->inner_count);
-    else
+    } else {
         return;
+    }
     (void)fprintf(stderr, "jq -c '%s[]' FILE | shoal load BUCKET - --key MEMBER\n",
                   too_long ? ".ARRAY" : rows->inner_path);
 }
