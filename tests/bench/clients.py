@@ -91,7 +91,7 @@ def in_node(address, port, rounds):
 
 
 ROWS = [('Python, in sequence', in_sequence, 2), (f'Python, {AT_ONCE} asyncio tasks', in_tasks, 1.5),
-        (f'Node.js, {AT_ONCE} at once', in_node, 1.5)]
+        (f'Node.js, {AT_ONCE} at once', in_node, 1.2)]
 
 
 def fill(node, port):

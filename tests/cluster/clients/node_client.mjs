@@ -35,6 +35,10 @@ createInterface(process.stdin).on('line', async (line) => {
     performance.now = () => before() + args[0];
     return say(id, 'done', {});
   }
+  if (method === 'gets') { // enough for each of four nodes to have its turn
+    for (let i = 0; i < 16; i++) await Promise.all(Array.from({ length: 256 }, () => db.get(...args)));
+    return say(id, 'done', {});
+  }
   if (method === 'update') {
     args[2] = (values) => new Promise((resolve) => {
       merges.set(id, resolve);

@@ -14,8 +14,8 @@ import types
 
 from clients.test_auth import start as start_with_tokens
 from clients.test_manual import snippet
-from harness.client_rules import CLIENTS, LICENCE, examples, execute, publish, rules_for
-from harness.cluster import SLOW_S, run, slow
+from harness.client_rules import CLIENTS, LICENCE, behind_proxies, examples, execute, publish, rules_for
+from harness.cluster import SLOW_S, run, slow, wait_until
 from harness.proxy import spawn
 
 PACKAGE = pathlib.Path(os.environ['BUILD']) / 'node-client'
@@ -275,6 +275,22 @@ def test_under_overload_the_newest_request_goes_first_and_queued_ones_expire(_):
 
 def test_requests_are_pipelined(cluster):
     execute(PACKAGE, 'node', '--input-type=module', '-e', PIPELINE, cluster.start('a')[0].address)
+
+
+def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
+    proxies = behind_proxies(cluster, 'abcd')
+
+    def asks_the_other_node(**options):
+        proxies[3].requests.clear()
+        db.gets('b', 'k', **options)
+        return bool(proxies[3].heard('get'))
+
+    with Client(proxies[0].address, timeout_ms=30000) as db:
+        db.put('b', 'k', 'small', w='all')
+        wait_until('any node is asked', asks_the_other_node)
+        wait_until('r=1 goes to owners', lambda: not asks_the_other_node(r=1))
+        db.put('b', 'k', bytes(5000), overwrite=True)
+        wait_until('large values come from owners', lambda: not asks_the_other_node())
 
 
 def test_messages_are_found_wherever_the_stream_is_cut(_):

@@ -12,7 +12,9 @@ import { Schedule } from './schedule.js';
 const DIALS_MAX = 3; // while no node is ready; as many more every SEARCH_MS, as some may be silent
 const SEARCH_MS = 250;
 const BACKOFF_MS = [100, 200, 400, 800, 1600];
-const READS_IN_A_TURN = 128;
+const READS_IN_A_TURN = 1024;
+const SMALL_BYTES = 4096;
+const SMALL_IN_A_ROW = 64;
 const SHUN_MS = 5000;
 const REFRESH_MS = 30_000;
 const REFRESH_SOON_MS = 250;
@@ -54,6 +56,7 @@ export class Cluster {
   #closed = false;
   #reads = Math.floor(Math.random() * 2 ** 20); // counted to spread them over the owners
   #pickedAt = 0;
+  #smallReads = 0; // in a row
 
   /**
    * @param {string[]} seeds @param {string} [token] @param {string} [id] @param {Logger} [logger]
@@ -178,6 +181,19 @@ export class Cluster {
   /** @param {Node} node */
   sawNotReady(node) {
     if (node.region === this.regions.active) this.#missed(now());
+  }
+
+  /** @param {Buffer[]} values */
+  sawValues(values) {
+    this.#smallReads = values.length > 1 || values[0]?.length > SMALL_BYTES ? 0 : this.#smallReads + 1;
+  }
+
+  /**
+   * Small gets that go to one node share system calls. In a small cluster that saves more than a node
+   * spends on asking one more owner.
+   */
+  get readsAnywhere() {
+    return this.#smallReads >= SMALL_IN_A_ROW && Boolean(this.#layout?.small);
   }
 
   /** @param {bigint | number | undefined} digest */

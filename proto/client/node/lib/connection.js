@@ -27,6 +27,7 @@ const CLOCK_AGE_MAX_MS = 10_000;
 const NEAR_MS = 10;
 const ROUND_TRIP_MS_MAX = 500;
 const WRITE_BYTES = 64 << 10;
+const received = Buffer.alloc(64 << 10);
 
 export class Connection {
   /** Set once the node is verified. @type {((error: ShoalError) => void) | undefined} */
@@ -68,7 +69,12 @@ export class Connection {
     this.node = node;
     this.#cluster = cluster;
     const [address, { tls }] = [splitAddress(node.address), cluster];
-    this.#socket = (tls ? tls.connect(address, node.name) : connect({ ...address, noDelay: true }))
+    // Without TLS, reads bypass the stream. The Framer may keep a chunk, so it gets a copy.
+    const onread = { buffer: received, callback: (/** @type {number} */ size) => {
+      this.#receive(Buffer.from(received.subarray(0, size)));
+      return true;
+    } };
+    this.#socket = (tls ? tls.connect(address, node.name) : connect({ ...address, noDelay: true, onread }))
       .on('data', (chunk) => this.#receive(chunk))
       .on('error', (/** @type {NodeJS.ErrnoException} */ error) =>
         this.close(tls ? tlsFailure(error, node.name) : `failed: ${error.code}`))
@@ -166,6 +172,10 @@ export class Connection {
   async #flush() {
     for (this.#gatherer?.flush(); this.#output.size > 0 && !this.#lost; this.#gatherer?.flush()) {
       const bytes = this.#output.take();
+      if (bytes.length <= WRITE_BYTES) {
+        this.#socket.write(bytes);
+        continue;
+      }
       for (let at = 0; at < bytes.length && !this.#lost; at += WRITE_BYTES) {
         await new Promise((done) => this.#socket.write(bytes.subarray(at, at + WRITE_BYTES), done));
         if (at > 0) this.#silentTicks = 0;

@@ -59,7 +59,7 @@ export class Framer {
       if (size === 0) throw new RangeError('unexpected type');
       if (next + size > end) break;
       const sized = type >= 0xd9 || (type >= 0xc4 && type <= 0xc6);
-      const length = sized ? buffer.readUIntBE(next + 1, size - 1) : 0;
+      const length = !sized ? 0 : size === 2 ? buffer[next + 1] : buffer.readUIntBE(next + 1, size - 1);
       next += size;
       if (type >= 0xde) values += 2 * length; // map
       else if (type >= 0xdc) values += length; // array

@@ -77,6 +77,8 @@ export class Layout {
   #count;
   /** @type {number[]} */
   #owners;
+  /** All addresses, beginning with each in turn. @type {string[][]} */
+  #rotations = [];
   #all;
 
   /** @param {import('./connection.js').Answer} answer */
@@ -94,6 +96,8 @@ export class Layout {
     }
     this.addresses = new Set(this.#members.flat());
     this.#all = [...this.addresses];
+    /** Each member has one loop, and owns about half of the keys or more. */
+    this.small = this.#all.length === this.#members.length && this.#all.length <= 2 * this.#count;
   }
 
   /**
@@ -104,7 +108,7 @@ export class Layout {
   owners(key, turn) {
     if (!key) {
       const first = (turn ?? 0) % this.#all.length;
-      return [...this.#all.slice(first), ...this.#all.slice(0, first)];
+      return this.#rotations[first] ??= [...this.#all.slice(first), ...this.#all.slice(0, first)];
     }
     const partition = Math.floor(position(this.#seed, key[0], key[1]) * this.#partitions / 2 ** 32);
     const count = this.#count, start = partition * count, members = this.#members;

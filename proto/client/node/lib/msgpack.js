@@ -117,6 +117,7 @@ export class Output {
 let input = Buffer.alloc(0);
 const NOTHING = input;
 let at = 0;
+const word = new DataView(new ArrayBuffer(8));
 /** Recent keys of maps, by a hash of their bytes. @type {string[]} */
 const keys = Array(256).fill('');
 
@@ -151,7 +152,7 @@ function value() {
   case 0xca: return input.readFloatBE(skip(4));
   case 0xcb: return input.readDoubleBE(skip(8));
   case 0xcc: case 0xcd: case 0xce: return unsigned(1 << type - 0xcc);
-  case 0xcf: return input.readBigUInt64BE(skip(8));
+  case 0xcf: return unsigned64();
   case 0xd0: case 0xd1: case 0xd2: return input.readIntBE(skip(1 << type - 0xd0), 1 << type - 0xd0);
   case 0xd3: return input.readBigInt64BE(skip(8));
   case 0xd9: case 0xda: case 0xdb: return string(unsigned(1 << type - 0xd9));
@@ -169,7 +170,13 @@ function skip(size) {
 
 /** @param {number} width */
 function unsigned(width) {
-  return input.readUIntBE(skip(width), width);
+  return width === 1 ? input[at++] : input.readUIntBE(skip(width), width);
+}
+
+/** Buffer's own method makes three more BigInts on the way. */
+function unsigned64() {
+  for (let i = 0; i < 8; i++) word.setUint8(i, input[at++]);
+  return word.getBigUint64(0);
 }
 
 /** @param {number} size */

@@ -56,6 +56,15 @@ export const KNOWN = {
 const PROTOCOL_NAMES = Object.fromEntries(Object.values(KNOWN).flat()
   .map((name) => [name, name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)]));
 
+/** For short text, a loop is faster than a call of native code. @param {string} text */
+function shortAscii(text) {
+  if (text.length > 32) return undefined;
+  const bytes = Buffer.allocUnsafe(text.length);
+  let all = 0;
+  for (let i = 0; i < text.length; i++) all |= bytes[i] = text.charCodeAt(i);
+  return all < 0x80 ? bytes : undefined;
+}
+
 /**
  * A copy, so that all attempts send the same bytes.
  * @param {string} name @param {unknown} data @param {number} least @param {number} most
@@ -64,7 +73,7 @@ export function toBytes(name, data, least, most, code = 'bad_request') {
   if (typeof data !== 'string' && !isUint8Array(data)) {
     throw new TypeError(`${name} must be a string or a Uint8Array, not ${typeof data}`);
   }
-  const bytes = Buffer.from(data);
+  const bytes = (typeof data === 'string' && shortAscii(data)) || Buffer.from(data);
   if (bytes.length < least || bytes.length > most) {
     throw errorOf(name === 'value' ? 'too_large' : code,
       `${name} has ${bytes.length} bytes; it must have ${least} to ${most}`);

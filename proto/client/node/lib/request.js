@@ -79,6 +79,7 @@ export class Request {
   #afterUs;
   #mayApply;
   #urgent;
+  #adding = true; // it has not waited in the schedule
   #method = '';
   /** Of a get that waits for a change. @type {{until: number, version: bigint} | undefined} */
   #wait;
@@ -205,8 +206,10 @@ export class Request {
   start() {
     if (this.#task?.work) return this.#await(this.#task.work());
     // A get whose first attempt succeeds needs no promises, which would double its cost.
-    const time = now();
-    this.#connection = this.#cluster.ready(this.#key, 'read', undefined, time);
+    const time = this.#adding ? this.submitted : now();
+    // An option such as r=1 may call for an owner.
+    const anywhere = this.#cluster.readsAnywhere && !this.batched && Object.keys(this.#options).length === 0;
+    this.#connection = this.#cluster.ready(anywhere ? null : this.#key, 'read', undefined, time);
     if (!this.#connection || !this.#key || time >= this.deadline) {
       return this.#await(this.#call('get', this.#options, []).then(readOf));
     }
@@ -220,7 +223,9 @@ export class Request {
     try {
       this.#cluster.sawLayout(answer.layout);
       this.#cluster.regions.served();
-      this.#end(readOf(answer));
+      const read = readOf(answer);
+      this.#cluster.sawValues(read.values);
+      this.#end(read);
     } catch (error) {
       this.#end(null, asShoalError(error));
     }
@@ -250,6 +255,7 @@ export class Request {
       this.#task = { work, resolve, reject };
       if (this.#registerWrite) this.#registerWrite.begin(this, this.#place, this.#schedule);
       else this.#schedule.add(this);
+      this.#adding = false;
     });
   }
 
