@@ -58,7 +58,9 @@ def _write(make: Callable[[], Many], writes: list[Write]) -> Steps[list[Written]
 
 
 def key_names(keys: Iterable[Data]) -> list[bytes]:
-    return [to_bytes('key', key, 1, 1024) for key in several(keys)]
+    """Spares the usual key a call, which would cost a tenth of the time of a batch."""
+    return [key.encode() if type(key) is str and 1 <= len(key) <= 256 else to_bytes('key', key, 1, 1024)
+            for key in several(keys)]
 
 
 def triples(items: Puts[T]) -> Iterator[tuple[Data, T, bytes | None]]:
