@@ -99,6 +99,7 @@ static void take_answer(struct sim_cluster *cluster, struct bytes message)
         return;
     }
     overload->answered++;
+    overload->succeeded += !response.failed;
     write_at(overload, response.id)->is_done = !response.failed;
     if (response.failed && !write_at(overload, response.id)->is_wide) {
         checker_broken(&cluster->checker, PROMISE, -1, "a local write fails: %.*s",
@@ -204,25 +205,39 @@ static struct window run_window(struct sim_cluster *cluster)
                            line->carried_bytes - carried_bytes};
 }
 
-static void check_successes(struct sim_cluster *cluster, struct window window, unsigned percent,
-                            const char *when)
+static void check_successes(struct sim_cluster *cluster, struct window window, const char *when)
 {
     unsigned done = 0;
 
     for (unsigned i = window.first; i < window.end; i++)
         done += write_at(&cluster->regions.overload, i)->is_done;
-    if (done * 100 < (window.end - window.first) * percent) {
+    if (done * 100 < (window.end - window.first) * 99) {
         checker_broken(&cluster->checker, PROMISE, -1, "%u of %u wide writes succeed %s", done,
                        window.end - window.first, when);
     }
 }
 
-/* Returns the writes of which a sixth must succeed; none, unless they exceed the rate. */
-static struct window overload_lines(struct sim_cluster *cluster)
+/* Goodput counts by the time of the answer, because the first writes of a burst cross for seconds.
+ */
+static void check_goodput(struct sim_cluster *cluster)
+{
+    const struct sim_overload *overload = &cluster->regions.overload;
+    const unsigned before = overload->succeeded;
+    uint64_t bytes_per_s;
+
+    (void)run_for(cluster, WINDOW_US);
+    bytes_per_s = (overload->succeeded - before) * overload->value_size * SECOND_US / WINDOW_US;
+    if (2 * bytes_per_s < overload->bytes_per_s) {
+        checker_broken(&cluster->checker, PROMISE, -1,
+                       "at three times the rate of the line, only %llu bytes a second succeed",
+                       (unsigned long long)bytes_per_s);
+    }
+}
+
+static void overload_lines(struct sim_cluster *cluster)
 {
     struct sim_overload *overload = &cluster->regions.overload;
     const uint64_t us = (1 + prng_below(&cluster->regions.prng, 6)) * SECOND_US;
-    struct window window = {0};
 
     for (unsigned site = 1; overload->kind == OVERLOAD_CUT && site < SITES_MAX; site++) {
         regions_cut(cluster, 0, site, cluster->heap.now_us + us);
@@ -231,10 +246,9 @@ static struct window overload_lines(struct sim_cluster *cluster)
     overload->wide.percent = overload->kind == OVERLOAD_WIDE ? 300 : STEADY_PERCENT;
     overload->local.percent = overload->kind == OVERLOAD_LOCAL ? 200 : 0;
     if (run_for(cluster, us) && overload->kind == OVERLOAD_WIDE)
-        window = run_window(cluster);
+        check_goodput(cluster);
     overload->wide.percent = STEADY_PERCENT;
     overload->local.percent = 0;
-    return window;
 }
 
 /* Returns the first writes that must succeed again. */
@@ -265,7 +279,7 @@ static struct window recover(struct sim_cluster *cluster)
 bool overload_run(struct sim_cluster *cluster)
 {
     struct sim_overload *overload = &cluster->regions.overload;
-    struct window before, during, after, last;
+    struct window before, after, last;
 
     overload->wide.percent = STEADY_PERCENT;
     overload_event(cluster);
@@ -273,7 +287,7 @@ bool overload_run(struct sim_cluster *cluster)
     registers_start(cluster);
     before = run_window(cluster);
     (void)run_for(cluster, 2 * SECOND_US); /* for their answers */
-    during = overload_lines(cluster);
+    overload_lines(cluster);
     after = recover(cluster);
     (void)run_for(cluster, 2 * SECOND_US); /* for the last batches of repair */
     last = run_window(cluster);
@@ -284,10 +298,9 @@ bool overload_run(struct sim_cluster *cluster)
         return false;
     if (overload->answered < count_writes(overload))
         checker_broken(&cluster->checker, 14, -1, "a write of the overload is not answered");
-    check_successes(cluster, before, 99, "before the overload");
-    check_successes(cluster, during, 100 / 6, "at three times the rate of the line");
-    check_successes(cluster, after, 99, "10 s after the overload");
-    check_successes(cluster, last, 99, "when no region lags any more");
+    check_successes(cluster, before, "before the overload");
+    check_successes(cluster, after, "10 s after the overload");
+    check_successes(cluster, last, "when no region lags any more");
     if (2 * last.carried_bytes > 3 * (last.end - last.first) * overload->value_size) {
         checker_broken(&cluster->checker, PROMISE, -1,
                        "after the overload, %llu bytes cross for %u writes of %zu bytes",

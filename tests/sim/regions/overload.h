@@ -34,7 +34,7 @@ struct sim_overload {
         uint64_t due_bytes;
     } wide, local;
     struct buffer writes; /* struct overload_write */
-    unsigned answered;
+    unsigned answered, succeeded;
     struct {
         network_stream stream;
         struct buffer input;
