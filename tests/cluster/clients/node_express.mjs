@@ -128,6 +128,8 @@ async function touchesSoonAfterASave() {
   await db.registers.touch('b', 'soon', { ttlMs: expiresMs + 900 - db.unixMs() });
   await store.set('soon', await store.get('soon'));
   ok((await db.registers.get('b', 'soon')).expiresMs > expiresMs + 450);
+  await store.touch('soon', Object.assign(await store.get('soon'), { cookie: { expires: new Date(date + HOUR_MS) } }));
+  equal(Math.round((await dateOf() - date) / HOUR_MS), 1);
 }
 
 async function copies() {
