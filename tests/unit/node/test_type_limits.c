@@ -172,6 +172,17 @@ static bool keeps_last_behind(void *context, unsigned from, unsigned to,
     return to != 2 || message->kind != MESSAGE_APPLY;
 }
 
+/* The object's values are gone with the request, but its flags are still there. */
+static unsigned removed_in_last_write(struct fixture *f, unsigned machine)
+{
+    const struct object *object = &f->rig.machines[machine].node->requests.changed;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++)
+        count += (object->versions[i].flags & VERSION_DELETED) != 0;
+    return count;
+}
+
 static void test_a_counter_is_not_shed_while_an_owner_lacks_its_reset(void **state)
 {
     struct fixture *f = begin(state);
@@ -189,7 +200,7 @@ static void test_a_counter_is_not_shed_while_an_owner_lacks_its_reset(void **sta
     }
     assert_true(replica(f, 0)->horizon.epoch >= 10);
     assert_int_equal(add(f, 0, 0), 1);
-    assert_int_equal(typed_usage(&f->rig.machines[0].node->requests.changed, 0).removed, 2);
+    assert_int_equal(removed_in_last_write(f, 0), 2);
 }
 
 static void test_a_key_expires_after_its_last_change(void **state)
