@@ -186,10 +186,16 @@ static void ask_records(struct exchange *exchange, struct exchange_asked *asked,
 }
 
 /* Records go first once they fill a batch, so the list of them stays short. */
-unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question)
+bool exchange_asks_records(const struct exchange *exchange, unsigned records)
 {
     const struct exchange_queue *wanted = &exchange->wanted;
     const unsigned batch = wanted->fit ? MIN(wanted->fit, records) : 1;
+
+    return exchange->ranges.waiting.size == 0 || wanted->waiting.size >= batch * sizeof(uint64_t);
+}
+
+unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question)
+{
     unsigned number = 0;
 
     assert(exchange_has_question(exchange) && records > 0);
@@ -197,7 +203,7 @@ unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer
     while (exchange->asked[number].from)
         number++;
     exchange->under_way++;
-    if (exchange->ranges.waiting.size == 0 || wanted->waiting.size >= batch * sizeof(uint64_t))
+    if (exchange_asks_records(exchange, records))
         ask_records(exchange, &exchange->asked[number], records, question);
     else
         ask_ranges(exchange, &exchange->asked[number], records, question);

@@ -94,6 +94,8 @@ MUST_CHECK bool exchange_take_root(const struct tree_view *view, struct bytes an
 void exchange_begin(struct exchange *exchange, uint32_t salt);
 void exchange_add(struct exchange *exchange, struct tree_range range);
 bool exchange_has_question(const struct exchange *exchange);
+/* Whether the next question is for records, and not for ranges. */
+bool exchange_asks_records(const struct exchange *exchange, unsigned records);
 /* Returns the question's number. Answers may come in any order. */
 unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question);
 /* Ends the question. False: the answer is malformed or empty, and the comparison is incomplete.

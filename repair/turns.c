@@ -184,6 +184,16 @@ static uint64_t window_of(const struct turns *turns)
     return MIN(MIN(half_second, (uint64_t)ANSWERS_BYTES_MAX), window ? window : UINT64_MAX);
 }
 
+/* With a window, the sums of ranges are bounded by the question, however large the records were. */
+static uint64_t expected_bytes(const struct repair *repair, const struct turns *turns)
+{
+    const uint64_t bounded = answer_bytes_for(turns) / 2;
+
+    if (bounded > 0 && !exchange_asks_records(&turns->exchange, budget_records(repair->budget)))
+        return bounded;
+    return MAX(turns->answer_bytes, bounded);
+}
+
 /* Answers arrive together, and requests wait behind them. So only a long round trip, which requests
  * have as well, allows many questions. Records are asked for one question at a time until their
  * size is known. */
@@ -197,7 +207,7 @@ static bool may_ask(const struct repair *repair, const struct turns *turns)
                       (answer_bytes_for(turns) == 0 || turns->exchange.wanted.waiting.size > 0)))
         return open == 0;
     return open < EXCHANGE_QUESTIONS_MAX &&
-           (open + 1) * MAX(turns->answer_bytes, answer_bytes_for(turns) / 2) <= window_of(turns) &&
+           (open + 1) * expected_bytes(repair, turns) <= window_of(turns) &&
            open < budget_batches(repair->budget) +
                       QUESTIONS_PER_MS * turns->partners[turns->turn].round_trip_ms;
 }
@@ -287,6 +297,7 @@ static bool take_answer(struct repair *repair, struct turns *turns,
 {
     struct partner *partner = &turns->partners[turns->turn];
     const struct bytes answer = event->kind == REPAIR_ANSWER ? event->bytes : bytes_of(NULL, 0);
+    const bool of_records = turns->exchange.asked[event->number].from == &turns->exchange.wanted;
     struct bytes records;
     unsigned pause_ms, link_ms;
     uint64_t bytes_max;
@@ -309,10 +320,10 @@ static bool take_answer(struct repair *repair, struct turns *turns,
     pause_ms = MAX(pause_ms, link_ms - MIN(link_ms, (unsigned)LINK_CREDIT_MS));
     turns->resume_ms = MAX(turns->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
     partner->work += turns->exchange.work + records.size / 1024;
-    if (records.size > 0) {
-        turns->answer_bytes = MAX((uint64_t)records.size, turns->answer_bytes * 7 / 8);
-        turns->merging++;
-    }
+    /* An empty answer counts on a long link, where most differences are writes under way. */
+    if (records.size > 0 || (of_records && partner->window && turns->answer_bytes > 0))
+        turns->answer_bytes = MAX((uint64_t)answer.size, turns->answer_bytes * 7 / 8);
+    turns->merging += records.size > 0;
     effects->records = records;
     return true;
 }
