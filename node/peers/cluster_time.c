@@ -7,7 +7,6 @@
 enum {
     AGREE_US = 500000,    /* clocks that are closer confirm each other */
     DISPUTE_US = 5000000, /* of two clocks that are further apart, one is surely wrong */
-    ANSWERS_MS = 2000,    /* a step rests on answers that are at most so old */
     UPDATE_MS = 1000,
 };
 
@@ -176,7 +175,8 @@ void cluster_time_update(struct peers *peers)
     if (time->agreed && clocks.count >= majority)
         offset_us = nearest_allowed(&clocks, majority, offset_us);
     /* Old answers could make a majority of clocks that were never wrong at the same time. */
-    if (was_agreed && is_step(time->offset_us, offset_us) && now_ms > time->asked_ms + ANSWERS_MS)
+    if (was_agreed && is_step(time->offset_us, offset_us) &&
+        now_ms > time->asked_ms + TIME_ANSWERS_MS)
         time->asked_ms = now_ms;
     else
         move_to(peers, offset_us);

@@ -13,6 +13,7 @@ struct peers;
 enum {
     TIME_STEP_US = 50000,    /* a clock that changes by more has not merely drifted */
     TIME_STALL_US = 1000000, /* after so long without an event, the machine may have slept */
+    TIME_ANSWERS_MS = 2000,  /* in which the members that can be reached have answered */
 };
 
 /* Each offset is a Unix time minus the monotonic clock. */
@@ -48,6 +49,12 @@ static inline void cluster_time_advance(struct cluster_time *time, struct env *e
     env->now_us = event->now_us;
     env->wall_us = event->now_us + (uint64_t)time->offset_us;
     env->wall_ms = env->wall_us / 1000;
+}
+
+/* Whether requests that need the time should wait for an answer. */
+static inline bool cluster_time_is_awaited(const struct cluster_time *time, const struct env *env)
+{
+    return time->awaited && env->now_ms < time->asked_ms + TIME_ANSWERS_MS;
 }
 
 /* Follows the members' latest answers. */

@@ -145,15 +145,14 @@ static bool needs_time(const struct request *request)
  * quarter of its timeout. So does one that needs the time while the node asks its peers for it. */
 static bool needs_first_links(const struct requests *requests, const struct request *request)
 {
-    const struct cluster_time *time = &requests->peers->time;
+    const bool asks_time = cluster_time_is_awaited(&requests->peers->time, requests->env);
     const uint64_t now_ms = requests->env->now_ms;
     unsigned needed = 0;
 
-    if ((now_ms >= requests->linking_until_ms &&
-         !(time->awaited && now_ms < time->asked_ms + LINKING_MS)) ||
+    if ((now_ms >= requests->linking_until_ms && !asks_time) ||
         now_ms + LINKING_CHECK_MS >= (request->begun_us / 1000 + request->half_ms) / 2)
         return false;
-    if (time->awaited && needs_time(request))
+    if (asks_time && needs_time(request))
         return true;
     if (request_writes(request))
         needed = MAX(request->w, MAX(request->pw, request->dw));
@@ -179,13 +178,11 @@ static bool refuse_disputed_time(struct requests *requests, struct request *requ
 /* The request cannot wait any longer, but a member may still tell the time in a moment. */
 static bool refuse_unknown_time(struct requests *requests, struct request *request)
 {
-    const struct cluster_time *time = &requests->peers->time;
-
-    if (!time->awaited || requests->env->now_ms >= time->asked_ms + LINKING_MS ||
-        request->relayed || !stores_time(request))
+    if (!cluster_time_is_awaited(&requests->peers->time, requests->env) || request->relayed ||
+        !(stores_time(request) || request->operation->judges_expiry))
         return false;
     request_fail(requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
-                 "this write needs the time, and this node has just started and is still asking "
+                 "this request needs the time, and this node has just started and is still asking "
                  "the other members for it");
     return true;
 }

@@ -24,7 +24,8 @@ void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part)
 
     checker->wrong_clocks |= (unsigned)(part->machine->skew_ms != 0) << machine;
     /* Requests wait while a loop that has just started asks for the time. */
-    if (!checker->wrong_clocks || (!node->peers.time.known && node->peers.time.awaited))
+    if (!checker->wrong_clocks ||
+        (!node->peers.time.known && cluster_time_is_awaited(&node->peers.time, &node->env)))
         return;
     error_ms = error_ms_of(cluster, &node->env);
     checker->time_behind_ms = MIN(checker->time_behind_ms, error_ms);
