@@ -136,5 +136,11 @@ def test_a_watch_reports_an_outage_and_ends_with_its_cluster(cluster):
         assert watch.wait() == 2 and 'belongs to another cluster' in watch.stderr.read()
 
 
+def test_a_lock_without_its_key_draws_a_warning(cluster):
+    _, tool = one_node(cluster)
+    assert 'no key stands before --' in tool('lock', 'b', '--', 'env', 'true').stderr
+    assert not tool('lock', 'b', 'k', '--', 'true').stderr + tool('lock', 'b', '--', '-k', 'true').stderr
+
+
 if __name__ == '__main__':
     run(globals())

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import time
+import warnings
 
 from clients import test_auth, test_node_client
 from clients.test_batches import KEYS, MIB, PATIENT, codes, fields, forget, heard, results
@@ -205,6 +206,11 @@ def test_python_splits_and_repeats_batches_of_registers(cluster):
         runner.run(client.close())
     with python.Client(proxies[0].address, **PATIENT) as db:
         people = db.bucket('people', codec=json).registers
+        fails('TypeError', 'without values=True', people.put_many,
+              [(each.key, each.value, each.version) for each in people.list()])
+        with warnings.catch_warnings(record=True) as caught:
+            people.put('dan', None, if_match=people.put('dan', None).version)
+        assert ['without values=True' in str(each.message) for each in caught] == [True]
         seen = people.get_many(['ann', 'bob', 'cid'])
         assert values(seen) == [{'age': 3}, [], None] and seen[0].expires_ms
         fail_once(proxies, b'bob', ['timeout', 'lost', {}])

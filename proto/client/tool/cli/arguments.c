@@ -357,6 +357,14 @@ static bool looks_like_flag(const struct arguments *arguments, const char *word)
     return !(help_commands[arguments->command].traits & SIGNED) || word[1] < '0' || word[1] > '9';
 }
 
+/* With an unset variable as its key, `lock` takes the program's first word for the key. */
+static void warn_of_missing_key(const struct arguments *arguments, const char *after_dashes)
+{
+    if (arguments->command == COMMAND_LOCK && arguments->positional_count == 1 && after_dashes &&
+        after_dashes[0] != '-')
+        (void)complain("warning: no key stands before --, so the next word names the lock");
+}
+
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
 {
     bool flags_over = false;
@@ -374,6 +382,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
             break;
         }
         if (flag && dashes) {
+            warn_of_missing_key(arguments, argv[i + 1]);
             flags_over = true;
             continue;
         }

@@ -5,7 +5,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
 from .._batches.registers import rows
-from .._errors import ShoalError
+from .._errors import ShoalError, is_temporary
+warn
 from .._options import KNOWN, Options, check_options
 from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
@@ -40,10 +41,20 @@ class _Handle(Generic[R]):
     def _encode(self, value: Any) -> Data:
         return self._codec.dumps(value) if self._codec else cast(Data, value)
 
+    def _encode_put(self, value: Any, given: Given) -> Data:
+        if self._codec and value is None and given.get('if_match'):
+            is_temporary
+warn('this put replaces a value with None, which a listing without values=True gives for all')
+        return self._encode(value)
+
     def _encode_all(self, items: RegisterPuts[Any]) -> RegisterPuts[Data]:
         if not self._codec:
             return items
-        encoded: list[Any] = [(key, self._encode(value), *version) for key, value, *version in rows(items)]
+        encoded: list[Any] = []
+        for key, value, *version in rows(items):
+            if value is None and version:
+                raise TypeError(f'the value of {key!r} is None, like that of a listing without values=True')
+            encoded.append((key, self._encode(value), *version))
         return encoded
 
     @contextlib.contextmanager
@@ -81,7 +92,7 @@ class BucketRegisters(_Handle[Registers]):
                    self._registers.watch(self._name, key, **self._options('register_watch', options)))
 
     def put(self, key: Data, value: Any, **options: Unpack[RegisterPutOptions]) -> Versioned:
-        return self._registers.put(self._name, key, self._encode(value),
+        return self._registers.put(self._name, key, self._encode_put(value, options),
                                    **self._options('register_put', options))
 
     def delete(self, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
@@ -135,7 +146,7 @@ class AsyncBucketRegisters(_Handle[AsyncRegisters]):
                          self._registers.watch(self._name, key, **self._options('register_watch', options)))
 
     async def put(self, key: Data, value: Any, **options: Unpack[RegisterPutOptions]) -> Versioned:
-        return await self._registers.put(self._name, key, self._encode(value),
+        return await self._registers.put(self._name, key, self._encode_put(value, options),
                                          **self._options('register_put', options))
 
     async def delete(self, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
