@@ -306,11 +306,13 @@ bool path_is_full(const struct peers *peers, unsigned region, uint64_t bytes, bo
            bytes_ahead(path, class) * 1000 > path->awaited.bytes_per_s * SHORT_WAIT_MS;
 }
 
+/* A queue in the network makes all owners seem silent, and repeats would keep it from emptying. */
 bool path_may_repeat(const struct peers *peers, unsigned region)
 {
     const struct path *path = &peers->paths[region];
 
-    return path->repeat_bytes > 0 && bytes_ahead(path, PATH_LARGE) == 0;
+    return path->repeat_bytes > 0 && bytes_ahead(path, PATH_LARGE) == 0 &&
+           path_queue_ms(path, PATH_BOTH) < path_target_ms(path, &path->awaited);
 }
 
 void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes)

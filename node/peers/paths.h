@@ -59,7 +59,7 @@ struct path {
 
 /* Whether a request that a client would wait for must be refused. `bytes`: of its value. */
 bool path_is_full(const struct peers *peers, unsigned region, uint64_t bytes, bool reads);
-/* Whether the budget allows sending a request to a second owner. */
+/* Whether the budget and the queues allow sending a request to a second owner. */
 bool path_may_repeat(const struct peers *peers, unsigned region);
 void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes);
 

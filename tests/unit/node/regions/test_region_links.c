@@ -133,6 +133,21 @@ static void test_a_short_cut_repeats_few_writes(void **state)
     assert_in_range(f->rig.frames[MESSAGE_RELAY] - before, KEYS, KEYS * 12 / 10);
 }
 
+static void test_no_write_is_repeated_while_the_link_has_a_queue(void **state)
+{
+    enum { SLOWER = 3 };
+    struct fixture *f = form_regions(state, 2, 1, set_region);
+    const struct peers *peers = &node_of(f, 0)->peers;
+
+    f->rig.bytes_per_ms = BYTES_PER_MS / SLOWER;
+    (void)put_many(f, 5, RPC_QUORUM_EACH, 0);
+    (void)put_many(f, 50, RPC_QUORUM_EACH, BIG / f->rig.bytes_per_ms + 2);
+    assert_int_equal(path_figures(peers, 1).queued_bytes, 0);
+    assert_false(path_may_repeat(peers, 1));
+    node_rig_run(&f->rig, 2000);
+    assert_true(path_may_repeat(peers, 1));
+}
+
 static void test_a_relay_that_has_waited_for_half_its_time_is_not_sent(void **state)
 {
     enum { KEYS = 600 };
@@ -294,6 +309,7 @@ int main(void)
         TEST(test_wide_writes_beyond_the_rate_are_refused_at_once),
         TEST(test_only_a_full_link_that_a_request_needs_refuses_it),
         TEST(test_a_short_cut_repeats_few_writes),
+        TEST(test_no_write_is_repeated_while_the_link_has_a_queue),
         TEST(test_a_relay_that_has_waited_for_half_its_time_is_not_sent),
         TEST(test_a_missed_record_crosses_once_for_all_owners),
         TEST(test_the_lag_ends_only_when_an_absent_owners_share_is_fetched_too),
