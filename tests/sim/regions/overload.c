@@ -289,11 +289,11 @@ bool overload_run(struct sim_cluster *cluster)
     (void)run_for(cluster, 2 * SECOND_US); /* for their answers */
     overload_lines(cluster);
     after = recover(cluster);
+    workload_stop(&cluster->workload); /* or their writes would count as repeats */
+    registers_stop(cluster);
     (void)run_for(cluster, 2 * SECOND_US); /* for the last batches of repair */
     last = run_window(cluster);
     overload->wide.percent = 0;
-    workload_stop(&cluster->workload);
-    registers_stop(cluster);
     if (!run_for(cluster, TIMEOUT_MS * UINT64_C(1000) + SECOND_US))
         return false;
     if (overload->answered < count_writes(overload))

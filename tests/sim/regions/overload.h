@@ -9,7 +9,8 @@
  *  - 99 % of the wide writes succeed before the overload, and again from 10 s after it
  *  - while they exceed the rate, those that succeed still fill half of the line
  *  - the writes that other regions have missed arrive at half of the spare rate or faster
- *  - after that, the line carries at most 1.5 bytes for each byte of value
+ *  - after that, without the other clients, the line carries at most 1.5 bytes for each byte of
+ * value
  *  - in the end, every owner has every acknowledged write */
 #pragma once
 
