@@ -5,8 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
 from .._batches.registers import rows
-from .._errors import ShoalError, is_temporary
-warn
+from .._errors import ShoalError, warn
 from .._options import KNOWN, Options, check_options
 from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
@@ -43,8 +42,7 @@ class _Handle(Generic[R]):
 
     def _encode_put(self, value: Any, given: Given) -> Data:
         if self._codec and value is None and given.get('if_match'):
-            is_temporary
-warn('this put replaces a value with None, which a listing without values=True gives for all')
+            warn('this put replaces a value with None, which a listing without values=True gives for all')
         return self._encode(value)
 
     def _encode_all(self, items: RegisterPuts[Any]) -> RegisterPuts[Data]:
