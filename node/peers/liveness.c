@@ -167,6 +167,8 @@ void peers_tick(struct peers *peers)
     peers->ticked_ms = peers->env->now_ms;
     peers->some_slow = false;
     MAP_FOR_EACH (struct peer, peer, &peers->table) {
+        if (!peer->gone && !peer_usable(peer))
+            peer_check_gone(peers, peer);
         keep_dialled(peers, &peer->interactive);
         check_silence(peers, peer);
         check_age(peers, &peer->interactive);

@@ -32,6 +32,9 @@ static inline uint32_t peer_slack_ms(const struct peer *peer)
 void peers_queue(struct peers *peers, struct arrival arrival);
 void local_loops_init(struct peers *peers);
 
+/* table.c: for a peer whose link has outlived the news of its death. */
+void peer_check_gone(struct peers *peers, struct peer *peer);
+
 /* calls.c */
 struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for what,
                        struct message *message, struct after after);

@@ -6,6 +6,8 @@
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
 
+enum { HEARD_MS = 1500 }; /* gossip needs longer to declare a silent node dead */
+
 /* Ids are digests, so no two of them differ only in the loop's bits. */
 uint64_t peer_key(uint64_t id, unsigned loop)
 {
@@ -78,7 +80,7 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     }
     peer->address = address;
     peer->loops = member->meta.loops;
-    peer->interactive.down |= member->state == GOSSIP_DEAD;
+    peer->interactive.down |= gone && member->state == GOSSIP_DEAD;
     if (gone && !peer->gone)
         lane_close(peers, &peer->interactive);
     if (!gone && peer->gone) {
@@ -89,11 +91,20 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     peer->gone = gone;
 }
 
+/* After a split, the other side says that nodes are dead which have answered here all along. Their
+ * links stay until they fall silent, or refute that. */
+static bool is_gone(const struct peers *peers, const struct cluster_member *member,
+                    const struct peer *peer)
+{
+    if (member->state == GOSSIP_LEFT || member->state == GOSSIP_REMOVED ||
+        member->meta.flags & MEMBER_REMOVED)
+        return true;
+    return member->state == GOSSIP_DEAD &&
+           !(peer_usable(peer) && peers->awake_ms < peer->interactive.heard_awake_ms + HEARD_MS);
+}
+
 void peers_member(struct peers *peers, const struct cluster_member *member)
 {
-    bool gone = member->state == GOSSIP_DEAD || member->state == GOSSIP_LEFT ||
-                member->state == GOSSIP_REMOVED || member->meta.flags & MEMBER_REMOVED;
-
     if (member->id == peers->env->config.node_id || !member->has_meta)
         return;
     for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
@@ -105,8 +116,16 @@ void peers_member(struct peers *peers, const struct cluster_member *member)
         if (!peer)
             continue;
         peer->needed = needed;
-        follow_member(peers, member, peer, gone || !needed);
+        follow_member(peers, member, peer, is_gone(peers, member, peer) || !needed);
     }
+}
+
+void peer_check_gone(struct peers *peers, struct peer *peer)
+{
+    const struct cluster_member *member = cluster_find(peers->cluster, peer->id);
+
+    if (member && member->has_meta && member->state == GOSSIP_DEAD)
+        follow_member(peers, member, peer, is_gone(peers, member, peer));
 }
 
 void peers_forget(struct peers *peers, uint64_t id)
