@@ -38,7 +38,8 @@ static bool is_register(const struct entry *entry)
 }
 
 /* A register that may never be purged waits for nothing, even if it has no value. If its value
- * expires, it is stripped like a key with an expired sibling. */
+ * expires, it is stripped like a key with an expired sibling. So is one whose request ids lie far
+ * beyond its expiry. */
 static void describe_register(struct entry *entry, struct bytes object)
 {
     const uint64_t never_ms = (NEVER - 1) * UINT64_C(1000);
@@ -46,7 +47,8 @@ static void describe_register(struct entry *entry, struct bytes object)
 
     if (!register_outlook(object, &outlook))
         return;
-    if (outlook.end_ms < never_ms) {
+    if (outlook.end_ms < never_ms &&
+        (outlook.deleted || outlook.end_ms - outlook.expiry_ms <= TOGETHER_MS)) {
         entry->flags |= outlook.deleted ? ENTRY_DEAD_REGISTER : ENTRY_EXPIRING_REGISTER;
         entry->due_s = (uint32_t)((outlook.end_ms + 999) / 1000);
     } else if (outlook.expiry_ms < never_ms) {
