@@ -77,8 +77,8 @@ def write_and_read(node, number, rounds):
     for turn in range(rounds):
         key, value = f'large{number}', LARGE + bytes([number, turn])
         wait_until(f'{key} is put', lambda: call('put', BUCKET, key, value, {'lww': True, **PATIENT}), 60)
-        got = wait_until(f'{key} is read', lambda: call('get', BUCKET, key, PATIENT), 60)
-        assert got['values'] == [value]
+        got = wait_until(f'{key} is read', lambda: call('get', BUCKET, key, {'lww': True, **PATIENT}), 60)
+        assert got['values'] == [value], [each[-2:] for each in got['values']]
 
 
 def load(nodes, count, rounds):
