@@ -66,19 +66,18 @@ void node_free(struct node *node)
 static void tell_facts(struct node *node)
 {
     const bool lacks_votes = node->background.reporting.lacks_votes;
-    const struct note note = {.kind = NOTE_FACTS,
-                              .flags = (node->replica.store ? NOTE_BEGUN : 0) |
-                                       (node->replica.has_state ? NOTE_HAS_STATE : 0) |
-                                       (node->env.phase != NODE_OPENING ? NOTE_OPEN : 0) |
-                                       (node->replica.catching_up_why[0] ? NOTE_CATCHING_UP : 0) |
-                                       (lacks_votes ? NOTE_UNCOMPARED : 0) |
-                                       (node->stopping.drained ? NOTE_DRAINED : 0) |
-                                       (node->env.phase == NODE_STOPPED ? NOTE_ENDED : 0) |
-                                       (node->stopping.clean ? NOTE_CLEAN : 0),
-                              .time_offset_ms =
-                                  node->env.wall_is_known ? node->peers.time.offset_us / 1000 : 0,
-                              .tokens_digest = member_tokens_digest(&node->clients.auth),
-                              .store_id = node->env.store_id};
+    const struct note note = {
+        .kind = NOTE_FACTS,
+        .flags = (node->replica.store ? NOTE_BEGUN : 0) |
+                 (node->replica.has_state ? NOTE_HAS_STATE : 0) |
+                 (node->env.phase != NODE_OPENING ? NOTE_OPEN : 0) |
+                 (node->replica.catching_up_why[0] ? NOTE_CATCHING_UP : 0) |
+                 (lacks_votes ? NOTE_UNCOMPARED : 0) | (node->stopping.drained ? NOTE_DRAINED : 0) |
+                 (node->env.phase == NODE_STOPPED ? NOTE_ENDED : 0) |
+                 (node->stopping.clean ? NOTE_CLEAN : 0),
+        .time_offset_ms = node->env.wall_is_known ? node->peers.time.offset_us / 1000 : 0,
+        .tokens_digest = member_tokens_digest(&node->clients.auth),
+        .store_id = node->env.store_id};
 
     node->env.facts_changed = false;
     note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));

@@ -304,6 +304,7 @@ static void spare_slow_links(const struct requests *requests, const struct reque
 {
     unsigned good = 0;
 
+    assert(request->place.list.owner_count <= request->place.list.count);
     for (unsigned i = 0; i < request->place.list.owner_count; i++)
         good += (int)i == request->place.self ||
                 (!down[i] && !request_peer(requests, request, i)->backlog.slow);

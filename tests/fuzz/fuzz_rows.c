@@ -10,7 +10,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const char *const names[] = {"a.csv", "a.tsv", "a.jsonl", "a.txt"};
     static const char *const keys[] = {NULL, "1", "2", "id"};
-    struct arguments arguments = {0};
+    const char *words[2] = {0};
+    struct arguments arguments = {.positional = words};
     const struct row *row;
     uint64_t line = 0;
     struct rows rows;

@@ -100,14 +100,15 @@ static void check_record(struct store *store, struct segment *segment, const str
         entry_set_tag(entry, store_key_tag(&record->key));
         store->scrub.tagged |= entry_tag(entry) != 0;
     }
-    if (item->object_damaged)
+    if (item->object_damaged) {
         store_state_unreadable(store, entry);
-    else if (entry->hash != tree_hash(entry->position, record->object) ||
-             (entry->flags & ENTRY_UNREADABLE))
+    } else if (entry->hash != tree_hash(entry->position, record->object) ||
+               (entry->flags & ENTRY_UNREADABLE)) {
         store_state_rehash(store, entry, record->object);
-    /* The checkpoints of older versions lack the expiry of a register that cannot be purged. */
-    else if (entry->due_s == UINT32_MAX && register_is_record(record->object))
+    } else if (entry->due_s == UINT32_MAX && register_is_record(record->object)) {
+        /* The checkpoints of older versions lack the expiry of a register that cannot be purged. */
         store_candidates_review(store, entry, record->object);
+    }
 }
 
 /* False: the segment is done. */

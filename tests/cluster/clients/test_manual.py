@@ -16,7 +16,7 @@ from harness.cluster import SHOAL, SLOW_S, environment, run
 ROOT = pathlib.Path(__file__).parents[3]
 FOLDERS = 'deploy', 'gossip', 'node', 'proto', 'repair', 'ring', 'tests'
 WORDS_MAX = 3500
-REFERENCES = 'proto/CLIENT_PROTOCOL.md', 'proto/NODE_PROTOCOL.md'  # They must be complete, so they have no limit.
+REFERENCES = 'proto/CLIENT_PROTOCOL.md', 'proto/NODE_PROTOCOL.md'  # complete, so without a limit
 RECIPES = 'proto/client/RECIPES.md'
 
 
