@@ -51,14 +51,25 @@ void lag_inherit(struct replica *replica)
     }
 }
 
+/* A member that has left while a relay to it was under way may have been in any other region. */
+static bool may_be_in_region(const struct replica *replica, uint64_t member_id, unsigned region)
+{
+    const struct layout *layout = replica->cluster->layout;
+    const int member = layout_find(layout, member_id);
+
+    return region != replica->cluster->region &&
+           (member < 0 || layout->members[member].region == region);
+}
+
 void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms)
 {
     const struct layout *layout = replica->cluster->layout;
-    const int member = layout ? layout_find(layout, member_id) : -1;
 
     replica->env->counters.relay_drops++;
-    if (member >= 0 && layout->members[member].region != replica->cluster->region)
-        note_drop(&replica->drops[layout->members[member].region], written_ms);
+    for (unsigned region = 0; layout && region < layout->region_count; region++) {
+        if (may_be_in_region(replica, member_id, region))
+            note_drop(&replica->drops[region], written_ms);
+    }
 }
 
 /* The time until which a majority of the region's owners has this loop's writes. */
@@ -203,7 +214,7 @@ uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region)
     if (!replica->cluster->layout || region == replica->cluster->region)
         return 0;
     MAP_FOR_EACH (const struct peer, peer, &replica->peers->table) {
-        if (is_in_region(replica, peer, region))
+        if (may_be_in_region(replica, peer->id, region))
             since_ms = MIN(since_ms,
                            MIN(oldest_relay_ms(&peer->interactive), oldest_relay_ms(&peer->bulk)));
     }
