@@ -72,8 +72,8 @@ struct exchange {
     } asked[EXCHANGE_QUESTIONS_MAX];
     unsigned under_way;
     uint64_t work; /* of the last answer, in records */
-    /* If set, it says by member who is in another region, and only the partitions are compared of
-     * which this loop is the first owner in its own. `skipped`: another one differs. */
+    /* If set, it marks the members of other regions. This loop then compares only the partitions of
+     * which it is its region's first owner, and sets `skipped` if another partition differs. */
     const bool *far;
     bool skipped;
 };

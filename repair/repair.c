@@ -194,6 +194,20 @@ static void fail_turn(struct turns *turns)
         turns->partners[turns->turn].failed = true;
 }
 
+static void lose_all(struct repair *repair)
+{
+    for (unsigned p = 0; p < repair->coverage.layout->parameters.partitions; p++)
+        coverage_lose(&repair->coverage, p);
+    hurry_all(repair);
+}
+
+static void fail_turns(struct repair *repair, unsigned partition)
+{
+    coverage_spoil(&repair->coverage, partition);
+    fail_turn(&repair->near);
+    fail_turn(&repair->far);
+}
+
 static void take_event(struct repair *repair, const struct repair_event *event,
                        struct repair_effects *effects)
 {
@@ -212,9 +226,7 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         turns->merging--;
         break;
     case REPAIR_NOT_MERGED:
-        coverage_spoil(&repair->coverage, event->partition);
-        fail_turn(&repair->near);
-        fail_turn(&repair->far);
+        fail_turns(repair, event->partition);
         break;
     case REPAIR_UP:
         partner_up(repair, event->partner);
@@ -227,9 +239,7 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         hurry_all(repair);
         break;
     case REPAIR_LOST_ALL:
-        for (unsigned p = 0; p < repair->coverage.layout->parameters.partitions; p++)
-            coverage_lose(&repair->coverage, p);
-        hurry_all(repair);
+        lose_all(repair);
         break;
     case REPAIR_DOUBT:
         doubt_all(repair);
