@@ -244,6 +244,10 @@ static void draw_wrong_clock(struct sim_cluster *cluster)
                        cluster->options.seed % 2 == 0;
     int64_t client_ahead_ms;
 
+    /* Other runs with regions have no faults of machines, and check that local requests never wait.
+     */
+    if (cluster->regions.founded > 0 && cluster->regions.weather != REGIONS_STORMY)
+        return;
     if (!drawn && !cluster->options.wrong_clock)
         return;
     client_ahead_ms = faults_choose_wrong_clock(&cluster->faults);
