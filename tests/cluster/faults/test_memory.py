@@ -106,6 +106,9 @@ def test_large_values_from_many_clients_are_all_served(cluster):
     node, = cluster.start('a', **SMALL)
 
     def work(client, number):  # no request is repeated
+        # A blocking socket sends all in one call. With a timeout, the thread would wait for Python's lock
+        # between the pieces, and the node would take it for a sender that has stopped.
+        client.socket.settimeout(None)
         client.call('put', BUCKET, f'k{number}', LARGE, PATIENT)
         with node.connect(60) as fresh:  # of which the node cannot know that it reads large values
             return fresh.call('get', BUCKET, f'k{number}', PATIENT)['values'] == [LARGE]
