@@ -43,7 +43,7 @@ static uint64_t cost_of(const struct listing *listing, const struct peer *peer)
     if (!peer_usable(peer))
         return UINT64_MAX;
     if (peer->local)
-        return 2 * (uint64_t)(listing->scans != NULL);
+        return 2 * (uint64_t)(listing->list_reads != NULL);
     return 1 + 2 * (uint64_t)peer->bulk.outstanding + ((uint64_t)peer->behind << 32);
 }
 
@@ -101,8 +101,9 @@ static void ask_owner(struct listing *listing, struct gather *gather, unsigned i
     } else if (!peer_serves(peer, MESSAGE_LIST)) {
         owner->trouble = "runs a version that cannot list (upgrade it)";
     } else {
-        owner->call = peers_call(listing->peers, peer, (struct call_for){CALL_SCAN, gather, index},
-                                 &message, (struct after){0});
+        owner->call =
+            peers_call(listing->peers, peer, (struct call_for){CALL_LIST_READ, gather, index},
+                       &message, (struct after){0});
         owner->trouble = owner->call ? "has not answered" : "is overloaded";
     }
     if (!owner->call)
@@ -245,7 +246,7 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
     const struct bytes slice =
         reply && reply->outcome == MESSAGE_DONE ? reply->payload : bytes_of(NULL, 0);
 
-    assert(call->kind == CALL_SCAN);
+    assert(call->kind == CALL_LIST_READ);
     assert(owner->call);
     owner->call = NULL;
     owner->trouble = reply ? gather_trouble(reply->outcome) : "is down";

@@ -8,16 +8,16 @@ void listing_init(struct listing *listing, struct replica *replica, struct clien
                                 .peers = replica->peers,
                                 .replica = replica,
                                 .clients = clients};
-    TAILQ_INIT(&listing->range_reads);
+    TAILQ_INIT(&listing->scan_reads);
 }
 
 void listing_fini(struct listing *listing)
 {
     pages_fini(listing);
     gathers_fini(listing);
-    scans_fini(listing);
-    range_gathers_fini(listing);
-    range_reads_fini(listing);
+    list_reads_fini(listing);
+    scan_gathers_fini(listing);
+    scan_reads_fini(listing);
     object_fini(&listing->object);
 }
 
@@ -27,32 +27,32 @@ void listing_question(struct listing *listing, uint64_t link, const struct messa
 
     assert(message->kind == MESSAGE_LIST || message->kind == MESSAGE_SCAN);
     if (message->kind == MESSAGE_SCAN && hop)
-        range_gather_begin(listing, link, message);
+        scan_gather_begin(listing, link, message);
     else if (message->kind == MESSAGE_SCAN)
-        range_read_begin(listing, link, message);
+        scan_read_begin(listing, link, message);
     else if (hop)
         gather_begin(listing, link, message);
     else
-        scan_begin(listing, link, message);
+        list_read_begin(listing, link, message);
 }
 
 void listing_reply(struct listing *listing, const struct call_for *call,
                    const struct message *reply)
 {
-    if (call->kind == CALL_SCAN) {
+    if (call->kind == CALL_LIST_READ) {
         gather_reply(listing, call, reply);
         return;
     }
-    if (call->kind == CALL_RANGE) {
-        range_gather_reply(listing, call, reply);
+    if (call->kind == CALL_SCAN_READ) {
+        scan_gather_reply(listing, call, reply);
         return;
     }
     assert(reply); /* links within a node do not break */
-    if (call->kind == CALL_RANGE_PAGE)
-        range_page_take(listing, call, reply);
+    if (call->kind == CALL_SCAN_PAGE)
+        scan_page_take(listing, call, reply);
     else if (call->kind == CALL_PROBE)
         page_take_probe(listing, call, reply);
-    else if (call->kind == CALL_PAGE)
+    else if (call->kind == CALL_LIST_PAGE)
         page_take_slice(listing, call->owner, reply);
     else
         page_take_delete(listing, call, reply->payload);
@@ -60,12 +60,12 @@ void listing_reply(struct listing *listing, const struct call_for *call,
 
 static uint64_t next_gather_ms(const struct listing *listing)
 {
-    return MIN(timers_next_ms(&listing->gathers), timers_next_ms(&listing->range_gathers));
+    return MIN(timers_next_ms(&listing->gathers), timers_next_ms(&listing->scan_gathers));
 }
 
 uint64_t listing_wake_ms(const struct listing *listing)
 {
-    if (listing->pages.count + listing->gathers.count + listing->range_gathers.count == 0)
+    if (listing->pages.count + listing->gathers.count + listing->scan_gathers.count == 0)
         return UINT64_MAX;
     return MIN(timers_next_ms(&listing->pages), next_gather_ms(listing));
 }
@@ -73,6 +73,6 @@ uint64_t listing_wake_ms(const struct listing *listing)
 void listing_wake(struct listing *listing)
 {
     gathers_wake(listing);
-    range_gathers_wake(listing);
+    scan_gathers_wake(listing);
     pages_wake(listing);
 }

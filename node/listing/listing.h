@@ -6,13 +6,13 @@
  *     page.c     in the client's loop: asks for slice after slice, and lists or deletes their keys
  *     gather.c   in this node's loop for the partition: asks the owners, and merges their slices
  *     probe.c    beside page.c: finds the partitions that need no slice
- *     scan.c     in an owner's loop: reads one slice from the store
+ *     list_read.c     in an owner's loop: reads one slice from the store
  *
  * The method `scan` has the same steps, but goes by keys and covers all partitions at once:
  *
- *     range_page.c     asks each of this node's loops for its next keys, and merges them
- *     range_gather.c   asks enough owners for all partitions of one loop, and merges their parts
- *     range_read.c     reads one part from the bucket's sorted index and the store
+ *     scan_page.c     asks each of this node's loops for its next keys, and merges them
+ *     scan_gather.c   asks enough owners for all partitions of one loop, and merges their parts
+ *     scan_read.c     reads one part from the bucket's sorted index and the store
  *
  * The steps always talk by messages, also within one loop. Nothing is kept between two pages. */
 #pragma once
@@ -28,11 +28,11 @@ struct listing {
     struct replica *replica;
     struct clients *clients;
 
-    struct timers pages, gathers, range_gathers; /* each one has a timer as long as it exists */
-    unsigned range_pages;                        /* of `pages` */
-    TAILQ_HEAD(, range_read) range_reads;        /* oldest first */
-    struct scan *scans;                          /* chained by `next` */
-    struct object object;                        /* memory that each step uses anew */
+    struct timers pages, gathers, scan_gathers; /* each one has a timer as long as it exists */
+    unsigned scan_pages;                        /* of `pages` */
+    TAILQ_HEAD(, scan_read) scan_reads;         /* oldest first */
+    struct list_read *list_reads;               /* chained by `next` */
+    struct object object;                       /* memory that each step uses anew */
 };
 
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients);

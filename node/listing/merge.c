@@ -186,20 +186,20 @@ void merge_fini(struct merge *merge)
         buffer_fini(&merge->slices[i]);
 }
 
-bool merge_part_fits(const struct range_query *query, const struct range_part *part)
+bool merge_part_fits(const struct scan_query *query, const struct scan_part *part)
 {
     struct reader reader = slice_records(part->slice);
     struct slice_record record;
 
     if (part->partitions.size != query->partitions.size ||
-        (part->last.size > 0 && !range_has(query, part->last)) ||
+        (part->last.size > 0 && !scan_covers(query, part->last)) ||
         !is_well_formed(&(struct merge){0}, part->slice))
         return false;
     for (size_t i = 0; i < part->partitions.size; i++)
         if (part->partitions.data[i] & ~query->partitions.data[i])
             return false;
     while (slice_next(&reader, &record))
-        if (!bytes_equal(record.bucket, query->bucket) || !range_has(query, record.key))
+        if (!bytes_equal(record.bucket, query->bucket) || !scan_covers(query, record.key))
             return false;
     return true;
 }
@@ -231,10 +231,10 @@ static struct bytes collect_parts(struct merge_parts parts, struct buffer *ret_r
     struct slice_record record;
     struct bytes last = {0};
 
-    for (const struct range_part *part = parts.at; part < parts.at + parts.count; part++)
+    for (const struct scan_part *part = parts.at; part < parts.at + parts.count; part++)
         if (part->last.size > 0 && !is_behind(part->last, last, parts.reverse))
             last = part->last;
-    for (const struct range_part *part = parts.at; part < parts.at + parts.count; part++) {
+    for (const struct scan_part *part = parts.at; part < parts.at + parts.count; part++) {
         for (struct reader reader = slice_records(part->slice); slice_next(&reader, &record);) {
             if (!is_behind(record.key, last, parts.reverse) &&
                 (part->partitions.size == 0 ||
@@ -255,7 +255,7 @@ bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
     CLEANUP(buffer_fini) struct buffer collected = {0};
     CLEANUP(buffer_fini) struct buffer scratch = {0};
     CLEANUP(buffer_fini) struct buffer slice = {0};
-    struct range_part merged = {.last = collect_parts(parts, &collected)};
+    struct scan_part merged = {.last = collect_parts(parts, &collected)};
     const struct slice_record *all = (const struct slice_record *)collected.data;
     const size_t count = collected.size / sizeof(*all);
 
@@ -279,6 +279,6 @@ bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
         slice_append(&slice, &record);
     }
     merged.slice = buffer_bytes(&slice);
-    range_part_encode(&merged, ret_part);
+    scan_part_encode(&merged, ret_part);
     return true;
 }

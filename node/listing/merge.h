@@ -7,7 +7,7 @@
  * that a value could lack the tombstone that another owner has. */
 #pragma once
 
-#include "node/listing/range.h"
+#include "node/listing/scan_query.h"
 #include "ring/layout.h"
 
 enum merge_owner { MERGE_UNASKED, MERGE_ASKED, MERGE_LATE, MERGE_ANSWERED, MERGE_REFUSED };
@@ -37,13 +37,13 @@ MUST_CHECK bool merge_result(const struct merge *merge, struct buffer *ret_slice
                              struct slice_record *ret_oversized);
 void merge_fini(struct merge *merge);
 
-/* --- the same for the parts of a scan; range_gather.c decides whom to ask --- */
+/* --- the same for the parts of a scan; scan_gather.c decides whom to ask --- */
 
 /* Whether the part is a well-formed answer to the query. */
-bool merge_part_fits(const struct range_query *query, const struct range_part *part);
+bool merge_part_fits(const struct scan_query *query, const struct scan_part *part);
 
 struct merge_parts {
-    const struct range_part *at;
+    const struct scan_part *at;
     unsigned count;
     unsigned partitions; /* of the ring */
     bool reverse;

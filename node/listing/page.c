@@ -2,7 +2,7 @@
  *
  * One `list` or `drop` of a client. It walks the ring from the cursor, one merged slice at a time,
  * until the page is full. If it fails after some progress, the client gets that progress. A `scan`
- * is admitted and answered here too, but range_page.c fills its page. */
+ * is admitted and answered here too, but scan_page.c fills its page. */
 #include "node/listing/page.h"
 
 #include "proto/base/memory.h"
@@ -12,8 +12,8 @@
 #include <inttypes.h>
 
 enum {
-    PAGES_MAX = 32,        /* under way in one loop */
-    RANGE_PAGES_MAX = 256, /* beside those */
+    PAGES_MAX = 32,       /* under way in one loop */
+    SCAN_PAGES_MAX = 256, /* beside those */
     DELETES_MAX = SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX,
     PAGE_SLICES_MAX = 64,
     PAGE_BYTES = 1 << 20,
@@ -54,15 +54,15 @@ static void pack_result(const struct listing *listing, const struct page *page,
                         struct buffer *answer)
 {
     rpc_answer_begin(answer, page->request.id);
-    pack_map(answer, 3U + !page->range + (page->request.method == RPC_DROP));
+    pack_map(answer, 3U + !page->scan + (page->request.method == RPC_DROP));
     pack_str(answer, "cursor");
     if (page->ended)
         pack_nil(answer);
-    else if (page->range)
-        pack_bin(answer, range_page_cursor(page));
+    else if (page->scan)
+        pack_bin(answer, scan_page_cursor(page));
     else
         cursor_pack(listing, &page->query, answer);
-    if (!page->range) {
+    if (!page->scan) {
         pack_entry_uint(answer, "done_ppm",
                         page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
     }
@@ -98,8 +98,8 @@ static void page_free(struct listing *listing, struct page *page)
     for (unsigned i = 0; i < page->delete_count; i++)
         if (page->deletes[i].call)
             call_abandon(page->deletes[i].call);
-    if (page->range)
-        range_page_free(listing, page);
+    if (page->scan)
+        scan_page_free(listing, page);
     probe_free(page->probe);
     mem_free(page->deletes);
     timers_cancel(&listing->pages, &page->timer);
@@ -132,7 +132,7 @@ void page_finish(struct listing *listing, struct page *page)
     else
         pack_failure(listing, page, &answer);
     listing->env->counters.requests[page->request.method][error]++;
-    if (page->range)
+    if (page->scan)
         sample_scan(listing, page);
     clients_send(listing->clients, page->client, &answer, (struct after){0});
     if (client)
@@ -181,14 +181,14 @@ static struct call *hop(struct listing *listing, struct call_for what, struct me
 }
 
 unsigned page_hop_to_all(struct listing *listing, struct call_for what,
-                         const struct range_query *query, struct call *ret_calls[static LOOPS_MAX])
+                         const struct scan_query *query, struct call *ret_calls[static LOOPS_MAX])
 {
     unsigned count = 0;
 
     for (what.target = 0; what.target < listing->env->config.loops; what.target++) {
         struct message message = {.kind = MESSAGE_SCAN};
 
-        range_query_encode(query, &listing->env->scratch);
+        scan_query_encode(query, &listing->env->scratch);
         message.payload = buffer_bytes(&listing->env->scratch);
         ret_calls[what.target] = hop_to(listing, what, what.target, &message);
         count += ret_calls[what.target] != NULL;
@@ -213,7 +213,7 @@ static void ask_slice(struct listing *listing, struct page *page)
     page->query.records_max = MIN(MAX(room, SLICE_RECORDS_MIN), SLICE_RECORDS_MAX);
     slice_query_encode(&page->query, &listing->env->scratch);
     message.payload = buffer_bytes(&listing->env->scratch);
-    page->call = hop(listing, (struct call_for){CALL_PAGE, page, 0}, &message);
+    page->call = hop(listing, (struct call_for){CALL_LIST_PAGE, page, 0}, &message);
     if (!page->call)
         page_finish(listing, page);
 }
@@ -386,7 +386,7 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
 static uint64_t pages_max(const struct env *env, const struct page *page)
 {
     const uint64_t fitting = MAX(env->limits.inflight / (2 * SLICE_BYTES), UINT64_C(2));
-    const uint64_t max = page->request.method == RPC_SCAN ? RANGE_PAGES_MAX : PAGES_MAX;
+    const uint64_t max = page->request.method == RPC_SCAN ? SCAN_PAGES_MAX : PAGES_MAX;
 
     return page->query.values ? MIN(fitting, max) : max;
 }
@@ -411,8 +411,7 @@ static int admit(const struct listing *listing, struct page *page,
 {
     const struct env *env = listing->env;
     const bool scans = page->request.method == RPC_SCAN;
-    const unsigned alike =
-        scans ? listing->range_pages : listing->pages.count - listing->range_pages;
+    const unsigned alike = scans ? listing->scan_pages : listing->pages.count - listing->scan_pages;
     struct rpc_refusal *why = &page->failure;
 
     if (listing->cluster->is_out) {
@@ -486,7 +485,7 @@ void listing_begin(struct listing *listing, struct client *client,
     if (request->method == RPC_DROP)
         page->deletes = mem_resize(NULL, DELETES_MAX, sizeof(*page->deletes));
     if (request->method == RPC_SCAN)
-        range_page_begin(listing, page, options);
+        scan_page_begin(listing, page, options);
     else
         ask_slice(listing, page);
 }

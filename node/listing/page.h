@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What page.c shares with range_page.c and probe.c. */
+ * What page.c shares with scan_page.c and probe.c. */
 #pragma once
 
 #include "node/listing/private.h"
-#include "node/listing/range.h"
+#include "node/listing/scan_query.h"
 
 enum { SLICE_RECORDS_MIN = 32 };
 
@@ -31,15 +31,15 @@ struct page {
     } * deletes;
 
     bool slice_empty;
-    struct probe *probe;      /* NULL: the page has sent none */
-    struct range_page *range; /* of a scan, in place of `call` and the positions */
-    uint8_t names[];          /* for `query` */
+    struct probe *probe;    /* NULL: the page has sent none */
+    struct scan_page *scan; /* of a scan, in place of `call` and the positions */
+    uint8_t names[];        /* for `query` */
 };
 
 /* Sends the query to each loop of this node, with its number as the call's target. Returns how many
  * calls it has made; if some are missing, page->failure says why. */
 unsigned page_hop_to_all(struct listing *listing, struct call_for what,
-                         const struct range_query *query, struct call *ret_calls[static LOOPS_MAX]);
+                         const struct scan_query *query, struct call *ret_calls[static LOOPS_MAX]);
 bool page_has_room(const struct page *page, const struct page_entry *entry);
 void page_add_entry(struct listing *listing, struct page *page, const struct page_entry *entry);
 /* Counts a slice as done. False: the page should be sent now. */
@@ -48,11 +48,10 @@ bool page_goes_on(const struct listing *listing, struct page *page);
 void page_finish(struct listing *listing, struct page *page);
 void page_finish_late(struct listing *listing, struct page *page);
 
-/* range_page.c. `options` has its views. */
-void range_page_begin(struct listing *listing, struct page *page,
-                      const struct rpc_options *options);
-struct bytes range_page_cursor(const struct page *page);
-void range_page_free(struct listing *listing, struct page *page);
+/* scan_page.c. `options` has its views. */
+void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options);
+struct bytes scan_page_cursor(const struct page *page);
+void scan_page_free(struct listing *listing, struct page *page);
 
 /* probe.c. False: no probe is under way. */
 MUST_CHECK bool probe_begin(struct listing *listing, struct page *page);

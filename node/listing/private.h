@@ -30,24 +30,24 @@ void gather_name_owner(struct rpc_refusal *why, const char *name, const char *tr
 /* `key` is empty if the client may not see it. */
 void gather_refuse_oversized(struct rpc_refusal *why, struct bytes key);
 
-void scan_begin(struct listing *listing, uint64_t link, const struct message *message);
-void scans_fini(struct listing *listing);
+void list_read_begin(struct listing *listing, uint64_t link, const struct message *message);
+void list_reads_fini(struct listing *listing);
 /* MESSAGE_DONE: this loop has the partition, and its answer counts. */
-enum message_outcome scan_check(const struct listing *listing, unsigned partition);
-MUST_CHECK bool scan_strip_values(struct listing *listing, struct bytes *bytes);
+enum message_outcome listing_vote(const struct listing *listing, unsigned partition);
+MUST_CHECK bool strip_values(struct listing *listing, struct bytes *bytes);
 
-void range_page_take(struct listing *listing, const struct call_for *call,
-                     const struct message *reply);
+void scan_page_take(struct listing *listing, const struct call_for *call,
+                    const struct message *reply);
 /* It fails like the other gather. */
-void range_gather_begin(struct listing *listing, uint64_t link, const struct message *message);
-void range_gather_reply(struct listing *listing, const struct call_for *call,
-                        const struct message *reply);
-void range_gathers_wake(struct listing *listing);
-void range_gathers_fini(struct listing *listing);
+void scan_gather_begin(struct listing *listing, uint64_t link, const struct message *message);
+void scan_gather_reply(struct listing *listing, const struct call_for *call,
+                       const struct message *reply);
+void scan_gathers_wake(struct listing *listing);
+void scan_gathers_fini(struct listing *listing);
 
-void range_read_begin(struct listing *listing, uint64_t link, const struct message *message);
-bool range_reads_are_slow(const struct listing *listing);
-void range_reads_fini(struct listing *listing);
+void scan_read_begin(struct listing *listing, uint64_t link, const struct message *message);
+bool scan_reads_are_slow(const struct listing *listing);
+void scan_reads_fini(struct listing *listing);
 
 /* entry.c: one merged record as a client sees it. */
 struct page_entry {

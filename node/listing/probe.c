@@ -5,7 +5,7 @@
  * `r` voting owners of their partitions at once. A partition that they do not all call empty is
  * read as usual, so a probe that fails costs only time. */
 #include "node/listing/page.h"
-#include "node/listing/range.h"
+#include "node/listing/scan_query.h"
 #include "proto/base/memory.h"
 
 enum { PROBES_MAX = 16 }; /* for one page */
@@ -21,12 +21,12 @@ bool probe_begin(struct listing *listing, struct page *page)
 {
     const unsigned first = layout_partition(listing->cluster->layout, page->query.first);
     const uint8_t low[] = {(uint8_t)first, (uint8_t)(first >> 8)};
-    const struct range_query query = {.records_max = 1,
-                                      .r = page->query.r,
-                                      .probes = true,
-                                      .registers = page->query.registers,
-                                      .bucket = page->query.bucket,
-                                      .low = bytes_of(low, sizeof(low))};
+    const struct scan_query query = {.records_max = 1,
+                                     .r = page->query.r,
+                                     .probes = true,
+                                     .registers = page->query.registers,
+                                     .bucket = page->query.bucket,
+                                     .low = bytes_of(low, sizeof(low))};
 
     if (!page->probe) {
         page->probe = mem_alloc(sizeof(*page->probe));

@@ -97,13 +97,13 @@ enum call_kind {
     CALL_RELAY,       /* a write for another region, which a request waits for */
     CALL_RELAY_ALONE, /* the same without a request */
     CALL_RELAY_READ,
-    CALL_PAGE,       /* for a merged slice */
-    CALL_SCAN,       /* for one owner's slice */
-    CALL_RANGE_PAGE, /* for the merged part of a local loop */
-    CALL_PROBE,      /* for the empty partitions of a local loop */
-    CALL_RANGE,      /* for one owner's part */
-    CALL_DROP,       /* a delete for `drop` */
-    CALL_WAIT,       /* a read for requests that wait for a change */
+    CALL_LIST_PAGE, /* for a merged slice */
+    CALL_LIST_READ, /* for one owner's slice */
+    CALL_SCAN_PAGE, /* for the merged part of a local loop */
+    CALL_PROBE,     /* for the empty partitions of a local loop */
+    CALL_SCAN_READ, /* for one owner's part */
+    CALL_DROP,      /* a delete for `drop` */
+    CALL_WAIT,      /* a read for requests that wait for a change */
     CALL_HANDOFF,
     CALL_EXCHANGE,
     CALL_OFFER,

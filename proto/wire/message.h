@@ -84,7 +84,7 @@ enum {
     ROW(compare, INTERACTIVE, 0,                                                                   \
         (COMPARE, 25, F(id) | F(cluster_id), F(loop) | F(epoch) | F(age_ms)),                      \
         (COMPARED, 26, F(id) | F(outcome), F(age_ms)))                                             \
-    /* The payloads are a query and a part of node/listing/range.h. */                             \
+    /* The payloads are a query and a part of node/listing/scan_query.h. */                             \
     ROW(scan, INTERACTIVE, 1 << 8,                                                                 \
         (SCAN, 27, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
         (SCANNED, 28, F(id) | F(outcome), F(payload)))

@@ -12,17 +12,17 @@ static void must(bool holds)
         abort();
 }
 
-static void check_merged(const struct range_query *query, struct bytes merged)
+static void check_merged(const struct scan_query *query, struct bytes merged)
 {
     struct bytes former = {0};
     struct slice_record record;
-    struct range_part part;
+    struct scan_part part;
 
-    must(range_part_decode(merged, &part));
+    must(scan_part_decode(merged, &part));
     for (struct reader reader = slice_records(part.slice); slice_next(&reader, &record);) {
         const int order = bytes_compare(former, record.key);
 
-        must(range_has(query, record.key));
+        must(scan_covers(query, record.key));
         must(former.size == 0 || (query->reverse ? order > 0 : order < 0));
         former = record.key;
     }
@@ -35,14 +35,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct slice_record oversized;
-    struct range_query query;
-    struct range_part part;
+    struct scan_query query;
+    struct scan_part part;
 
-    if (!range_query_decode(bytes_of(data, size), &query))
+    if (!scan_query_decode(bytes_of(data, size), &query))
         return 0;
-    range_query_encode(&query, &encoded);
+    scan_query_encode(&query, &encoded);
     must(encoded.size <= size);
-    if (range_part_decode(bytes_of(data + encoded.size, size - encoded.size), &part) &&
+    if (scan_part_decode(bytes_of(data + encoded.size, size - encoded.size), &part) &&
         merge_part_fits(&query, &part) &&
         merge_parts((struct merge_parts){&part, 1, LAYOUT_PARTITIONS_MIN, query.reverse}, &encoded,
                     &oversized))

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `scan` among whole nodes, and their sorted indexes. */
-#include "node/listing/range.h"
+#include "node/listing/scan_query.h"
 #include "node/machine.h"
 #include "node/replica/private.h"
 #include "proto/msgpack/tree.h"
@@ -170,11 +170,11 @@ static void test_an_owner_without_a_vote_does_not_count(void **state)
 static bool refuse_votes_of_machine_1(void *context, unsigned from, unsigned to,
                                       const struct message *message)
 {
-    struct range_part part;
+    struct scan_part part;
 
     (void)context, (void)to;
     if (from == 1 && message->kind == MESSAGE_SCANNED) {
-        assert_true(range_part_decode(message->payload, &part));
+        assert_true(scan_part_decode(message->payload, &part));
         assert_int_equal(partitions_next(part.partitions, 0), UINT32_MAX);
     }
     return true;
@@ -193,8 +193,8 @@ static void test_an_owner_without_a_vote_calls_no_partition_empty(void **state)
     start_node(f, 1);
     partitions_init(&all, f->rig.machines[1].node->env.config.partitions);
     memset(all.data, UINT8_MAX, all.size);
-    range_query_encode(
-        &(struct range_query){.records_max = 1, .probes = true, .partitions = buffer_bytes(&all)},
+    scan_query_encode(
+        &(struct scan_query){.records_max = 1, .probes = true, .partitions = buffer_bytes(&all)},
         &query);
     probe.payload = buffer_bytes(&query);
     cluster_stamp(f->rig.machines[1].node->cluster.epoch, &probe);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/listing/range.h"
+#include "node/listing/scan_query.h"
 
 enum { QUERY_VALUES = 1, QUERY_REVERSE = 2, QUERY_PROBES = 4, QUERY_REGISTERS = 8 };
 
@@ -34,13 +34,13 @@ unsigned partitions_next(struct bytes partitions, unsigned from)
     return UINT32_MAX;
 }
 
-bool range_has(const struct range_query *query, struct bytes key)
+bool scan_covers(const struct scan_query *query, struct bytes key)
 {
     return bytes_compare(key, query->low) >= 0 &&
            (query->high.size == 0 || bytes_compare(key, query->high) < 0);
 }
 
-void range_query_encode(const struct range_query *query, struct buffer *bytes)
+void scan_query_encode(const struct scan_query *query, struct buffer *bytes)
 {
     assert(query->records_max > 0 && query->records_max <= SLICE_RECORDS_MAX);
     buffer_clear(bytes);
@@ -55,7 +55,7 @@ void range_query_encode(const struct range_query *query, struct buffer *bytes)
     append_sized(bytes, query->partitions);
 }
 
-bool range_query_decode(struct bytes bytes, struct range_query *ret_query)
+bool scan_query_decode(struct bytes bytes, struct scan_query *ret_query)
 {
     struct reader reader = {.rest = bytes};
     uint8_t flags;
@@ -77,7 +77,7 @@ bool range_query_decode(struct bytes bytes, struct range_query *ret_query)
            ret_query->bucket.size <= BUCKET_SIZE_MAX;
 }
 
-void range_part_encode(const struct range_part *part, struct buffer *bytes)
+void scan_part_encode(const struct scan_part *part, struct buffer *bytes)
 {
     buffer_clear(bytes);
     append_sized(bytes, part->partitions);
@@ -86,7 +86,7 @@ void range_part_encode(const struct range_part *part, struct buffer *bytes)
     buffer_append(bytes, part->slice.data, part->slice.size);
 }
 
-bool range_part_decode(struct bytes bytes, struct range_part *ret_part)
+bool scan_part_decode(struct bytes bytes, struct scan_part *ret_part)
 {
     struct reader reader = {.rest = bytes};
 

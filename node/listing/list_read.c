@@ -6,8 +6,8 @@
 #include "proto/base/memory.h"
 #include "proto/model/typed.h"
 
-struct scan {
-    struct scan *next;
+struct list_read {
+    struct list_read *next;
     struct epoch *epoch; /* held, so that it cannot end before this work does */
     uint64_t link, call;
     uint64_t charged; /* in env->peer_bytes */
@@ -15,14 +15,14 @@ struct scan {
     struct slice_query query; /* looks into `question` */
     bool unreadable;          /* at its first position */
     unsigned waiting;
-    struct scan_read {
+    struct list_op {
         struct replica_op op;
-        struct scan *scan;
-    } reads[];
+        struct list_read *read;
+    } ops[];
 };
 
 /* A slice also says that all other keys are absent, so its partition must vote. */
-enum message_outcome scan_check(const struct listing *listing, unsigned partition)
+enum message_outcome listing_vote(const struct listing *listing, unsigned partition)
 {
     const struct cluster *cluster = listing->cluster;
     struct store_key key = {.space = STORE_OWN, .partition = partition};
@@ -38,47 +38,48 @@ enum message_outcome scan_check(const struct listing *listing, unsigned partitio
     return replica_votes(listing->replica, &key) ? MESSAGE_DONE : MESSAGE_ABSENT;
 }
 
-static enum message_outcome check_scan(const struct listing *listing, uint64_t position)
+static enum message_outcome check_position(const struct listing *listing, uint64_t position)
 {
     const struct layout *layout = listing->cluster->layout;
 
-    return layout ? scan_check(listing, layout_partition(layout, position)) : MESSAGE_NOT_READY;
+    return layout ? listing_vote(listing, layout_partition(layout, position)) : MESSAGE_NOT_READY;
 }
 
-static void scan_free(struct listing *listing, struct scan *scan)
+static void read_free(struct listing *listing, struct list_read *read)
 {
-    struct scan **at = &listing->scans;
+    struct list_read **at = &listing->list_reads;
 
-    while (*at != scan)
+    while (*at != read)
         at = &(*at)->next;
-    *at = scan->next;
-    assert(listing->env->peer_bytes >= scan->charged);
-    listing->env->peer_bytes -= scan->charged;
-    epoch_free(scan->epoch);
-    buffer_fini(&scan->question);
-    buffer_fini(&scan->slice);
-    mem_free(scan);
+    *at = read->next;
+    assert(listing->env->peer_bytes >= read->charged);
+    listing->env->peer_bytes -= read->charged;
+    epoch_free(read->epoch);
+    buffer_fini(&read->question);
+    buffer_fini(&read->slice);
+    mem_free(read);
 }
 
 /* The partition may have lost its vote, or moved, while the disk was reading. */
-static void scan_end(struct listing *listing, struct scan *scan)
+static void read_end(struct listing *listing, struct list_read *read)
 {
-    struct message reply = {.kind = MESSAGE_LISTED, .id = scan->call};
+    struct message reply = {.kind = MESSAGE_LISTED, .id = read->call};
     struct after after = {0};
 
-    assert(scan->waiting == 0);
-    reply.outcome = scan->unreadable ? MESSAGE_UNREADABLE : check_scan(listing, scan->query.first);
+    assert(read->waiting == 0);
+    reply.outcome =
+        read->unreadable ? MESSAGE_UNREADABLE : check_position(listing, read->query.first);
     if (reply.outcome == MESSAGE_DONE) {
-        reply.payload = buffer_bytes(&scan->slice);
+        reply.payload = buffer_bytes(&read->slice);
         after = replica_after(listing->replica, false);
     }
-    peers_send(listing->peers, scan->link, &reply, after);
-    scan_free(listing, scan);
+    peers_send(listing->peers, read->link, &reply, after);
+    read_free(listing, read);
 }
 
 /* Replaces `bytes` with a view into the scratch buffer. False: they are no object. Items keep their
  * names and counters, which decide whether the key exists and what a drop removes. */
-bool scan_strip_values(struct listing *listing, struct bytes *bytes)
+bool strip_values(struct listing *listing, struct bytes *bytes)
 {
     struct object *object = &listing->object;
 
@@ -125,31 +126,32 @@ static bool strip_register(struct listing *listing, bool keeps_value, struct byt
 }
 
 /* False: the record cannot be sent. */
-static bool add_to_slice(struct listing *listing, struct scan *scan, struct slice_record record)
+static bool add_to_slice(struct listing *listing, struct list_read *read,
+                         struct slice_record record)
 {
-    if (!slice_query_matches(&scan->query, &record.bucket, &record.key))
+    if (!slice_query_matches(&read->query, &record.bucket, &record.key))
         return true;
-    if (scan->query.registers) {
-        if (!strip_register(listing, scan->query.values, &record.object))
+    if (read->query.registers) {
+        if (!strip_register(listing, read->query.values, &record.object))
             return false;
         if (record.object.size == 0)
             return true;
-    } else if (!scan->query.values && !scan_strip_values(listing, &record.object)) {
+    } else if (!read->query.values && !strip_values(listing, &record.object)) {
         return false;
     }
-    if (scan->slice.size + record.object.size > SLICE_SIZE_MAX)
+    if (read->slice.size + record.object.size > SLICE_SIZE_MAX)
         return false;
-    slice_append(&scan->slice, &record);
+    slice_append(&read->slice, &record);
     return true;
 }
 
 /* The slice ends before a record that cannot be read, unless its name shows that it is not wanted.
  * The next one then begins with that record and is refused, so that another owner is asked for it.
  */
-static void scan_record(void *owner, struct replica_op *op, int outcome,
+static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
-    struct scan *scan = CONTAINER_OF(op, struct scan_read, op)->scan;
+    struct list_read *read = CONTAINER_OF(op, struct list_op, op)->read;
     const uint64_t position = op->key.position;
     const struct replica *replica = ((struct listing *)owner)->replica;
     bool whole = outcome == STORE_E_ABSENT;
@@ -157,19 +159,19 @@ static void scan_record(void *owner, struct replica_op *op, int outcome,
     if (outcome == STORE_E_UNREADABLE && replica->unreadable_key.size > 0) {
         struct bytes bucket = replica->unreadable_bucket, key = replica->unreadable_key;
 
-        whole = !slice_query_matches(&scan->query, &bucket, &key);
+        whole = !slice_query_matches(&read->query, &bucket, &key);
     } else if (found) {
-        whole = add_to_slice(owner, scan,
+        whole = add_to_slice(owner, read,
                              (struct slice_record){position, false, found->key.bucket,
                                                    found->key.key, found->object});
     }
-    if (!whole && position == scan->query.first)
-        scan->unreadable = true;
+    if (!whole && position == read->query.first)
+        read->unreadable = true;
     else if (!whole)
-        slice_shorten(&scan->slice, position - 1);
-    assert(scan->waiting > 0);
-    if (--scan->waiting == 0)
-        scan_end(owner, scan);
+        slice_shorten(&read->slice, position - 1);
+    assert(read->waiting > 0);
+    if (--read->waiting == 0)
+        read_end(owner, read);
 }
 
 /* How many of the items fit into a slice. Those of one position stay together. */
@@ -189,7 +191,7 @@ static unsigned count_fitting(const struct tree_item *items, unsigned count, uns
 }
 
 /* Begins the reads; they end in a later step. */
-static struct scan *scan_new(struct listing *listing, const struct slice_query *query)
+static struct list_read *read_new(struct listing *listing, const struct slice_query *query)
 {
     const struct layout *layout = listing->cluster->layout;
     const struct tree_range rest = {query->first,
@@ -202,18 +204,18 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
     const unsigned found =
         store_select(listing->replica->store, &selection, items, query->records_max + 1);
     const unsigned count = count_fitting(items, found, query->records_max);
-    const size_t size = sizeof(struct scan) + count * sizeof(struct scan_read);
-    struct scan *scan = mem_alloc(size);
+    const size_t size = sizeof(struct list_read) + count * sizeof(struct list_op);
+    struct list_read *read = mem_alloc(size);
 
     assert(query->records_max <= SLICE_RECORDS_MAX);
-    *scan = (struct scan){.next = listing->scans,
-                          .charged = size,
-                          .unreadable = count == 0 && found > 0,
-                          .waiting = count};
-    listing->scans = scan;
-    buffer_append_u64(&scan->slice, selection.last);
+    *read = (struct list_read){.next = listing->list_reads,
+                               .charged = size,
+                               .unreadable = count == 0 && found > 0,
+                               .waiting = count};
+    listing->list_reads = read;
+    buffer_append_u64(&read->slice, selection.last);
     if (count > 0 && count < found) {
-        slice_shorten(&scan->slice,
+        slice_shorten(&read->slice,
                       slice_end_between(items[count - 1].position, items[count].position));
     }
     for (unsigned i = 0; i < count; i++) {
@@ -222,28 +224,27 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
                                       .fingerprint = items[i].fingerprint,
                                       .nameless = true};
 
-        scan->reads[i] =
-            (struct scan_read){{.key = key, .run = scan_record, .owner = listing}, scan};
-        scan->charged += items[i].size;
-        replica_begin(listing->replica, &scan->reads[i].op);
+        read->ops[i] = (struct list_op){{.key = key, .run = take_record, .owner = listing}, read};
+        read->charged += items[i].size;
+        replica_begin(listing->replica, &read->ops[i].op);
     }
-    listing->env->peer_bytes += scan->charged;
-    return scan;
+    listing->env->peer_bytes += read->charged;
+    return read;
 }
 
-void scan_begin(struct listing *listing, uint64_t link, const struct message *message)
+void list_read_begin(struct listing *listing, uint64_t link, const struct message *message)
 {
     struct message reply = {
         .kind = MESSAGE_LISTED, .id = message->id, .outcome = MESSAGE_NOT_READY};
     struct buffer question = {0};
     struct slice_query query;
-    struct scan *scan;
+    struct list_read *read;
 
     buffer_append(&question, message->payload.data, message->payload.size);
     if (listing->env->peer_bytes > listing->env->config.inflight_bytes_max / 4)
         reply.outcome = MESSAGE_OVERLOADED; /* puts and gets come first */
     else if (slice_query_decode(buffer_bytes(&question), &query))
-        reply.outcome = check_scan(listing, query.first);
+        reply.outcome = check_position(listing, query.first);
     if (reply.outcome == MESSAGE_DONE && !cluster_epoch_for(listing->cluster, message))
         reply.outcome = MESSAGE_STALE;
     if (reply.outcome != MESSAGE_DONE) {
@@ -251,18 +252,18 @@ void scan_begin(struct listing *listing, uint64_t link, const struct message *me
         buffer_fini(&question);
         return;
     }
-    scan = scan_new(listing, &query);
-    scan->epoch = epoch_ref(listing->cluster->epoch);
-    scan->link = link;
-    scan->call = message->id;
-    scan->question = question;
-    scan->query = query;
-    if (scan->waiting == 0)
-        scan_end(listing, scan);
+    read = read_new(listing, &query);
+    read->epoch = epoch_ref(listing->cluster->epoch);
+    read->link = link;
+    read->call = message->id;
+    read->question = question;
+    read->query = query;
+    if (read->waiting == 0)
+        read_end(listing, read);
 }
 
-void scans_fini(struct listing *listing)
+void list_reads_fini(struct listing *listing)
 {
-    while (listing->scans)
-        scan_free(listing, listing->scans);
+    while (listing->list_reads)
+        read_free(listing, listing->list_reads);
 }

@@ -7,8 +7,8 @@
 #include "node/listing/page.h"
 #include "proto/base/memory.h"
 
-struct range_page {
-    struct buffer low, high; /* what is left of the range, as in struct range_query */
+struct scan_page {
+    struct buffer low, high; /* what is left of the range, as in struct scan_query */
     struct buffer cursor;
     unsigned waiting;
     uint64_t charged; /* in env->request_bytes */
@@ -23,103 +23,102 @@ static void replace(struct buffer *buffer, struct bytes bytes)
 }
 
 /* An empty key is no bound, here and in the next function. */
-static void keep_after(struct range_page *range, struct bytes key)
+static void keep_after(struct scan_page *scan, struct bytes key)
 {
-    if (key.size == 0 || bytes_compare(key, buffer_bytes(&range->low)) < 0)
+    if (key.size == 0 || bytes_compare(key, buffer_bytes(&scan->low)) < 0)
         return;
-    replace(&range->low, key);
-    buffer_append_u8(&range->low, 0);
+    replace(&scan->low, key);
+    buffer_append_u8(&scan->low, 0);
 }
 
-static void keep_before(struct range_page *range, struct bytes key)
+static void keep_before(struct scan_page *scan, struct bytes key)
 {
-    if (key.size > 0 &&
-        (range->high.size == 0 || bytes_compare(key, buffer_bytes(&range->high)) < 0))
-        replace(&range->high, key);
+    if (key.size > 0 && (scan->high.size == 0 || bytes_compare(key, buffer_bytes(&scan->high)) < 0))
+        replace(&scan->high, key);
 }
 
-static void keep_prefix(struct range_page *range, struct bytes prefix)
+static void keep_prefix(struct scan_page *scan, struct bytes prefix)
 {
-    replace(&range->low, prefix);
+    replace(&scan->low, prefix);
     while (prefix.size > 0 && prefix.data[prefix.size - 1] == UINT8_MAX)
         prefix.size--;
-    replace(&range->high, prefix);
+    replace(&scan->high, prefix);
     if (prefix.size > 0)
-        range->high.data[prefix.size - 1]++;
+        scan->high.data[prefix.size - 1]++;
 }
 
 static void pass_key(struct page *page, struct bytes key)
 {
-    replace(&page->range->cursor, key);
+    replace(&page->scan->cursor, key);
     if (page->request.options.reverse)
-        keep_before(page->range, key);
+        keep_before(page->scan, key);
     else
-        keep_after(page->range, key);
+        keep_after(page->scan, key);
 }
 
-struct bytes range_page_cursor(const struct page *page)
+struct bytes scan_page_cursor(const struct page *page)
 {
-    assert(page->range->cursor.size > 0);
-    return buffer_bytes(&page->range->cursor);
+    assert(page->scan->cursor.size > 0);
+    return buffer_bytes(&page->scan->cursor);
 }
 
-static void clear_parts(struct listing *listing, struct range_page *range)
+static void clear_parts(struct listing *listing, struct scan_page *scan)
 {
-    assert(listing->env->request_bytes >= range->charged);
-    listing->env->request_bytes -= range->charged;
-    range->charged = 0;
+    assert(listing->env->request_bytes >= scan->charged);
+    listing->env->request_bytes -= scan->charged;
+    scan->charged = 0;
     for (unsigned loop = 0; loop < listing->env->config.loops; loop++)
-        buffer_fini(&range->parts[loop]);
+        buffer_fini(&scan->parts[loop]);
 }
 
-void range_page_free(struct listing *listing, struct page *page)
+void scan_page_free(struct listing *listing, struct page *page)
 {
-    struct range_page *range = page->range;
+    struct scan_page *scan = page->scan;
 
     for (unsigned loop = 0; loop < listing->env->config.loops; loop++)
-        if (range->calls[loop])
-            call_abandon(range->calls[loop]);
-    clear_parts(listing, range);
-    buffer_fini(&range->low);
-    buffer_fini(&range->high);
-    buffer_fini(&range->cursor);
-    mem_free(range);
-    listing->range_pages--;
+        if (scan->calls[loop])
+            call_abandon(scan->calls[loop]);
+    clear_parts(listing, scan);
+    buffer_fini(&scan->low);
+    buffer_fini(&scan->high);
+    buffer_fini(&scan->cursor);
+    mem_free(scan);
+    listing->scan_pages--;
 }
 
 /* A further round means that some keys were deleted, so it asks for more than the page lacks. */
 static void begin_round(struct listing *listing, struct page *page)
 {
-    struct range_page *range = page->range;
+    struct scan_page *scan = page->scan;
     const unsigned room = page->request.options.limit - page->keys;
     const unsigned wanted = room + page->slices * SLICE_RECORDS_MIN;
-    const struct range_query query = {.records_max = MIN(wanted, (unsigned)SLICE_RECORDS_MAX),
-                                      .r = page->query.r,
-                                      .values = page->query.values,
-                                      .reverse = page->request.options.reverse,
-                                      .bucket = page->query.bucket,
-                                      .low = buffer_bytes(&range->low),
-                                      .high = buffer_bytes(&range->high)};
+    const struct scan_query query = {.records_max = MIN(wanted, (unsigned)SLICE_RECORDS_MAX),
+                                     .r = page->query.r,
+                                     .values = page->query.values,
+                                     .reverse = page->request.options.reverse,
+                                     .bucket = page->query.bucket,
+                                     .low = buffer_bytes(&scan->low),
+                                     .high = buffer_bytes(&scan->high)};
 
-    assert(range->waiting == 0 && room > 0);
-    range->waiting = page_hop_to_all(
-        listing, (struct call_for){.kind = CALL_RANGE_PAGE, .owner = page}, &query, range->calls);
-    if (range->waiting < listing->env->config.loops)
+    assert(scan->waiting == 0 && room > 0);
+    scan->waiting = page_hop_to_all(
+        listing, (struct call_for){.kind = CALL_SCAN_PAGE, .owner = page}, &query, scan->calls);
+    if (scan->waiting < listing->env->config.loops)
         page_finish(listing, page);
 }
 
-void range_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options)
+void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options)
 {
-    page->range = mem_alloc(sizeof(*page->range));
-    listing->range_pages++;
-    keep_prefix(page->range, options->prefix);
-    keep_after(page->range, options->after);
-    keep_before(page->range, options->before);
+    page->scan = mem_alloc(sizeof(*page->scan));
+    listing->scan_pages++;
+    keep_prefix(page->scan, options->prefix);
+    keep_after(page->scan, options->after);
+    keep_before(page->scan, options->before);
     pass_key(page, options->cursor);
     begin_round(listing, page);
 }
 
-static void take_entries(struct listing *listing, struct page *page, const struct range_part *part)
+static void take_entries(struct listing *listing, struct page *page, const struct scan_part *part)
 {
     CLEANUP(entry_fini) struct page_entry entry = {0};
     struct reader reader = slice_records(part->slice);
@@ -144,7 +143,7 @@ static void take_entries(struct listing *listing, struct page *page, const struc
 static bool take_parts(struct listing *listing, struct page *page)
 {
     const struct node_config *config = &listing->env->config;
-    struct range_part parts[LOOPS_MAX];
+    struct scan_part parts[LOOPS_MAX];
     const struct merge_parts all = {parts, config->loops, config->partitions,
                                     page->request.options.reverse};
     CLEANUP(buffer_fini) struct buffer merged = {0};
@@ -152,27 +151,27 @@ static bool take_parts(struct listing *listing, struct page *page)
     bool decoded = true;
 
     for (unsigned loop = 0; loop < all.count; loop++)
-        decoded &= range_part_decode(buffer_bytes(&page->range->parts[loop]), &parts[loop]);
+        decoded &= scan_part_decode(buffer_bytes(&page->scan->parts[loop]), &parts[loop]);
     if (all.count > 1 && !merge_parts(all, &merged, &oversized)) {
         gather_refuse_oversized(&page->failure, oversized.key);
         return false;
     }
     if (all.count > 1)
-        decoded &= range_part_decode(buffer_bytes(&merged), &parts[0]);
+        decoded &= scan_part_decode(buffer_bytes(&merged), &parts[0]);
     assert(decoded && all.count > 0); /* this node has made them */
     take_entries(listing, page, &parts[0]);
-    clear_parts(listing, page->range);
+    clear_parts(listing, page->scan);
     return true;
 }
 
-void range_page_take(struct listing *listing, const struct call_for *call,
-                     const struct message *reply)
+void scan_page_take(struct listing *listing, const struct call_for *call,
+                    const struct message *reply)
 {
     struct page *page = call->owner;
-    struct range_page *range = page->range;
+    struct scan_page *scan = page->scan;
 
-    assert(range->calls[call->target] && range->waiting > 0);
-    range->calls[call->target] = NULL;
+    assert(scan->calls[call->target] && scan->waiting > 0);
+    scan->calls[call->target] = NULL;
     if (reply->outcome != MESSAGE_DONE) {
         assert(reply->payload.size == sizeof(page->failure));
         memcpy(&page->failure, reply->payload.data, sizeof(page->failure));
@@ -183,10 +182,10 @@ void range_page_take(struct listing *listing, const struct call_for *call,
         page_finish_late(listing, page);
         return;
     }
-    replace(&range->parts[call->target], reply->payload);
-    range->charged += reply->payload.size;
+    replace(&scan->parts[call->target], reply->payload);
+    scan->charged += reply->payload.size;
     listing->env->request_bytes += reply->payload.size;
-    if (--range->waiting > 0)
+    if (--scan->waiting > 0)
         return;
     if (take_parts(listing, page) && page_goes_on(listing, page))
         begin_round(listing, page);

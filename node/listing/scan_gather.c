@@ -41,7 +41,7 @@ struct tally {
     uint8_t possible; /* the votes, and all open calls */
 };
 
-struct range_gather {
+struct scan_gather {
     struct timer timer;
     uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
     uint64_t charged;    /* in env->request_bytes */
@@ -50,14 +50,14 @@ struct range_gather {
     unsigned region, needed, first_member;
     unsigned short_of_votes; /* partitions */
     struct buffer question;
-    struct range_query query; /* looks into `question` */
+    struct scan_query query; /* looks into `question` */
     struct ask *asks;
     unsigned ask_count;
     struct tally tallies[]; /* by partition */
 };
 
 /* By id: the members' indexes may have changed since the gather began. NULL: it is not known. */
-static struct peer *peer_of_member(const struct listing *listing, const struct range_gather *gather,
+static struct peer *peer_of_member(const struct listing *listing, const struct scan_gather *gather,
                                    unsigned member, unsigned partition)
 {
     const struct layout *layout = listing->cluster->layout;
@@ -77,14 +77,14 @@ static unsigned rank_of(const struct listing *listing, const struct peer *peer)
     if (!peer_usable(peer) || !peer_serves(peer, MESSAGE_SCAN))
         return 4;
     if (peer->local)
-        return range_reads_are_slow(listing) ? 3 : 0;
+        return scan_reads_are_slow(listing) ? 3 : 0;
     oldest = TAILQ_FIRST(&peer->interactive.calls);
     if (oldest && listing->env->now_us >= oldest->sent_us + HEDGE_MS * UINT64_C(1000))
         return 3;
     return peer->behind ? 2 : 1;
 }
 
-static struct ask *unsent_ask(struct range_gather *gather, unsigned member, const struct peer *peer)
+static struct ask *unsent_ask(struct scan_gather *gather, unsigned member, const struct peer *peer)
 {
     struct ask *ask;
 
@@ -99,7 +99,7 @@ static struct ask *unsent_ask(struct range_gather *gather, unsigned member, cons
 }
 
 /* Adds the partition to the asks of its best untried owners, as far as it needs them. */
-static void choose_owners(const struct listing *listing, struct range_gather *gather,
+static void choose_owners(const struct listing *listing, struct scan_gather *gather,
                           unsigned partition)
 {
     const struct layout *layout = gather->layout;
@@ -130,7 +130,7 @@ static void choose_owners(const struct listing *listing, struct range_gather *ga
 
 /* Moves an ask on to a later state. With ASK_ENDED, `votes` are the partitions that it has given.
  */
-static void settle_ask(struct range_gather *gather, struct ask *ask, enum ask_state state,
+static void settle_ask(struct scan_gather *gather, struct ask *ask, enum ask_state state,
                        struct bytes votes)
 {
     const bool was_expected = ask->state <= ASK_SENT;
@@ -153,17 +153,17 @@ static void note_trouble(struct ask *ask, const char *trouble)
     (void)snprintf(ask->trouble, sizeof(ask->trouble), "%s", trouble);
 }
 
-static void refuse_ask(struct range_gather *gather, struct ask *ask, const char *trouble)
+static void refuse_ask(struct scan_gather *gather, struct ask *ask, const char *trouble)
 {
     note_trouble(ask, trouble);
     settle_ask(gather, ask, ASK_ENDED, bytes_of(NULL, 0));
 }
 
 /* False: it has ended at once. */
-static bool send_ask(struct listing *listing, struct range_gather *gather, unsigned number)
+static bool send_ask(struct listing *listing, struct scan_gather *gather, unsigned number)
 {
     struct ask *ask = &gather->asks[number];
-    struct range_query query = gather->query;
+    struct scan_query query = gather->query;
     struct message message = {.kind = MESSAGE_SCAN};
     struct peer *peer;
 
@@ -174,10 +174,10 @@ static bool send_ask(struct listing *listing, struct range_gather *gather, unsig
                    peer_usable(peer) ? "runs a version that cannot scan (upgrade it)" : "is down");
         return false;
     }
-    range_query_encode(&query, &listing->env->scratch);
+    scan_query_encode(&query, &listing->env->scratch);
     message.payload = buffer_bytes(&listing->env->scratch);
     cluster_stamp(gather->epoch, &message);
-    ask->call = peers_call(listing->peers, peer, (struct call_for){CALL_RANGE, gather, number},
+    ask->call = peers_call(listing->peers, peer, (struct call_for){CALL_SCAN_READ, gather, number},
                            &message, (struct after){0});
     if (!ask->call)
         refuse_ask(gather, ask, "is overloaded");
@@ -186,7 +186,7 @@ static bool send_ask(struct listing *listing, struct range_gather *gather, unsig
     return ask->call != NULL;
 }
 
-static void ask_owners(struct listing *listing, struct range_gather *gather)
+static void ask_owners(struct listing *listing, struct scan_gather *gather)
 {
     const struct node_config *config = &listing->env->config;
 
@@ -202,7 +202,7 @@ static void ask_owners(struct listing *listing, struct range_gather *gather)
     }
 }
 
-static void gather_free(struct listing *listing, struct range_gather *gather)
+static void gather_free(struct listing *listing, struct scan_gather *gather)
 {
     for (struct ask *ask = gather->asks; ask && ask < gather->asks + gather->ask_count; ask++) {
         if (ask->call)
@@ -212,14 +212,14 @@ static void gather_free(struct listing *listing, struct range_gather *gather)
     }
     assert(listing->env->request_bytes >= gather->charged);
     listing->env->request_bytes -= gather->charged;
-    timers_cancel(&listing->range_gathers, &gather->timer);
+    timers_cancel(&listing->scan_gathers, &gather->timer);
     epoch_free(gather->epoch);
     buffer_fini(&gather->question);
     mem_free(gather->asks);
     mem_free(gather);
 }
 
-static void finish_gather(struct listing *listing, struct range_gather *gather,
+static void finish_gather(struct listing *listing, struct scan_gather *gather,
                           enum message_outcome outcome, struct bytes payload)
 {
     const struct message reply = {
@@ -230,7 +230,7 @@ static void finish_gather(struct listing *listing, struct range_gather *gather,
     gather_free(listing, gather);
 }
 
-static void fail_gather(struct listing *listing, struct range_gather *gather,
+static void fail_gather(struct listing *listing, struct scan_gather *gather,
                         const struct rpc_refusal *why)
 {
     assert(why->error != RPC_OK);
@@ -239,14 +239,14 @@ static void fail_gather(struct listing *listing, struct range_gather *gather,
 
 static bool has_voted(const struct ask *ask, unsigned partition)
 {
-    struct range_part part;
+    struct scan_part part;
 
-    return range_part_decode(buffer_bytes(&ask->part), &part) &&
+    return scan_part_decode(buffer_bytes(&ask->part), &part) &&
            partitions_have(part.partitions, partition);
 }
 
 /* `late`: the time is over. Otherwise too many owners have refused. */
-static void fail_quorum(struct listing *listing, struct range_gather *gather, unsigned partition,
+static void fail_quorum(struct listing *listing, struct scan_gather *gather, unsigned partition,
                         bool late)
 {
     struct rpc_refusal why = {0};
@@ -269,16 +269,16 @@ static void fail_quorum(struct listing *listing, struct range_gather *gather, un
     fail_gather(listing, gather, &why);
 }
 
-static void send_merged(struct listing *listing, struct range_gather *gather)
+static void send_merged(struct listing *listing, struct scan_gather *gather)
 {
-    CLEANUP(mem_freep) struct range_part *parts = mem_alloc(gather->ask_count * sizeof(*parts));
+    CLEANUP(mem_freep) struct scan_part *parts = mem_alloc(gather->ask_count * sizeof(*parts));
     CLEANUP(buffer_fini) struct buffer merged = {0};
     struct merge_parts all = {parts, 0, listing->env->config.partitions, gather->query.reverse};
     struct slice_record oversized;
     struct rpc_refusal why = {0};
 
     for (unsigned i = 0; i < gather->ask_count; i++)
-        all.count += range_part_decode(buffer_bytes(&gather->asks[i].part), &parts[all.count]);
+        all.count += scan_part_decode(buffer_bytes(&gather->asks[i].part), &parts[all.count]);
     if (merge_parts(all, &merged, &oversized)) {
         finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&merged));
         return;
@@ -288,7 +288,7 @@ static void send_merged(struct listing *listing, struct range_gather *gather)
 }
 
 /* An owner that builds its index is asked again soon, and then less and less often. */
-static uint64_t next_wake_ms(const struct listing *listing, const struct range_gather *gather)
+static uint64_t next_wake_ms(const struct listing *listing, const struct scan_gather *gather)
 {
     uint64_t wake_ms = MIN(gather->deadline_ms, gather->hedge_ms);
 
@@ -299,7 +299,7 @@ static uint64_t next_wake_ms(const struct listing *listing, const struct range_g
 }
 
 /* A probe only saves time, so it asks no further owners and waits for no late ones. */
-static void advance_probe(struct listing *listing, struct range_gather *gather)
+static void advance_probe(struct listing *listing, struct scan_gather *gather)
 {
     CLEANUP(buffer_fini) struct buffer empty = {0};
 
@@ -307,7 +307,7 @@ static void advance_probe(struct listing *listing, struct range_gather *gather)
         ask_owners(listing, gather);
     for (unsigned i = 0; i < gather->ask_count; i++) {
         if (gather->asks[i].state == ASK_SENT && listing->env->now_ms < gather->deadline_ms) {
-            timers_set(&listing->range_gathers, &gather->timer, next_wake_ms(listing, gather));
+            timers_set(&listing->scan_gathers, &gather->timer, next_wake_ms(listing, gather));
             return;
         }
     }
@@ -318,7 +318,7 @@ static void advance_probe(struct listing *listing, struct range_gather *gather)
     finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&empty));
 }
 
-static void advance_gather(struct listing *listing, struct range_gather *gather)
+static void advance_gather(struct listing *listing, struct scan_gather *gather)
 {
     const struct node_config *config = &listing->env->config;
     const bool late = listing->env->now_ms >= gather->deadline_ms;
@@ -339,14 +339,14 @@ static void advance_gather(struct listing *listing, struct range_gather *gather)
             return;
         }
     }
-    timers_set(&listing->range_gathers, &gather->timer, next_wake_ms(listing, gather));
+    timers_set(&listing->scan_gathers, &gather->timer, next_wake_ms(listing, gather));
 }
 
-void range_gather_begin(struct listing *listing, uint64_t link, const struct message *message)
+void scan_gather_begin(struct listing *listing, uint64_t link, const struct message *message)
 {
     struct env *env = listing->env;
     const struct layout *layout = listing->cluster->layout;
-    struct range_gather *gather =
+    struct scan_gather *gather =
         mem_alloc(sizeof(*gather) + env->config.partitions * sizeof(struct tally));
     unsigned owner_count;
     bool decoded;
@@ -360,7 +360,7 @@ void range_gather_begin(struct listing *listing, uint64_t link, const struct mes
         return;
     }
     buffer_append(&gather->question, message->payload.data, message->payload.size);
-    decoded = range_query_decode(buffer_bytes(&gather->question), &gather->query);
+    decoded = scan_query_decode(buffer_bytes(&gather->question), &gather->query);
     assert(decoded); /* this node has made it */
     gather->deadline_ms = env->now_ms + message->timeout_ms;
     gather->hedge_ms = env->now_ms + HEDGE_MS;
@@ -377,14 +377,14 @@ void range_gather_begin(struct listing *listing, uint64_t link, const struct mes
     advance_gather(listing, gather);
 }
 
-static void take_part(struct listing *listing, struct range_gather *gather, struct ask *ask,
+static void take_part(struct listing *listing, struct scan_gather *gather, struct ask *ask,
                       struct bytes payload)
 {
-    struct range_query query = gather->query;
-    struct range_part part;
+    struct scan_query query = gather->query;
+    struct scan_part part;
 
     query.partitions = buffer_bytes(&ask->partitions);
-    if (!range_part_decode(payload, &part) || !merge_part_fits(&query, &part)) {
+    if (!scan_part_decode(payload, &part) || !merge_part_fits(&query, &part)) {
         refuse_ask(gather, ask, gather_trouble(MESSAGE_DONE));
         return;
     }
@@ -396,14 +396,14 @@ static void take_part(struct listing *listing, struct range_gather *gather, stru
     settle_ask(gather, ask, ASK_ENDED, part.partitions);
 }
 
-void range_gather_reply(struct listing *listing, const struct call_for *call,
-                        const struct message *reply)
+void scan_gather_reply(struct listing *listing, const struct call_for *call,
+                       const struct message *reply)
 {
-    struct range_gather *gather = call->owner;
+    struct scan_gather *gather = call->owner;
     struct ask *ask = &gather->asks[call->target];
     const uint64_t number = reply ? reader_u64(&(struct reader){.rest = reply->payload}) : 0;
 
-    assert(call->kind == CALL_RANGE && ask->call);
+    assert(call->kind == CALL_SCAN_READ && ask->call);
     ask->call = NULL;
     if (!reply) {
         refuse_ask(gather, ask, "is down");
@@ -425,7 +425,7 @@ void range_gather_reply(struct listing *listing, const struct call_for *call,
     advance_gather(listing, gather);
 }
 
-static void wake_gather(struct listing *listing, struct range_gather *gather)
+static void wake_gather(struct listing *listing, struct scan_gather *gather)
 {
     const bool hedges = listing->env->now_ms >= gather->hedge_ms;
 
@@ -443,15 +443,15 @@ static void wake_gather(struct listing *listing, struct range_gather *gather)
     advance_gather(listing, gather);
 }
 
-void range_gathers_wake(struct listing *listing)
+void scan_gathers_wake(struct listing *listing)
 {
-    for (struct timer *timer; (timer = timers_pop(&listing->range_gathers, listing->env->now_ms));)
-        wake_gather(listing, CONTAINER_OF(timer, struct range_gather, timer));
+    for (struct timer *timer; (timer = timers_pop(&listing->scan_gathers, listing->env->now_ms));)
+        wake_gather(listing, CONTAINER_OF(timer, struct scan_gather, timer));
 }
 
-void range_gathers_fini(struct listing *listing)
+void scan_gathers_fini(struct listing *listing)
 {
-    for (struct timer *timer; (timer = timers_pop(&listing->range_gathers, UINT64_MAX));)
-        gather_free(listing, CONTAINER_OF(timer, struct range_gather, timer));
-    timers_fini(&listing->range_gathers);
+    for (struct timer *timer; (timer = timers_pop(&listing->scan_gathers, UINT64_MAX));)
+        gather_free(listing, CONTAINER_OF(timer, struct scan_gather, timer));
+    timers_fini(&listing->scan_gathers);
 }

@@ -4,7 +4,7 @@
  * from the store. A partition with a record that cannot be read does not vote in this part, so the
  * asker turns to another owner for it. */
 #include "node/listing/private.h"
-#include "node/listing/range.h"
+#include "node/listing/scan_query.h"
 #include "node/store/index/buckets.h"
 #include "proto/base/memory.h"
 
@@ -13,8 +13,8 @@ enum {
     PROBE_SLOTS = 1 << 18,   /* of the index; then a probe leaves out the other partitions */
 };
 
-struct range_read {
-    TAILQ_ENTRY(range_read) in_listing;
+struct scan_read {
+    TAILQ_ENTRY(scan_read) in_listing;
     struct epoch *epoch; /* held, so that it cannot end before this work does */
     uint64_t link, call, begun_ms;
     uint64_t charged; /* in env->peer_bytes */
@@ -22,26 +22,26 @@ struct range_read {
     struct buffer partitions, last, slice; /* of the part */
     uint8_t trouble;
     unsigned waiting;
-    struct range_op {
+    struct scan_op {
         struct replica_op op;
-        struct range_read *read;
+        struct scan_read *read;
     } ops[];
 };
 
-static void leave_out(struct range_read *read, unsigned partition, enum message_outcome why)
+static void leave_out(struct scan_read *read, unsigned partition, enum message_outcome why)
 {
     read->partitions.data[partition / 8] &= (uint8_t) ~(1U << partition % 8);
     read->trouble = (uint8_t)why;
 }
 
 /* `index` NULL: it was looked at before. Returns how many partitions are left. */
-static unsigned check_partitions(const struct listing *listing, struct range_read *read,
+static unsigned check_partitions(const struct listing *listing, struct scan_read *read,
                                  const struct sorted_index *index)
 {
     unsigned count = 0;
 
     PARTITIONS_FOR_EACH (p, buffer_bytes(&read->partitions)) {
-        enum message_outcome outcome = scan_check(listing, p);
+        enum message_outcome outcome = listing_vote(listing, p);
 
         if (outcome == MESSAGE_DONE && index && !index->complete[p])
             outcome = MESSAGE_UNREADABLE;
@@ -53,9 +53,9 @@ static unsigned check_partitions(const struct listing *listing, struct range_rea
     return count;
 }
 
-static void read_free(struct listing *listing, struct range_read *read)
+static void read_free(struct listing *listing, struct scan_read *read)
 {
-    TAILQ_REMOVE(&listing->range_reads, read, in_listing);
+    TAILQ_REMOVE(&listing->scan_reads, read, in_listing);
     assert(listing->env->peer_bytes >= read->charged);
     listing->env->peer_bytes -= read->charged;
     epoch_free(read->epoch);
@@ -66,29 +66,29 @@ static void read_free(struct listing *listing, struct range_read *read)
 }
 
 /* Partitions may have lost their votes, or moved, while the disk was reading. */
-static void read_end(struct listing *listing, struct range_read *read)
+static void read_end(struct listing *listing, struct scan_read *read)
 {
     struct message reply = {.kind = MESSAGE_SCANNED, .id = read->call};
     CLEANUP(buffer_fini) struct buffer part = {0};
 
     assert(read->waiting == 0);
     (void)check_partitions(listing, read, NULL);
-    range_part_encode(&(struct range_part){buffer_bytes(&read->partitions), read->trouble,
-                                           buffer_bytes(&read->last), buffer_bytes(&read->slice)},
-                      &part);
+    scan_part_encode(&(struct scan_part){buffer_bytes(&read->partitions), read->trouble,
+                                         buffer_bytes(&read->last), buffer_bytes(&read->slice)},
+                     &part);
     reply.payload = buffer_bytes(&part);
     peers_send(listing->peers, read->link, &reply, replica_after(listing->replica, false));
     read_free(listing, read);
 }
 
 /* False: the record cannot be sent. */
-static bool add_record(struct listing *listing, struct range_read *read,
+static bool add_record(struct listing *listing, struct scan_read *read,
                        const struct store_record *found)
 {
     struct slice_record record = {found->key.position, false, found->key.bucket, found->key.key,
                                   found->object};
 
-    if ((!read->values && !scan_strip_values(listing, &record.object)) ||
+    if ((!read->values && !strip_values(listing, &record.object)) ||
         read->slice.size + record.object.size > SLICE_SIZE_MAX)
         return false;
     slice_append(&read->slice, &record);
@@ -98,7 +98,7 @@ static bool add_record(struct listing *listing, struct range_read *read,
 static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
-    struct range_read *read = CONTAINER_OF(op, struct range_op, op)->read;
+    struct scan_read *read = CONTAINER_OF(op, struct scan_op, op)->read;
 
     if (found ? !add_record(owner, read, found) : outcome != STORE_E_ABSENT)
         leave_out(read, op->key.partition, MESSAGE_UNREADABLE);
@@ -109,7 +109,7 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
 
 /* The share of `records_max` that lies in so many partitions, and about three standard deviations
  * more. So the shortest of the owners' parts rarely ends before the page is full. */
-static unsigned records_wanted(const struct range_query *query, unsigned count, unsigned all)
+static unsigned records_wanted(const struct scan_query *query, unsigned count, unsigned all)
 {
     const unsigned expected = (query->records_max * count + all - 1) / all;
     unsigned deviation = 1;
@@ -119,11 +119,11 @@ static unsigned records_wanted(const struct range_query *query, unsigned count, 
     return MIN(expected + 3 * deviation, query->records_max);
 }
 
-static void begin_op(struct listing *listing, struct range_read *read, const struct store_key *key)
+static void begin_op(struct listing *listing, struct scan_read *read, const struct store_key *key)
 {
-    struct range_op *op = &read->ops[read->waiting++];
+    struct scan_op *op = &read->ops[read->waiting++];
 
-    *op = (struct range_op){{.run = take_record, .owner = listing}, read};
+    *op = (struct scan_op){{.run = take_record, .owner = listing}, read};
     op->op.key = (struct store_key){.partition = key->partition,
                                     .position = key->position,
                                     .fingerprint = key->fingerprint,
@@ -131,7 +131,7 @@ static void begin_op(struct listing *listing, struct range_read *read, const str
     replica_begin(listing->replica, &op->op);
 }
 
-static struct names_cursor first_place(const struct names *names, const struct range_query *query)
+static struct names_cursor first_place(const struct names *names, const struct scan_query *query)
 {
     if (!query->reverse)
         return names_seek(names, query->low);
@@ -139,8 +139,8 @@ static struct names_cursor first_place(const struct names *names, const struct r
 }
 
 /* Begins the reads, which end in a later step, and sets the end of the part. */
-static void begin_ops(struct listing *listing, struct range_read *read, struct sorted_index *index,
-                      const struct range_query *query)
+static void begin_ops(struct listing *listing, struct scan_read *read, struct sorted_index *index,
+                      const struct scan_query *query)
 {
     struct replica *replica = listing->replica;
     const unsigned count = check_partitions(listing, read, index);
@@ -153,7 +153,7 @@ static void begin_ops(struct listing *listing, struct range_read *read, struct s
 
     for (unsigned visited = 0;
          count > 0 && names_step(&index->names, &cursor, query->reverse, &name) &&
-         range_has(query, name);
+         scan_covers(query, name);
          visited++) {
         struct store_key key = sorted_key(replica, index, name);
         const bool asked = partitions_have(buffer_bytes(&read->partitions), key.partition);
@@ -180,13 +180,13 @@ static void begin_ops(struct listing *listing, struct range_read *read, struct s
 
 static enum message_outcome check_question(const struct listing *listing,
                                            const struct message *message,
-                                           struct range_query *ret_query)
+                                           struct scan_query *ret_query)
 {
     const struct env *env = listing->env;
 
     if (env->peer_bytes > env->config.inflight_bytes_max / 4)
         return MESSAGE_OVERLOADED; /* puts and gets come first */
-    if (env->phase != NODE_SERVING || !range_query_decode(message->payload, ret_query) ||
+    if (env->phase != NODE_SERVING || !scan_query_decode(message->payload, ret_query) ||
         ret_query->partitions.size != env->config.partitions / 8)
         return MESSAGE_NOT_READY;
     if (listing->replica->disk_failed)
@@ -225,7 +225,7 @@ static bool is_empty(struct listing *listing, struct store_selection *selection,
 }
 
 static void answer_probe(struct listing *listing, uint64_t link, struct message reply,
-                         const struct range_query *query)
+                         const struct scan_query *query)
 {
     struct store_selection selection = {.bucket = query->bucket, .registers = query->registers};
     const unsigned first = reader_u16(&(struct reader){.rest = query->low});
@@ -234,22 +234,22 @@ static void answer_probe(struct listing *listing, uint64_t link, struct message 
 
     partitions_init(&empty, listing->env->config.partitions);
     PARTITIONS_FOR_EACH (p, query->partitions) {
-        if (p >= first && scan_check(listing, p) == MESSAGE_DONE &&
+        if (p >= first && listing_vote(listing, p) == MESSAGE_DONE &&
             is_empty(listing, &selection, p))
             partitions_add(&empty, p);
     }
-    range_part_encode(&(struct range_part){.partitions = buffer_bytes(&empty)}, &part);
+    scan_part_encode(&(struct scan_part){.partitions = buffer_bytes(&empty)}, &part);
     buffer_append_u64(&part, UINT64_MAX); /* a slice without records */
     reply.payload = buffer_bytes(&part);
     peers_send(listing->peers, link, &reply, replica_after(listing->replica, false));
 }
 
-void range_read_begin(struct listing *listing, uint64_t link, const struct message *message)
+void scan_read_begin(struct listing *listing, uint64_t link, const struct message *message)
 {
     struct message reply = {.kind = MESSAGE_SCANNED, .id = message->id};
-    struct range_query query = {0};
+    struct scan_query query = {0};
     struct sorted_index *index;
-    struct range_read *read;
+    struct scan_read *read;
     size_t size;
 
     reply.outcome = check_question(listing, message, &query);
@@ -266,15 +266,15 @@ void range_read_begin(struct listing *listing, uint64_t link, const struct messa
         send_without_index(listing, link, reply, index);
         return;
     }
-    size = sizeof(*read) + query.records_max * sizeof(struct range_op);
+    size = sizeof(*read) + query.records_max * sizeof(struct scan_op);
     read = mem_alloc(size);
-    *read = (struct range_read){.epoch = epoch_ref(listing->cluster->epoch),
-                                .link = link,
-                                .call = message->id,
-                                .begun_ms = listing->env->now_ms,
-                                .charged = size,
-                                .values = query.values};
-    TAILQ_INSERT_TAIL(&listing->range_reads, read, in_listing);
+    *read = (struct scan_read){.epoch = epoch_ref(listing->cluster->epoch),
+                               .link = link,
+                               .call = message->id,
+                               .begun_ms = listing->env->now_ms,
+                               .charged = size,
+                               .values = query.values};
+    TAILQ_INSERT_TAIL(&listing->scan_reads, read, in_listing);
     buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
     buffer_append_u64(&read->slice, UINT64_MAX);
     begin_ops(listing, read, index, &query);
@@ -283,16 +283,16 @@ void range_read_begin(struct listing *listing, uint64_t link, const struct messa
         read_end(listing, read);
 }
 
-bool range_reads_are_slow(const struct listing *listing)
+bool scan_reads_are_slow(const struct listing *listing)
 {
-    const struct range_read *oldest = TAILQ_FIRST(&listing->range_reads);
+    const struct scan_read *oldest = TAILQ_FIRST(&listing->scan_reads);
 
     return oldest && listing->env->now_ms >= oldest->begun_ms + HEDGE_MS;
 }
 
-void range_reads_fini(struct listing *listing)
+void scan_reads_fini(struct listing *listing)
 {
-    for (struct range_read *read = TAILQ_FIRST(&listing->range_reads), *next; read; read = next) {
+    for (struct scan_read *read = TAILQ_FIRST(&listing->scan_reads), *next; read; read = next) {
         next = TAILQ_NEXT(read, in_listing);
         read_free(listing, read);
     }

@@ -10,7 +10,7 @@
 
 #include "node/listing/slice.h"
 
-struct range_query {
+struct scan_query {
     unsigned records_max; /* in all partitions of the ring; an owner sends about its share */
     int32_t r;            /* a number or an enum rpc_quorum; owners ignore it */
     bool values, reverse;
@@ -20,7 +20,7 @@ struct range_query {
     struct bytes partitions; /* a bit for each; empty between local loops */
 };
 
-struct range_part {
+struct scan_part {
     struct bytes partitions; /* those that vote, and whose records count; empty: all */
     uint8_t trouble;         /* an enum message_outcome: why some that were asked for do not */
     struct bytes last;       /* the key with which the part ends; empty: it ends with the range */
@@ -48,11 +48,11 @@ unsigned partitions_next(struct bytes partitions, unsigned from);
          (p) = partitions_next(partitions, (p) + 1))
 /* NOLINTEND(bugprone-macro-parentheses) */
 
-bool range_has(const struct range_query *query, struct bytes key);
+bool scan_covers(const struct scan_query *query, struct bytes key);
 
 /* Both replace `bytes`. */
-void range_query_encode(const struct range_query *query, struct buffer *bytes);
-void range_part_encode(const struct range_part *part, struct buffer *bytes);
-MUST_CHECK bool range_query_decode(struct bytes bytes, struct range_query *ret_query);
+void scan_query_encode(const struct scan_query *query, struct buffer *bytes);
+void scan_part_encode(const struct scan_part *part, struct buffer *bytes);
+MUST_CHECK bool scan_query_decode(struct bytes bytes, struct scan_query *ret_query);
 /* It does not look at the records; merge_part_fits does. */
-MUST_CHECK bool range_part_decode(struct bytes bytes, struct range_part *ret_part);
+MUST_CHECK bool scan_part_decode(struct bytes bytes, struct scan_part *ret_part);
