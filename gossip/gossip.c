@@ -68,7 +68,7 @@ void gossip_send_with_rumours(struct gossip *gossip, struct datagram *datagram,
     gossip_send(gossip, to);
 }
 
-/* Rumours go out at once if there were none for a while, else in batches. Most go to near members,
+/* Rumours go out at once if there were none for a while, else together. Most go to near members,
  * so that news gets around this site while the others are cut off. */
 static void spread_run(struct gossip *gossip)
 {

@@ -9,15 +9,15 @@ enum {
     SLOW_DISK_SHARE = 5, /* so little that any disk keeps up */
     TIMER_US = 1000,     /* a timer may be so late, and that time is not lost */
     IDLE_BYTES = 1 << 20,
-    LIMITED_BATCHES = 20, /* in a second, under the operator's limit */
-    COPIES_MIN = 4,       /* batches in a tick; fewer are no run of copying */
+    LIMITED_PORTIONS = 20, /* in a second, under the operator's limit */
+    COPIES_MIN = 4,        /* portions in a tick; fewer are no run of copying */
     REACHED_DEFAULT = 700,
 };
 
 static const struct pace {
     const char *name;
-    unsigned records, bytes; /* of a batch */
-    unsigned batches;        /* under way */
+    unsigned records, bytes; /* of a portion */
+    unsigned portions;       /* under way */
     unsigned least, most;    /* share */
     unsigned steepness;      /* the share falls with this power of the room that requests leave */
     unsigned delay_us;       /* by which requests may wait longer than usual, on average */
@@ -149,12 +149,12 @@ uint64_t budget_bytes(const struct budget *budget)
 {
     const uint64_t bytes = budget->share ? paces[budget->pace].bytes : IDLE_BYTES;
 
-    return budget->bytes_per_s ? MIN(bytes, budget->bytes_per_s / LIMITED_BATCHES + 1) : bytes;
+    return budget->bytes_per_s ? MIN(bytes, budget->bytes_per_s / LIMITED_PORTIONS + 1) : bytes;
 }
 
-unsigned budget_batches(const struct budget *budget)
+unsigned budget_portions(const struct budget *budget)
 {
-    return paces[budget->share ? budget->pace : PACE_FAST].batches;
+    return paces[budget->share ? budget->pace : PACE_FAST].portions;
 }
 
 static uint64_t cost_us(uint64_t records, uint64_t bytes)

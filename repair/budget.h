@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * How much background work one loop may do. Hints, anti-entropy, handover and purging share one
- * budget. A loop without requests works in large batches and does not pause. A loop that serves
- * requests works in small batches, because a request may have to wait for one. They get a share of
+ * budget. A loop without requests works in large portions and does not pause. A loop that serves
+ * requests works in small portions, because a request may have to wait for one. They get a share of
  * its time, which follows what the loop measures. Pure; repair/README.md has the reasons.
  *
- * The core has no clock, so it books a batch at a fixed cost for each record and byte. Where
- * batches take longer, the idle time shows it, and the share falls. The least share is exact only
+ * The core has no clock, so it books a portion at a fixed cost for each record and byte. Where
+ * portions take longer, the idle time shows it, and the share falls. The least share is exact only
  * at those costs: the normal pace has 15 %, so that a tenth remains on a faster machine. */
 #pragma once
 
 #include "proto/base/bytes.h"
 
 enum budget_limits {
-    BUDGET_RECORDS_MAX = 1024,       /* in a batch when idle */
+    BUDGET_RECORDS_MAX = 1024,       /* in a portion when idle */
     BUDGET_RECORD_US = 2,            /* what moving a record is taken to cost the loop, ... */
     BUDGET_BYTES_PER_US = 300,       /* ... and what its bytes add */
-    BUDGET_SEARCH_WORK = 32768,      /* entries of the index that one batch visits */
+    BUDGET_SEARCH_WORK = 32768,      /* entries of the index that one portion visits */
     BUDGET_VISITED_PER_RECORD = 512, /* visiting so many costs as much as moving a record */
     BUDGET_WHOLE = 1000,             /* shares are thousandths */
 };
@@ -45,7 +45,7 @@ struct budget { /* all zeroes: idle, at the normal pace */
     unsigned share;                /* of the loop's time; 0: no limit */
 
     uint64_t spent_us;        /* since the last tick */
-    uint64_t booked_until_us; /* the batches so far have used up the time until then */
+    uint64_t booked_until_us; /* the portions so far have used up the time until then */
     unsigned copies, copying_ticks;
     unsigned reached; /* the part of its share that copying has lately used; 0: not measured */
 };
@@ -58,13 +58,13 @@ void budget_tick(struct budget *budget, const struct budget_sample *sample);
 /* For compaction and the scrub: a thousand operations a second, or more. */
 bool budget_is_loaded(const struct budget *budget);
 
-/* The size of one batch now; never 0. */
+/* The size of one portion now; never 0. */
 unsigned budget_records(const struct budget *budget);
 uint64_t budget_bytes(const struct budget *budget);
 /* How many may be under way if the round trip takes no time. */
-unsigned budget_batches(const struct budget *budget);
+unsigned budget_portions(const struct budget *budget);
 
-/* Books a batch. Returns the milliseconds to pause before the next one. */
+/* Books a portion. Returns the milliseconds to pause before the next one. */
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes);
 /* The same for records that cross no link: the operator's limit does not count their bytes. */
 static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_ms,
@@ -74,7 +74,7 @@ static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_
                         records + (unsigned)(bytes / BUDGET_BYTES_PER_US / BUDGET_RECORD_US), 0);
 }
 
-/* A batch of records was copied from or to another owner. Such times show how fast copying is. */
+/* A portion of records was copied from or to another owner. Such times show how fast copying is. */
 void budget_note_copy(struct budget *budget);
 /* How long copying so much would take at the present share and the measured rate. */
 uint64_t budget_estimate_ms(const struct budget *budget, uint64_t records, uint64_t bytes);

@@ -185,13 +185,13 @@ static void ask_records(struct exchange *exchange, struct exchange_asked *asked,
     take_top(asked, &exchange->wanted, count * sizeof(uint64_t));
 }
 
-/* Records go first once they fill a batch, so the list of them stays short. */
+/* Records go first once they fill a portion, so the list of them stays short. */
 bool exchange_asks_records(const struct exchange *exchange, unsigned records)
 {
     const struct exchange_queue *wanted = &exchange->wanted;
-    const unsigned batch = wanted->fit ? MIN(wanted->fit, records) : 1;
+    const unsigned portion = wanted->fit ? MIN(wanted->fit, records) : 1;
 
-    return exchange->ranges.waiting.size == 0 || wanted->waiting.size >= batch * sizeof(uint64_t);
+    return exchange->ranges.waiting.size == 0 || wanted->waiting.size >= portion * sizeof(uint64_t);
 }
 
 unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question)

@@ -25,7 +25,7 @@ enum {
 enum exchange_detail { EXCHANGE_LIST, EXCHANGE_ONE_LEVEL, EXCHANGE_TWO_LEVELS };
 
 /* The size of one message. */
-struct exchange_batch {
+struct exchange_portion {
     unsigned records;
     uint64_t bytes;
 };
@@ -109,11 +109,11 @@ MUST_CHECK bool exchange_take(struct exchange *exchange, unsigned number, struct
 struct exchange_answer {
     struct buffer bytes;
     struct buffer reads; /* struct tree_item: records to read and to append to `bytes` */
-    struct exchange_batch work;
+    struct exchange_portion work;
 };
 enum exchange_outcome { EXCHANGE_E_MALFORMED = 1, EXCHANGE_E_BUSY };
 
 /* The question sets view.other. `busy`: this owner is catching up; what it has is mostly older. */
 MUST_CHECK int exchange_answer(struct tree_view view, struct bytes question,
-                               struct exchange_batch batch, bool busy,
+                               struct exchange_portion portion, bool busy,
                                struct exchange_answer *ret_answer);

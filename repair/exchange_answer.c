@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The answering side of an exchange. It answers as much of a question as fits into one batch. */
+ * The answering side of an exchange. It answers as much of a question as fits into one portion. */
 #include "repair/exchange.h"
 #include "repair/offer.h"
 
@@ -106,7 +106,7 @@ static bool answer_range(const struct tree_view *view, struct reader *reader, ui
     return true;
 }
 
-/* False: the record does not fit into the batch any more. */
+/* False: the record does not fit into the portion any more. */
 static bool plan_read(const struct tree_view *view, struct reader *reader, uint64_t bytes_max,
                       struct exchange_answer *answer)
 {
@@ -126,7 +126,7 @@ static bool plan_read(const struct tree_view *view, struct reader *reader, uint6
     return true;
 }
 
-int exchange_answer(struct tree_view view, struct bytes question, struct exchange_batch batch,
+int exchange_answer(struct tree_view view, struct bytes question, struct exchange_portion portion,
                     bool busy, struct exchange_answer *ret_answer)
 {
     struct reader reader = {.rest = question};
@@ -134,7 +134,7 @@ int exchange_answer(struct tree_view view, struct bytes question, struct exchang
     unsigned answered = 0;
     uint32_t salt;
 
-    assert(batch.records > 0 && batch.records <= UINT16_MAX && ret_answer->bytes.size == 0);
+    assert(portion.records > 0 && portion.records <= UINT16_MAX && ret_answer->bytes.size == 0);
     if (kind == EXCHANGE_OFFER)
         return offer_answer(&view, reader.rest, &ret_answer->bytes) ? 0 : EXCHANGE_E_MALFORMED;
     view.other.member = reader_u8(&reader);
@@ -146,13 +146,13 @@ int exchange_answer(struct tree_view view, struct bytes question, struct exchang
         return answer_root(&view, &reader, busy, &ret_answer->bytes);
     salt = kind == EXCHANGE_RANGES ? reader_u32(&reader) : 0;
     buffer_append_u16(&ret_answer->bytes, 0);
-    for (; reader.rest.size > 0 && !reader.failed && ret_answer->work.records < batch.records;
+    for (; reader.rest.size > 0 && !reader.failed && ret_answer->work.records < portion.records;
          answered++) {
-        if (answered > 0 && ret_answer->bytes.size >= batch.bytes)
+        if (answered > 0 && ret_answer->bytes.size >= portion.bytes)
             break;
         if (kind == EXCHANGE_RANGES && !answer_range(&view, &reader, salt, ret_answer))
             return EXCHANGE_E_MALFORMED;
-        if (kind == EXCHANGE_RECORDS && !plan_read(&view, &reader, batch.bytes, ret_answer))
+        if (kind == EXCHANGE_RECORDS && !plan_read(&view, &reader, portion.bytes, ret_answer))
             break;
     }
     ret_answer->bytes.data[0] = (uint8_t)answered;

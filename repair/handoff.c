@@ -18,7 +18,7 @@ bool handoff_may_send(const struct handoff_sender *sender, const struct budget *
                       unsigned nodes, uint64_t now_ms)
 {
     assert(sender->credit <= HANDOFF_CREDIT_MAX);
-    if (sender->batch >= budget_records(budget) || sender->batch_bytes >= budget_bytes(budget))
+    if (sender->portion >= budget_records(budget) || sender->portion_bytes >= budget_bytes(budget))
         return false;
     return sender->under_way < window(sender, nodes, now_ms) && sender->bytes < HANDOFF_BYTES_MAX &&
            now_ms >= sender->not_before_ms;
@@ -29,23 +29,23 @@ void handoff_sent(struct handoff_sender *sender, uint64_t bytes)
     assert(sender->under_way < HANDOFF_CREDIT_MAX);
     sender->under_way++;
     sender->bytes += bytes;
-    sender->batch++;
-    sender->batch_bytes += bytes;
+    sender->portion++;
+    sender->portion_bytes += bytes;
 }
 
-void handoff_batch_end(struct handoff_sender *sender, struct budget *budget, bool last,
-                       uint64_t now_ms)
+void handoff_portion_end(struct handoff_sender *sender, struct budget *budget, bool last,
+                         uint64_t now_ms)
 {
-    if (sender->batch > 0) {
+    if (sender->portion > 0) {
         unsigned pause_ms =
-            budget_spend(budget, now_ms, HANDOFF_RECORDS * sender->batch, sender->batch_bytes);
+            budget_spend(budget, now_ms, HANDOFF_RECORDS * sender->portion, sender->portion_bytes);
 
-        pause_until(sender, now_ms + MAX(pause_ms, 1U)); /* requests get a turn between batches */
+        pause_until(sender, now_ms + MAX(pause_ms, 1U)); /* requests get a turn between portions */
     }
     if (last)
         pause_until(sender, now_ms + HANDOFF_PASS_MS);
-    sender->batch = 0;
-    sender->batch_bytes = 0;
+    sender->portion = 0;
+    sender->portion_bytes = 0;
 }
 
 void handoff_acked(struct handoff_sender *sender, struct handoff_credit credit, uint64_t now_ms)
@@ -86,8 +86,9 @@ struct handoff_credit handoff_grant(struct handoff_receiver *receiver, uint64_t 
                                     struct budget *budget, uint64_t bytes, uint64_t now_ms)
 {
     unsigned senders = count_sender(receiver, sender_period, now_ms);
-    uint64_t by_count = MIN(HANDOFF_BATCHES * budget_records(budget), (unsigned)HANDOFF_CREDIT_MAX);
-    uint64_t all_bytes = MIN(HANDOFF_BATCHES * budget_bytes(budget), (uint64_t)HANDOFF_BYTES_MAX);
+    uint64_t by_count =
+        MIN(HANDOFF_PORTIONS * budget_records(budget), (unsigned)HANDOFF_CREDIT_MAX);
+    uint64_t all_bytes = MIN(HANDOFF_PORTIONS * budget_bytes(budget), (uint64_t)HANDOFF_BYTES_MAX);
     uint64_t all = MIN(by_count, all_bytes / MAX(bytes, UINT64_C(1)));
 
     return (struct handoff_credit){.hints = MAX((uint32_t)(all / senders), 1U),

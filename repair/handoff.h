@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The flow control of hinted handoff. A fallback sends its hints in batches, as far as the owner's
+ * The flow control of hinted handoff. A fallback sends its hints in portions, as far as the owner's
  * credit and its own budget allow. The owner divides its budget among the fallbacks that are
  * sending, and tells each its share with every ack. Pure; node/background/hint_delivery.c reads,
  * sends and removes the hints. */
@@ -9,7 +9,8 @@
 #include "repair/budget.h"
 
 enum {
-    HANDOFF_BATCHES = 16, /* under way to one owner from all senders, so that work overlaps syncs */
+    HANDOFF_PORTIONS =
+        16, /* under way to one owner from all senders, so that work overlaps syncs */
     HANDOFF_CREDIT_MAX = 4096,
     HANDOFF_RECORDS =
         2, /* a hint is a message of its own, and is removed: it costs so many records */
@@ -29,21 +30,21 @@ struct handoff_credit {
 
 /* --- The fallback, for one owner --- */
 
-struct handoff_sender {        /* all zeroes: nothing under way, may begin at once */
-    unsigned under_way, batch; /* hints that are not done; those of the open batch */
-    uint64_t bytes, batch_bytes;
+struct handoff_sender {          /* all zeroes: nothing under way, may begin at once */
+    unsigned under_way, portion; /* hints that are not done; those of the open portion */
+    uint64_t bytes, portion_bytes;
     unsigned credit;
     uint64_t credit_until_ms, not_before_ms;
 };
 
-/* Whether one more hint fits into the batch. `nodes`: of the cluster; any of them may have hints
+/* Whether one more hint fits into the portion. `nodes`: of the cluster; any of them may have hints
  * for the same owner. */
 bool handoff_may_send(const struct handoff_sender *sender, const struct budget *budget,
                       unsigned nodes, uint64_t now_ms);
 void handoff_sent(struct handoff_sender *sender, uint64_t bytes);
-/* Closes the batch and books it. `last`: it ends a pass over the hints. */
-void handoff_batch_end(struct handoff_sender *sender, struct budget *budget, bool last,
-                       uint64_t now_ms);
+/* Closes the portion and books it. `last`: it ends a pass over the hints. */
+void handoff_portion_end(struct handoff_sender *sender, struct budget *budget, bool last,
+                         uint64_t now_ms);
 void handoff_acked(struct handoff_sender *sender, struct handoff_credit credit, uint64_t now_ms);
 void handoff_done(struct handoff_sender *sender, uint64_t bytes, bool failed, uint64_t now_ms);
 

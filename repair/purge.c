@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leading side of purging: one batch at a time, dead keys before live ones. */
+ * The leading side of purging: one portion at a time, dead keys before live ones. */
 #include "proto/base/memory.h"
 #include "repair/purge_private.h"
 
@@ -338,9 +338,9 @@ struct purge_findings purge_take(struct purge *purge, unsigned number, struct by
     return ++purge->answered == partner_count(purge) ? end_step(purge) : (struct purge_findings){0};
 }
 
-/* --- Batches --- */
+/* --- Portions --- */
 
-/* Fills the batch, and moves the round on. Returns how many entries it visited. */
+/* Fills the portion, and moves the round on. Returns how many entries it visited. */
 static unsigned search(struct purge *purge, struct purge_round *round, unsigned max)
 {
     const struct purge_source *source = &purge->config.source;
@@ -354,7 +354,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
         .work = BUDGET_SEARCH_WORK,
     };
 
-    assert(max > 0 && max <= PURGE_BATCH_MAX);
+    assert(max > 0 && max <= PURGE_PORTION_MAX);
     for (purge->count = 0; round->running && search.work > 0 && purge->count < max;) {
         const unsigned partition = layout_partition(layout, search.next);
 
@@ -386,15 +386,15 @@ static void book(struct purge *purge, unsigned visited)
         purge->now_ms + budget_spend_locally(purge->config.budget, purge->now_ms, records, bytes);
 }
 
-static void begin_purge_batch(struct purge *purge, enum purge_kind kind)
+static void begin_purge_portion(struct purge *purge, enum purge_kind kind)
 {
     struct purge_round *round = &purge->rounds[kind];
-    /* Between regions a batch takes two long round trips, however small it is. */
+    /* Between regions a portion takes two long round trips, however small it is. */
     const unsigned max = kind == PURGE_ERASE || purge->layout->region_count > 1
-                             ? PURGE_BATCH_MAX
+                             ? PURGE_PORTION_MAX
                              : budget_records(purge->config.budget);
 
-    assert(round->running && max <= PURGE_BATCH_MAX);
+    assert(round->running && max <= PURGE_PORTION_MAX);
     purge->kind = kind;
     book(purge, search(purge, round, purge->held_known ? max : 1));
     if (purge->count == 0)
@@ -427,7 +427,7 @@ static void confirm_records(struct purge *purge)
     if (!round->running)
         *round = (struct purge_round){.running = true};
     purge->kind = PURGE_UNCONFIRMED;
-    book(purge, search(purge, round, PURGE_BATCH_MAX));
+    book(purge, search(purge, round, PURGE_PORTION_MAX));
     if (!round->running)
         purge->next_ms += CONFIRM_AGAIN_MS;
     begin_step(purge, PURGE_CONFIRM);
@@ -548,9 +548,9 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
     }
     strips = has_round(purge, PURGE_STRIP); /* begins now, so that it follows before the next k */
     if (has_round(purge, PURGE_ERASE))
-        begin_purge_batch(purge, PURGE_ERASE);
+        begin_purge_portion(purge, PURGE_ERASE);
     else if (strips)
-        begin_purge_batch(purge, PURGE_STRIP);
+        begin_purge_portion(purge, PURGE_STRIP);
 }
 
 void purge_check_hints(struct purge *purge)

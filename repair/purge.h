@@ -16,8 +16,8 @@
 #include "ring/epoch.h"
 
 enum {
-    PURGE_BATCH_MAX = 1024, /* keys in a question */
-    PURGE_MANY = 10000,     /* so many dead keys are worth shorter epochs */
+    PURGE_PORTION_MAX = 1024, /* keys in a question */
+    PURGE_MANY = 10000,       /* so many dead keys are worth shorter epochs */
 };
 
 struct purge_config {
@@ -48,7 +48,7 @@ struct purge_answer {
     enum purge_kind kind;
     uint64_t wall_ms; /* siblings that had expired by then are removed, too */
     unsigned count;
-    struct tree_item items[PURGE_BATCH_MAX];
+    struct tree_item items[PURGE_PORTION_MAX];
 };
 
 /* What the others have said about unconfirmed records, or about hints. */
@@ -82,7 +82,7 @@ void purge_hurry_hints(struct purge *purge); /* the next check need not wait for
 /* An owner lacks room for this loop's dead keys, so their leader may never see them. This loop
  * then erases in all its partitions, until the keys that it has now have had their round. */
 void purge_lead_all(struct purge *purge);
-uint64_t purge_wake_ms(const struct purge *purge); /* for the next batch; UINT64_MAX: none */
+uint64_t purge_wake_ms(const struct purge *purge); /* for the next portion; UINT64_MAX: none */
 
 /* The next question to send; its bytes live until the next call. Each needs one purge_take. */
 MUST_CHECK bool purge_ask(struct purge *purge, struct purge_question *ret_question);

@@ -172,7 +172,7 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
     answer->mark = answer->count = 0;
     if (reader.failed || step < PURGE_HELD || step > PURGE_HINTS ||
         (step != PURGE_CONFIRM && kind > PURGE_STRIP) ||
-        reader.rest.size / PURGE_ITEM_SIZE > PURGE_BATCH_MAX)
+        reader.rest.size / PURGE_ITEM_SIZE > PURGE_PORTION_MAX)
         return;
     if (loops != purge->config.loops)
         return;

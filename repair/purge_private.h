@@ -69,8 +69,8 @@ struct purge {
     unsigned asked, answered;
     enum purge_kind kind;
     unsigned count;
-    struct tree_item items[PURGE_BATCH_MAX];
-    uint8_t verdicts[PURGE_BATCH_MAX]; /* of each item: those that were given, by bit */
+    struct tree_item items[PURGE_PORTION_MAX];
+    uint8_t verdicts[PURGE_PORTION_MAX]; /* of each item: those that were given, by bit */
     struct buffer question;
 };
 

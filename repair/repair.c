@@ -322,15 +322,15 @@ uint64_t repair_wake_ms(const struct repair *repair)
 int repair_answer(const struct repair *repair, struct bytes question, uint32_t bytes,
                   struct exchange_answer *ret_answer)
 {
-    const struct exchange_batch batch = {
+    const struct exchange_portion portion = {
         budget_records(repair->budget),
         MIN(budget_bytes(repair->budget), bytes ? bytes : UINT64_MAX)};
     const struct turns *near = &repair->near;
     bool busy = near->stage != STAGE_IDLE || repair->wake_ms <= near->resume_ms ||
                 near->partner_count + repair->far.partner_count == 0;
 
-    return exchange_answer(near->exchange.view, question, batch, busy && repair_lacks_data(repair),
-                           ret_answer);
+    return exchange_answer(near->exchange.view, question, portion,
+                           busy && repair_lacks_data(repair), ret_answer);
 }
 
 bool repair_votes(const struct repair *repair, unsigned partition)

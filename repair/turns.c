@@ -208,7 +208,7 @@ static bool may_ask(const struct repair *repair, const struct turns *turns)
         return open == 0;
     return open < EXCHANGE_QUESTIONS_MAX &&
            (open + 1) * expected_bytes(repair, turns) <= window_of(turns) &&
-           open < budget_batches(repair->budget) +
+           open < budget_portions(repair->budget) +
                       QUESTIONS_PER_MS * turns->partners[turns->turn].round_trip_ms;
 }
 

@@ -13,8 +13,8 @@ enum {
 };
 
 /* Records that are read for one answer, or merged from one. */
-struct repair_batch {
-    LIST_ENTRY(repair_batch) in_list;
+struct repair_portion {
+    LIST_ENTRY(repair_portion) in_list;
     struct epoch *epoch;         /* merging: in which the records were asked for */
     struct buffer bytes;         /* the answer */
     bool synced;                 /* the answer lets a former owner erase records */
@@ -25,7 +25,7 @@ struct repair_batch {
     unsigned pause_ms, count, waiting, changed;
     struct repair_op {
         struct replica_op op;
-        struct repair_batch *batch;
+        struct repair_portion *portion;
         struct bytes object;
         bool changed;
     } ops[];
@@ -35,39 +35,39 @@ static void step_repair(struct background *background, struct repair_event event
                         struct epoch *asked_in);
 static bool take_passed_on(struct background *background, struct bytes records);
 
-static struct repair_batch *repair_batch_new(struct background *background, unsigned count,
-                                             uint64_t bytes)
+static struct repair_portion *repair_portion_new(struct background *background, unsigned count,
+                                                 uint64_t bytes)
 {
-    const size_t size = sizeof(struct repair_batch) + count * sizeof(struct repair_op);
-    struct repair_batch *batch = mem_alloc(size);
+    const size_t size = sizeof(struct repair_portion) + count * sizeof(struct repair_op);
+    struct repair_portion *portion = mem_alloc(size);
 
-    LIST_INSERT_HEAD(&background->batches, batch, in_list);
-    batch->charged = size + bytes;
-    background->env->peer_bytes += batch->charged;
-    return batch;
+    LIST_INSERT_HEAD(&background->portions, portion, in_list);
+    portion->charged = size + bytes;
+    background->env->peer_bytes += portion->charged;
+    return portion;
 }
 
 /* Its `run` is called later, never from here. */
-static void repair_batch_add(struct background *background, struct repair_batch *batch,
-                             struct replica_op op, struct bytes object)
+static void repair_portion_add(struct background *background, struct repair_portion *portion,
+                               struct replica_op op, struct bytes object)
 {
-    struct repair_op *added = &batch->ops[batch->count++];
+    struct repair_op *added = &portion->ops[portion->count++];
 
-    batch->waiting++;
+    portion->waiting++;
     op.key.partition = layout_partition(background->cluster->layout, op.key.position);
     op.owner = background;
-    *added = (struct repair_op){op, batch, object, false};
+    *added = (struct repair_op){op, portion, object, false};
     replica_begin(background->replica, &added->op);
 }
 
-static void repair_batch_free(struct background *background, struct repair_batch *batch)
+static void repair_portion_free(struct background *background, struct repair_portion *portion)
 {
-    assert(background->env->peer_bytes >= batch->charged);
-    LIST_REMOVE(batch, in_list);
-    background->env->peer_bytes -= batch->charged;
-    epoch_free(batch->epoch);
-    buffer_fini(&batch->bytes);
-    mem_free(batch);
+    assert(background->env->peer_bytes >= portion->charged);
+    LIST_REMOVE(portion, in_list);
+    background->env->peer_bytes -= portion->charged;
+    epoch_free(portion->epoch);
+    buffer_fini(&portion->bytes);
+    mem_free(portion);
 }
 
 /* --- answering --- */
@@ -84,31 +84,31 @@ static void send_exchanged(struct background *background, uint64_t link, struct 
     peers_send(background->peers, link, &message, replica_after(background->replica, synced));
 }
 
-static void end_answer(struct background *background, struct repair_batch *batch)
+static void end_answer(struct background *background, struct repair_portion *portion)
 {
     const struct message message = {
-        .flags = batch->old_damage && !batch->new_damage ? MESSAGE_OLD_DAMAGE : 0,
-        .id = batch->call,
-        .timeout_ms = batch->pause_ms,
-        .payload = buffer_bytes(&batch->bytes)};
+        .flags = portion->old_damage && !portion->new_damage ? MESSAGE_OLD_DAMAGE : 0,
+        .id = portion->call,
+        .timeout_ms = portion->pause_ms,
+        .payload = buffer_bytes(&portion->bytes)};
 
-    assert(batch->waiting == 0);
+    assert(portion->waiting == 0);
     /* After a disk failure the link is closed, and the records may not be written. */
     if (!background->replica->disk_failed)
-        send_exchanged(background, batch->link, message, batch->synced);
-    repair_batch_free(background, batch);
+        send_exchanged(background, portion->link, message, portion->synced);
+    repair_portion_free(background, portion);
 }
 
 /* An older version cannot store registers. It is told that they cannot be read, so that it never
  * counts as caught up without them. */
-static bool is_withheld(const struct background *background, const struct repair_batch *batch,
+static bool is_withheld(const struct background *background, const struct repair_portion *portion,
                         int outcome, const struct store_record *found)
 {
     const struct replica *replica = background->replica;
 
     return (found ? store_key_is_register(&found->key)
                   : outcome == STORE_E_UNREADABLE && replica_unreadable_is_register(replica)) &&
-           !(peers_link_features(background->peers, batch->link) & MESSAGE_FEATURE_REGISTERS);
+           !(peers_link_features(background->peers, portion->link) & MESSAGE_FEATURE_REGISTERS);
 }
 
 /* A damaged record is sent as a marker. One that the disk refuses to read may be whole: the asker
@@ -117,23 +117,23 @@ static void append_to_answer(void *owner, struct replica_op *op, int outcome,
                              const struct store_record *found)
 {
     struct background *background = owner;
-    struct repair_batch *batch = CONTAINER_OF(op, struct repair_op, op)->batch;
+    struct repair_portion *portion = CONTAINER_OF(op, struct repair_op, op)->portion;
     struct exchange_record record = {.position = op->key.position};
 
-    assert(batch->waiting > 0);
-    if (is_withheld(background, batch, outcome, found))
+    assert(portion->waiting > 0);
+    if (is_withheld(background, portion, outcome, found))
         outcome = STORE_E_REFUSED;
-    else if (found && batch->bytes.size + found->object.size < ANSWER_SIZE_MAX)
+    else if (found && portion->bytes.size + found->object.size < ANSWER_SIZE_MAX)
         record = (struct exchange_record){0, found->key.bucket, found->key.key, found->object};
     if (outcome == STORE_E_UNREADABLE)
-        *(replica_damage_is_old(background->replica, op) ? &batch->old_damage
-                                                         : &batch->new_damage) = true;
+        *(replica_damage_is_old(background->replica, op) ? &portion->old_damage
+                                                         : &portion->new_damage) = true;
     if (outcome == STORE_E_UNREADABLE)
-        replica_append_marker(background->replica, op->key.position, &batch->bytes);
+        replica_append_marker(background->replica, op->key.position, &portion->bytes);
     else if (outcome != STORE_E_ABSENT)
-        exchange_record_append(&batch->bytes, &record);
-    if (--batch->waiting == 0)
-        end_answer(background, batch);
+        exchange_record_append(&portion->bytes, &record);
+    if (--portion->waiting == 0)
+        end_answer(background, portion);
 }
 
 static const struct peer *asker_on(const struct background *background, uint64_t link)
@@ -146,31 +146,31 @@ static void begin_answer(struct background *background, uint64_t link,
 {
     const struct tree_item *items = (const struct tree_item *)answer->reads.data;
     const unsigned count = (unsigned)(answer->reads.size / sizeof(*items));
-    struct repair_batch *batch = repair_batch_new(background, count, answer->work.bytes);
+    struct repair_portion *portion = repair_portion_new(background, count, answer->work.bytes);
     const unsigned path_ms = path_note_served(background->peers, asker_on(background, link),
                                               answer->work.bytes, question->credit > 0);
 
     assert(question->payload.size > 0);
-    batch->link = link;
-    batch->call = question->id;
-    batch->synced = question->payload.data[0] == EXCHANGE_OFFER;
-    batch->pause_ms = budget_spend(&background->env->budget, background->env->now_ms,
-                                   answer->work.records, answer->work.bytes);
-    batch->pause_ms = MAX(batch->pause_ms, path_ms);
-    buffer_reserve(&batch->bytes, answer->bytes.size + answer->work.bytes);
-    buffer_append(&batch->bytes, answer->bytes.data, answer->bytes.size);
+    portion->link = link;
+    portion->call = question->id;
+    portion->synced = question->payload.data[0] == EXCHANGE_OFFER;
+    portion->pause_ms = budget_spend(&background->env->budget, background->env->now_ms,
+                                     answer->work.records, answer->work.bytes);
+    portion->pause_ms = MAX(portion->pause_ms, path_ms);
+    buffer_reserve(&portion->bytes, answer->bytes.size + answer->work.bytes);
+    buffer_append(&portion->bytes, answer->bytes.data, answer->bytes.size);
     for (unsigned i = 0; i < count; i++) {
         const struct store_key key = {
             .position = items[i].position, .fingerprint = items[i].fingerprint, .nameless = true};
 
-        repair_batch_add(background, batch,
-                         (struct replica_op){.key = key, .run = append_to_answer},
-                         bytes_of(NULL, 0));
+        repair_portion_add(background, portion,
+                           (struct replica_op){.key = key, .run = append_to_answer},
+                           bytes_of(NULL, 0));
     }
     if (count > 0)
         budget_note_copy(&background->env->budget);
     else
-        end_answer(background, batch);
+        end_answer(background, portion);
 }
 
 void anti_entropy_question(struct background *background, uint64_t link,
@@ -247,10 +247,11 @@ static int replace_damaged(struct background *background, struct replica_merge *
 }
 
 /* The owners have changed, and the machine that asked for these records is gone. */
-static bool merge_is_outdated(const struct background *background, const struct repair_batch *batch)
+static bool merge_is_outdated(const struct background *background,
+                              const struct repair_portion *portion)
 {
-    assert(batch->epoch->number <= background->cluster->epoch->number);
-    return batch->epoch->changed != background->cluster->epoch->changed;
+    assert(portion->epoch->number <= background->cluster->epoch->number);
+    return portion->epoch->changed != background->cluster->epoch->changed;
 }
 
 static void not_merged(struct background *background, unsigned partition)
@@ -260,28 +261,28 @@ static void not_merged(struct background *background, unsigned partition)
                (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = partition});
 }
 
-static void pass_on(struct background *background, const struct repair_batch *batch)
+static void pass_on(struct background *background, const struct repair_portion *portion)
 {
     struct buffer parcels = {0};
 
-    for (const struct repair_op *own = batch->ops; own < batch->ops + batch->count; own++) {
+    for (const struct repair_op *own = portion->ops; own < portion->ops + portion->count; own++) {
         if (own->changed)
             passing_on_add(background, &parcels, &own->op.key, own->object);
     }
-    passing_on_send(background, &parcels, batch->epoch);
+    passing_on_send(background, &parcels, portion->epoch);
 }
 
-static void end_merge(struct background *background, struct repair_batch *batch)
+static void end_merge(struct background *background, struct repair_portion *portion)
 {
     const struct repair_event merged = {
-        .kind = REPAIR_MERGED, .number = batch->number, .changed = batch->changed};
-    const bool awaited = !merge_is_outdated(background, batch) && batch->number != PASSED_ON;
+        .kind = REPAIR_MERGED, .number = portion->number, .changed = portion->changed};
+    const bool awaited = !merge_is_outdated(background, portion) && portion->number != PASSED_ON;
 
-    assert(batch->waiting == 0);
+    assert(portion->waiting == 0);
     background->env->counters.repair_records += merged.changed;
-    if (awaited && repair_asks_far(batch->number))
-        pass_on(background, batch);
-    repair_batch_free(background, batch);
+    if (awaited && repair_asks_far(portion->number))
+        pass_on(background, portion);
+    repair_portion_free(background, portion);
     if (awaited)
         step_repair(background, merged, NULL);
 }
@@ -295,11 +296,11 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     CLEANUP(buffer_fini) struct buffer tombstone = {0};
 
     assert(op->exclusive);
-    assert(own->batch->waiting > 0);
-    if (own->batch->old_damage && !merge_is_outdated(background, own->batch))
+    assert(own->portion->waiting > 0);
+    if (own->portion->old_damage && !merge_is_outdated(background, own->portion))
         merge.object =
             replica_answer_old_marker(background->replica, &op->key, own->object, &tombstone);
-    if (merge_is_outdated(background, own->batch))
+    if (merge_is_outdated(background, own->portion))
         outcome = 0;
     else if (!background_works(background))
         outcome = STORE_E_FAILED;
@@ -321,9 +322,9 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     if (merge.changed) /* older ids would only push out those that a retry may ask for */
         replica_remember_news(background->replica, &op->key, background->env->wall_ms - RECENT_MS);
     own->changed = merge.changed;
-    own->batch->changed += merge.changed;
-    if (--own->batch->waiting == 0)
-        end_merge(background, own->batch);
+    own->portion->changed += merge.changed;
+    if (--own->portion->waiting == 0)
+        end_merge(background, own->portion);
 }
 
 /* False: there is nothing to wait for. */
@@ -333,20 +334,20 @@ static bool begin_merge(struct background *background, struct epoch *epoch,
     const struct bytes records = effects->records;
     struct reader reader = {.rest = records};
     struct exchange_record record;
-    struct repair_batch *batch;
+    struct repair_portion *portion;
     unsigned count = 0;
 
     assert(epoch); /* the next epoch is not announced before these records are merged */
     while (exchange_record_next(&reader, &record))
         count++;
-    batch = repair_batch_new(background, count, records.size);
-    batch->epoch = epoch_ref(epoch);
-    batch->number = effects->number;
-    batch->old_damage =
+    portion = repair_portion_new(background, count, records.size);
+    portion->epoch = epoch_ref(epoch);
+    portion->number = effects->number;
+    portion->old_damage =
         effects->number != PASSED_ON && background->questions[effects->number].old_damage;
     budget_note_copy(&background->env->budget);
-    buffer_append(&batch->bytes, records.data, records.size);
-    reader = (struct reader){.rest = buffer_bytes(&batch->bytes)};
+    buffer_append(&portion->bytes, records.data, records.size);
+    reader = (struct reader){.rest = buffer_bytes(&portion->bytes)};
     while (exchange_record_next(&reader, &record)) {
         struct place place = {.partition =
                                   layout_partition(background->cluster->layout, record.position),
@@ -362,15 +363,16 @@ static bool begin_merge(struct background *background, struct epoch *epoch,
             not_merged(background, place.partition);
             continue;
         }
-        repair_batch_add(background, batch,
-                         (struct replica_op){.key = replica_key(&place, record.bucket, record.key),
-                                             .exclusive = true,
-                                             .run = merge_run},
-                         record.object);
+        repair_portion_add(
+            background, portion,
+            (struct replica_op){.key = replica_key(&place, record.bucket, record.key),
+                                .exclusive = true,
+                                .run = merge_run},
+            record.object);
     }
-    if (batch->waiting > 0)
+    if (portion->waiting > 0)
         return true;
-    repair_batch_free(background, batch);
+    repair_portion_free(background, portion);
     return false;
 }
 
@@ -556,6 +558,6 @@ void anti_entropy_fini(struct background *background)
 {
     for (unsigned i = 0; i < REPAIR_QUESTIONS_MAX; i++)
         epoch_free(background->questions[i].epoch);
-    while (!LIST_EMPTY(&background->batches))
-        repair_batch_free(background, LIST_FIRST(&background->batches));
+    while (!LIST_EMPTY(&background->portions))
+        repair_portion_free(background, LIST_FIRST(&background->portions));
 }

@@ -69,21 +69,21 @@ struct question {
 /* What a pass over the ring does with the records that are left. The last one is repeated. */
 enum handover_pass { HANDOVER_COMPARE, HANDOVER_SEND_TO_ONE, HANDOVER_SEND_TO_ALL };
 
-enum { HANDOVER_BATCHES_NEAR = 4, HANDOVER_BATCHES = 64 };
+enum { HANDOVER_PORTIONS_NEAR = 4, HANDOVER_PORTIONS = 64 };
 
 struct handover {
-    struct handover_batch *batches[HANDOVER_BATCHES]; /* under way, or NULL */
-    uint64_t position;                                /* where the next one begins */
+    struct handover_portion *portions[HANDOVER_PORTIONS]; /* under way, or NULL */
+    uint64_t position;                                    /* where the next one begins */
     uint64_t wake_ms;
     enum handover_pass pass;
-    bool pass_ends; /* all of its batches have begun */
+    bool pass_ends; /* all of its portions have begun */
     bool done;      /* the store has nothing of partitions that this loop does not own */
 };
 
 struct reclaiming {
-    struct reclaim_batch *batch; /* NULL: none is under way */
-    uint64_t next_ms;            /* the next one does not begin earlier */
-    bool more;                   /* the search has not ended */
+    struct reclaim_portion *portion; /* NULL: none is under way */
+    uint64_t next_ms;                /* the next one does not begin earlier */
+    bool more;                       /* the search has not ended */
 };
 
 struct background {
@@ -95,15 +95,15 @@ struct background {
     struct partner *partners;        /* by index in the layout */
     uint64_t synced, synced_ms; /* the last write that was synced; when that was new, or the last */
     struct question questions[REPAIR_QUESTIONS_MAX];
-    LIST_HEAD(, repair_batch) batches;
+    LIST_HEAD(, repair_portion) portions;
     struct map handoffs;    /* peer_key: struct handoff */
-    uint64_t hints_wake_ms; /* when a batch may be due; 0: none is */
+    uint64_t hints_wake_ms; /* when a portion may be due; 0: none is */
     struct map redirects;   /* hints that get other targets, by position */
     uint64_t redirect_cursor;
     struct handover handover;
     struct reporting reporting;
     struct purge *purge; /* NULL until the node serves */
-    LIST_HEAD(, strip_batch) strips;
+    LIST_HEAD(, strip_portion) strips;
     uint64_t purged_ms; /* its last tick */
     struct reclaiming reclaiming;
 };

@@ -8,8 +8,8 @@
  * version. So the second pass sends each to one owner, and offers the hash of the merged object to
  * all. Further passes send the rest to all owners.
  *
- * Several batches are under way, because each waits for a sync at the owners. A batch stays within
- * one partition, so far more are needed if each also takes a round trip to another region.
+ * Several portions are under way, because each waits for a sync at the owners. A portion stays
+ * within one partition, so far more are needed if each also takes a round trip to another region.
  *
  * Nothing is stored about the progress: after a restart the index shows what remains. */
 #include "node/background/private.h"
@@ -19,11 +19,11 @@
 enum {
     RETRY_MS = 500,
     COMPARED_PER_RECORD = 32, /* comparing and erasing so many costs as much as moving a record */
-    FAR_BYTES = 256 << 10,    /* under way, up to which more batches go to another region */
+    FAR_BYTES = 256 << 10,    /* under way, up to which more portions go to another region */
 };
 
 /* One range that is offered or sent. */
-struct handover_batch {
+struct handover_portion {
     struct background *background;
     struct epoch *epoch;
     uint64_t first, last; /* positions of the range */
@@ -58,9 +58,9 @@ uint64_t handover_keys(const struct background *background)
 }
 
 static bool handover_is_outdated(const struct background *background,
-                                 const struct handover_batch *batch)
+                                 const struct handover_portion *portion)
 {
-    return batch->epoch->changed != background->cluster->epoch->changed;
+    return portion->epoch->changed != background->cluster->epoch->changed;
 }
 
 /* An older version would close the link at the name of a register. */
@@ -75,19 +75,19 @@ static bool can_take(const struct peer *peer, const struct message *message)
 static void call_owners(struct background *background, struct call_for call,
                         struct message *message)
 {
-    struct handover_batch *batch = call.owner;
-    const struct epoch *epoch = batch->epoch;
-    const unsigned partition = layout_partition(epoch->from, batch->last);
-    const bool to_all = call.kind == CALL_OFFER || batch->pass == HANDOVER_SEND_TO_ALL;
+    struct handover_portion *portion = call.owner;
+    const struct epoch *epoch = portion->epoch;
+    const unsigned partition = layout_partition(epoch->from, portion->last);
+    const bool to_all = call.kind == CALL_OFFER || portion->pass == HANDOVER_SEND_TO_ALL;
     struct preflist owners;
     unsigned first;
 
     assert(call.kind == CALL_OFFER || call.kind == CALL_HANDOVER);
     cluster_home_owners(background->cluster, epoch, partition, &owners);
     first = owners.member[0];
-    batch->failed |= handover_is_outdated(background, batch);
+    portion->failed |= handover_is_outdated(background, portion);
     cluster_stamp(epoch, message);
-    for (unsigned member = 0; member < epoch->from->member_count && !batch->failed; member++) {
+    for (unsigned member = 0; member < epoch->from->member_count && !portion->failed; member++) {
         struct peer *peer = peer_for_partition(background->peers, member, partition);
 
         if (to_all ? !epoch_owns(epoch, partition, member) : member != first)
@@ -98,37 +98,37 @@ static void call_owners(struct background *background, struct call_for call,
             continue; /* it never answers, and a new owner takes its place */
         if (can_take(peer, message) && peers_call(background->peers, peer, call, message,
                                                   replica_after(background->replica, false)))
-            batch->waiting++;
+            portion->waiting++;
         else
-            batch->failed = true;
+            portion->failed = true;
     }
 }
 
-static void send_offer(struct background *background, struct handover_batch *batch)
+static void send_offer(struct background *background, struct handover_portion *portion)
 {
     struct buffer *question = &background->env->scratch;
     struct message message = {.kind = MESSAGE_EXCHANGE};
 
-    assert(batch->waiting == 0);
+    assert(portion->waiting == 0);
     buffer_clear(question);
-    offer_ask(&batch->offer, question);
+    offer_ask(&portion->offer, question);
     message.payload = buffer_bytes(question);
-    batch->offered = true;
-    call_owners(background, (struct call_for){.kind = CALL_OFFER, .owner = batch}, &message);
-    background->env->counters.repair_tree_bytes += question->size * batch->waiting;
+    portion->offered = true;
+    call_owners(background, (struct call_for){.kind = CALL_OFFER, .owner = portion}, &message);
+    background->env->counters.repair_tree_bytes += question->size * portion->waiting;
 }
 
-static void free_handover_batch(struct handover *handover, unsigned number)
+static void free_handover_portion(struct handover *handover, unsigned number)
 {
-    if (handover->batches[number])
-        epoch_free(handover->batches[number]->epoch);
-    mem_free(TAKE(handover->batches[number]));
+    if (handover->portions[number])
+        epoch_free(handover->portions[number]->epoch);
+    mem_free(TAKE(handover->portions[number]));
 }
 
 void handover_fini(struct background *background)
 {
-    for (unsigned i = 0; i < HANDOVER_BATCHES; i++)
-        free_handover_batch(&background->handover, i);
+    for (unsigned i = 0; i < HANDOVER_PORTIONS; i++)
+        free_handover_portion(&background->handover, i);
 }
 
 static void move_on(struct handover *handover, uint64_t last)
@@ -145,60 +145,60 @@ static void move_back(struct handover *handover, uint64_t first)
     handover->pass_ends = false;
 }
 
-/* Once nothing of the batch is outstanding. */
-static void continue_handover(struct background *background, struct handover_batch *batch)
+/* Once nothing of the portion is outstanding. */
+static void continue_handover(struct background *background, struct handover_portion *portion)
 {
     struct handover *handover = &background->handover;
-    const bool sending = batch->pass != HANDOVER_COMPARE;
-    const bool singly = sending || batch->offer.bits == 64;
+    const bool sending = portion->pass != HANDOVER_COMPARE;
+    const bool singly = sending || portion->offer.bits == 64;
     struct tree_item items[OFFER_ITEMS_MAX];
 
-    if (batch->waiting == 0 && batch->offer.count > 0 && !batch->offered &&
-        batch->pass != HANDOVER_SEND_TO_ALL)
-        send_offer(background, batch);
-    if (batch->waiting > 0)
+    if (portion->waiting == 0 && portion->offer.count > 0 && !portion->offered &&
+        portion->pass != HANDOVER_SEND_TO_ALL)
+        send_offer(background, portion);
+    if (portion->waiting > 0)
         return;
-    if (!batch->failed && !handover_is_outdated(background, batch)) {
-        batch->failed =
-            replica_erase(background->replica, items, offer_sort_out(&batch->offer, items)) != 0;
+    if (!portion->failed && !handover_is_outdated(background, portion)) {
+        portion->failed =
+            replica_erase(background->replica, items, offer_sort_out(&portion->offer, items)) != 0;
     }
-    if (!batch->failed && !singly && batch->offer.count > 0)
-        send_offer(background, batch);
-    if (batch->waiting > 0)
+    if (!portion->failed && !singly && portion->offer.count > 0)
+        send_offer(background, portion);
+    if (portion->waiting > 0)
         return;
-    if (batch->failed)
+    if (portion->failed)
         handover->wake_ms = background->env->now_ms + RETRY_MS;
-    if (batch->failed && !sending && !handover_is_outdated(background, batch))
-        move_back(handover, batch->first);
-    free_handover_batch(handover, batch->number);
+    if (portion->failed && !sending && !handover_is_outdated(background, portion))
+        move_back(handover, portion->first);
+    free_handover_portion(handover, portion->number);
 }
 
 void handover_reply(struct background *background, const struct call_for *call,
                     const struct message *reply)
 {
-    struct handover_batch *batch = call->owner;
+    struct handover_portion *portion = call->owner;
 
-    assert(batch && batch->waiting > 0);
-    batch->waiting--;
+    assert(portion && portion->waiting > 0);
+    portion->waiting--;
     if (!reply || reply->outcome != MESSAGE_DONE)
-        batch->failed = true;
+        portion->failed = true;
     else if (call->kind == CALL_OFFER)
-        batch->failed |= !offer_take(&batch->offer, reply->payload);
+        portion->failed |= !offer_take(&portion->offer, reply->payload);
     else if (reply->digest.low != 0)
-        offer_merged(&batch->offer, call->target, reply->digest.low);
-    continue_handover(background, batch);
+        offer_merged(&portion->offer, call->target, reply->digest.low);
+    continue_handover(background, portion);
 }
 
 /* A damaged record has nothing to show. One that the disk refuses to read may be whole. */
 static void hand_record_over(void *owner, struct replica_op *op, int outcome,
                              const struct store_record *found)
 {
-    struct handover_batch *batch = owner;
-    struct background *background = batch->background;
-    const unsigned index = (unsigned)(op - batch->reads);
+    struct handover_portion *portion = owner;
+    struct background *background = portion->background;
+    const unsigned index = (unsigned)(op - portion->reads);
 
-    assert(batch->waiting > 0);
-    batch->waiting--;
+    assert(portion->waiting > 0);
+    portion->waiting--;
     if (found) {
         struct message message = {.kind = MESSAGE_APPLY,
                                   .flags = MESSAGE_HANDOFF | MESSAGE_SYNC,
@@ -206,102 +206,104 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
                                   .key = found->key.key,
                                   .object = found->object,
                                   .timeout_ms = CALL_TIMEOUT_MS};
-        const unsigned waiting = batch->waiting;
+        const unsigned waiting = portion->waiting;
 
-        if (batch->pass == HANDOVER_SEND_TO_ONE) /* the offer waits for the sync */
+        if (portion->pass == HANDOVER_SEND_TO_ONE) /* the offer waits for the sync */
             message.flags = MESSAGE_HANDOFF | MESSAGE_ITEM_HASH;
         message.flags |= MESSAGE_UNRELAYED;
         call_owners(background,
-                    (struct call_for){.kind = CALL_HANDOVER, .owner = batch, .target = index},
+                    (struct call_for){.kind = CALL_HANDOVER, .owner = portion, .target = index},
                     &message);
         background->env->counters.repair_record_bytes +=
-            (batch->waiting - waiting) *
+            (portion->waiting - waiting) *
             (message.bucket.size + message.key.size + message.object.size);
         background->env->counters.handover_records++;
     } else if (outcome != STORE_E_UNREADABLE) {
-        batch->offer.lacking[index] = true;
+        portion->offer.lacking[index] = true;
         /* An unconfirmed record is refused at once, so passes would follow without a pause. */
         background->handover.wake_ms = background->env->now_ms + RETRY_MS;
     }
-    continue_handover(background, batch);
+    continue_handover(background, portion);
 }
 
 /* Returns their size. */
-static uint64_t send_records(struct background *background, struct handover_batch *batch,
+static uint64_t send_records(struct background *background, struct handover_portion *portion,
                              unsigned partition)
 {
     uint64_t bytes = 0;
 
-    assert(batch->waiting == 0);
-    while (batch->waiting < batch->offer.count && bytes < budget_bytes(&background->env->budget)) {
-        const struct tree_item *item = &batch->offer.items[batch->waiting];
-        struct replica_op *op = &batch->reads[batch->waiting++];
+    assert(portion->waiting == 0);
+    while (portion->waiting < portion->offer.count &&
+           bytes < budget_bytes(&background->env->budget)) {
+        const struct tree_item *item = &portion->offer.items[portion->waiting];
+        struct replica_op *op = &portion->reads[portion->waiting++];
 
         *op = (struct replica_op){.key = {.partition = partition,
                                           .position = item->position,
                                           .fingerprint = item->fingerprint,
                                           .nameless = true},
                                   .run = hand_record_over,
-                                  .owner = batch};
+                                  .owner = portion};
         replica_begin(background->replica, op);
         bytes += item->size;
     }
-    batch->offer.count = batch->waiting; /* the rest waits for the next pass */
+    portion->offer.count = portion->waiting; /* the rest waits for the next pass */
     return bytes;
 }
 
-/* HANDOVER_BATCHES: no batch may begin. The next pass waits for all batches of this one. */
+/* HANDOVER_PORTIONS: no portion may begin. The next pass waits for all portions of this one. */
 static unsigned free_number(const struct background *background)
 {
     const struct cluster *cluster = background->cluster;
     const struct handover *handover = &background->handover;
     const bool far = cluster_home_region(cluster, cluster->epoch) != cluster->region;
-    unsigned number = HANDOVER_BATCHES, under_way = 0;
+    unsigned number = HANDOVER_PORTIONS, under_way = 0;
     uint64_t bytes = 0;
 
-    for (unsigned i = 0; i < HANDOVER_BATCHES; i++) {
-        if (handover->batches[i]) {
+    for (unsigned i = 0; i < HANDOVER_PORTIONS; i++) {
+        if (handover->portions[i]) {
             under_way++;
-            bytes += handover->batches[i]->bytes;
+            bytes += handover->portions[i]->bytes;
         } else {
             number = i;
         }
     }
     if (under_way > 0 && handover->pass_ends)
-        return HANDOVER_BATCHES;
-    return under_way < HANDOVER_BATCHES_NEAR || (far && bytes < FAR_BYTES) ? number
-                                                                           : HANDOVER_BATCHES;
+        return HANDOVER_PORTIONS;
+    return under_way < HANDOVER_PORTIONS_NEAR || (far && bytes < FAR_BYTES) ? number
+                                                                            : HANDOVER_PORTIONS;
 }
 
-static void begin_handover_batch(struct background *background, unsigned partition)
+static void begin_handover_portion(struct background *background, unsigned partition)
 {
     const struct tree_view view = {.source = store_tree_source(background->replica->store),
                                    .layout = background->cluster->layout};
     struct handover *handover = &background->handover;
     struct env *env = background->env;
     const unsigned reads = handover->pass == HANDOVER_COMPARE ? 0 : budget_records(&env->budget);
-    struct handover_batch *batch = mem_alloc(sizeof(*batch) + reads * sizeof(*batch->reads));
+    struct handover_portion *portion =
+        mem_alloc(sizeof(*portion) + reads * sizeof(*portion->reads));
     uint64_t bytes = 0;
 
     assert(cluster_settled(background->cluster)); /* else an older write could still arrive */
-    batch->number = free_number(background);
-    assert(batch->number < HANDOVER_BATCHES);
-    handover->batches[batch->number] = batch;
-    batch->background = background;
-    batch->first = handover->position;
-    batch->pass = handover->pass;
-    batch->epoch = epoch_ref(background->cluster->epoch);
-    batch->last =
-        offer_begin(&batch->offer, &view, handover->position, reads ? reads : OFFER_ITEMS_MAX);
-    move_on(handover, batch->last);
+    portion->number = free_number(background);
+    assert(portion->number < HANDOVER_PORTIONS);
+    handover->portions[portion->number] = portion;
+    portion->background = background;
+    portion->first = handover->position;
+    portion->pass = handover->pass;
+    portion->epoch = epoch_ref(background->cluster->epoch);
+    portion->last =
+        offer_begin(&portion->offer, &view, handover->position, reads ? reads : OFFER_ITEMS_MAX);
+    move_on(handover, portion->last);
     if (reads > 0)
-        bytes = send_records(background, batch, partition);
-    batch->bytes = bytes + batch->offer.count * UINT64_C(16);
+        bytes = send_records(background, portion, partition);
+    portion->bytes = bytes + portion->offer.count * UINT64_C(16);
     handover->wake_ms =
         env->now_ms + budget_spend(&env->budget, env->now_ms,
-                                   1 + batch->offer.count / (reads ? 1 : COMPARED_PER_RECORD),
+                                   1 + portion->offer.count / (reads ? 1 : COMPARED_PER_RECORD),
                                    bytes);
-    continue_handover(background, batch);
+    continue_handover(background, portion);
 }
 
 uint64_t handover_wake_ms(const struct background *background)
@@ -309,7 +311,7 @@ uint64_t handover_wake_ms(const struct background *background)
     const struct handover *handover = &background->handover;
 
     if (handover->done || !background_works(background) || !cluster_settled(background->cluster) ||
-        free_number(background) == HANDOVER_BATCHES)
+        free_number(background) == HANDOVER_PORTIONS)
         return UINT64_MAX;
     return MAX(handover->wake_ms, background->env->now_ms);
 }
@@ -329,7 +331,7 @@ void handover_wake(struct background *background)
         const unsigned partition = layout_partition(layout, handover->position);
 
         if (keys_left_in(background, partition) > 0) {
-            begin_handover_batch(background, partition);
+            begin_handover_portion(background, partition);
             return;
         }
         move_on(handover, tree_last(tree_partition(layout, partition)));
@@ -345,6 +347,6 @@ void handover_restart(struct background *background)
 {
     struct handover fresh = {0};
 
-    memcpy(fresh.batches, background->handover.batches, sizeof(fresh.batches));
+    memcpy(fresh.portions, background->handover.portions, sizeof(fresh.portions));
     background->handover = fresh;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Hinted handoff: sends each hint to its owner once that is alive, and removes each after the
- * owner's durable ack. repair/handoff.h decides how many are sent, and when. The hints of a batch
+ * owner's durable ack. repair/handoff.h decides how many are sent, and when. The hints of a portion
  * share one socket write, one disk write and one sync. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
@@ -206,14 +206,14 @@ static bool still_owns(const struct background *background, const struct peer *p
     return member >= 0 && epoch_owns(epoch, partition, (unsigned)member);
 }
 
-static void send_batch(struct background *background, struct peer *peer)
+static void send_portion(struct background *background, struct peer *peer)
 {
     struct handoff *handoff = handoff_for(background, peer);
     struct store_record record;
     unsigned skipped = 0;
     bool more = true;
 
-    assert(handoff->sender.batch == 0);
+    assert(handoff->sender.portion == 0);
     while (more &&
            handoff_may_send(&handoff->sender, &background->env->budget,
                             background->cluster->layout->member_count, background->env->now_ms)) {
@@ -224,8 +224,8 @@ static void send_batch(struct background *background, struct peer *peer)
         else if (more && !map_get(&handoff->items, item_key(&record.key)))
             send_item(background, handoff, &record);
     }
-    handoff_batch_end(&handoff->sender, &background->env->budget, !more && handoff->cursor == 0,
-                      background->env->now_ms);
+    handoff_portion_end(&handoff->sender, &background->env->budget, !more && handoff->cursor == 0,
+                        background->env->now_ms);
     /* Without a pause, the next ack or tick continues. */
     if (handoff->sender.not_before_ms > background->env->now_ms)
         wake_for(background, handoff);
@@ -242,11 +242,11 @@ void hint_delivery_wake(struct background *background)
     if (!background_works(background) || store_hints_count(background->replica->store, 0) == 0)
         return;
     if (store_hints_count(background->replica->store, background->env->config.node_id) > 0)
-        send_batch(background, &background->peers->local_loops[background->env->config.loop]);
+        send_portion(background, &background->peers->local_loops[background->env->config.loop]);
     MAP_FOR_EACH (struct peer, peer, &background->peers->table) {
         if (peer_usable(peer) && peer->bulk.greeted &&
             store_hints_count(background->replica->store, peer->id) > 0)
-            send_batch(background, peer);
+            send_portion(background, peer);
     }
 }
 

@@ -11,18 +11,18 @@ struct asker {
     uint64_t id;   /* of the message, or the question's number */
 };
 
-/* With a whole batch under way, its locks and reads would not fit the processor's cache. */
+/* With a whole portion under way, its locks and reads would not fit the processor's cache. */
 enum { STRIPS_TOGETHER = 32 };
 
 /* Records that lose their old metadata for one question. */
-struct strip_batch {
-    LIST_ENTRY(strip_batch) in_list;
+struct strip_portion {
+    LIST_ENTRY(strip_portion) in_list;
     struct asker asker;
     struct purge_answer answer;
     unsigned begun, ended;
     struct strip_op {
         struct replica_op op;
-        struct strip_batch *batch;
+        struct strip_portion *portion;
         uint64_t hash;
     } ops[STRIPS_TOGETHER];
 };
@@ -71,7 +71,7 @@ static void take_purge_answer(struct background *background, unsigned number, st
 {
     const struct purge_findings findings = purge_take(background->purge, number, answer);
 
-    assert(findings.kept + findings.dropped <= PURGE_BATCH_MAX);
+    assert(findings.kept + findings.dropped <= PURGE_PORTION_MAX);
     if (findings.hintless)
         horizon_advance(background->replica, findings.hintless, findings.common);
     for (unsigned i = 0; i < findings.kept; i++)
@@ -94,18 +94,18 @@ static void send_purge_answer(struct background *background, struct asker asker,
         take_purge_answer(background, (unsigned)asker.id, answer);
 }
 
-static void strip_batch_free(struct strip_batch *batch)
+static void strip_portion_free(struct strip_portion *portion)
 {
-    LIST_REMOVE(batch, in_list);
-    buffer_fini(&batch->answer.bytes);
-    mem_free(batch);
+    LIST_REMOVE(portion, in_list);
+    buffer_fini(&portion->answer.bytes);
+    mem_free(portion);
 }
 
 static void begin_next_strip(struct background *background, struct strip_op *strip)
 {
-    const struct tree_item *item = &strip->batch->answer.items[strip->batch->begun++];
+    const struct tree_item *item = &strip->portion->answer.items[strip->portion->begun++];
 
-    assert(strip->batch->begun <= strip->batch->answer.count);
+    assert(strip->portion->begun <= strip->portion->answer.count);
     strip->op.key.position = item->position;
     strip->op.key.fingerprint = item->fingerprint;
     strip->hash = item->hash;
@@ -117,40 +117,40 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
 {
     struct background *background = owner;
     struct strip_op *strip = CONTAINER_OF(op, struct strip_op, op);
-    struct strip_batch *batch = strip->batch;
-    const struct purge_answer *answer = &batch->answer;
+    struct strip_portion *portion = strip->portion;
+    const struct purge_answer *answer = &portion->answer;
 
     assert(op->exclusive);
-    assert(batch->ended < batch->begun);
+    assert(portion->ended < portion->begun);
     /* The key may have been written since the commit. */
     if (outcome == 0 && is_working(background) && found->sequence < answer->mark &&
         tree_hash(op->key.position, found->object) == strip->hash) {
         background->env->counters.stripped +=
             replica_strip(background->replica, found, answer->wall_ms) == 0;
     }
-    if (batch->begun < answer->count && is_working(background))
+    if (portion->begun < answer->count && is_working(background))
         begin_next_strip(background, strip);
-    if (++batch->ended < batch->begun)
+    if (++portion->ended < portion->begun)
         return;
-    send_purge_answer(background, batch->asker, buffer_bytes(&answer->bytes));
-    strip_batch_free(batch);
+    send_purge_answer(background, portion->asker, buffer_bytes(&answer->bytes));
+    strip_portion_free(portion);
 }
 
 /* Takes the answer's bytes. */
 static void begin_strips(struct background *background, struct asker asker,
                          const struct purge_answer *answer)
 {
-    struct strip_batch *batch = mem_alloc(sizeof(*batch));
+    struct strip_portion *portion = mem_alloc(sizeof(*portion));
 
-    assert(answer->count > 0 && answer->count <= PURGE_BATCH_MAX);
-    LIST_INSERT_HEAD(&background->strips, batch, in_list);
-    batch->asker = asker;
-    batch->answer = *answer;
+    assert(answer->count > 0 && answer->count <= PURGE_PORTION_MAX);
+    LIST_INSERT_HEAD(&background->strips, portion, in_list);
+    portion->asker = asker;
+    portion->answer = *answer;
     for (unsigned i = 0; i < STRIPS_TOGETHER && i < answer->count; i++) {
-        batch->ops[i] = (struct strip_op){
+        portion->ops[i] = (struct strip_op){
             .op = {.key.nameless = true, .exclusive = true, .run = strip_run, .owner = background},
-            .batch = batch};
-        begin_next_strip(background, &batch->ops[i]);
+            .portion = portion};
+        begin_next_strip(background, &portion->ops[i]);
     }
 }
 
@@ -273,6 +273,6 @@ struct purge_status purging_status(const struct background *background)
 void purging_fini(struct background *background)
 {
     while (!LIST_EMPTY(&background->strips))
-        strip_batch_free(LIST_FIRST(&background->strips));
+        strip_portion_free(LIST_FIRST(&background->strips));
     purge_free(background->purge);
 }

@@ -10,7 +10,7 @@ enum {
     PURGE_EPOCHS_MAX = 5, /* that a purge takes beside its delay, if nothing hinders it */
 };
 
-struct reclaim_batch {
+struct reclaim_portion {
     struct purge_cut cut;
     unsigned waiting;
     struct replica_op ops[];
@@ -40,43 +40,43 @@ static void reclaim_run(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
     struct background *background = owner;
-    struct reclaim_batch *batch = background->reclaiming.batch;
+    struct reclaim_portion *portion = background->reclaiming.portion;
 
-    assert(op->exclusive && batch->waiting > 0);
+    assert(op->exclusive && portion->waiting > 0);
     /* The key may have been written since the search. */
-    if (outcome == 0 && background_works(background) && found->sequence < batch->cut.sequence) {
+    if (outcome == 0 && background_works(background) && found->sequence < portion->cut.sequence) {
         background->env->counters.reclaimed +=
-            replica_reclaim(background->replica, found, batch->cut.wall_ms) == 0;
+            replica_reclaim(background->replica, found, portion->cut.wall_ms) == 0;
     }
-    if (--batch->waiting == 0)
+    if (--portion->waiting == 0)
         reclaiming_fini(background);
 }
 
-static void add_to_batch(struct background *background, struct purge_cut cut, unsigned records_max,
-                         const struct store_key *key)
+static void add_to_portion(struct background *background, struct purge_cut cut,
+                           unsigned records_max, const struct store_key *key)
 {
-    struct reclaim_batch **batch = &background->reclaiming.batch;
+    struct reclaim_portion **portion = &background->reclaiming.portion;
     struct replica_op *op;
 
-    if (!*batch) {
-        *batch = mem_alloc(sizeof(**batch) + records_max * sizeof(*op));
-        (*batch)->cut = cut;
+    if (!*portion) {
+        *portion = mem_alloc(sizeof(**portion) + records_max * sizeof(*op));
+        (*portion)->cut = cut;
     }
-    assert((*batch)->waiting < records_max);
-    op = &(*batch)->ops[(*batch)->waiting++];
+    assert((*portion)->waiting < records_max);
+    op = &(*portion)->ops[(*portion)->waiting++];
     *op = (struct replica_op){
         .key = *key, .exclusive = true, .run = reclaim_run, .owner = background};
     replica_begin(background->replica, op);
 }
 
-static bool may_begin_batch(const struct background *background)
+static bool may_begin_portion(const struct background *background)
 {
-    return background->purge && background_works(background) && !background->reclaiming.batch;
+    return background->purge && background_works(background) && !background->reclaiming.portion;
 }
 
 uint64_t reclaiming_wake_ms(const struct background *background)
 {
-    return background->reclaiming.more && may_begin_batch(background)
+    return background->reclaiming.more && may_begin_portion(background)
                ? background->reclaiming.next_ms
                : UINT64_MAX;
 }
@@ -91,12 +91,12 @@ void reclaiming_wake(struct background *background)
     struct purge_cut cut;
     uint64_t bytes = 0;
 
-    if (!may_begin_batch(background) || env->now_ms < reclaiming->next_ms)
+    if (!may_begin_portion(background) || env->now_ms < reclaiming->next_ms)
         return;
     cut = reclaim_cut(background);
     while (records < records_max && bytes < budget_bytes(&env->budget) &&
            store_next_expired(background->replica->store, cut, &work, &record)) {
-        add_to_batch(background, cut, records_max, &record.key);
+        add_to_portion(background, cut, records_max, &record.key);
         records++;
         bytes += record.object.size;
     }
@@ -113,5 +113,5 @@ void reclaiming_wake(struct background *background)
 
 void reclaiming_fini(struct background *background)
 {
-    mem_free(TAKE(background->reclaiming.batch));
+    mem_free(TAKE(background->reclaiming.portion));
 }

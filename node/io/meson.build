@@ -18,7 +18,7 @@ io_lib = static_library('io', admin_page,
   'disk/store_switch.c',
   'loop/control_loop.c', 'loop/deferred.c', 'loop/event_queue.c', 'loop/loop.c', 'loop/mailbox.c',
   'loop/worker.c',
-  'net/batch.c', 'net/client_port.c', 'net/connection.c', 'net/datagram.c', 'net/grants.c', 'net/large_messages.c',
+  'net/transfer_queue.c', 'net/client_port.c', 'net/connection.c', 'net/datagram.c', 'net/grants.c', 'net/large_messages.c',
   'net/links.c', 'net/listener.c', 'net/net.c', 'net/partial_messages.c', 'net/resolver.c',
   'net/sealing.c', 'net/stream.c', 'net/transfer.c', 'net/unread_answers.c',
   'start/allocator.c', 'start/core_dump.c', 'start/reload.c',
@@ -54,7 +54,7 @@ unit_tests += {
   'node/io/net/net': io_dep, 'node/io/net/sealing': io_dep, 'node/io/net/stream': io_dep,
   'proto/identity': proto_dep}
 unit_tests += {
-  'node/io/net/batch': declare_dependency(dependencies: io_dep,
+  'node/io/net/transfer_queue': declare_dependency(dependencies: io_dep,
     link_args: '-Wl,--wrap=io_uring_submit')}
 foreach name : ['cluster_figures', 'timeline']
   unit_tests += {'node/io/admin/' + name: [io_dep, packed_json_dep]}

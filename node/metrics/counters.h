@@ -40,7 +40,7 @@ struct counters {
         handover_records;
     uint64_t register_requests, register_retries;
     uint64_t register_rounds[3]; /* reads, prepares, accepts */
-    uint64_t changes, increments_batched, counter_folds;
+    uint64_t changes, increments_joined, counter_folds;
     uint64_t relays, relay_bytes, relay_drops; /* to other regions */
     uint64_t relays_served, wan_repair_bytes;  /* from other regions */
     uint64_t slow;

@@ -210,14 +210,14 @@ static void counters_text(const struct counters *c, struct buffer *text)
     counter(text, "shoal_register_prepares_total",
             "Rounds in which this node asked for a register's ballot.", c->register_rounds[1]);
     counter(text, "shoal_register_accepts_total",
-            "Rounds that proposed a register's next state, each for a batch of requests.",
+            "Rounds that proposed a register's next state, each for a group of requests.",
             c->register_rounds[2]);
     counter(text, "shoal_register_retries_total",
-            "Times a batch was tried again, because of another proposer or missing owners.",
+            "Times a group was tried again, because of another proposer or missing owners.",
             c->register_retries);
     counter(text, "shoal_batched_increments_total",
             "Increments of counters that shared the write of an earlier one.",
-            c->increments_batched);
+            c->increments_joined);
     counter(text, "shoal_counter_folds_total",
             "Times a write moved a counter's old shares into its base.", c->counter_folds);
     counter(text, "shoal_hedges_total",

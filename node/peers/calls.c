@@ -46,7 +46,7 @@ struct call *call_find(const struct peers *peers, uint64_t id)
     return call && call->kind != CALL_FREE && call->id == id ? call : NULL;
 }
 
-/* Other calls count in the memory of the request or batch that waits for them. */
+/* Other calls count in the memory of the request or portion that waits for them. */
 static bool is_unawaited(enum call_kind kind)
 {
     return kind == CALL_ABANDONED || kind == CALL_REPAIR || kind == CALL_RELAY_ALONE;

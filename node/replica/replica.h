@@ -455,7 +455,7 @@ void replica_enter_epoch(struct replica *replica);
 void replica_start_serving(struct replica *replica);
 void replica_save_state(struct replica *replica, bool clean);
 void replica_turn_begin(struct replica *replica);
-/* Looks up what was begun: `all` of it, or only full batches. */
+/* Looks up what was begun: `all` of it, or only when enough have gathered. */
 void replica_start(struct replica *replica, bool all);
 struct damaged_key replica_take_damaged(struct replica *replica); /* borrowed */
 void replica_disk_event(struct replica *replica, const struct event *event);

@@ -293,6 +293,6 @@ void sorted_fini(struct replica *replica)
     while (replica->sorted.count > 0)
         drop_index(replica, 0);
     mem_free(replica->sorted.at);
-    mem_free(replica->sorted.batch);
+    mem_free(replica->sorted.portion);
     map_fini(&replica->sorted.by_tag);
 }

@@ -50,8 +50,8 @@ struct sorted_indexes {
     uint64_t check_ms; /* of the next look at the timers of all indexes */
     uint64_t save_ms;  /* store/state is not written before */
     bool unsaved;
-    bool busy;                  /* an index may have a pass or a sweep under way */
-    struct sorted_batch *batch; /* the reads under way; NULL: none */
+    bool busy;                      /* an index may have a pass or a sweep under way */
+    struct sorted_portion *portion; /* the reads under way; NULL: none */
 };
 
 /* For a scan: the bucket's index, in any state. It is valid until the step ends. */
@@ -68,5 +68,5 @@ struct names_cursor sorted_forget(struct replica *replica, struct sorted_index *
 /* Whether the next turn should come without waiting. */
 static inline bool sorted_has_work(const struct sorted_indexes *sorted)
 {
-    return sorted->busy && !sorted->batch;
+    return sorted->busy && !sorted->portion;
 }

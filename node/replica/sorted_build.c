@@ -10,15 +10,15 @@
 #include "proto/base/memory.h"
 
 enum {
-    BATCH_RECORDS = 128,
-    BATCH_BYTES = 1 << 20,
+    PORTION_RECORDS = 128,
+    PORTION_BYTES = 1 << 20,
     STEP_SELECTIONS = 8, /* that find nothing to read */
     SWEEP_KEYS = 256,
     PAUSE_MS_MIN = 250, /* between two passes; it doubles */
     PAUSE_MS_MAX = 60000,
 };
 
-struct sorted_batch {
+struct sorted_portion {
     struct sorted_index *index; /* NULL: it was dropped */
     uint64_t last;              /* position */
     unsigned waiting;
@@ -94,56 +94,56 @@ static void take_name(void *owner, struct replica_op *op, int outcome,
                       const struct store_record *found)
 {
     struct replica *replica = owner;
-    struct sorted_batch *batch = replica->sorted.batch;
+    struct sorted_portion *portion = replica->sorted.portion;
     struct bytes bucket = {0}, key = {0};
 
-    assert(op >= batch->reads && batch->waiting > 0);
+    assert(op >= portion->reads && portion->waiting > 0);
     if (found || outcome == STORE_E_UNREADABLE) {
         bucket = found ? found->key.bucket : replica->unreadable_bucket;
         key = found ? found->key.key : replica->unreadable_key;
     }
-    if (batch->index && key.size == 0 && outcome != STORE_E_ABSENT)
-        batch->index->flawed = true;
-    else if (batch->index && bytes_equal(bucket, batch->index->bucket))
-        sorted_add(replica, batch->index, key);
-    if (--batch->waiting > 0)
+    if (portion->index && key.size == 0 && outcome != STORE_E_ABSENT)
+        portion->index->flawed = true;
+    else if (portion->index && bytes_equal(bucket, portion->index->bucket))
+        sorted_add(replica, portion->index, key);
+    if (--portion->waiting > 0)
         return;
-    if (batch->index)
-        pass_over(replica, batch->index, batch->last);
-    mem_free(TAKE(replica->sorted.batch));
+    if (portion->index)
+        pass_over(replica, portion->index, portion->last);
+    mem_free(TAKE(replica->sorted.portion));
 }
 
 /* Reads the first of the items. Those of one position stay together. */
-static void begin_batch(struct replica *replica, struct sorted_index *index,
-                        const struct tree_item *items, unsigned found, uint64_t last)
+static void begin_portion(struct replica *replica, struct sorted_index *index,
+                          const struct tree_item *items, unsigned found, uint64_t last)
 {
-    struct sorted_batch *batch;
+    struct sorted_portion *portion;
     unsigned count = 1;
 
-    for (uint64_t bytes = items[0].size; count < MIN(found, (unsigned)BATCH_RECORDS); count++) {
+    for (uint64_t bytes = items[0].size; count < MIN(found, (unsigned)PORTION_RECORDS); count++) {
         bytes += items[count].size;
-        if (bytes > BATCH_BYTES && items[count].position > items[0].position)
+        if (bytes > PORTION_BYTES && items[count].position > items[0].position)
             break;
     }
     if (count < found)
         last = MAX(items[count].position, items[0].position + 1) - 1;
-    batch = mem_alloc(sizeof(*batch) + count * sizeof(struct replica_op));
-    *batch = (struct sorted_batch){.index = index, .last = last, .waiting = count};
-    replica->sorted.batch = batch;
+    portion = mem_alloc(sizeof(*portion) + count * sizeof(struct replica_op));
+    *portion = (struct sorted_portion){.index = index, .last = last, .waiting = count};
+    replica->sorted.portion = portion;
     for (unsigned i = 0; i < count; i++) {
         const struct store_key key = {.partition = present_partition(replica, index),
                                       .position = items[i].position,
                                       .fingerprint = items[i].fingerprint,
                                       .nameless = true};
 
-        batch->reads[i] = (struct replica_op){.key = key, .run = take_name, .owner = replica};
-        replica_begin(replica, &batch->reads[i]);
+        portion->reads[i] = (struct replica_op){.key = key, .run = take_name, .owner = replica};
+        replica_begin(replica, &portion->reads[i]);
     }
 }
 
 static void step_pass(struct replica *replica, struct sorted_index *index)
 {
-    struct tree_item items[BATCH_RECORDS + 1];
+    struct tree_item items[PORTION_RECORDS + 1];
 
     for (unsigned i = 0; i < STEP_SELECTIONS && index->in_pass; i++) {
         struct store_selection selection = {.bucket = index->bucket,
@@ -152,7 +152,7 @@ static void step_pass(struct replica *replica, struct sorted_index *index)
         const unsigned found = store_select(replica->store, &selection, items, ARRAY_SIZE(items));
 
         if (found > 0) {
-            begin_batch(replica, index, items, found, selection.last);
+            begin_portion(replica, index, items, found, selection.last);
             return;
         }
         pass_over(replica, index, selection.last);
@@ -224,6 +224,6 @@ void sorted_note_nameless(struct replica *replica, unsigned partition)
 
 void sorted_abandon(struct replica *replica, const struct sorted_index *index)
 {
-    if (replica->sorted.batch && replica->sorted.batch->index == index)
-        replica->sorted.batch->index = NULL;
+    if (replica->sorted.portion && replica->sorted.portion->index == index)
+        replica->sorted.portion->index = NULL;
 }

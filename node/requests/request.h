@@ -92,7 +92,7 @@ struct request {
     struct call *read_calls[PREFLIST_MAX], *write_calls[PREFLIST_MAX]; /* by target */
     uint64_t forwarded_us[PREFLIST_MAX]; /* for forwarding.tried; 0: nothing was sent */
     struct request_proposing proposing;
-    struct request_batch batch;
+    struct request_increments increments;
 };
 
 /* requests.c */

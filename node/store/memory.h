@@ -10,5 +10,5 @@
 uint64_t store_memory_buffer(const struct store *store, uint64_t wanted);
 /* Whether compaction and checkpoints may append now. */
 bool store_memory_allows_own_writes(const struct store *store);
-/* At the end of every turn, after the batch is emitted. */
+/* At the end of every turn, after the chunk is emitted. */
 void store_memory_turn(struct store *store, struct effects *effects);

@@ -129,7 +129,7 @@ static int read_memory(struct store *store, const struct store_key *key, const s
     if (store_stalled(store) &&
         store_writer_number(&store->writer, entry->segment, entry->offset) >= store->stalled_write)
         return STORE_E_REFUSED;
-    /* A copy: the batch may move when the caller puts what it was shown. */
+    /* A copy: the chunk may move when the caller puts what it was shown. */
     buffer_clear(&store->read_buffer);
     buffer_append(&store->read_buffer, bytes.data, bytes.size);
     r = decode_record(store, key, place, buffer_bytes(&store->read_buffer), ret_record);

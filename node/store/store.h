@@ -84,7 +84,7 @@ struct store_segment {
     uint64_t size;
 };
 
-/* Up to where the log is known to be synced, as a batch says it too; segment 0: it is not known. */
+/* Up to where the log is known to be synced, as a chunk says it too; segment 0: it is not known. */
 struct store_log_end {
     uint64_t segment, offset;
 };

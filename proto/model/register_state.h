@@ -61,7 +61,7 @@ struct register_outcome {
     uint64_t after_ms; /* REGISTER_ID_TOO_OLD: a new id must be later than this */
 };
 
-/* When and within which limits a batch of requests is applied. */
+/* When and within which limits a group of requests is applied. */
 struct register_rules {
     uint64_t wall_ms, purge_delay_ms;
     uint64_t epoch, epoch_versions;

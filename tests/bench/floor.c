@@ -220,7 +220,7 @@ static void hold_ack(struct socket *peer, uint32_t place)
         here.held = mem_resize(here.held, here.held_capacity, sizeof(*here.held));
     }
     here.held[here.deferred_count++] = (struct deferred){
-        .until = here.log.size + here.log.batch.size, .peer = peer, .place = place};
+        .until = here.log.size + here.log.chunk.size, .peer = peer, .place = place};
 }
 
 static void begin_put(struct request *request, struct bytes key, struct bytes value, bool synced)

@@ -51,7 +51,7 @@ static const uint8_t *record_at(struct floor_log *log, const struct floor_entry 
     ssize_t got;
 
     if (entry->offset >= log->size)
-        return log->batch.data + (entry->offset - log->size);
+        return log->chunk.data + (entry->offset - log->size);
     got = pread(log->fd, log->scratch, entry->size, (off_t)entry->offset);
     floor_check(got == (ssize_t)entry->size, "pread");
     return log->scratch;
@@ -85,7 +85,7 @@ void floor_log_put(struct floor_log *log, struct bytes key, struct bytes value)
     struct record record = {0};
     const uint8_t *old;
     struct floor_entry *entry = look_up(log, key, &record, &old);
-    const size_t at = log->batch.size;
+    const size_t at = log->chunk.size;
     uint8_t *data;
 
     if (!old) {
@@ -97,10 +97,10 @@ void floor_log_put(struct floor_log *log, struct bytes key, struct bytes value)
     record.value_size = (uint32_t)value.size;
     entry->offset = (log->size + at) & ((UINT64_C(1) << 40) - 1);
     entry->size = (sizeof(record) + key.size + value.size) & 0xffffff;
-    buffer_append(&log->batch, &record, sizeof(record));
-    buffer_append(&log->batch, key.data, key.size);
-    buffer_append(&log->batch, value.data, value.size);
-    data = log->batch.data + at;
+    buffer_append(&log->chunk, &record, sizeof(record));
+    buffer_append(&log->chunk, key.data, key.size);
+    buffer_append(&log->chunk, value.data, value.size);
+    data = log->chunk.data + at;
     record.crc = crc32c(0, bytes_of(data + 4, entry->size - 4));
     memcpy(data, &record.crc, sizeof(record.crc));
 }
@@ -109,12 +109,12 @@ void floor_log_write(struct floor_log *log)
 {
     ssize_t written;
 
-    if (log->batch.size == 0)
+    if (log->chunk.size == 0)
         return;
-    written = pwrite(log->fd, log->batch.data, log->batch.size, (off_t)log->size);
-    floor_check(written == (ssize_t)log->batch.size, "pwrite");
-    log->size += log->batch.size;
-    buffer_clear(&log->batch);
+    written = pwrite(log->fd, log->chunk.data, log->chunk.size, (off_t)log->size);
+    floor_check(written == (ssize_t)log->chunk.size, "pwrite");
+    log->size += log->chunk.size;
+    buffer_clear(&log->chunk);
 }
 
 uint32_t floor_log_get(struct floor_log *log, struct bytes key, uint8_t *ret_value)

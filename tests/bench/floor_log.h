@@ -19,7 +19,7 @@ struct floor_log {
         uint64_t offset : 40, size : 24;
     } * index;
     uint64_t index_mask, index_used;
-    struct buffer batch; /* appended since the last write */
+    struct buffer chunk; /* appended since the last write */
     uint64_t size;       /* of the file */
     uint8_t scratch[FLOOR_RECORD_SIZE_MAX];
 };

@@ -15,7 +15,7 @@ from harness.changes import command
 from harness.cluster import Node, Refused, wait_until
 from harness.paced import Call, Paced, answered, puts, share
 from harness.regions import Wan, found
-from harness.soak_faults import in_batches
+from harness.soak_faults import in_bursts
 from repair import PATIENCE_S, figure
 
 MBIT = 125_000  # bytes a second
@@ -27,7 +27,7 @@ def fill(node: Node, count: int, size: int) -> None:
     requests = list(map(puts(size, lww=True), range(count)))
 
     def is_stored() -> bool:
-        answers = list(in_batches(node, requests))
+        answers = list(in_bursts(node, requests))
         requests[:] = [request for request, answer in zip(requests, answers) if isinstance(answer, Refused)]
         return not requests
 

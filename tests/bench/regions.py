@@ -121,9 +121,9 @@ class Bench:
 
     def row_converge(self) -> Iterator[bool]:
         """Both sides write all the time. The cut is over when no lag is above a second."""
-        before, batch = max(node.status()['keys'] for node in self.nodes), self.arguments.rate // 2
+        before, burst = max(node.status()['keys'] for node in self.nodes), self.arguments.rate // 2
         with self.writer(self.eu) as one, self.writer(self.ap) as other:
-            with repeating(lambda: self.insert(one, batch), lambda: self.insert(other, batch), pace_s=0):
+            with repeating(lambda: self.insert(one, burst), lambda: self.insert(other, burst), pace_s=0):
                 self.wan.cut('ap')
                 time.sleep(self.arguments.cut_seconds)
                 assert len(routed_around(self.ap)) == 6

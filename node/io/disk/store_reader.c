@@ -96,8 +96,8 @@ bool store_reader_knows(int directory, const struct store_segment *files, unsign
                         uint64_t store_id)
 {
     CLEANUP(segments_fini) struct segments segments;
-    uint8_t head[LOG_BATCH_SIZE];
-    struct log_batch batch;
+    uint8_t head[LOG_CHUNK_SIZE];
+    struct log_chunk chunk;
     bool known = false;
 
     segments_init(&segments, directory, 0);
@@ -108,7 +108,7 @@ bool store_reader_knows(int directory, const struct store_segment *files, unsign
 
         known = segments_open_alone(&segments, files[i].id, false, &file, &created) == 0 &&
                 pread(file->fd, head, sizeof(head), 0) == sizeof(head) &&
-                log_decode_batch(place, bytes_of(head, sizeof(head)), &batch) == 0;
+                log_decode_chunk(place, bytes_of(head, sizeof(head)), &chunk) == 0;
     }
     return known;
 }

@@ -236,7 +236,7 @@ static void flush(struct loop *loop)
 {
     connections_flush(&loop->links.connections);
     connections_flush(&loop->clients.connections);
-    batch_send(&loop->batch);
+    transfer_queue_send(&loop->transfers);
 }
 
 /* Returns true if no events remain. */
@@ -479,15 +479,15 @@ int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
 
 static int open_ports(struct loop *loop, const struct loop_options *options, char *ret_error)
 {
-    int r =
-        links_init(&loop->links, &options->node_address, &loop->batch, &loop->feed, &loop->sealing);
+    int r = links_init(&loop->links, &options->node_address, &loop->transfers, &loop->feed,
+                       &loop->sealing);
 
     if (r < 0)
         return loop_failed(ret_error, "listen_node (TCP)", &options->node_address, r);
     if (options->descriptors_max > 0)
         loop->links.strangers_max = MIN(loop->links.strangers_max, options->descriptors_max);
-    r = client_port_init(&loop->clients, &options->client_address, &options->clients, &loop->batch,
-                         &loop->feed);
+    r = client_port_init(&loop->clients, &options->client_address, &options->clients,
+                         &loop->transfers, &loop->feed);
     if (r < 0)
         return loop_failed(ret_error, "listen_client", &options->client_address, r);
     return 0;
@@ -518,7 +518,7 @@ int loop_init(struct loop *loop, const struct loop_options *options,
     if (!loop->ev)
         return loop_failed(ret_error, "epoll", NULL, -errno);
     mailbox_init(&loop->mailbox, loop->ev, take_mail);
-    batch_init(&loop->batch, loop->ev, options->ring);
+    transfer_queue_init(&loop->transfers, loop->ev, options->ring);
     init_watchers(loop);
     r = open_ports(loop, options, ret_error);
     if (r != 0)
@@ -575,7 +575,7 @@ bool loop_fini(struct loop *loop)
     stopped = disk_fini(&loop->disk);
     client_port_fini(&loop->clients);
     links_fini(&loop->links);
-    batch_fini(&loop->batch);
+    transfer_queue_fini(&loop->transfers);
     deferred_fini(&loop->deferred);
     event_queue_fini(&loop->queue);
     effects_fini(&loop->effects);

@@ -4,7 +4,7 @@
  * carries out its effects (node/base/effect.h).
  *
  * In one turn, libev's callbacks feed events, and their effects are carried out at once: sends are
- * queued, log writes reach the page cache, reads are batched, and effects that wait for the disk
+ * queued, log writes reach the page cache, reads are gathered, and effects that wait for the disk
  * are held. Before the loop waits again, it feeds EVENT_TURN_END until no events remain. Then it
  * sends each connection's output in one write, and starts a sync if one is due.
  *
@@ -62,7 +62,7 @@ struct loop {
     bool ended;       /* nothing is carried out any more */
     int exit_code;
     struct deferred deferred;
-    struct batch batch;
+    struct transfer_queue transfers;
     struct client_port clients;
     struct links links;
     struct disk disk;

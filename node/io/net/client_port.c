@@ -236,7 +236,8 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
 }
 
 int client_port_init(struct client_port *clients, const struct address *address,
-                     const struct clients_options *options, struct batch *batch, struct feed *feed)
+                     const struct clients_options *options, struct transfer_queue *transfers,
+                     struct feed *feed)
 {
     int r;
 
@@ -246,12 +247,12 @@ int client_port_init(struct client_port *clients, const struct address *address,
                                     .suspended_ms = clock_suspended_ms(),
                                     .unsent_bytes_max = options->unsent_bytes_max};
     TAILQ_INIT(&clients->strangers);
-    r = listener_init(&clients->listener, "client", address, batch->loop);
+    r = listener_init(&clients->listener, "client", address, transfers->loop);
     if (r < 0)
         return r;
     clients->listener.has_room = has_room;
     clients->listener.on_accept = on_accept;
-    connections_init(&clients->connections, &client_type, batch, clients);
+    connections_init(&clients->connections, &client_type, transfers, clients);
     client_port_limit(clients, options->unsent_bytes_max, options->unsent_bytes_max);
     if (!options->certificates)
         return 0;

@@ -45,8 +45,8 @@ struct client_port {
 /* Binds and listens; accepts from client_port_start on. After a failure, do not call
  * client_port_fini. */
 MUST_CHECK int client_port_init(struct client_port *clients, const struct address *address,
-                                const struct clients_options *options, struct batch *batch,
-                                struct feed *feed);
+                                const struct clients_options *options,
+                                struct transfer_queue *transfers, struct feed *feed);
 /* Bounds unread answers and incomplete requests, but not above `unsent_bytes_max`. */
 void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes);
 /* Twice a second: ends connections that are overdue. */

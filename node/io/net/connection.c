@@ -32,12 +32,12 @@ static uint64_t now_ms(void)
 }
 
 void connections_init(struct connections *set, const struct connection_type *type,
-                      struct batch *batch, void *owner)
+                      struct transfer_queue *transfers, void *owner)
 {
     assert(type->size >= sizeof(struct connection));
     *set = (struct connections){.type = type,
-                                .loop = batch->loop,
-                                .batch = batch,
+                                .loop = transfers->loop,
+                                .transfers = transfers,
                                 .owner = owner,
                                 .share_us = SHARE_US,
                                 .intake = UINT64_MAX};
@@ -227,7 +227,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
 
     (void)loop;
     (void)events;
-    batch_add_reader(connection->set->batch, connection);
+    transfer_queue_add_reader(connection->set->transfers, connection);
 }
 
 void connection_after_receive(struct connection *connection, const void *data, ssize_t got)
@@ -343,7 +343,7 @@ static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
     if (connection->state == CONNECTION_DIALLING)
         on_dialled(connection);
     else
-        batch_send_alone(connection);
+        transfer_queue_send_alone(connection);
 }
 
 struct connection *connection_new(struct connections *set, int fd, const struct address *address,
@@ -545,7 +545,7 @@ void connections_flush(struct connections *set)
         if (ev_is_active(&connection->writer))
             connection->dirty = false;
         else
-            batch_add_writer(set->batch, connection);
+            transfer_queue_add_writer(set->transfers, connection);
     }
     set->dirty.count = 0;
 }

@@ -8,8 +8,8 @@
  * the end of the turn. */
 #pragma once
 
-#include "node/io/net/batch.h"
 #include "node/io/net/stream.h"
+#include "node/io/net/transfer_queue.h"
 #include "proto/base/address.h"
 
 #include <ev.h>
@@ -97,7 +97,7 @@ struct connections {
     struct traffic traffic;
     const struct connection_type *type;
     struct ev_loop *loop;
-    struct batch *batch;
+    struct transfer_queue *transfers;
     void *owner; /* for the type's functions */
     unsigned count;
     /* Bytes that wait for the peers of all connections, or for the disk. Past half of the bound, a
@@ -132,7 +132,7 @@ struct connections {
 };
 
 void connections_init(struct connections *set, const struct connection_type *type,
-                      struct batch *batch, void *owner);
+                      struct transfer_queue *transfers, void *owner);
 
 /* Takes the descriptor. State CONNECTION_DIALLING calls on_dialled or on_ended later. */
 struct connection *connection_new(struct connections *set, int fd, const struct address *address,
@@ -206,7 +206,7 @@ static inline void connections_shrink(const struct connections *set, struct buff
         buffer_fini(buffer);
 }
 
-/* Only for batch.c. All but the first may run callbacks. */
+/* Only for transfer_queue.c. All but the first may run callbacks. */
 void connection_count_unsent(struct connection *connection);
 void connection_seal(struct connection *connection);
 void connection_after_send(struct connection *connection);
@@ -216,7 +216,7 @@ void connections_close_all(struct connections *set);
 
 /* At the end of a turn: hands on input of connections that were resumed, then... */
 bool connections_hand_on(struct connections *set); /* true: some was handed on */
-/* ... gives what is queued to the batch, and after batch_send... */
+/* ... gives what is queued to the transfer queue, and after transfer_queue_send... */
 void connections_flush(struct connections *set);
 /* ... frees what ended. */
 void connections_reap(struct connections *set);

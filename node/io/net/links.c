@@ -337,7 +337,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
         evict_oldest_handshake(links);
 }
 
-int links_init(struct links *links, const struct address *address, struct batch *batch,
+int links_init(struct links *links, const struct address *address, struct transfer_queue *transfers,
                struct feed *feed, const struct sealing *sealing)
 {
     int r;
@@ -345,11 +345,11 @@ int links_init(struct links *links, const struct address *address, struct batch 
     assert(sealing->ring.count > 0);
     *links = (struct links){
         .address = *address, .feed = feed, .sealing = sealing, .strangers_max = STRANGERS_MAX};
-    r = listener_init(&links->listener, "node", address, batch->loop);
+    r = listener_init(&links->listener, "node", address, transfers->loop);
     if (r < 0)
         return r;
     links->listener.on_accept = on_accept;
-    connections_init(&links->connections, &link_type, batch, links);
+    connections_init(&links->connections, &link_type, transfers, links);
     return 0;
 }
 

@@ -25,8 +25,9 @@ struct links {
 };
 
 /* Binds and listens; accepts from links_start on. After a failure, do not call links_fini. */
-MUST_CHECK int links_init(struct links *links, const struct address *address, struct batch *batch,
-                          struct feed *feed, const struct sealing *sealing);
+MUST_CHECK int links_init(struct links *links, const struct address *address,
+                          struct transfer_queue *transfers, struct feed *feed,
+                          const struct sealing *sealing);
 void links_start(struct links *links);
 
 /* Feeds EVENT_LINK_UP or EVENT_LINK_DOWN, later or at once. `slack_ms` is added to the timeouts. */

@@ -57,7 +57,7 @@ void connections_limit_unsent(struct connections *set)
         struct connection *connection = greediest(set);
 
         if (connection_queued(connection) > 0 && !ev_is_active(&connection->writer)) {
-            batch_send_alone(connection);
+            transfer_queue_send_alone(connection);
             continue;
         }
         log_write(

@@ -198,7 +198,7 @@ static enum request_next change_apply(struct requests *requests, struct request 
     if (wrong)
         return fail_wrong_kind(requests, request, wrong);
     next = typed_end(requests, request, change, &rules);
-    request->batch.expires_ms = rules.window_ms;
+    request->increments.expires_ms = rules.window_ms;
     if (next != REQUEST_WRITES || !is_large)
         return next;
     return typed_check_limits(requests, request, change->object, before);

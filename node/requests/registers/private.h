@@ -18,7 +18,7 @@ enum proposer_phase {
 /* A proposer exists only while it has requests. Its lasting state is this node's own record. */
 struct proposer {
     struct proposer *next; /* of another register at the same position */
-    struct request_queue waiting, batch;
+    struct request_queue waiting, group;
     enum proposer_phase phase;
     struct replica_op op; /* its key has the register's stored name */
     struct timer timer;
@@ -32,7 +32,7 @@ struct proposer {
     struct ballot yielded_to; /* the last promise of another region that it has waited for */
     uint64_t yields_until_ms;
 
-    /* A turn is one attempt to carry out a batch. */
+    /* A turn is one attempt to carry out a group. */
     struct place place; /* its epoch is referenced during a turn, and NULL otherwise */
     struct voters voters;
     uint64_t far_ms; /* the longest round trip to an owner in another region */
@@ -40,7 +40,7 @@ struct proposer {
     uint64_t vote_losses; /* of the replica, when the turn began */
     struct ballot ballot;
     struct buffer promised; /* the newest record among the replies to a prepare */
-    struct buffer shown;    /* the packed value for the batch's gets */
+    struct buffer shown;    /* the packed value for the group's gets */
     uint64_t held;          /* bytes counted in env->request_bytes for these two buffers */
 
     /* The present round. */
@@ -58,25 +58,25 @@ struct proposer {
 /* proposer.c: the round has had a reply. */
 void proposer_step(struct requests *requests, struct proposer *proposer);
 
-/* batch.c */
-void batch_take(struct proposer *proposer);
-void batch_put_back(struct proposer *proposer);
-void batch_remove(struct proposer *proposer, struct request *request);
-void batch_fail_late(struct requests *requests, struct proposer *proposer);
-/* Sets the outcomes. True: the batch changes the state, which is then in `proposers.state`. */
-bool batch_apply(struct requests *requests, struct proposer *proposer,
+/* group.c */
+void group_take(struct proposer *proposer);
+void group_put_back(struct proposer *proposer);
+void group_remove(struct proposer *proposer, struct request *request);
+void group_fail_late(struct requests *requests, struct proposer *proposer);
+/* Sets the outcomes. True: the group changes the state, which is then in `proposers.state`. */
+bool group_apply(struct requests *requests, struct proposer *proposer,
                  const struct register_record *record);
-/* After batch_apply: the register is busy, and all requests of the batch have lost a race. */
-bool batch_has_only_losers(const struct requests *requests, const struct proposer *proposer);
+/* After group_apply: the register is busy, and all requests of the group have lost a race. */
+bool group_has_only_losers(const struct requests *requests, const struct proposer *proposer);
 /* Appends that state. */
-void batch_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
-void batch_mark_proposed(struct proposer *proposer);
+void group_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
+void group_mark_proposed(struct proposer *proposer);
 /* For the slow log: the request has waited for this owner since the round began. */
-void batch_note_wait(const struct requests *requests, const struct proposer *proposer,
+void group_note_wait(const struct requests *requests, const struct proposer *proposer,
                      struct request *request, unsigned owner);
-void batch_answer(struct requests *requests, struct proposer *proposer);
-void batch_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why);
-void batch_fail_without_quorum(struct requests *requests, struct proposer *proposer);
+void group_answer(struct requests *requests, struct proposer *proposer);
+void group_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why);
+void group_fail_without_quorum(struct requests *requests, struct proposer *proposer);
 
 /* asking.c */
 void asking_find_voters(const struct requests *requests, struct proposer *proposer);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes each batch of a register through its rounds:
+ * Takes each group of a register through its rounds:
  *
- *   1. A batch that changes nothing needs a read round: a quorum has the same, settled record,
+ *   1. A group that changes nothing needs a read round: a quorum has the same, settled record,
  *      and no failed write can follow that record.
  *   2. Otherwise, or if that fails, the proposer prepares a ballot, unless it still holds one.
- *   3. It applies the batch to the newest state, and has the result accepted.
+ *   3. It applies the group to the newest state, and has the result accepted.
  *
  * After a failure it pauses, and begins again with all requests that wait by then. */
 #include "node/requests/registers/private.h"
@@ -52,7 +52,7 @@ static struct proposer *find_or_add(struct requests *requests, const struct stor
     memcpy(proposer->name, key->key.data, key->key.size);
     proposer->op.key.key.data = proposer->name;
     TAILQ_INIT(&proposer->waiting);
-    TAILQ_INIT(&proposer->batch);
+    TAILQ_INIT(&proposer->group);
     map_set(&requests->proposers.table, map_key(key->position), proposer);
     lock_record(requests, proposer);
     return proposer;
@@ -101,14 +101,14 @@ static void begin_turn(struct requests *requests, struct proposer *proposer)
     asking_find_voters(requests, proposer);
     proposer->began_ms = requests->env->now_ms;
     proposer->vote_losses = requests->replica->vote_losses;
-    batch_take(proposer);
+    group_take(proposer);
 }
 
 /* It may free the proposer. */
 static void end_turn(struct requests *requests, struct proposer *proposer, uint64_t pause_ms)
 {
     asking_end(requests, proposer);
-    batch_put_back(proposer);
+    group_put_back(proposer);
     release_buffers(requests, proposer);
     epoch_free(TAKE(proposer->place.epoch));
     if (TAILQ_EMPTY(&proposer->waiting)) {
@@ -139,7 +139,7 @@ static void fail_turn(struct requests *requests, struct proposer *proposer)
 static void decline_turn(struct requests *requests, struct proposer *proposer,
                          enum message_outcome why)
 {
-    batch_decline(requests, proposer, why);
+    group_decline(requests, proposer, why);
     end_turn(requests, proposer, 0);
 }
 
@@ -152,10 +152,10 @@ static void linger(struct requests *requests, struct proposer *proposer)
 
 static uint64_t waited_ms(const struct requests *requests, const struct proposer *proposer)
 {
-    return requests->env->now_ms - TAILQ_FIRST(&proposer->batch)->begun_us / 1000;
+    return requests->env->now_ms - TAILQ_FIRST(&proposer->group)->begun_us / 1000;
 }
 
-/* The low bits of a round. They fall with the Unix time at which the batch's first request arrived,
+/* The low bits of a round. They fall with the Unix time at which the group's first request arrived,
  * and wrap. */
 static uint64_t seniority(const struct requests *requests, const struct proposer *proposer)
 {
@@ -250,7 +250,7 @@ static void begin_read(struct requests *requests, struct proposer *proposer,
 
 /* The ballot is unique: `run` names this process, and the own record has its earlier rounds. While
  * a prepare travels far, nearby proposers may use many rounds. So a round leaps ahead by the square
- * of the time that the batch has waited. */
+ * of the time that the group has waited. */
 static void prepare(struct requests *requests, struct proposer *proposer,
                     struct register_record *own)
 {
@@ -274,7 +274,7 @@ static void prepare(struct requests *requests, struct proposer *proposer,
                     buffer_bytes(encode_proposal(requests, &promise)));
 }
 
-/* The batch has just been applied to `base`. */
+/* The group has just been applied to `base`. */
 static void propose(struct requests *requests, struct proposer *proposer,
                     const struct register_record *base)
 {
@@ -283,10 +283,10 @@ static void propose(struct requests *requests, struct proposer *proposer,
     struct buffer *proposal = encode_proposal(requests, &head);
 
     proposer->ballot = base->promised;
-    batch_save(requests, proposer, proposal);
+    group_save(requests, proposer, proposal);
     if (!write_own(requests, proposer, buffer_bytes(proposal)))
         return;
-    batch_mark_proposed(proposer);
+    group_mark_proposed(proposer);
     begin_round(requests, proposer, ROUND_ACCEPT, buffer_bytes(proposal));
 }
 
@@ -301,7 +301,7 @@ static void propose_after_prepare(struct requests *requests, struct proposer *pr
         fail_turn(requests, proposer);
         return;
     }
-    (void)batch_apply(requests, proposer, own);
+    (void)group_apply(requests, proposer, own);
     propose(requests, proposer, own);
 }
 
@@ -351,8 +351,8 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
 
     if (begins)
         begin_turn(requests, proposer);
-    batch_fail_late(requests, proposer);
-    if (TAILQ_EMPTY(&proposer->batch) || has_lost_vote(requests, proposer)) {
+    group_fail_late(requests, proposer);
+    if (TAILQ_EMPTY(&proposer->group) || has_lost_vote(requests, proposer)) {
         end_turn(requests, proposer, 0);
         return;
     }
@@ -371,9 +371,9 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         propose_after_prepare(requests, proposer, &own);
         return;
     }
-    changes = batch_apply(requests, proposer, &own);
+    changes = group_apply(requests, proposer, &own);
     if (begins && !changes && TAILQ_EMPTY(&proposer->waiting) &&
-        batch_has_only_losers(requests, proposer))
+        group_has_only_losers(requests, proposer))
         linger(requests, proposer);
     else if (begins && !changes && may_read(proposer, &own, found != NULL))
         begin_read(requests, proposer, &own);
@@ -395,7 +395,7 @@ static void succeed(struct requests *requests, struct proposer *proposer)
         proposer->busy_until_ms =
             requests->env->now_ms + MIN(proposer->turn_ms + RETURN_MS, (uint64_t)CONFLICT_HOLD_MS);
     }
-    batch_answer(requests, proposer);
+    group_answer(requests, proposer);
     end_turn(requests, proposer, 0);
 }
 
@@ -404,7 +404,7 @@ static void lack_quorum(struct requests *requests, struct proposer *proposer)
     if (proposer->no_quorum_ms == 0)
         proposer->no_quorum_ms = requests->env->now_ms;
     if (requests->env->now_ms >= proposer->no_quorum_ms + NO_QUORUM_MS + 2 * proposer->far_ms)
-        batch_fail_without_quorum(requests, proposer);
+        group_fail_without_quorum(requests, proposer);
     fail_turn(requests, proposer);
 }
 
@@ -414,9 +414,9 @@ static void end_round(struct requests *requests, struct proposer *proposer,
     const enum round_kind kind = proposer->round.kind;
     struct request *request;
 
-    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    TAILQ_FOREACH(request, &proposer->group, proposing.in_queue)
     {
-        batch_note_wait(requests, proposer, request, proposer->round.last);
+        group_note_wait(requests, proposer, request, proposer->round.last);
     }
     asking_end(requests, proposer);
     proposer->turn_ms = requests->env->now_ms - proposer->began_ms;
@@ -498,7 +498,7 @@ enum request_next proposing_start(struct requests *requests, struct request *req
     proposer = find_or_add(requests, &key);
     request->stage = REQUEST_PROPOSING;
     request->proposing.proposer = proposer;
-    request->proposing.in_batch = false;
+    request->proposing.in_group = false;
     request->proposing.awaited_us = 0;
     TAILQ_INSERT_TAIL(&proposer->waiting, request, proposing.in_queue);
     if (proposer->phase == PROPOSER_LINGERS) {
@@ -520,19 +520,19 @@ enum request_next proposing_fail_late(struct requests *requests, struct request 
         silent = (uint32_t)(proposer->round.open & ~proposer->unasked &
                             (owner_bit(proposer->place.writers) - 1));
     if (silent && proposer->phase == PROPOSER_ASKS)
-        batch_note_wait(requests, proposer, request, (unsigned)__builtin_ctz(silent));
+        group_note_wait(requests, proposer, request, (unsigned)__builtin_ctz(silent));
     return register_fail_missing(requests, request, RPC_TIMEOUT, silent);
 }
 
-/* A round has no timeout of its own: it ends with the last request of its batch. */
+/* A round has no timeout of its own: it ends with the last request of its group. */
 void proposing_leave(struct requests *requests, struct request *request)
 {
     struct proposer *proposer = request->proposing.proposer;
 
     if (!proposer)
         return;
-    batch_remove(proposer, request);
-    if (proposer->phase == PROPOSER_ASKS && TAILQ_EMPTY(&proposer->batch))
+    group_remove(proposer, request);
+    if (proposer->phase == PROPOSER_ASKS && TAILQ_EMPTY(&proposer->group))
         end_turn(requests, proposer, 0);
 }
 
@@ -544,9 +544,9 @@ void proposers_fini(struct requests *requests)
         for (struct proposer *proposer = first, *next; proposer; proposer = next) {
             next = proposer->next;
             asking_end(requests, proposer);
-            batch_put_back(proposer);
+            group_put_back(proposer);
             while (!TAILQ_EMPTY(&proposer->waiting))
-                batch_remove(proposer, TAILQ_FIRST(&proposer->waiting));
+                group_remove(proposer, TAILQ_FIRST(&proposer->waiting));
             epoch_free(proposer->place.epoch);
             release_buffers(requests, proposer);
             mem_free(proposer);

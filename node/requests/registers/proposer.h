@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The stage in which an owner carries out the requests for a register (node/REGISTERS.md). Each
- * register with requests has a proposer, which takes all that wait as one batch.
+ * register with requests has a proposer, which takes all that wait as one group.
  *
- *     proposer.c   the queue, and the rounds that each batch needs
- *     batch.c      applies a batch to a record, and answers or declines its requests
+ *     proposer.c   the queue, and the rounds that each group needs
+ *     group.c      applies a group to a record, and answers or declines its requests
  *     asking.c     sends a round's messages, and takes the replies
  *     round.c      decides when a round has succeeded or failed */
 #pragma once
@@ -15,7 +15,7 @@
 struct request_proposing {
     struct proposer *proposer; /* in the stage REQUEST_PROPOSING; NULL: it has left */
     TAILQ_ENTRY(request) in_queue;
-    bool in_batch;
+    bool in_group;
     struct register_outcome outcome; /* if the present round succeeds */
     struct request_id drawn;         /* the last id that this struct's requests have drawn */
     uint8_t refusals[PREFLIST_MAX];  /* why each owner could not help, as in struct round */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Batches of increments. No increment waits for others to arrive: a batch is open only while its
+ * Joins increments. None waits for others to arrive: an increment can follow only while the
  * leader waits for the key's lock, which is at least until the loop's turn ends. */
 #include "node/requests/request.h"
 #include "proto/model/typed_edit.h"
 
 enum {
-    BATCH_MAX = 1024,
+    JOINED_MAX = 1024,
     DEADLINE_SLACK_MS = 50, /* a follower may lose so much of its time */
 };
 
@@ -31,11 +31,11 @@ static bool same_quorums(const struct rpc_options *a, const struct rpc_options *
 static bool may_follow(const struct requests *requests, const struct request *request,
                        const struct request *leader)
 {
-    const unsigned knob = requests->env->config.counter_batch_max;
+    const unsigned knob = requests->env->config.counter_joined_max;
 
     return leader->stage == REQUEST_WRITING && !leader->done &&
            leader->change.type == DATA_COUNTER &&
-           leader->writing.followers + 1U < (knob ? knob : BATCH_MAX) &&
+           leader->writing.followers + 1U < (knob ? knob : JOINED_MAX) &&
            leader->place.epoch == request->place.epoch && is_simple(leader) && is_simple(request) &&
            leader->deadline_ms + DEADLINE_SLACK_MS >= request->deadline_ms &&
            same_expiry(&leader->options, &request->options) &&
@@ -56,27 +56,27 @@ bool increments_follow(struct requests *requests, struct request *request)
         return false;
     assert(!leader->writing.started);
     if (leader->writing.followers++ == 0)
-        TAILQ_INIT(&leader->batch.followers);
-    TAILQ_INSERT_TAIL(&leader->batch.followers, request, writing.in_queue);
-    request->batch.leader = leader;
+        TAILQ_INIT(&leader->increments.followers);
+    TAILQ_INSERT_TAIL(&leader->increments.followers, request, writing.in_queue);
+    request->increments.leader = leader;
     request->stage = REQUEST_FOLLOWING;
     return true;
 }
 
 void increments_leave(struct request *follower)
 {
-    struct request *leader = TAKE(follower->batch.leader);
+    struct request *leader = TAKE(follower->increments.leader);
 
     assert(follower->stage == REQUEST_FOLLOWING);
     if (!leader)
         return;
-    TAILQ_REMOVE(&leader->batch.followers, follower, writing.in_queue);
+    TAILQ_REMOVE(&leader->increments.followers, follower, writing.in_queue);
     leader->writing.followers--;
 }
 
 enum request_next increments_fail_late(struct requests *requests, struct request *follower)
 {
-    const bool applied = follower->batch.leader->writing.started;
+    const bool applied = follower->increments.leader->writing.started;
 
     return request_fail(requests, follower, RPC_TIMEOUT, &RPC_MAY_APPLY(applied), "%s",
                         applied ? "the write quorum was not met in time"
@@ -85,7 +85,8 @@ enum request_next increments_fail_late(struct requests *requests, struct request
 
 int64_t increments_sum(struct requests *requests, struct request *leader)
 {
-    struct request *next = leader->writing.followers ? TAILQ_FIRST(&leader->batch.followers) : NULL;
+    struct request *next =
+        leader->writing.followers ? TAILQ_FIRST(&leader->increments.followers) : NULL;
     uint64_t sum = (uint64_t)leader->amount;
 
     for (struct request *follower; (follower = next);) {
@@ -95,7 +96,7 @@ int64_t increments_sum(struct requests *requests, struct request *leader)
         else
             sum += (uint64_t)follower->amount;
     }
-    leader->batch.value = (int64_t)(sum - (uint64_t)leader->amount);
+    leader->increments.value = (int64_t)(sum - (uint64_t)leader->amount);
     return (int64_t)sum;
 }
 
@@ -108,32 +109,32 @@ static unsigned pack_value(int64_t value, uint64_t expires_ms, struct buffer *en
     return 1U + (expires_ms > 0);
 }
 
-/* Each increment is told the value that it would have seen without the batch. */
+/* Each increment is told the value that it would have seen on its own. */
 unsigned increments_describe(struct request *leader, int64_t value, struct buffer *entries)
 {
     struct request *follower;
-    uint64_t running = (uint64_t)value - (uint64_t)leader->batch.value;
-    const unsigned count = pack_value((int64_t)running, leader->batch.expires_ms, entries);
+    uint64_t running = (uint64_t)value - (uint64_t)leader->increments.value;
+    const unsigned count = pack_value((int64_t)running, leader->increments.expires_ms, entries);
 
     if (leader->writing.followers == 0)
         return count;
-    TAILQ_FOREACH(follower, &leader->batch.followers, writing.in_queue)
+    TAILQ_FOREACH(follower, &leader->increments.followers, writing.in_queue)
     {
         running += (uint64_t)follower->amount;
-        follower->batch.value = (int64_t)running;
+        follower->increments.value = (int64_t)running;
     }
     return count;
 }
 
 void increments_answer(struct requests *requests, struct request *leader)
 {
-    requests->env->counters.increments_batched += leader->writing.followers;
+    requests->env->counters.increments_joined += leader->writing.followers;
     while (leader->writing.followers > 0) {
-        struct request *follower = TAILQ_FIRST(&leader->batch.followers);
+        struct request *follower = TAILQ_FIRST(&leader->increments.followers);
 
         follower->writing.siblings = leader->writing.siblings;
-        follower->writing.body_entries =
-            (uint8_t)pack_value(follower->batch.value, leader->batch.expires_ms, &follower->body);
+        follower->writing.body_entries = (uint8_t)pack_value(
+            follower->increments.value, leader->increments.expires_ms, &follower->body);
         writing_answer(requests, follower, leader);
         request_release(requests, follower);
     }
@@ -143,7 +144,7 @@ void increments_disband(struct requests *requests, struct request *leader)
 {
     assert(!leader->writing.started);
     while (leader->writing.followers > 0) {
-        struct request *follower = TAILQ_FIRST(&leader->batch.followers);
+        struct request *follower = TAILQ_FIRST(&leader->increments.followers);
 
         increments_leave(follower);
         request_advance(requests, follower, REQUEST_WRITES);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What `change` and `delete` share for counters, sets and maps, and the batches of increments
+ * What `change` and `delete` share for counters, sets and maps, and the joining of increments
  * (node/TYPES.md). */
 #pragma once
 
@@ -8,7 +8,7 @@
 
 /* Increments of one counter that wait for the key's lock together become one write. The first one
  * leads: it goes through the stages, and the followers share its outcome. */
-struct request_batch {
+struct request_increments {
     struct request_queue followers; /* valid while writing.followers > 0 */
     struct request *leader;         /* in the stage REQUEST_FOLLOWING; NULL: it has left */
     int64_t value;       /* a follower's answer; for a leader, the sum of its followers */
@@ -44,7 +44,7 @@ enum request_next typed_check_limits(struct requests *requests, struct request *
 bool increments_follow(struct requests *requests, struct request *request);
 /* Of the leader and its followers, when they are applied. Fails the followers that are late. */
 int64_t increments_sum(struct requests *requests, struct request *leader);
-/* A `describe`, given the counter's value after the whole batch. */
+/* A `describe`, given the counter's value after all joined increments. */
 unsigned increments_describe(struct request *leader, int64_t value, struct buffer *entries);
 /* The leader's write quorum has an outcome. */
 void increments_answer(struct requests *requests, struct request *leader);

@@ -3,18 +3,18 @@
 
 #include "node/store/log/crc32c.h"
 
-/* Offsets in a batch's header; node/store/FORMAT.md has the table. */
+/* Offsets in a chunk's header; node/store/FORMAT.md has the table. */
 enum {
-    BATCH_MAGIC = 0,
-    BATCH_CRC = 4,
-    BATCH_NUMBER = 8,
-    BATCH_SYNCED_SEGMENT = 16,
-    BATCH_SYNCED_OFFSET = 24,
-    BATCH_PAYLOAD_SIZE = 32,
-    BATCH_RECORD_COUNT = 36,
-    BATCH_GENERATION = 40,
-    BATCH_VERSION = 44,
-    BATCH_RESERVED = 46,
+    CHUNK_MAGIC = 0,
+    CHUNK_CRC = 4,
+    CHUNK_NUMBER = 8,
+    CHUNK_SYNCED_SEGMENT = 16,
+    CHUNK_SYNCED_OFFSET = 24,
+    CHUNK_PAYLOAD_SIZE = 32,
+    CHUNK_RECORD_COUNT = 36,
+    CHUNK_GENERATION = 40,
+    CHUNK_VERSION = 44,
+    CHUNK_RESERVED = 46,
 };
 
 /* Offsets in a record's header. */
@@ -84,60 +84,60 @@ size_t log_record_size(const struct store_record *record)
         record->object.size);
 }
 
-void log_encode_batch(uint8_t ret_bytes[static LOG_BATCH_SIZE], struct log_place place,
-                      const struct log_batch *batch)
+void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_place place,
+                      const struct log_chunk *chunk)
 {
     assert(place.offset % LOG_ALIGN == 0);
-    assert(batch->payload_size % LOG_ALIGN == 0);
-    memset(ret_bytes, 0, LOG_BATCH_SIZE);
-    memcpy(ret_bytes + BATCH_MAGIC, magic, sizeof(magic));
-    store_integer(ret_bytes + BATCH_NUMBER, batch->number, 8);
-    store_integer(ret_bytes + BATCH_SYNCED_SEGMENT, batch->synced_segment, 8);
-    store_integer(ret_bytes + BATCH_SYNCED_OFFSET, batch->synced_offset, 8);
-    store_integer(ret_bytes + BATCH_PAYLOAD_SIZE, batch->payload_size, 4);
-    store_integer(ret_bytes + BATCH_RECORD_COUNT, batch->record_count, 4);
-    store_integer(ret_bytes + BATCH_GENERATION, (uint32_t)place.segment, 4);
-    store_integer(ret_bytes + BATCH_VERSION, STORE_FORMAT_VERSION, 2);
+    assert(chunk->payload_size % LOG_ALIGN == 0);
+    memset(ret_bytes, 0, LOG_CHUNK_SIZE);
+    memcpy(ret_bytes + CHUNK_MAGIC, magic, sizeof(magic));
+    store_integer(ret_bytes + CHUNK_NUMBER, chunk->number, 8);
+    store_integer(ret_bytes + CHUNK_SYNCED_SEGMENT, chunk->synced_segment, 8);
+    store_integer(ret_bytes + CHUNK_SYNCED_OFFSET, chunk->synced_offset, 8);
+    store_integer(ret_bytes + CHUNK_PAYLOAD_SIZE, chunk->payload_size, 4);
+    store_integer(ret_bytes + CHUNK_RECORD_COUNT, chunk->record_count, 4);
+    store_integer(ret_bytes + CHUNK_GENERATION, (uint32_t)place.segment, 4);
+    store_integer(ret_bytes + CHUNK_VERSION, STORE_FORMAT_VERSION, 2);
     store_integer(
-        ret_bytes + BATCH_CRC,
-        crc32c(seed(place), bytes_of(ret_bytes + BATCH_NUMBER, LOG_BATCH_SIZE - BATCH_NUMBER)), 4);
+        ret_bytes + CHUNK_CRC,
+        crc32c(seed(place), bytes_of(ret_bytes + CHUNK_NUMBER, LOG_CHUNK_SIZE - CHUNK_NUMBER)), 4);
 }
 
-int log_decode_batch(struct log_place place, struct bytes bytes, struct log_batch *ret_batch)
+int log_decode_chunk(struct log_place place, struct bytes bytes, struct log_chunk *ret_chunk)
 {
     const uint8_t *data = bytes.data;
     uint32_t crc;
 
-    if (bytes.size < LOG_BATCH_SIZE || memcmp(data + BATCH_MAGIC, magic, sizeof(magic)) != 0)
+    if (bytes.size < LOG_CHUNK_SIZE || memcmp(data + CHUNK_MAGIC, magic, sizeof(magic)) != 0)
         return LOG_E_DAMAGED;
-    crc = crc32c(seed(place), bytes_of(data + BATCH_NUMBER, LOG_BATCH_SIZE - BATCH_NUMBER));
-    if (crc != bytes_load32(data + BATCH_CRC))
+    crc = crc32c(seed(place), bytes_of(data + CHUNK_NUMBER, LOG_CHUNK_SIZE - CHUNK_NUMBER));
+    if (crc != bytes_load32(data + CHUNK_CRC))
         return LOG_E_DAMAGED;
-    *ret_batch = (struct log_batch){
-        .number = load_integer(data + BATCH_NUMBER, 8),
-        .synced_segment = load_integer(data + BATCH_SYNCED_SEGMENT, 8),
-        .synced_offset = load_integer(data + BATCH_SYNCED_OFFSET, 8),
-        .payload_size = bytes_load32(data + BATCH_PAYLOAD_SIZE),
-        .record_count = bytes_load32(data + BATCH_RECORD_COUNT),
+    *ret_chunk = (struct log_chunk){
+        .number = load_integer(data + CHUNK_NUMBER, 8),
+        .synced_segment = load_integer(data + CHUNK_SYNCED_SEGMENT, 8),
+        .synced_offset = load_integer(data + CHUNK_SYNCED_OFFSET, 8),
+        .payload_size = bytes_load32(data + CHUNK_PAYLOAD_SIZE),
+        .record_count = bytes_load32(data + CHUNK_RECORD_COUNT),
     };
-    if (bytes_load32(data + BATCH_GENERATION) != (uint32_t)place.segment ||
-        ret_batch->payload_size % LOG_ALIGN != 0)
+    if (bytes_load32(data + CHUNK_GENERATION) != (uint32_t)place.segment ||
+        ret_chunk->payload_size % LOG_ALIGN != 0)
         return LOG_E_DAMAGED;
-    return load_integer(data + BATCH_VERSION, 2) == STORE_FORMAT_VERSION ? 0 : LOG_E_DAMAGED;
+    return load_integer(data + CHUNK_VERSION, 2) == STORE_FORMAT_VERSION ? 0 : LOG_E_DAMAGED;
 }
 
-bool log_batch_is_stale(struct log_place place, struct bytes bytes)
+bool log_chunk_is_stale(struct log_place place, struct bytes bytes)
 {
-    struct log_batch batch;
+    struct log_chunk chunk;
     uint32_t generation;
 
-    if (bytes.size < LOG_BATCH_SIZE || memcmp(bytes.data + BATCH_MAGIC, magic, sizeof(magic)) != 0)
+    if (bytes.size < LOG_CHUNK_SIZE || memcmp(bytes.data + CHUNK_MAGIC, magic, sizeof(magic)) != 0)
         return false;
-    generation = bytes_load32(bytes.data + BATCH_GENERATION);
+    generation = bytes_load32(bytes.data + CHUNK_GENERATION);
     if (generation == 0 || generation >= place.segment)
         return false;
     place.segment = generation;
-    return log_decode_batch(place, bytes, &batch) == 0;
+    return log_decode_chunk(place, bytes, &chunk) == 0;
 }
 
 static void checksum_header(uint8_t *bytes, struct log_place place, size_t header_size)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The bytes of the log (node/store/FORMAT.md): batches and their records, encoded and decoded.
+ * The bytes of the log (node/store/FORMAT.md): chunks and their records, encoded and decoded.
  *
  * Every header's checksum is seeded with the place where it lies, so that bytes of another store,
  * segment or offset are damage wherever they turn up. An object has a checksum of its own: damage
@@ -10,8 +10,8 @@
 #include "node/store/store.h"
 
 enum {
-    LOG_ALIGN = 8,        /* batches and records begin at multiples of it */
-    LOG_BATCH_SIZE = 48,  /* a batch's header */
+    LOG_ALIGN = 8,        /* chunks and records begin at multiples of it */
+    LOG_CHUNK_SIZE = 48,  /* a chunk's header */
     LOG_RECORD_SIZE = 48, /* the fixed part of a record's header */
     LOG_HEADER_SIZE_MAX = LOG_RECORD_SIZE + 8 * STORE_TARGETS_MAX + REGISTER_NAME_SIZE_MAX,
     LOG_OBJECT_SIZE_MAX = 64 << 20,
@@ -47,7 +47,7 @@ struct log_place {
     uint64_t offset;
 };
 
-struct log_batch {
+struct log_chunk {
     uint64_t number;
     uint64_t synced_segment, synced_offset; /* all before this was synced when this was written */
     uint32_t payload_size;
@@ -67,19 +67,19 @@ struct log_record {
 size_t log_record_size(const struct store_record *record);
 
 /* Both lie at `place`. The record's object checksum is computed here. */
-void log_encode_batch(uint8_t ret_bytes[static LOG_BATCH_SIZE], struct log_place place,
-                      const struct log_batch *batch);
+void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_place place,
+                      const struct log_chunk *chunk);
 void log_append_record(struct buffer *buffer, struct log_place place,
                        const struct log_record *record);
 
 /* Makes a record that lay elsewhere valid at `place`: `bytes` begins with its whole header. */
 void log_move_record(uint8_t *bytes, struct log_place place);
 
-MUST_CHECK int log_decode_batch(struct log_place place, struct bytes bytes,
-                                struct log_batch *ret_batch);
+MUST_CHECK int log_decode_chunk(struct log_place place, struct bytes bytes,
+                                struct log_chunk *ret_chunk);
 
-/* Whether this is a batch of an earlier segment, whose file was used again. */
-bool log_batch_is_stale(struct log_place place, struct bytes bytes);
+/* Whether this is a chunk of an earlier segment, whose file was used again. */
+bool log_chunk_is_stale(struct log_place place, struct bytes bytes);
 
 /* What a record's fixed header says, unverified: fills header_size, object_size and size, within
  * limits. `bytes` holds LOG_RECORD_SIZE bytes or more. */

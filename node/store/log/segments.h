@@ -15,7 +15,7 @@ struct segment {
     uint64_t removals;    /* bytes of them, or more: needed while an older segment exists */
     bool lost_keys;       /* holds damage whose keys are unknown: kept until store_forgive */
     bool has_bad_records; /* holds damage whose keys are known: to be copied at once */
-    bool doubtful; /* there are batches behind `end`, which may not last: to be copied at once */
+    bool doubtful; /* there are chunks behind `end`, which may not last: to be copied at once */
     bool stuck;    /* it has bad records, and compaction could not find some live ones */
     uint64_t rests_until_ms; /* the disk refused to read it: compaction leaves it alone */
 };

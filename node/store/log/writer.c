@@ -3,11 +3,11 @@
 
 #include "proto/base/memory.h"
 
-/* Larger buffers are not kept for the next batch: between two syncs there are hundreds. */
+/* Larger buffers are not kept for the next chunk: between two syncs there are hundreds. */
 enum { BUFFER_KEPT_MAX = 64 << 10 };
 
-/* A record that would take a batch past this size begins the next one, so no large buffer grows. */
-enum { BATCH_SIZE_MAX = 256 << 10 };
+/* A record that would take a chunk past this size begins the next one, so no large buffer grows. */
+enum { CHUNK_SIZE_MAX = 256 << 10 };
 
 enum { TRIM_MS = 10000, TRIM_BYTES = 1 << 20 }; /* between two trims, at least */
 
@@ -83,33 +83,33 @@ static size_t log_size(const struct write *write)
     return write->aside ? 0 : write->bytes.size;
 }
 
-static void finish_batch(struct store_writer *writer, struct write *write)
+static void finish_chunk(struct store_writer *writer, struct write *write)
 {
-    struct log_batch batch = {
-        .number = writer->next_batch++,
+    struct log_chunk chunk = {
+        .number = writer->next_chunk++,
         .synced_segment = writer->synced_segment,
         .synced_offset = writer->synced_offset,
-        .payload_size = (uint32_t)(write->bytes.size - write->batch_at - LOG_BATCH_SIZE),
+        .payload_size = (uint32_t)(write->bytes.size - write->chunk_at - LOG_CHUNK_SIZE),
         .record_count = write->record_count,
     };
 
-    assert(write->bytes.size >= write->batch_at + LOG_BATCH_SIZE);
-    log_encode_batch(write->bytes.data + write->batch_at, place_in(writer, write, write->batch_at),
-                     &batch);
+    assert(write->bytes.size >= write->chunk_at + LOG_CHUNK_SIZE);
+    log_encode_chunk(write->bytes.data + write->chunk_at, place_in(writer, write, write->chunk_at),
+                     &chunk);
 }
 
-/* Leaves room for a batch's header, filled in when the batch is complete. */
-static void begin_batch(struct write *write)
+/* Leaves room for a chunk's header, filled in when the chunk is complete. */
+static void begin_chunk(struct write *write)
 {
-    static const uint8_t blank[LOG_BATCH_SIZE];
+    static const uint8_t blank[LOG_CHUNK_SIZE];
 
     assert(write->bytes.size % LOG_ALIGN == 0);
-    write->batch_at = write->bytes.size;
+    write->chunk_at = write->bytes.size;
     write->record_count = 0;
     buffer_append(&write->bytes, blank, sizeof(blank));
 }
 
-/* A segment begins with a batch of its own that says which older ones count, and how far. */
+/* A segment begins with a chunk of its own that says which older ones count, and how far. */
 static void open_segment(struct store_writer *writer, struct write *write)
 {
     struct log_record record = {.kind = LOG_SEGMENTS};
@@ -120,7 +120,7 @@ static void open_segment(struct store_writer *writer, struct write *write)
     writer->offset = 0;
     write->segment = writer->segment;
     write->offset = 0;
-    begin_batch(write);
+    begin_chunk(write);
     buffer_clear(&writer->voided);
     buffer_clear(&writer->scratch);
     store_segments_encode(writer->segments, &writer->scratch);
@@ -129,7 +129,7 @@ static void open_segment(struct store_writer *writer, struct write *write)
     record.record.object = buffer_bytes(&writer->scratch);
     log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), &record);
     write->record_count = 1;
-    finish_batch(writer, write);
+    finish_chunk(writer, write);
     (void)store_segments_add(writer->segments, writer->segment, 0);
 }
 
@@ -140,9 +140,9 @@ static void begin_write(struct store_writer *writer, struct write *write, size_t
     write->segment = writer->segment;
     write->offset = writer->offset;
     write->aside = 0;
-    if (writer->segment == 0 || writer->offset + LOG_BATCH_SIZE + size > writer->segment_bytes)
+    if (writer->segment == 0 || writer->offset + LOG_CHUNK_SIZE + size > writer->segment_bytes)
         open_segment(writer, write);
-    begin_batch(write);
+    begin_chunk(write);
 }
 
 static void end_write(struct store_writer *writer, struct write *write)
@@ -150,7 +150,7 @@ static void end_write(struct store_writer *writer, struct write *write)
     struct segment *segment = store_segments_find(writer->segments, write->segment);
 
     assert(segment != NULL);
-    finish_batch(writer, write);
+    finish_chunk(writer, write);
     writer->offset = write->offset + write->bytes.size;
     writer->unsynced_bytes += write->bytes.size;
     writer->appended += write->bytes.size;
@@ -187,7 +187,7 @@ static struct write *open_write(struct store_writer *writer, size_t size)
         write = nth(writer, writer->count - 1);
         if (write->record_count == 0 ||
             (write->offset + write->bytes.size + size <= writer->segment_bytes &&
-             write->bytes.size + size <= BATCH_SIZE_MAX))
+             write->bytes.size + size <= CHUNK_SIZE_MAX))
             return write;
         close_write(writer);
     }
@@ -196,7 +196,7 @@ static struct write *open_write(struct store_writer *writer, size_t size)
     if (writer->count > 1) { /* as large as the last one: growing would copy it several times */
         const size_t last = nth(writer, writer->count - 2)->bytes.size;
 
-        buffer_reserve(&write->bytes, MIN(last, last > BUFFER_KEPT_MAX ? (size_t)BATCH_SIZE_MAX
+        buffer_reserve(&write->bytes, MIN(last, last > BUFFER_KEPT_MAX ? (size_t)CHUNK_SIZE_MAX
                                                                        : BUFFER_KEPT_MAX / 2));
     }
     writer->open = true;
@@ -230,7 +230,7 @@ static void emit(const struct write *write, struct effects *effects)
                     lends ? bytes_of(NULL, 0) : buffer_bytes(&write->bytes));
 
     assert(write->number != 0);
-    if (lends) { /* the batch stays as it is until the driver has reported on it */
+    if (lends) { /* the chunk stays as it is until the driver has reported on it */
         effect->lent = write->bytes.data;
         effect->bytes_size = write->bytes.size;
     }
@@ -256,10 +256,10 @@ uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t
     write->aside = file;
     write->aside_offset = offset;
     buffer_clear(&write->bytes);
-    begin_batch(write);
+    begin_chunk(write);
     log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), record);
     write->record_count = 1;
-    finish_batch(writer, write);
+    finish_chunk(writer, write);
     writer->unsynced_bytes += write->bytes.size;
     *ret_size = write->bytes.size;
     return write->number;
@@ -318,7 +318,7 @@ void store_writer_synced(struct store_writer *writer, uint64_t number)
 
 static void move_records(struct store_writer *writer, const struct write *old, struct write *write)
 {
-    size_t at = old->batch_at + LOG_BATCH_SIZE;
+    size_t at = old->chunk_at + LOG_CHUNK_SIZE;
 
     assert(old->number == write->number);
     if (old->aside)
@@ -372,7 +372,7 @@ void store_writer_repeat(struct store_writer *writer, uint64_t number, struct ef
 
         writer->unsynced_bytes -= old.bytes.size;
         write->bytes = (struct buffer){0};
-        begin_write(writer, write, old.aside ? 0 : old.bytes.size - old.batch_at - LOG_BATCH_SIZE);
+        begin_write(writer, write, old.aside ? 0 : old.bytes.size - old.chunk_at - LOG_CHUNK_SIZE);
         move_records(writer, &old, write);
         buffer_fini(&old.bytes);
         end_write(writer, write);

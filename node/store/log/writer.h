@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The end of the log: collects what is appended into batches, emits them, and keeps every one in
+ * The end of the log: collects what is appended into chunks, emits them, and keeps every one in
  * memory until it is known to be synced, so that it can be written again elsewhere. */
 #pragma once
 
 #include "node/store/log/log.h"
 #include "node/store/log/segments.h"
 
-/* One DISK_WRITE: perhaps the opening batch of a segment, then one batch of records. */
+/* One DISK_WRITE: perhaps the opening chunk of a segment, then one chunk of records. */
 struct write {
     uint64_t number;
     uint64_t segment, offset;     /* in the log; of a write aside: where the log ended then */
     uint64_t aside, aside_offset; /* a file beside the log, and where in it; 0: this is the log's */
-    size_t batch_at;              /* of the batch in `bytes`: what lies before opens the segment */
+    size_t chunk_at;              /* of the chunk in `bytes`: what lies before opens the segment */
     uint32_t record_count;
     struct buffer bytes;
 };
@@ -34,7 +34,7 @@ struct store_writer {
     bool open;                            /* the youngest still takes records */
     bool announced;                       /* the log says that its last record was synced */
     uint64_t segment, offset;             /* where the next write goes; segment 0: into a new one */
-    uint64_t next_segment, next_batch, next_sequence;
+    uint64_t next_segment, next_chunk, next_sequence;
     uint64_t last_number; /* of the youngest write */
     uint64_t written, synced;
     uint64_t synced_segment, synced_offset;
@@ -53,13 +53,13 @@ void store_writer_trim(struct store_writer *writer, uint64_t now_ms);
 uint64_t store_writer_append(struct store_writer *writer, struct log_record *record,
                              uint64_t *ret_segment, uint64_t *ret_offset);
 
-/* One batch of one record in a file beside the log, under a number like any write. It is not
- * repeated: if it fails, or what was written before it, the number goes to an empty batch of the
+/* One chunk of one record in a file beside the log, under a number like any write. It is not
+ * repeated: if it fails, or what was written before it, the number goes to an empty chunk of the
  * log. Nothing may be collected that is not emitted. */
 uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t offset,
                             const struct log_record *record, uint64_t *ret_size);
 
-/* Where the next batch of the log goes; nothing may be collected that is not emitted. */
+/* Where the next chunk of the log goes; nothing may be collected that is not emitted. */
 void store_writer_end(const struct store_writer *writer, uint64_t *ret_segment,
                       uint64_t *ret_offset);
 

@@ -255,7 +255,7 @@ static void close_round(struct store *store)
     buffer_append_u64(object, checkpoint->cover_offset);
     buffer_append_u64(object, checkpoint->entries);
     buffer_append_u64(object, store->writer.next_sequence);
-    buffer_append_u64(object, store->writer.next_batch);
+    buffer_append_u64(object, store->writer.next_chunk);
     buffer_append_u64(object, store->writer.next_segment);
     buffer_append_u64(object, store->corrupt_bytes);
     buffer_append_u8(object, store->lost_keys ? CHECKPOINT_LOST_KEYS : 0);

@@ -70,7 +70,7 @@ struct store_checkpoint {
 struct store;
 struct effects;
 
-/* At the end of every turn, when the log's batch was emitted. */
+/* At the end of every turn, when the log's chunk was emitted. */
 void store_checkpoint_turn(struct store *store, struct effects *effects);
 uint64_t store_checkpoint_bytes(const struct store *store); /* about: what one takes on disk */
 /* So much log was written that a round should begin. */

@@ -216,7 +216,7 @@ static void take_close(struct store_load *load, struct bytes object)
     load->cover_offset = reader_u64(&reader);
     entries = reader_u64(&reader);
     load->next_sequence = reader_u64(&reader);
-    load->next_batch = reader_u64(&reader);
+    load->next_chunk = reader_u64(&reader);
     load->next_segment = reader_u64(&reader);
     load->corrupt_bytes = reader_u64(&reader);
     load->flags = reader_u8(&reader);
@@ -240,18 +240,18 @@ static void load_root(struct store *store, struct store_load *load)
                               .segment = current_checkpoint(load)->id};
     struct bytes bytes = buffer_bytes(&load->scan.buffer);
     struct log_record record;
-    struct log_batch batch;
+    struct log_chunk chunk;
     struct reader reader;
     uint64_t format;
 
     assert(!load->rooted);
     load->rooted = true;
     load->failed = true;
-    if (log_decode_batch(place, bytes, &batch) != 0 ||
-        batch.payload_size > bytes.size - LOG_BATCH_SIZE)
+    if (log_decode_chunk(place, bytes, &chunk) != 0 ||
+        chunk.payload_size > bytes.size - LOG_CHUNK_SIZE)
         return;
-    place.offset = LOG_BATCH_SIZE;
-    if (log_decode_record(place, bytes_of(bytes.data + LOG_BATCH_SIZE, batch.payload_size),
+    place.offset = LOG_CHUNK_SIZE;
+    if (log_decode_record(place, bytes_of(bytes.data + LOG_CHUNK_SIZE, chunk.payload_size),
                           &record) != 0 ||
         record.kind != LOG_ROOT)
         return;

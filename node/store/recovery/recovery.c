@@ -74,35 +74,35 @@ static void believe_synced(struct store_recovery *recovery, uint64_t segment, ui
     recovery->synced_offset = offset;
 }
 
-static void believe_batch(struct store_recovery *recovery, const struct log_batch *batch,
+static void believe_chunk(struct store_recovery *recovery, const struct log_chunk *chunk,
                           uint64_t offset)
 {
     struct file *file = &recovery->files[recovery->file];
 
-    file->has_batch = true;
-    file->last_batch = offset;
-    recovery->batch_max = MAX(recovery->batch_max, batch->number);
+    file->has_chunk = true;
+    file->last_chunk = offset;
+    recovery->chunk_max = MAX(recovery->chunk_max, chunk->number);
     /* Before its first sync a run knows of older segments only, which have the holes that its list
-     * names: without that list the batch says nothing of them. */
-    if (batch->synced_offset > 0 || offset == 0)
-        believe_synced(recovery, batch->synced_segment, batch->synced_offset);
+     * names: without that list the chunk says nothing of them. */
+    if (chunk->synced_offset > 0 || offset == 0)
+        believe_synced(recovery, chunk->synced_segment, chunk->synced_offset);
 }
 
-/* An opening batch is believed only together with its list of segments, because its header may be
+/* An opening chunk is believed only together with its list of segments, because its header may be
  * all that was written. */
-static void take_batch(struct store_recovery *recovery, const struct scan_item *item)
+static void take_chunk(struct store_recovery *recovery, const struct scan_item *item)
 {
-    assert(item->kind == SCAN_BATCH);
+    assert(item->kind == SCAN_CHUNK);
     recovery->ours = true;
-    recovery->opening = item->batch;
+    recovery->opening = item->chunk;
     if (item->offset > 0)
-        believe_batch(recovery, &item->batch, item->offset);
+        believe_chunk(recovery, &item->chunk, item->offset);
 }
 
 static void take_segment_list(struct store_recovery *recovery, const struct log_record *record)
 {
     assert(record->kind == LOG_SEGMENTS);
-    believe_batch(recovery, &recovery->opening, 0);
+    believe_chunk(recovery, &recovery->opening, 0);
     if (recovery->scan.segment <= recovery->lister)
         return; /* the checkpoint knows better */
     recovery->lister = recovery->scan.segment;
@@ -219,8 +219,8 @@ static bool scan_file(struct store *store)
     assert(recovery->scan.segment == file->id);
     do {
         store_scan_next(&recovery->scan, &item);
-        if (item.kind == SCAN_BATCH)
-            take_batch(recovery, &item);
+        if (item.kind == SCAN_CHUNK)
+            take_chunk(recovery, &item);
         else if (item.kind == SCAN_RECORD)
             replay_record(store, &item);
         else if (item.kind == SCAN_DAMAGE)
@@ -373,7 +373,7 @@ static void take_load(struct store *store)
     recovery->ours = true;
     believe_synced(recovery, load->cover_segment, load->cover_offset);
     recovery->sequence_max = load->next_sequence - 1;
-    recovery->batch_max = load->next_batch - 1;
+    recovery->chunk_max = load->next_chunk - 1;
     recovery->segment_max = MAX(recovery->segment_max, load->next_segment - 1);
     if (load->segment_count > 0)
         recovery->lister = load->segments[load->segment_count - 1].id;

@@ -3,7 +3,7 @@
  * Opening a store: loads the newest checkpoint of the index and reads the log behind it, or all of
  * it where there is none, in the order of the segments' ids, and rebuilds the index. What is
  * damaged is judged at the end, when it is known how far the log was synced and which segments
- * count (node/store/README.md). A whole record counts even if its batch is not whole: no caller was
+ * count (node/store/README.md). A whole record counts even if its chunk is not whole: no caller was
  * told that the write took place, nor that it did not. Private to node/store. */
 #pragma once
 
@@ -14,13 +14,13 @@
 struct file {
     uint64_t id, size;
     uint64_t from;        /* the scan begins there; UINT64_MAX: a checkpoint has what it says */
-    uint64_t end;         /* behind its last batch */
+    uint64_t end;         /* behind its last chunk */
     uint64_t damaged_to;  /* behind its last damage */
-    uint64_t last_batch;  /* where its last batch begins */
+    uint64_t last_chunk;  /* where its last chunk begins */
     uint64_t listed_end;  /* how far it counts, if a later segment lists it */
     uint64_t last_record; /* where its last whole record of a key begins */
     uint64_t hole;        /* if `holed`: where the first one begins */
-    bool absent, has_batch, listed, superseded, holed;
+    bool absent, has_chunk, listed, superseded, holed;
 };
 
 /* Bytes whose keys are not known, or a record whose object is damaged. */
@@ -52,9 +52,9 @@ struct store_recovery {
     unsigned missing_count;                 /* segments that count and are not there */
     uint64_t missing;                       /* the first of them */
     uint64_t last_segment, last_offset;     /* the last record */
-    struct log_batch opening;               /* of the current file */
-    uint64_t sequence_max, batch_max, segment_max;
-    bool ours; /* some batch is valid: this is a log of this store */
+    struct log_chunk opening;               /* of the current file */
+    uint64_t sequence_max, chunk_max, segment_max;
+    bool ours; /* some chunk is valid: this is a log of this store */
 };
 
 /* Sets store->recovery and emits the first read; with nothing to read the store is open at once. */

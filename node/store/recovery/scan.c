@@ -103,27 +103,27 @@ static void damage(struct scan_item *item, uint64_t from, uint64_t to)
 }
 
 /* True: `item` is filled. */
-static bool next_batch(struct store_scan *scan, struct scan_item *item)
+static bool next_chunk(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
 
-    assert(!scan->in_batch);
-    if (bytes.size < LOG_BATCH_SIZE && !at_end(scan)) {
+    assert(!scan->in_chunk);
+    if (bytes.size < LOG_CHUNK_SIZE && !at_end(scan)) {
         item->kind = SCAN_MORE;
         return true;
     }
-    if (log_decode_batch(scan_place(scan), bytes, &item->batch) != 0) {
+    if (log_decode_chunk(scan_place(scan), bytes, &item->chunk) != 0) {
         scan->hunting = true;
         scan->hunt_from = scan->at;
         scan->nonzero_end = scan->at;
         return false;
     }
-    item->kind = SCAN_BATCH;
+    item->kind = SCAN_CHUNK;
     item->offset = scan->at;
-    item->size = LOG_BATCH_SIZE + (uint64_t)item->batch.payload_size;
-    scan->batch_end = scan->at + item->size;
-    scan->at += LOG_BATCH_SIZE;
-    scan->in_batch = true;
+    item->size = LOG_CHUNK_SIZE + (uint64_t)item->chunk.payload_size;
+    scan->chunk_end = scan->at + item->size;
+    scan->at += LOG_CHUNK_SIZE;
+    scan->in_chunk = true;
     return true;
 }
 
@@ -146,26 +146,26 @@ static bool is_zero(const uint8_t data[static LOG_ALIGN])
     return word == 0;
 }
 
-/* Looks for the next valid batch behind bytes that are none. Zeroes up to the end are just unused
+/* Looks for the next valid chunk behind bytes that are none. Zeroes up to the end are just unused
  * space, and most of what is hunted through; so is what an earlier segment left in the file. */
 static void hunt(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
 
     assert(scan->hunting);
-    for (; bytes.size >= LOG_BATCH_SIZE; bytes.data += LOG_ALIGN, bytes.size -= LOG_ALIGN) {
-        struct log_batch batch;
+    for (; bytes.size >= LOG_CHUNK_SIZE; bytes.data += LOG_ALIGN, bytes.size -= LOG_ALIGN) {
+        struct log_chunk chunk;
 
         if (is_zero(bytes.data)) {
             scan->at += LOG_ALIGN;
             continue;
         }
-        if (log_decode_batch(scan_place(scan), bytes, &batch) == 0) {
+        if (log_decode_chunk(scan_place(scan), bytes, &chunk) == 0) {
             scan->hunting = false;
             damage(item, scan->hunt_from, scan->at);
             return;
         }
-        scan->stale = scan->stale || log_batch_is_stale(scan_place(scan), bytes);
+        scan->stale = scan->stale || log_chunk_is_stale(scan_place(scan), bytes);
         note_nonzero(scan, bytes_of(bytes.data, LOG_ALIGN));
         scan->at += LOG_ALIGN;
     }
@@ -184,12 +184,12 @@ static void hunt(struct store_scan *scan, struct scan_item *item)
     item->offset = scan->hunt_from;
 }
 
-/* Looks for the next record of this batch behind a header that is destroyed. */
+/* Looks for the next record of this chunk behind a header that is destroyed. */
 static void hunt_record(struct store_scan *scan, struct scan_item *item)
 {
-    const uint64_t end = MIN(scan->batch_end, scan->size);
+    const uint64_t end = MIN(scan->chunk_end, scan->size);
 
-    assert(scan->in_batch && scan->hunting);
+    assert(scan->in_chunk && scan->hunting);
     for (; scan->at < end; scan->at = MIN(scan->at + LOG_ALIGN, scan->fed)) {
         const struct bytes bytes = unscanned(scan);
         struct log_record record;
@@ -199,7 +199,7 @@ static void hunt_record(struct store_scan *scan, struct scan_item *item)
             return;
         }
         if (log_read_header(scan_place(scan), bytes, &record) == 0 &&
-            record.size <= scan->batch_end - scan->at)
+            record.size <= scan->chunk_end - scan->at)
             break;
     }
     damage(item, scan->hunt_from, scan->at);
@@ -243,12 +243,12 @@ static bool try_record(struct store_scan *scan, struct scan_item *item)
     struct bytes bytes = unscanned(scan);
     struct log_record *record = &item->record;
 
-    assert(scan->at < scan->batch_end);
+    assert(scan->at < scan->chunk_end);
     item->kind = SCAN_MORE;
     if (bytes.size < LOG_RECORD_SIZE && !at_end(scan))
         return true;
     if (bytes.size < LOG_RECORD_SIZE || log_measure_record(bytes, record) != 0 ||
-        record->size > scan->batch_end - scan->at)
+        record->size > scan->chunk_end - scan->at)
         return false;
     if (bytes.size < record->size && !at_end(scan))
         return true;
@@ -275,14 +275,14 @@ static void next_record(struct store_scan *scan, struct scan_item *item)
 void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
 {
     *ret_item = (struct scan_item){0};
-    if (scan->in_batch && !scan->hunting &&
-        (scan->at >= scan->batch_end || (at_end(scan) && scan->at == scan->size)))
-        scan->in_batch = false;
-    if (scan->in_batch) {
+    if (scan->in_chunk && !scan->hunting &&
+        (scan->at >= scan->chunk_end || (at_end(scan) && scan->at == scan->size)))
+        scan->in_chunk = false;
+    if (scan->in_chunk) {
         next_record(scan, ret_item);
         return;
     }
-    if (!scan->hunting && next_batch(scan, ret_item))
+    if (!scan->hunting && next_chunk(scan, ret_item))
         return;
     hunt(scan, ret_item);
 }
@@ -297,8 +297,8 @@ static bool salvage_here(struct store_scan *scan, struct scan_item *item)
         item->kind = at_end(scan) ? SCAN_END : SCAN_MORE;
         return true;
     }
-    if (log_decode_batch(scan_place(scan), bytes, &item->batch) == 0) {
-        scan->at += LOG_BATCH_SIZE;
+    if (log_decode_chunk(scan_place(scan), bytes, &item->chunk) == 0) {
+        scan->at += LOG_CHUNK_SIZE;
         return false;
     }
     if (log_measure_record(bytes, record) == 0) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads one segment from its beginning and says what lies in it: batches, records, damage. For
+ * Reads one segment from its beginning and says what lies in it: chunks, records, damage. For
  * recovery, compaction and `shoald --check`. Holds what it was fed last and at most one record. */
 #pragma once
 
@@ -14,16 +14,16 @@ enum {
 
 enum scan_kind {
     SCAN_MORE = 1, /* nothing yet: read what store_scan_want says */
-    SCAN_BATCH,    /* a valid header of a batch */
+    SCAN_CHUNK,    /* a valid header of a chunk */
     SCAN_RECORD,   /* a record with a valid header */
     SCAN_DAMAGE,   /* bytes that are nothing: [offset, offset + size) */
-    SCAN_END,      /* `offset`: behind the last batch; after it lies nothing of this segment */
+    SCAN_END,      /* `offset`: behind the last chunk; after it lies nothing of this segment */
 };
 
 struct scan_item {
     enum scan_kind kind;
     uint64_t offset, size;
-    struct log_batch batch;
+    struct log_chunk chunk;
     struct log_record record; /* views live until something else than a record is told */
     bool object_damaged;      /* RECORD: the key is known, but the record is not as written */
     uint64_t whole_to;        /* store_scan_salvage: where it first skipped bytes, else `offset` */
@@ -36,9 +36,9 @@ struct store_scan { /* private */
     uint64_t fed;  /* what lies before was read */
     uint64_t chunk_size, read_size;
     uint64_t retry_until; /* small reads up to there */
-    bool in_batch, hunting;
-    bool stale; /* the file was another segment's: what lies behind the last batch may be its */
-    uint64_t batch_end;
+    bool in_chunk, hunting;
+    bool stale; /* the file was another segment's: what lies behind the last chunk may be its */
+    uint64_t chunk_end;
     uint64_t corrected;  /* 1 + the offset of the last header that was corrected in `buffer` */
     uint64_t skipped_to; /* store_scan_salvage: the end of the last bytes that were no record */
     uint64_t hunt_from;
@@ -50,14 +50,14 @@ struct store_scan { /* private */
  * `chunk_size`. */
 void store_scan_start(struct store_scan *scan, uint64_t store_id, uint64_t segment, uint64_t size,
                       uint64_t chunk_size);
-/* Right after the start: begins at this offset instead, where a batch begins. */
+/* Right after the start: begins at this offset instead, where a chunk begins. */
 void store_scan_skip(struct store_scan *scan, uint64_t offset);
 void store_scan_fini(struct store_scan *scan);
 
 void store_scan_next(struct store_scan *scan, struct scan_item *ret_item);
 
 /* In place of store_scan_next, for a caller whose index tells which records count. Gives only
- * RECORD, MORE and END. It finds every valid header, also in a damaged batch. */
+ * RECORD, MORE and END. It finds every valid header, also in a damaged chunk. */
 void store_scan_salvage(struct store_scan *scan, struct scan_item *ret_item);
 
 /* After SCAN_RECORD: the record's bytes, as far as the file has them; they live as its views. */

@@ -93,7 +93,7 @@ static void tell_missing(const struct store *store, struct effects *effects)
                 recovery->missing_count, recovery->missing);
 }
 
-/* No list names segments above the lister. One that was synced is not given up before a batch says
+/* No list names segments above the lister. One that was synced is not given up before a chunk says
  * that a later one is. */
 static void judge_newest(struct store *store)
 {
@@ -199,17 +199,17 @@ static bool is_hole(const struct store *store, struct file *file, uint64_t offse
     return true;
 }
 
-/* Damage before a point known to be synced, or before a valid batch, is corruption; only damage at
+/* Damage before a point known to be synced, or before a valid chunk, is corruption; only damage at
  * the very end is an unfinished write. */
 static bool is_torn_tail(const struct store_recovery *recovery, unsigned index, uint64_t offset)
 {
     const struct file *file = &recovery->files[index];
 
     assert(index < recovery->file_count);
-    if (file->has_batch && file->last_batch > offset)
+    if (file->has_chunk && file->last_chunk > offset)
         return false;
     for (unsigned i = index + 1; i < recovery->file_count; i++) {
-        if (recovery->files[i].has_batch || (!recovery->ours && recovery->files[i].damaged_to > 0))
+        if (recovery->files[i].has_chunk || (!recovery->ours && recovery->files[i].damaged_to > 0))
             return false;
     }
     return !is_synced(recovery, file->id, offset);
@@ -380,7 +380,7 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     note_voids(store);
     writer->next_sequence = MAX(recovery->sequence_max + 1, store->options.purged_below);
     store_mend_unconfirmed(store);
-    writer->next_batch = recovery->batch_max + 1;
+    writer->next_chunk = recovery->chunk_max + 1;
     writer->next_segment = recovery->segment_max + 1;
     assert(writer->next_segment < STORE_CHECKPOINT);
     /* Whether it is written down that all of the log was synced, and where it has holes. */

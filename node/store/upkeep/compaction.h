@@ -72,7 +72,7 @@ struct store_compaction {
 struct store;
 
 void store_compaction_fini(struct store_compaction *compaction);
-/* At the end of every turn, before the batch is emitted. */
+/* At the end of every turn, before the chunk is emitted. */
 void store_compaction_turn(struct store *store, struct effects *effects);
 bool store_compaction_has_work(const struct store *store); /* it waits for the next turn only */
 /* An answer to a read of the store's own. */

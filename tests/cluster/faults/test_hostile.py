@@ -229,13 +229,13 @@ def test_requests_with_any_options_are_answered(cluster):
     nodes = cluster.start('abcd', siblings_max=20)
     noise = random.Random(4)
     contexts, kinds = {}, {}
-    for batch in range(10 if QUICK else 30):
-        if batch % 5 == 1:
+    for burst in range(10 if QUICK else 30):
+        if burst % 5 == 1:
             nodes[3].pause()
-        if batch % 5 == 3:
+        if burst % 5 == 3:
             nodes[3].resume()
         requests = [draw(noise, contexts) for _ in range(100)]
-        with nodes[batch % 3].connect() as client:
+        with nodes[burst % 3].connect() as client:
             answers = client.pipeline(requests)
         for request, answer in zip(requests, answers):
             kind = answer.code if isinstance(answer, Refused) else 'done'

@@ -192,11 +192,11 @@ def test_a_limit_that_the_operator_has_set_holds_with_a_warning(cluster):
 def test_status_reaches_memory_max_when_new_keys_are_refused(cluster):
     node, = cluster.start('a', memory_max='4 MiB')
     assert node.status()['memory_bytes'] < 4 * MIB
-    for batch in range(200):
-        results = node.client.pipeline([('put', BUCKET, f'{batch}.{i}', b'') for i in range(500)])
+    for burst in range(200):
+        results = node.client.pipeline([('put', BUCKET, f'{burst}.{i}', b'') for i in range(500)])
         if isinstance(results[-1], Refused):
             break
-    assert results[-1].code == 'memory_full' and batch > 10, (batch, results[-1])
+    assert results[-1].code == 'memory_full' and burst > 10, (burst, results[-1])
     assert node.status()['memory_bytes'] >= 4 * MIB
     assert shoal('put', BUCKET, '0.0', 'again', '--node', node.address).returncode == 0
 

@@ -6,7 +6,7 @@ import itertools
 from harness.changes import check_members, command, filled, plain_load
 from harness.cluster import Refused, patiently, refused, run, wait_until, wait_whole
 from harness.regions import delaying, lag_ms, routed_around
-from harness.soak_faults import BUCKET, in_batches
+from harness.soak_faults import BUCKET, in_bursts
 
 DELAY_MS = 15
 KEYS = [f'k{number}' for number in range(60)]
@@ -18,7 +18,7 @@ def caller(node):
 
 
 def all_done(node, requests):
-    answers = list(in_batches(node, requests))
+    answers = list(in_bursts(node, requests))
     for request, answer in zip(requests, answers):
         assert not isinstance(answer, Refused), (node.name, request, answer)
     return answers

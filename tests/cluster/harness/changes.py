@@ -7,7 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.cluster import SLOW_S, Refused, free_block, patiently, shoal, wait_until
-from harness.soak_faults import BUCKET, EVERY_OWNER, Key, in_batches, new_value
+from harness.soak_faults import BUCKET, EVERY_OWNER, Key, in_bursts, new_value
 
 
 def newcomers(cluster, seed, names, loops=1, **settings):
@@ -37,8 +37,8 @@ def wait_away(node, name):
 def filled(node, count):
     keys = [Key(f'k{number}', {new_value()}) for number in range(count)]
     patiently(node.call, 'get', BUCKET, 'k', {'r': 'all', 'timeout_ms': 20000})
-    for answer in in_batches(node, [('put', BUCKET, key.name, *key.must, {'w': 'all', 'timeout_ms': 20000})
-                                    for key in keys]):
+    for answer in in_bursts(node, [('put', BUCKET, key.name, *key.must, {'w': 'all', 'timeout_ms': 20000})
+                                   for key in keys]):
         assert not isinstance(answer, Refused), answer
     return keys
 
@@ -86,7 +86,7 @@ def check_members(nodes, keys, other_keys=0):
     assert len({node.call('layout')['digest'] for node in nodes}) == 1
     copies, live = min(3, len(nodes)), other_keys
     gets = [('get', BUCKET, key.name, {**EVERY_OWNER, 'timeout_ms': 20000}) for key in keys]
-    for key, answer in zip(keys, in_batches(nodes[0], gets)):
+    for key, answer in zip(keys, in_bursts(nodes[0], gets)):
         assert not isinstance(answer, Refused), f'{key.name}: {answer}'
         values = key.check(answer)
         owners = {each['node']: each['verdict'] for each in answer['explain'] if each['role'] == 'owner'}

@@ -174,7 +174,7 @@ def calm(nodes, longest_s):
 FAULTS = [kill, pause, wipe, flip, restore, calm]
 
 
-def in_batches(node, requests):
+def in_bursts(node, requests):
     with node.connect() as client:
         for at in range(0, len(requests), 200):
             yield from client.pipeline(requests[at:at + 200])
@@ -183,7 +183,7 @@ def in_batches(node, requests):
 def check_replicas(node, keys):
     """Returns how many keys have a value."""
     keys, live = sorted(keys, key=lambda key: -key.changed), 0
-    for key, answer in zip(keys, in_batches(node, [('get', BUCKET, key.name, EVERY_OWNER) for key in keys])):
+    for key, answer in zip(keys, in_bursts(node, [('get', BUCKET, key.name, EVERY_OWNER) for key in keys])):
         assert not isinstance(answer, Refused), f'{key.name}: {answer}'
         key.check(answer)
         verdicts = {each['node']: each['verdict'] for each in answer['explain'] if each['role'] == 'owner'}

@@ -6,7 +6,7 @@ import time
 from clients.test_tool_output import on_terminal
 from harness.changes import command, newcomers
 from harness.cluster import Refused, refused, run, shoal, wait_until, wait_whole
-from harness.soak_faults import in_batches
+from harness.soak_faults import in_bursts
 
 KEYS, SIZE, LIMIT = 2000, 1000, 500000
 
@@ -22,7 +22,7 @@ def wait_pace(nodes, pace):
 
 def fill(node):
     puts = [('put', 'b', f'k{number}', bytes(SIZE), {'w': 'all'}) for number in range(KEYS)]
-    assert not any(isinstance(answer, Refused) for answer in in_batches(node, puts))
+    assert not any(isinstance(answer, Refused) for answer in in_bursts(node, puts))
 
 
 def test_the_pace_reaches_all_members_and_outlasts_their_restarts(cluster):

@@ -57,7 +57,7 @@ def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
     assert [node.status()['keys'] for node in nodes] == [1, 1, 1]
 
 
-def test_a_large_batch_of_stripped_keys_keeps_its_values(cluster):
+def test_a_large_portion_of_stripped_keys_keeps_its_values(cluster):
     nodes = cluster.start('abc', **FAST)
     nodes[0].call('hold', 600000)
     keys = [str(number) for number in range(300)]

@@ -4,13 +4,13 @@ import struct
 
 from harness.changes import command, filled, newcomers, plain_load
 from harness.cluster import Refused, free_port, patiently, refused, run, wait_until, wait_whole
-from harness.soak_faults import BUCKET, in_batches
+from harness.soak_faults import BUCKET, in_bursts
 from operations.test_admin import ask, metrics
 from operations.test_released import FIRST_WITH_EXPORT, check_values, start, unpacked
 
 
 def check_keys(node, keys):
-    answers = in_batches(node, [('get', BUCKET, key.name, {'r': 'all', 'timeout_ms': 20000}) for key in keys])
+    answers = in_bursts(node, [('get', BUCKET, key.name, {'r': 'all', 'timeout_ms': 20000}) for key in keys])
     for key, answer in zip(keys, answers):
         assert not isinstance(answer, Refused), f'{key.name}: {answer}'
         key.check(answer)

@@ -6,7 +6,7 @@ import re
 
 from harness.changes import command, newcomers, wait_away
 from harness.cluster import Refused, mounted, run, wait_until, wait_whole
-from harness.soak_faults import in_batches
+from harness.soak_faults import in_bursts
 
 SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB'}
 VALUE = b'v' * 20000
@@ -33,7 +33,7 @@ def newcomer(stack, cluster, seed, name, mib):
 def failures(node, bucket, count, value, quorum=2):
     options = {'w': quorum, 'timeout_ms': 20000}
     puts = [('put', bucket, str(number), value, options) for number in range(count)]
-    return sum(isinstance(answer, Refused) for answer in in_batches(node, puts))
+    return sum(isinstance(answer, Refused) for answer in in_bursts(node, puts))
 
 
 def assert_too_large(said, name):
@@ -64,7 +64,7 @@ def test_a_loss_that_does_not_fit_is_refused_and_a_new_node_completes_it_if_forc
         newcomer(stack, cluster, first, 'f', 64)
         command(first, 'add f --wait')
         gets = [('get', 'data', str(number), {'r': 'all', 'timeout_ms': 20000}) for number in range(1040)]
-        assert all(answer['values'] == [VALUE] for answer in in_batches(first, gets))
+        assert all(answer['values'] == [VALUE] for answer in in_bursts(first, gets))
 
 
 def test_a_full_cluster_takes_puts_again_after_it_has_grown(cluster):

@@ -19,7 +19,7 @@ bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
     struct log_place place;
     struct bytes bytes;
 
-    if (!entry) /* two batches of a handover may erase the same record */
+    if (!entry) /* two portions of a handover may erase the same record */
         return false;
     place = (struct log_place){store->options.store_id, entry->segment, entry->offset};
     bytes = store_writer_find(&store->writer, entry->segment, entry->offset, entry->size);
@@ -62,7 +62,7 @@ void cluster_on_appended(void *context, const struct driver_part *part,
 
         if (log_measure_record(rest, &record) != 0 || record.size > rest.size ||
             log_decode_header(place, rest, &record) != 0) {
-            at += LOG_BATCH_SIZE;
+            at += LOG_CHUNK_SIZE;
             continue;
         }
         at += record.size;

@@ -185,7 +185,7 @@ struct driver_config {
     uint32_t siblings_max;
     uint32_t purge_delay_ms;
     uint32_t register_receipts_max, register_epoch_versions; /* as in struct node_config */
-    uint32_t type_items_max, counter_idle_max, counter_shares_max, counter_batch_max; /* too */
+    uint32_t type_items_max, counter_idle_max, counter_shares_max, counter_joined_max; /* too */
     uint32_t context_bytes_max;
     unsigned busy_percent; /* of their time that the loops report as work */
     uint64_t repair_bytes_per_s, wan_rate;

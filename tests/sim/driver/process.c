@@ -80,7 +80,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .type_items_max = driver->config.type_items_max,
         .counter_idle_max = driver->config.counter_idle_max,
         .counter_shares_max = driver->config.counter_shares_max,
-        .counter_batch_max = driver->config.counter_batch_max,
+        .counter_joined_max = driver->config.counter_joined_max,
         .memory_max = machine->memory_max,
         .read_repair_chance = (uint32_t)setting_find("read_repair_chance")->by_default.number,
         .repair_bytes_per_second = driver->config.repair_bytes_per_s,

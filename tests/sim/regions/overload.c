@@ -291,7 +291,7 @@ bool overload_run(struct sim_cluster *cluster)
     after = recover(cluster);
     workload_stop(&cluster->workload); /* or their writes would count as repeats */
     registers_stop(cluster);
-    (void)run_for(cluster, 2 * SECOND_US); /* for the last batches of repair */
+    (void)run_for(cluster, 2 * SECOND_US); /* for the last portions of repair */
     last = run_window(cluster);
     overload->wide.percent = 0;
     if (!run_for(cluster, TIMEOUT_MS * UINT64_C(1000) + SECOND_US))

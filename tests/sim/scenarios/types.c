@@ -118,7 +118,7 @@ static bool busy_counter(struct sim_cluster *cluster)
     return count_for(cluster, 4) && look(cluster, A) && pass_epochs(cluster) &&
            count_for(cluster, 24) && take(cluster, B, COUNTER) && count_for(cluster, 2) &&
            expect(cluster, cluster->types_checker.folds > 0, "shares are folded") &&
-           expect(cluster, cluster->types_checker.batched > 0, "increments are batched");
+           expect(cluster, cluster->types_checker.joined > 0, "increments are joined");
 }
 
 /* Until a fold, each epoch's reset repeats all shares. A context has no room for that. */

@@ -165,7 +165,7 @@ struct types_checker {
     uint64_t wiped_us[DRIVER_NODES]; /* when each machine last lost any data, or was an outsider */
     unsigned doubted;                /* machines whose sync has failed, by bit */
     /* what the run was worth */
-    unsigned requests, batched, folds, purges, collisions, excused;
+    unsigned requests, joined, folds, purges, collisions, excused;
     unsigned values, given_up; /* of counters in answers; those with too many resets to judge */
 };
 

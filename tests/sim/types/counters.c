@@ -83,7 +83,7 @@ static bool gain(struct reading *reading, struct part *part, const struct share 
         types_note_applied(reading->cluster, reading->key, add, NULL);
         reading->gained++;
     }
-    reading->cluster->types_checker.batched += (unsigned)__builtin_popcountll(bits) - 1;
+    reading->cluster->types_checker.joined += (unsigned)__builtin_popcountll(bits) - 1;
     return true;
 }
 

@@ -65,7 +65,7 @@ void types_init(struct sim_cluster *cluster)
     config->type_items_max = one_of(prng, 0, 2, 3);
     config->counter_idle_max = one_of(prng, 0, 1, 2);
     config->counter_shares_max = one_of(prng, 0, 2, 6);
-    config->counter_batch_max = one_of(prng, 0, 0, 2);
+    config->counter_joined_max = one_of(prng, 0, 0, 2);
     config->context_bytes_max = prng_chance(prng, 200000) ? one_of(prng, 1, 150, 250) : 0;
     cluster->types.style.lifetime_per_million = one_of(prng, 0, 0, 200000);
     if (prng_chance(prng, 300000))

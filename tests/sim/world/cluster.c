@@ -172,7 +172,7 @@ static void draw_driver(struct sim_cluster *cluster, struct driver_config *confi
     if (!cluster->options.scripted)
         config->busy_percent = 50 * (unsigned)prng_below(&cluster->prng, 3);
     if (!cluster->options.scripted && prng_chance(&cluster->prng, 200000))
-        config->repair_bytes_per_s = 200000; /* a batch has room for few of the records */
+        config->repair_bytes_per_s = 200000; /* a portion has room for few of the records */
 }
 
 static void draw_style(struct sim_cluster *cluster, struct workload_style *style)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counters, sets and maps on whole nodes: contexts, collisions, folding, purging and batches. */
+ * Counters, sets and maps on whole nodes: contexts, collisions, folding, purging and joining. */
 #include "node/machine.h"
 #include "tests/unit/support/node_fixture.h"
 

@@ -98,7 +98,7 @@ static void test_several_offers_are_under_way_and_lost_ones_are_repeated(void **
     drain(f, OLD);
     RUN_UNTIL(f, offers > 0)
     node_rig_run(&f->rig, 100);
-    assert_int_equal(offers, HANDOVER_BATCHES_NEAR);
+    assert_int_equal(offers, HANDOVER_PORTIONS_NEAR);
     f->rig.filter = NULL;
     node_rig_kill(&f->rig, B);
     node_rig_start(&f->rig, B);

@@ -111,7 +111,7 @@ static void test_the_slow_log_names_the_owner_that_a_round_waited_for(void **sta
     assert_non_null(strstr(machine->slow_line, expected));
 }
 
-static void test_a_batch_answers_only_some_gets_of_a_large_value(void **state)
+static void test_a_group_answers_only_some_gets_of_a_large_value(void **state)
 {
     struct fixture *f = formed(state, NULL);
     const uint64_t *reads = &node_of(f, first)->env.counters.register_rounds[0];
@@ -127,7 +127,7 @@ static void test_a_batch_answers_only_some_gets_of_a_large_value(void **state)
     freeze_others(f, false);
     for (unsigned i = 0; i < ARRAY_SIZE(requests); i++)
         assert_string_equal(code(f, requests[i]), "");
-    assert_int_equal(*reads - before, 1 + 3); /* the first get, and then 16 in each batch */
+    assert_int_equal(*reads - before, 1 + 3); /* the first get, and then 16 in each group */
 }
 
 static uint32_t put_if(struct fixture *f, int64_t version)
@@ -265,7 +265,7 @@ int main(void)
         TEST(test_a_forwarded_request_leaves_a_frozen_proposer),
         TEST(test_a_lost_write_without_an_id_fails_at_its_timeout),
         TEST(test_the_slow_log_names_the_owner_that_a_round_waited_for),
-        TEST(test_a_batch_answers_only_some_gets_of_a_large_value),
+        TEST(test_a_group_answers_only_some_gets_of_a_large_value),
         TEST(test_each_write_answers_the_oldest_loser_of_a_race),
         TEST(test_losers_are_answered_when_the_writes_end),
         TEST(test_losers_are_answered_in_time_while_the_writes_go_on),

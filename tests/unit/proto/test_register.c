@@ -11,7 +11,7 @@
 
 enum { NOW_MS = 1000000, DELAY_MS = 60000, EPOCH = 7, EPOCH_VERSIONS = 100, FIRST = 701 };
 
-/* One copy of a register, to which each request is a batch of its own. */
+/* One copy of a register, to which each request is a group of its own. */
 struct copy {
     struct register_rules rules;
     struct register_state state;

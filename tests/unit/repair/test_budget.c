@@ -68,7 +68,7 @@ static uint64_t percent_beside(unsigned requests, unsigned busy, enum budget_pac
     return percent_of(&(struct loop){.budget.pace = pace, .requests = requests, .busy = busy});
 }
 
-static void test_an_idle_loop_works_in_large_batches_without_pauses(void **state)
+static void test_an_idle_loop_works_in_large_portions_without_pauses(void **state)
 {
     struct budget budget = {0};
 
@@ -201,7 +201,7 @@ static void test_the_estimate_forgets_a_load_that_has_just_ended(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_idle_loop_works_in_large_batches_without_pauses),
+        cmocka_unit_test(test_an_idle_loop_works_in_large_portions_without_pauses),
         cmocka_unit_test(test_the_share_follows_the_idle_time_and_not_the_number_of_requests),
         cmocka_unit_test(test_a_saturated_loop_gives_more_than_a_tenth_of_its_time),
         cmocka_unit_test(test_a_slow_machine_keeps_time_for_requests),

@@ -10,14 +10,14 @@
 static struct budget idle;
 
 /* Returns how many hints of this size it has. */
-static unsigned batch(struct handoff_sender *sender, struct budget *budget, uint64_t size,
-                      uint64_t now_ms)
+static unsigned portion(struct handoff_sender *sender, struct budget *budget, uint64_t size,
+                        uint64_t now_ms)
 {
     unsigned sent = 0;
 
     for (; handoff_may_send(sender, budget, 3, now_ms); sent++)
         handoff_sent(sender, size);
-    handoff_batch_end(sender, budget, false, now_ms);
+    handoff_portion_end(sender, budget, false, now_ms);
     return sent;
 }
 
@@ -33,11 +33,11 @@ static void test_an_owner_that_gives_no_credit_gets_the_pace_of_older_nodes(void
     struct handoff_sender sender = {0};
 
     (void)state;
-    assert_int_equal(batch(&sender, &idle, 1, 0), 128);
+    assert_int_equal(portion(&sender, &idle, 1, 0), 128);
     handoff_acked(&sender, (struct handoff_credit){0}, 10);
     handoff_done(&sender, 1, false, 10);
-    assert_int_equal(batch(&sender, &idle, 1, 59), 0);
-    assert_int_equal(batch(&sender, &idle, 1, 60), 1);
+    assert_int_equal(portion(&sender, &idle, 1, 59), 0);
+    assert_int_equal(portion(&sender, &idle, 1, 60), 1);
 }
 
 static void test_many_nodes_begin_fewer_each(void **state)
@@ -50,19 +50,19 @@ static void test_many_nodes_begin_fewer_each(void **state)
     assert_int_equal(sender.under_way, 16);
 }
 
-static void test_a_credit_is_used_in_batches_after_its_pause(void **state)
+static void test_a_credit_is_used_in_portions_after_its_pause(void **state)
 {
     struct handoff_sender sender = {0};
 
     (void)state;
     handoff_acked(&sender, (struct handoff_credit){1500, 7}, 0);
-    assert_int_equal(batch(&sender, &idle, 1, 6), 0);
-    assert_int_equal(batch(&sender, &idle, 1, 7), 1024);
-    assert_int_equal(batch(&sender, &idle, 1, 7), 0);
-    assert_int_equal(batch(&sender, &idle, 1, 8), 476);
+    assert_int_equal(portion(&sender, &idle, 1, 6), 0);
+    assert_int_equal(portion(&sender, &idle, 1, 7), 1024);
+    assert_int_equal(portion(&sender, &idle, 1, 7), 0);
+    assert_int_equal(portion(&sender, &idle, 1, 8), 476);
     handoff_acked(&sender, (struct handoff_credit){UINT32_MAX, 0}, 9);
     for (unsigned ms = 9; ms < 20; ms++)
-        (void)batch(&sender, &idle, 1, ms);
+        (void)portion(&sender, &idle, 1, ms);
     assert_int_equal(sender.under_way, HANDOFF_CREDIT_MAX);
 }
 
@@ -72,7 +72,7 @@ static void test_a_credit_expires(void **state)
 
     (void)state;
     handoff_acked(&sender, (struct handoff_credit){1500, 0}, 0);
-    assert_int_equal(batch(&sender, &idle, 1, HANDOFF_CREDIT_MS), HANDOFF_FIRST_MAX);
+    assert_int_equal(portion(&sender, &idle, 1, HANDOFF_CREDIT_MS), HANDOFF_FIRST_MAX);
 }
 
 static void test_a_busy_sender_keeps_to_its_own_budget(void **state)
@@ -83,7 +83,7 @@ static void test_a_busy_sender_keeps_to_its_own_budget(void **state)
     (void)state;
     handoff_acked(&sender, (struct handoff_credit){HANDOFF_CREDIT_MAX, 0}, 1000);
     for (unsigned ms = 1000; ms < 1500; ms++)
-        assert_in_range(batch(&sender, &budget, 1, ms), 0, budget_records(&budget));
+        assert_in_range(portion(&sender, &budget, 1, ms), 0, budget_records(&budget));
     assert_in_range(sender.under_way, BUSY_RATE / 2, BUSY_RATE / 2 + budget_records(&budget));
 }
 
@@ -92,8 +92,8 @@ static void test_begins_none_while_four_mebibytes_are_under_way(void **state)
     struct handoff_sender sender = {0};
 
     (void)state;
-    assert_int_equal(batch(&sender, &idle, HANDOFF_BYTES_MAX - 1, 0), 1);
-    assert_int_equal(batch(&sender, &idle, HANDOFF_BYTES_MAX, 1), 1);
+    assert_int_equal(portion(&sender, &idle, HANDOFF_BYTES_MAX - 1, 0), 1);
+    assert_int_equal(portion(&sender, &idle, HANDOFF_BYTES_MAX, 1), 1);
     handoff_done(&sender, HANDOFF_BYTES_MAX - 1, false, 2);
     assert_false(handoff_may_send(&sender, &idle, 3, 2));
     handoff_done(&sender, HANDOFF_BYTES_MAX, false, 2);
@@ -109,7 +109,7 @@ static void test_pauses_after_a_refusal_and_after_a_pass(void **state)
     handoff_done(&sender, 1, true, 1000);
     assert_false(handoff_may_send(&sender, &idle, 3, 1000 + HANDOFF_REFUSED_MS - 1));
     assert_true(handoff_may_send(&sender, &idle, 3, 1000 + HANDOFF_REFUSED_MS));
-    handoff_batch_end(&sender, &idle, true, 2000);
+    handoff_portion_end(&sender, &idle, true, 2000);
     assert_false(handoff_may_send(&sender, &idle, 3, 2000 + HANDOFF_PASS_MS - 1));
     assert_true(handoff_may_send(&sender, &idle, 3, 2000 + HANDOFF_PASS_MS));
 }
@@ -142,7 +142,7 @@ static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **sta
     for (unsigned turn = 0; turn < 100000; turn++) {
         const unsigned ms = 1000 + turn / 10, i = turn % 10;
 
-        for (unsigned left = batch(&senders[i], &idle, 100, ms); left > 0; left--, hints++) {
+        for (unsigned left = portion(&senders[i], &idle, 100, ms); left > 0; left--, hints++) {
             handoff_acked(&senders[i], handoff_grant(&receiver, &periods[i], &budget, 100, ms), ms);
             handoff_done(&senders[i], 100, false, ms);
         }
@@ -156,7 +156,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_owner_that_gives_no_credit_gets_the_pace_of_older_nodes),
         cmocka_unit_test(test_many_nodes_begin_fewer_each),
-        cmocka_unit_test(test_a_credit_is_used_in_batches_after_its_pause),
+        cmocka_unit_test(test_a_credit_is_used_in_portions_after_its_pause),
         cmocka_unit_test(test_a_credit_expires),
         cmocka_unit_test(test_a_busy_sender_keeps_to_its_own_budget),
         cmocka_unit_test(test_begins_none_while_four_mebibytes_are_under_way),

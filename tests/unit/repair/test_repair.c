@@ -16,7 +16,7 @@ struct owner {
     uint64_t hashes[KEYS];
     bool full; /* it stores nothing */
     uint8_t good_copies[PARTITIONS];
-    unsigned questions, fetched, largest_batch, most_under_way;
+    unsigned questions, fetched, largest_portion, most_under_way;
     uint64_t tree_bytes;
 };
 
@@ -170,7 +170,7 @@ static unsigned merge(struct fixture *f, unsigned index, struct bytes records)
         }
     }
     owner->fetched += count;
-    owner->largest_batch = MAX(owner->largest_batch, count);
+    owner->largest_portion = MAX(owner->largest_portion, count);
     return changed;
 }
 
@@ -363,7 +363,7 @@ static void test_a_wiped_owner_votes_after_it_compared_with_all_and_fetches_once
     assert_same(f, 0, 2);
     assert_true(repair_all_vote(f->owners[0].repair));
     assert_int_equal(f->owners[0].fetched, KEYS + 1);
-    assert_in_range(f->owners[0].largest_batch, 2,
+    assert_in_range(f->owners[0].largest_portion, 2,
                     budget_bytes(&f->owners[1].budget) / RECORD_SIZE);
 }
 
@@ -477,7 +477,7 @@ static void wipe(struct fixture *f)
     note(f, 0, REPAIR_UP, 2);
 }
 
-static void test_a_busy_owner_fetches_in_small_batches_with_pauses(void **state)
+static void test_a_busy_owner_fetches_in_small_portions_with_pauses(void **state)
 {
     struct fixture *f = *state;
 
@@ -485,12 +485,12 @@ static void test_a_busy_owner_fetches_in_small_batches_with_pauses(void **state)
     wipe(f);
     run(f, 0, 1000);
     assert_in_range(f->owners[0].fetched, 500, 2000);
-    assert_int_equal(f->owners[0].largest_batch, budget_records(&f->owners[0].budget));
+    assert_int_equal(f->owners[0].largest_portion, budget_records(&f->owners[0].budget));
     assert_true(status_of(f).behind_bytes > 0);
 }
 
-/* One at a time, the 512 batches alone would take ten seconds. */
-static void test_a_long_round_trip_has_many_batches_under_way(void **state)
+/* One at a time, the 512 portions alone would take ten seconds. */
+static void test_a_long_round_trip_has_many_portions_under_way(void **state)
 {
     struct fixture *f = *state;
 
@@ -503,7 +503,7 @@ static void test_a_long_round_trip_has_many_batches_under_way(void **state)
     assert_in_range(f->owners[0].most_under_way, 16, EXCHANGE_QUESTIONS_MAX);
 }
 
-static void test_a_short_round_trip_has_few_batches_under_way(void **state)
+static void test_a_short_round_trip_has_few_portions_under_way(void **state)
 {
     struct fixture *f = *state;
 
@@ -585,9 +585,9 @@ int main(void)
         TEST(test_an_owner_that_was_away_votes_and_catches_up_before_others_pull),
         TEST(test_a_demand_is_met_when_all_owners_were_compared_since),
         TEST(test_an_audit_needs_new_comparisons_with_the_same_owners),
-        TEST(test_a_busy_owner_fetches_in_small_batches_with_pauses),
-        TEST(test_a_long_round_trip_has_many_batches_under_way),
-        TEST(test_a_short_round_trip_has_few_batches_under_way),
+        TEST(test_a_busy_owner_fetches_in_small_portions_with_pauses),
+        TEST(test_a_long_round_trip_has_many_portions_under_way),
+        TEST(test_a_short_round_trip_has_few_portions_under_way),
         TEST(test_no_key_is_missed_when_answers_are_late_or_lost),
         TEST(test_partitions_with_the_fewest_good_copies_go_first),
         TEST(test_garbled_messages_do_no_lasting_harm),

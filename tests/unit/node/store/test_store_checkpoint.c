@@ -300,7 +300,7 @@ static unsigned selected(struct rig *rig, const char *bucket)
 static void stop_untagged(struct rig *rig)
 {
     CLEANUP(buffer_fini) struct buffer root = {0};
-    struct log_place place = {.store_id = rig->options.store_id, .offset = LOG_BATCH_SIZE};
+    struct log_place place = {.store_id = rig->options.store_id, .offset = LOG_CHUNK_SIZE};
     struct index_cursor cursor = {0};
     uint8_t object[2 * sizeof(uint64_t)];
     struct log_record record;

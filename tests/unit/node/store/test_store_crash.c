@@ -22,7 +22,7 @@ static void assert_fine(const char *complaint, const char *when, uint64_t a, uin
                  complaint);
 }
 
-/* Every kind of record, several batches between two syncs, rolling over, compaction. */
+/* Every kind of record, several chunks between two syncs, rolling over, compaction. */
 static void run_script(struct rig *rig)
 {
     for (unsigned i = 0; i < 60; i++) {
@@ -405,7 +405,7 @@ static void test_a_machine_crash_excuses_no_other_damage(void **state)
     (void)state;
     put_five(&rig);
     rig_lose_write(&rig, 1);
-    rig_flip_two(&rig, 1, 150); /* the first key's batch */
+    rig_flip_two(&rig, 1, 150); /* the first key's chunk */
     rig_open(&rig);
     expect_damage(&rig, true, "");
     rig_end(&rig, RIG_KILL);
@@ -455,7 +455,7 @@ static void test_a_segment_stays_until_what_replaced_its_records_is_synced(void 
     rig_fini(&rig);
 }
 
-/* The header of an opening batch without its list says nothing of older segments. */
+/* The header of an opening chunk without its list says nothing of older segments. */
 static void test_dies_again_and_again_in_its_first_write(void **state)
 {
     (void)state;

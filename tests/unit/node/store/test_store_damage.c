@@ -291,7 +291,7 @@ static void test_a_read_that_fails_while_compacting_loses_nothing(void **state)
 static void outlive_segment(bool late)
 {
     struct rig rig;
-    uint64_t batch;
+    uint64_t chunk;
     uint32_t version;
 
     rig_init(&rig, SEGMENT);
@@ -299,7 +299,7 @@ static void outlive_segment(bool late)
     rig_open(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 1, 100), 0);
     rig_settle(&rig, 1);
-    batch = rig.disk.files[0].seen.size;
+    chunk = rig.disk.files[0].seen.size;
     assert_int_equal(rig_put(&rig, STORE_OWN, 2, 100), 0);
     rig_settle(&rig, 1);
     assert_int_equal(rig_put(&rig, STORE_OWN, 3, 3200), 0);
@@ -309,7 +309,7 @@ static void outlive_segment(bool late)
         assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
     rig_turn(&rig);
     rig_sync(&rig);
-    rig_flip_two(&rig, 1, batch + LOG_BATCH_SIZE + 20); /* the header of key 2 */
+    rig_flip_two(&rig, 1, chunk + LOG_CHUNK_SIZE + 20); /* the header of key 2 */
     for (unsigned i = 0; i < 8; i++) {
         if (late && i == 3)
             assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
@@ -388,7 +388,7 @@ static void test_a_log_that_lost_its_end_is_noticed(void **state)
     }
 }
 
-/* Down to whole batches: what is left looks sound. */
+/* Down to whole chunks: what is left looks sound. */
 static void test_a_log_that_was_cut_short_is_noticed(void **state)
 {
     struct rig rig;
@@ -467,8 +467,8 @@ static void test_damage_is_not_forgotten_by_a_restart(void **state)
     rig_fini(&rig);
 }
 
-/* Nothing says that these batches were synced; but a later one is there. */
-static void test_damage_before_a_valid_batch_is_no_unfinished_write(void **state)
+/* Nothing says that these chunks were synced; but a later one is there. */
+static void test_damage_before_a_valid_chunk_is_no_unfinished_write(void **state)
 {
     struct rig rig;
     struct store_status status;
@@ -481,7 +481,7 @@ static void test_damage_before_a_valid_batch_is_no_unfinished_write(void **state
         assert_int_equal(rig_put(&rig, STORE_OWN, key, 100), 0);
         rig_turn(&rig);
     }
-    rig_flip(&rig, 1, UINT64_C(8) * 100); /* in the first record's batch */
+    rig_flip(&rig, 1, UINT64_C(8) * 100); /* in the first record's chunk */
     rig_end(&rig, RIG_KILL);
     rig_open(&rig);
     store_status(rig.store, &status);
@@ -558,7 +558,7 @@ int main(void)
         cmocka_unit_test(test_a_cut_segment_is_noticed),
         cmocka_unit_test(test_another_stores_log_is_damage),
         cmocka_unit_test(test_damage_is_not_forgotten_by_a_restart),
-        cmocka_unit_test(test_damage_before_a_valid_batch_is_no_unfinished_write),
+        cmocka_unit_test(test_damage_before_a_valid_chunk_is_no_unfinished_write),
         cmocka_unit_test(test_a_check_reports_and_writes_nothing),
     };
 

@@ -113,59 +113,59 @@ static void test_a_record_is_valid_in_one_place_only(void **state)
     buffer_fini(&buffer);
 }
 
-static void test_a_batch_has_the_documented_bytes_and_no_flipped_bit_passes(void **state)
+static void test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes(void **state)
 {
     static const uint8_t expected[] = {
         9, 0, 0, 0, 0, 0, 0, 0, 2,  0, 0, 0, 0, 0, 0, 0, /* number, synced segment */
         8, 1, 0, 0, 0, 0, 0, 0, 16, 0, 0, 0, 3, 0, 0, 0, /* offset, payload, records */
         3, 0, 0, 0, 2, 0, 0, 0,                          /* segment, version */
     };
-    struct log_batch batch = {.number = 9,
+    struct log_chunk chunk = {.number = 9,
                               .synced_segment = 2,
                               .synced_offset = 264,
                               .payload_size = 16,
                               .record_count = 3};
-    struct log_batch decoded;
-    uint8_t bytes[LOG_BATCH_SIZE];
+    struct log_chunk decoded;
+    uint8_t bytes[LOG_CHUNK_SIZE];
 
     (void)state;
-    log_encode_batch(bytes, place, &batch);
+    log_encode_chunk(bytes, place, &chunk);
     assert_memory_equal(bytes, "ShL1", 4);
     assert_memory_equal(bytes + 8, expected, sizeof(expected));
-    assert_int_equal(log_decode_batch(place, bytes_of(bytes, sizeof(bytes)), &decoded), 0);
-    assert_memory_equal(&decoded, &batch, sizeof(batch));
+    assert_int_equal(log_decode_chunk(place, bytes_of(bytes, sizeof(bytes)), &decoded), 0);
+    assert_memory_equal(&decoded, &chunk, sizeof(chunk));
     for (size_t bit = 0; bit < sizeof(bytes) * 8; bit++) {
         bytes[bit / 8] ^= (uint8_t)(1 << (bit % 8));
-        assert_int_equal(log_decode_batch(place, bytes_of(bytes, sizeof(bytes)), &decoded),
+        assert_int_equal(log_decode_chunk(place, bytes_of(bytes, sizeof(bytes)), &decoded),
                          LOG_E_DAMAGED);
         bytes[bit / 8] ^= (uint8_t)(1 << (bit % 8));
     }
-    assert_int_equal(log_decode_batch(place, bytes_of(bytes, LOG_BATCH_SIZE - 1), &decoded),
+    assert_int_equal(log_decode_chunk(place, bytes_of(bytes, LOG_CHUNK_SIZE - 1), &decoded),
                      LOG_E_DAMAGED);
 }
 
 /* Of a file that is used again: told from damage by its own number, which is in its checksum. */
-static void test_a_batch_of_an_earlier_segment_is_known(void **state)
+static void test_a_chunk_of_an_earlier_segment_is_known(void **state)
 {
-    struct log_batch batch = {.number = 9}, decoded;
+    struct log_chunk chunk = {.number = 9}, decoded;
     struct log_place later = place;
-    uint8_t bytes[LOG_BATCH_SIZE];
+    uint8_t bytes[LOG_CHUNK_SIZE];
 
     (void)state;
-    log_encode_batch(bytes, place, &batch);
-    assert_false(log_batch_is_stale(place, bytes_of(bytes, sizeof(bytes))));
+    log_encode_chunk(bytes, place, &chunk);
+    assert_false(log_chunk_is_stale(place, bytes_of(bytes, sizeof(bytes))));
     later.segment++;
-    assert_int_equal(log_decode_batch(later, bytes_of(bytes, sizeof(bytes)), &decoded),
+    assert_int_equal(log_decode_chunk(later, bytes_of(bytes, sizeof(bytes)), &decoded),
                      LOG_E_DAMAGED);
-    assert_true(log_batch_is_stale(later, bytes_of(bytes, sizeof(bytes))));
-    assert_false(log_batch_is_stale(later, bytes_of(bytes, sizeof(bytes) - 1)));
+    assert_true(log_chunk_is_stale(later, bytes_of(bytes, sizeof(bytes))));
+    assert_false(log_chunk_is_stale(later, bytes_of(bytes, sizeof(bytes) - 1)));
     for (size_t bit = 0; bit < sizeof(bytes) * 8; bit++) {
         bytes[bit / 8] ^= (uint8_t)(1 << (bit % 8));
-        assert_false(log_batch_is_stale(later, bytes_of(bytes, sizeof(bytes))));
+        assert_false(log_chunk_is_stale(later, bytes_of(bytes, sizeof(bytes))));
         bytes[bit / 8] ^= (uint8_t)(1 << (bit % 8));
     }
     later.segment = place.segment - 1;
-    assert_false(log_batch_is_stale(later, bytes_of(bytes, sizeof(bytes))));
+    assert_false(log_chunk_is_stale(later, bytes_of(bytes, sizeof(bytes))));
 }
 
 static void test_sizes_beyond_the_limits_are_damage(void **state)
@@ -191,14 +191,14 @@ static void test_sizes_beyond_the_limits_are_damage(void **state)
     assert_int_equal(log_measure_record(bytes_of(bytes, sizeof(bytes)), &record), LOG_E_DAMAGED);
 }
 
-/* Three batches with two records each. */
+/* Three chunks with two records each. */
 static void write_log(struct buffer *log, uint64_t segment)
 {
     for (unsigned b = 0; b < 3; b++) {
         struct log_place at = {.store_id = 7, .segment = segment};
-        struct log_batch batch = {.number = b + 1, .record_count = 2};
+        struct log_chunk chunk = {.number = b + 1, .record_count = 2};
         size_t begin = log->size;
-        uint8_t header[LOG_BATCH_SIZE] = {0};
+        uint8_t header[LOG_CHUNK_SIZE] = {0};
 
         buffer_append(log, header, sizeof(header));
         for (unsigned r = 0; r < 2; r++) {
@@ -209,8 +209,8 @@ static void write_log(struct buffer *log, uint64_t segment)
             log_append_record(log, at, &record);
         }
         at.offset = begin;
-        batch.payload_size = (uint32_t)(log->size - begin - LOG_BATCH_SIZE);
-        log_encode_batch(log->data + begin, at, &batch);
+        chunk.payload_size = (uint32_t)(log->size - begin - LOG_CHUNK_SIZE);
+        log_encode_chunk(log->data + begin, at, &chunk);
     }
 }
 
@@ -292,18 +292,18 @@ static uint64_t sound_end(struct bytes log, size_t size, unsigned *ret_records)
 static void test_a_scan_finds_every_whole_record_of_a_cut_log(void **state)
 {
     struct buffer log = {0};
-    size_t record, batch;
+    size_t record, chunk;
 
     (void)state;
     write_log(&log, 3);
-    batch = log.size / 3;
-    record = (batch - LOG_BATCH_SIZE) / 2;
+    chunk = log.size / 3;
+    record = (chunk - LOG_CHUNK_SIZE) / 2;
     for (size_t size = 0; size <= log.size; size++) {
-        size_t rest = size % batch > LOG_BATCH_SIZE ? size % batch - LOG_BATCH_SIZE : 0;
+        size_t rest = size % chunk > LOG_CHUNK_SIZE ? size % chunk - LOG_CHUNK_SIZE : 0;
         unsigned records;
 
         assert_true(sound_end(buffer_bytes(&log), size, &records) <= size);
-        assert_int_equal(records, size / batch * 2 + rest / record);
+        assert_int_equal(records, size / chunk * 2 + rest / record);
     }
     buffer_fini(&log);
 }
@@ -315,8 +315,8 @@ int main(void)
         cmocka_unit_test(test_a_record_comes_back_whole),
         cmocka_unit_test(test_no_flipped_bit_passes_but_in_the_padding),
         cmocka_unit_test(test_a_record_is_valid_in_one_place_only),
-        cmocka_unit_test(test_a_batch_has_the_documented_bytes_and_no_flipped_bit_passes),
-        cmocka_unit_test(test_a_batch_of_an_earlier_segment_is_known),
+        cmocka_unit_test(test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes),
+        cmocka_unit_test(test_a_chunk_of_an_earlier_segment_is_known),
         cmocka_unit_test(test_sizes_beyond_the_limits_are_damage),
         cmocka_unit_test(test_a_scan_says_the_same_however_it_is_fed),
         cmocka_unit_test(test_a_scan_finds_every_whole_record_of_a_cut_log),

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 enum { SEGMENT = 4096, KEYS = 12, SIZE = 600, HIT = 1 };
-enum harm { HARM_VALUE, HARM_HEADER, HARM_BATCH, HARM_CUT, HARM_MISSING, HARMS };
+enum harm { HARM_VALUE, HARM_HEADER, HARM_CHUNK, HARM_CUT, HARM_MISSING, HARMS };
 
 static struct rig rig;
 static unsigned lost_count;
@@ -30,7 +30,7 @@ static struct entry *entry_of(unsigned number)
     return store_state_find(rig.store, &key);
 }
 
-/* Segment 1 is all live: one batch with keys 0 to 5. */
+/* Segment 1 is all live: one chunk with keys 0 to 5. */
 static void init(bool checkpoints)
 {
     rig_init(&rig, SEGMENT);
@@ -222,7 +222,7 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
     position = entry_of(HIT)->position;
     assert_fine(rig_check(&rig));
     let_work();
-    assert_int_equal(rig_status(&rig).unreadable, 1); /* the rest of its batch was saved */
+    assert_int_equal(rig_status(&rig).unreadable, 1); /* the rest of its chunk was saved */
     assert_int_equal(lost_count, 0);
     forgive();
     assert_int_equal(lost_count, 1);
@@ -251,7 +251,7 @@ static void test_a_damaged_removal_brings_nothing_back(void **state)
         store_writer_end(&rig.store->writer, &segment, &offset);
         assert_int_equal(rig_erase(&rig, STORE_OWN, run % 2), 0);
         rig_settle(&rig, 30);
-        rig_flip(&rig, segment, 8 * (offset + LOG_BATCH_SIZE + LOG_RECORD_SIZE));
+        rig_flip(&rig, segment, 8 * (offset + LOG_CHUNK_SIZE + LOG_RECORD_SIZE));
         if (run < 2)
             rig_scrub(&rig, SEGMENT);
         for (unsigned key = 6; run >= 2 && key < KEYS; key++) /* compaction finds it */

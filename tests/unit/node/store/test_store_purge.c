@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-enum { SEGMENT = 1 << 20, NOW_MS = 1000000, HOUR_MS = 3600000, BATCH = 1000 };
+enum { SEGMENT = 1 << 20, NOW_MS = 1000000, HOUR_MS = 3600000, CHUNK = 1000 };
 
 static struct rig rig;
 
@@ -36,15 +36,15 @@ static uint64_t mark(void)
 static unsigned search(enum purge_kind kind, struct purge_cut cut, bool erase)
 {
     struct purge_search all = {.kind = kind, .cut = cut, .last = UINT64_MAX};
-    struct tree_item items[BATCH];
+    struct tree_item items[CHUNK];
     unsigned total = 0;
     uint64_t write;
 
     while (!all.done) {
         unsigned count;
 
-        all.work = 2 * BATCH;
-        count = store_purge_source(rig.store).find(rig.store, &all, items, BATCH);
+        all.work = 2 * CHUNK;
+        count = store_purge_source(rig.store).find(rig.store, &all, items, CHUNK);
         assert_int_equal(store_erase_items(rig.store, items, erase ? count : 0, &write), 0);
         total += count;
     }
@@ -174,7 +174,7 @@ static void test_hints_and_dropped_keys_count_as_held(void **state)
 }
 
 /* Returns how many buffers the writer has afterwards. */
-static unsigned write_batches(unsigned batches_per_sync)
+static unsigned write_chunks(unsigned chunks_per_sync)
 {
     const struct store_writer *writer = &rig.store->writer;
     unsigned buffers = 0;
@@ -183,7 +183,7 @@ static unsigned write_batches(unsigned batches_per_sync)
         rig_put_versions(&rig, STORE_OWN, i, 1, 1,
                          &(struct version){.value = bytes_of((uint8_t[8000]){0}, 8000)});
         rig_turn(&rig);
-        if (i % batches_per_sync == 0)
+        if (i % chunks_per_sync == 0)
             rig_sync(&rig);
     }
     for (unsigned i = 0; i < writer->capacity; i++)
@@ -194,9 +194,9 @@ static unsigned write_batches(unsigned batches_per_sync)
 static void test_the_buffers_of_a_slow_sync_do_not_stay(void **state)
 {
     (void)state;
-    assert_true(write_batches(200) >= 200);
+    assert_true(write_chunks(200) >= 200);
     rest(NOW_MS);
-    assert_in_range(write_batches(5), 5, 10);
+    assert_in_range(write_chunks(5), 5, 10);
 }
 
 int main(void)

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-static struct io_uring *test_ring; /* for batch_init */
+static struct io_uring *test_ring; /* for transfer_queue_init */
 
 static inline int run_on_both_paths(const struct CMUnitTest *tests, size_t count)
 {

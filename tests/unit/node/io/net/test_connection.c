@@ -14,7 +14,7 @@ enum { OUTPUT_PAUSE = 1 << 16, OUTPUT_MAX = 8 << 20, BIG = 1 << 20 };
 struct fixture {
     struct connections set;
     struct ev_loop *loop;
-    struct batch batch;
+    struct transfer_queue transfers;
     struct connection *connection;
     uint64_t id;
     int peer;
@@ -90,8 +90,8 @@ static int setup(void **state)
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
     fixture->loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
-    batch_init(&fixture->batch, fixture->loop, test_ring);
-    connections_init(&fixture->set, &type, &fixture->batch, fixture);
+    transfer_queue_init(&fixture->transfers, fixture->loop, test_ring);
+    connections_init(&fixture->set, &type, &fixture->transfers, fixture);
     fixture->connection = connection_new(&fixture->set, pair[0], &address, CONNECTION_OPEN);
     fixture->id = fixture->connection->id;
     fixture->peer = pair[1];
@@ -104,7 +104,7 @@ static int teardown(void **state)
     struct fixture *fixture = *state;
 
     connections_fini(&fixture->set);
-    batch_fini(&fixture->batch);
+    transfer_queue_fini(&fixture->transfers);
     ev_loop_destroy(fixture->loop);
     if (fixture->peer >= 0)
         (void)close(fixture->peer);
@@ -119,7 +119,7 @@ static void turn(struct fixture *fixture)
     (void)ev_run(fixture->loop, EVRUN_NOWAIT);
     (void)connections_hand_on(&fixture->set);
     connections_flush(&fixture->set);
-    batch_send(&fixture->batch);
+    transfer_queue_send(&fixture->transfers);
     connections_reap(&fixture->set);
     (void)connections_next_turn(&fixture->set);
 }

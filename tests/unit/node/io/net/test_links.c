@@ -32,7 +32,7 @@ struct side {
 struct fixture {
     unsigned lane;
     struct ev_loop *loop;
-    struct batch batch;
+    struct transfer_queue transfers;
     ev_timer ticker; /* so that a turn ends even if nothing comes */
     struct side a, b;
 };
@@ -63,7 +63,7 @@ static void on_event(struct feed *feed, struct event *event)
     }
 }
 
-static void side_init(struct side *side, struct batch *batch, uint8_t number)
+static void side_init(struct side *side, struct transfer_queue *transfers, uint8_t number)
 {
     uint8_t secret[IDENTITY_KEY_SIZE] = {number};
     struct address any = address_ipv4(0x7f000001, 0);
@@ -73,7 +73,7 @@ static void side_init(struct side *side, struct batch *batch, uint8_t number)
     side->sealing =
         (struct sealing){.cluster_name = bytes_of_string("test"), .identity = &side->identity};
     assert_int_equal(key_ring_add(&side->sealing.ring, first_key), 0);
-    assert_int_equal(links_init(&side->links, &any, batch, &side->feed, &side->sealing), 0);
+    assert_int_equal(links_init(&side->links, &any, transfers, &side->feed, &side->sealing), 0);
     links_start(&side->links);
 }
 
@@ -97,11 +97,11 @@ static int setup(void **state)
 
     assert_int_equal(hash_start(), 0);
     fixture->loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
-    batch_init(&fixture->batch, fixture->loop, test_ring);
+    transfer_queue_init(&fixture->transfers, fixture->loop, test_ring);
     ev_timer_init(&fixture->ticker, on_tick, 0.001, 0.001);
     ev_timer_start(fixture->loop, &fixture->ticker);
-    side_init(&fixture->a, &fixture->batch, 1);
-    side_init(&fixture->b, &fixture->batch, 2);
+    side_init(&fixture->a, &fixture->transfers, 1);
+    side_init(&fixture->b, &fixture->transfers, 2);
     *state = fixture;
     return 0;
 }
@@ -112,7 +112,7 @@ static int teardown(void **state)
 
     side_fini(&fixture->a);
     side_fini(&fixture->b);
-    batch_fini(&fixture->batch);
+    transfer_queue_fini(&fixture->transfers);
     ev_loop_destroy(fixture->loop);
     mem_free(fixture);
     return 0;
@@ -126,7 +126,7 @@ static void turn(struct fixture *fixture)
     for (unsigned i = 0; i < ARRAY_SIZE(both); i++) {
         (void)connections_hand_on(both[i]);
         connections_flush(both[i]);
-        batch_send(&fixture->batch);
+        transfer_queue_send(&fixture->transfers);
         connections_reap(both[i]);
     }
     links_tell_sent(&fixture->a.links);

@@ -55,17 +55,18 @@ static void test_dial_and_handshake_outlast_long_turns(void **state)
     struct identity identities[2];
     struct sealing sealings[2];
     struct links links[2];
-    struct batch batch;
+    struct transfer_queue transfers;
 
     (void)state;
-    batch_init(&batch, loop, NULL);
+    transfer_queue_init(&transfers, loop, NULL);
     assert_int_equal(hash_start(), 0);
     for (unsigned i = 0; i < 2; i++) {
         assert_int_equal(identity_init(&identities[i], "n", secrets[i]), 0);
         sealings[i] =
             (struct sealing){.cluster_name = bytes_of_string("test"), .identity = &identities[i]};
         assert_int_equal(key_ring_add(&sealings[i].ring, key), 0);
-        assert_int_equal(links_init(&links[i], &address, &batch, &counts.feed, &sealings[i]), 0);
+        assert_int_equal(links_init(&links[i], &address, &transfers, &counts.feed, &sealings[i]),
+                         0);
         links_start(&links[i]);
     }
     assert_int_equal(getsockname(links[1].listener.fd, (struct sockaddr *)&socket, &size), 0);
@@ -76,13 +77,13 @@ static void test_dial_and_handshake_outlast_long_turns(void **state)
             stand_still(turn_ms[turn]);
         connections_flush(&links[0].connections);
         connections_flush(&links[1].connections);
-        batch_send(&batch);
+        transfer_queue_send(&transfers);
         (void)ev_run(loop, EVRUN_ONCE);
         assert_int_equal(counts.down, 0);
     }
     links_fini(&links[0]);
     links_fini(&links[1]);
-    batch_fini(&batch);
+    transfer_queue_fini(&transfers);
     ev_loop_destroy(loop);
 }
 

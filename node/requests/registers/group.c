@@ -6,60 +6,60 @@
 #include "node/requests/registers/private.h"
 
 enum {
-    BATCH_REQUESTS_MAX = 512,  /* each write searches the receipts of those before it */
-    BATCH_SHOWN_MAX = 4 << 20, /* bytes in the answers to the gets of one batch */
+    GROUP_REQUESTS_MAX = 512,  /* each write searches the receipts of those before it */
+    GROUP_SHOWN_MAX = 4 << 20, /* bytes in the answers to the gets of one group */
 };
 
 /* A request that arrives later must wait for a round that begins after it. */
-void batch_take(struct proposer *proposer)
+void group_take(struct proposer *proposer)
 {
     struct request *request;
 
-    assert(TAILQ_EMPTY(&proposer->batch));
-    for (unsigned i = 0; i < BATCH_REQUESTS_MAX && (request = TAILQ_FIRST(&proposer->waiting));
+    assert(TAILQ_EMPTY(&proposer->group));
+    for (unsigned i = 0; i < GROUP_REQUESTS_MAX && (request = TAILQ_FIRST(&proposer->waiting));
          i++) {
         TAILQ_REMOVE(&proposer->waiting, request, proposing.in_queue);
-        TAILQ_INSERT_TAIL(&proposer->batch, request, proposing.in_queue);
-        request->proposing.in_batch = true;
+        TAILQ_INSERT_TAIL(&proposer->group, request, proposing.in_queue);
+        request->proposing.in_group = true;
     }
 }
 
-void batch_put_back(struct proposer *proposer)
+void group_put_back(struct proposer *proposer)
 {
     struct request *request;
 
-    while ((request = TAILQ_LAST(&proposer->batch, request_queue))) {
-        TAILQ_REMOVE(&proposer->batch, request, proposing.in_queue);
+    while ((request = TAILQ_LAST(&proposer->group, request_queue))) {
+        TAILQ_REMOVE(&proposer->group, request, proposing.in_queue);
         TAILQ_INSERT_HEAD(&proposer->waiting, request, proposing.in_queue);
-        request->proposing.in_batch = false;
+        request->proposing.in_group = false;
     }
 }
 
-void batch_remove(struct proposer *proposer, struct request *request)
+void group_remove(struct proposer *proposer, struct request *request)
 {
-    TAILQ_REMOVE(request->proposing.in_batch ? &proposer->batch : &proposer->waiting, request,
+    TAILQ_REMOVE(request->proposing.in_group ? &proposer->group : &proposer->waiting, request,
                  proposing.in_queue);
     request->proposing.proposer = NULL;
 }
 
 static struct request *take_first(struct proposer *proposer)
 {
-    struct request *request = TAILQ_FIRST(&proposer->batch);
+    struct request *request = TAILQ_FIRST(&proposer->group);
 
     if (request)
-        batch_remove(proposer, request);
+        group_remove(proposer, request);
     return request;
 }
 
 /* After a pause of the process, a turn can begin before the timers of late requests fire. */
-void batch_fail_late(struct requests *requests, struct proposer *proposer)
+void group_fail_late(struct requests *requests, struct proposer *proposer)
 {
-    struct request *next = TAILQ_FIRST(&proposer->batch), *request;
+    struct request *next = TAILQ_FIRST(&proposer->group), *request;
 
     while ((request = next)) {
         next = TAILQ_NEXT(request, proposing.in_queue);
         if (requests->env->now_ms >= request->deadline_ms) {
-            batch_remove(proposer, request);
+            group_remove(proposer, request);
             request_advance(requests, request, proposing_fail_late(requests, request));
         }
     }
@@ -107,14 +107,14 @@ static bool is_loser(const struct request *request)
            request->options.if_match != 0 && request->options.if_match < outcome->version;
 }
 
-/* Losers are applied again with the gets, so that they are told the batch's last version. */
+/* Losers are applied again with the gets, so that they are told the group's last version. */
 static void apply_each(struct requests *requests, struct proposer *proposer,
                        const struct register_rules *rules, bool writes)
 {
     struct register_state *state = &requests->proposers.state;
     struct request *request;
 
-    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    TAILQ_FOREACH(request, &proposer->group, proposing.in_queue)
     {
         struct register_request asked;
 
@@ -129,7 +129,7 @@ static void apply_each(struct requests *requests, struct proposer *proposer,
     }
 }
 
-bool batch_apply(struct requests *requests, struct proposer *proposer,
+bool group_apply(struct requests *requests, struct proposer *proposer,
                  const struct register_record *record)
 {
     const struct register_rules rules = rules_of(requests, proposer);
@@ -141,7 +141,7 @@ bool batch_apply(struct requests *requests, struct proposer *proposer,
     return requests->proposers.state.changed;
 }
 
-void batch_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer)
+void group_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer)
 {
     const struct register_rules rules = rules_of(requests, proposer);
 
@@ -150,11 +150,11 @@ void batch_save(struct requests *requests, const struct proposer *proposer, stru
 
 /* Even if this round fails, a later one may find the proposal and build on it. So from now on
  * these writes count as retries of a lost attempt. */
-void batch_mark_proposed(struct proposer *proposer)
+void group_mark_proposed(struct proposer *proposer)
 {
     struct request *request;
 
-    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    TAILQ_FOREACH(request, &proposer->group, proposing.in_queue)
     {
         if (!request->proposing.outcome.changed)
             continue;
@@ -176,11 +176,11 @@ static bool may_hold(const struct requests *requests, const struct proposer *pro
            now_ms + CONFLICT_HOLD_MS < request->half_ms;
 }
 
-bool batch_has_only_losers(const struct requests *requests, const struct proposer *proposer)
+bool group_has_only_losers(const struct requests *requests, const struct proposer *proposer)
 {
     const struct request *request;
 
-    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    TAILQ_FOREACH(request, &proposer->group, proposing.in_queue)
     {
         if (!may_hold(requests, proposer, request))
             return false;
@@ -190,7 +190,7 @@ bool batch_has_only_losers(const struct requests *requests, const struct propose
 
 /* --- ending --- */
 
-void batch_note_wait(const struct requests *requests, const struct proposer *proposer,
+void group_note_wait(const struct requests *requests, const struct proposer *proposer,
                      struct request *request, unsigned owner)
 {
     const uint64_t from_us = MAX(proposer->round_us, request->begun_us);
@@ -203,29 +203,29 @@ void batch_note_wait(const struct requests *requests, const struct proposer *pro
     }
 }
 
-/* Each answer to a get is a copy of the value. Past the limit, gets stay for the next batch. So do
+/* Each answer to a get is a copy of the value. Past the limit, gets stay for the next group. So do
  * recent losers, except the oldest: it competes for the next version, so that all get a turn. */
-void batch_answer(struct requests *requests, struct proposer *proposer)
+void group_answer(struct requests *requests, struct proposer *proposer)
 {
     const struct bytes shown = buffer_bytes(&proposer->shown);
-    struct request *next = TAILQ_FIRST(&proposer->batch), *request;
+    struct request *next = TAILQ_FIRST(&proposer->group), *request;
     uint64_t copied = 0;
     unsigned losers = 0;
 
     while ((request = next)) {
         next = TAILQ_NEXT(request, proposing.in_queue);
-        if (!request_writes(request) && copied >= BATCH_SHOWN_MAX)
+        if (!request_writes(request) && copied >= GROUP_SHOWN_MAX)
             continue;
         if (may_hold(requests, proposer, request) && losers++ > 0 &&
             requests->env->now_ms < request->begun_us / 1000 + CONFLICT_HOLD_MS)
             continue;
         copied += request_writes(request) ? 0 : shown.size;
-        batch_remove(proposer, request);
+        group_remove(proposer, request);
         request_advance(requests, request, register_answer(requests, request, shown));
     }
 }
 
-void batch_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why)
+void group_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why)
 {
     struct request *request;
 
@@ -237,7 +237,7 @@ void batch_decline(struct requests *requests, struct proposer *proposer, enum me
     }
 }
 
-void batch_fail_without_quorum(struct requests *requests, struct proposer *proposer)
+void group_fail_without_quorum(struct requests *requests, struct proposer *proposer)
 {
     struct request *request;
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/net/batch.h"
+#include "node/io/net/transfer_queue.h"
 
 #include "node/io/net/connection.h"
 #include "proto/base/memory.h"
@@ -32,52 +32,52 @@ static size_t read_size(const struct connection *connection)
 }
 
 /* Reads from the readers from `next` on, as far as `arrived` has room. Returns where it stopped. */
-static unsigned receive_some(struct batch *batch, unsigned next)
+static unsigned receive_some(struct transfer_queue *queue, unsigned next)
 {
     struct transfer transfers[TRANSFERS_MAX];
     struct connection *from[TRANSFERS_MAX];
     unsigned count = 0;
 
-    for (size_t used = 0; next < batch->readers.count; next++) {
-        struct connection *connection = batch->readers.at[next];
+    for (size_t used = 0; next < queue->readers.count; next++) {
+        struct connection *connection = queue->readers.at[next];
         const size_t size = read_size(connection);
 
         if (!ev_is_active(&connection->reader)) /* it was paused or ended meanwhile */
             continue;
         if (used + size > ARRIVED_SIZE)
             break;
-        transfers[count] = (struct transfer){connection->fd, batch->arrived + used, size, 0};
+        transfers[count] = (struct transfer){connection->fd, queue->arrived + used, size, 0};
         from[count++] = connection;
         used += size;
     }
-    transfer_all(batch->ring, TRANSFER_RECEIVE, transfers, count);
+    transfer_all(queue->ring, TRANSFER_RECEIVE, transfers, count);
     for (unsigned i = 0; i < count; i++)
         connection_after_receive(from[i], transfers[i].data, transfers[i].result);
     return next;
 }
 
-static void receive(struct batch *batch)
+static void receive(struct transfer_queue *queue)
 {
-    for (unsigned next = 0; next < batch->readers.count;)
-        next = receive_some(batch, next);
-    batch->readers.count = 0;
+    for (unsigned next = 0; next < queue->readers.count;)
+        next = receive_some(queue, next);
+    queue->readers.count = 0;
 }
 
 static void on_receive(struct ev_loop *loop, ev_check *watcher, int events)
 {
     (void)loop;
     (void)events;
-    receive(CONTAINER_OF(watcher, struct batch, receive));
+    receive(CONTAINER_OF(watcher, struct transfer_queue, receive));
 }
 
-void batch_add_reader(struct batch *batch, struct connection *connection)
+void transfer_queue_add_reader(struct transfer_queue *queue, struct connection *connection)
 {
-    if (batch->readers.count == 0)
-        ev_feed_event(batch->loop, &batch->receive, EV_CHECK);
+    if (queue->readers.count == 0)
+        ev_feed_event(queue->loop, &queue->receive, EV_CHECK);
     connection->set->readers++;
-    batch->readers.at[batch->readers.count++] = connection;
-    if (batch->readers.count == TRANSFERS_MAX)
-        receive(batch);
+    queue->readers.at[queue->readers.count++] = connection;
+    if (queue->readers.count == TRANSFERS_MAX)
+        receive(queue);
 }
 
 static void send_to(struct io_uring *ring, struct connection *const *writers, unsigned writer_count)
@@ -111,36 +111,37 @@ static void send_to(struct io_uring *ring, struct connection *const *writers, un
         connection_after_send(writers[i]);
 }
 
-void batch_send(struct batch *batch)
+void transfer_queue_send(struct transfer_queue *queue)
 {
-    for (unsigned i = 0; i < batch->writers.count; i++)
-        batch->writers.at[i]->dirty = false; /* not earlier: none may be in the list twice */
-    send_to(batch->ring, batch->writers.at, batch->writers.count);
-    batch->writers.count = 0;
+    for (unsigned i = 0; i < queue->writers.count; i++)
+        queue->writers.at[i]->dirty = false; /* not earlier: none may be in the list twice */
+    send_to(queue->ring, queue->writers.at, queue->writers.count);
+    queue->writers.count = 0;
 }
 
-void batch_send_alone(struct connection *connection)
+void transfer_queue_send_alone(struct connection *connection)
 {
     send_to(NULL, &connection, 1);
 }
 
-void batch_add_writer(struct batch *batch, struct connection *connection)
+void transfer_queue_add_writer(struct transfer_queue *queue, struct connection *connection)
 {
     assert(connection->dirty);
-    batch->writers.at[batch->writers.count++] = connection;
-    if (batch->writers.count == TRANSFERS_MAX)
-        batch_send(batch);
+    queue->writers.at[queue->writers.count++] = connection;
+    if (queue->writers.count == TRANSFERS_MAX)
+        transfer_queue_send(queue);
 }
 
-void batch_init(struct batch *batch, struct ev_loop *loop, struct io_uring *ring)
+void transfer_queue_init(struct transfer_queue *queue, struct ev_loop *loop, struct io_uring *ring)
 {
-    *batch = (struct batch){.loop = loop, .ring = ring, .arrived = mem_alloc(ARRIVED_SIZE)};
-    ev_check_init(&batch->receive, on_receive);
-    ev_set_priority(&batch->receive, EV_MINPRI);
+    *queue =
+        (struct transfer_queue){.loop = loop, .ring = ring, .arrived = mem_alloc(ARRIVED_SIZE)};
+    ev_check_init(&queue->receive, on_receive);
+    ev_set_priority(&queue->receive, EV_MINPRI);
 }
 
-void batch_fini(struct batch *batch)
+void transfer_queue_fini(struct transfer_queue *queue)
 {
-    assert(batch->readers.count == 0 && batch->writers.count == 0);
-    mem_free(TAKE(batch->arrived));
+    assert(queue->readers.count == 0 && queue->writers.count == 0);
+    mem_free(TAKE(queue->arrived));
 }

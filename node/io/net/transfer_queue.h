@@ -13,28 +13,29 @@
 
 struct connection;
 
-struct batch_list {
+struct transfer_list {
     unsigned count;
     struct connection *at[TRANSFERS_MAX];
 };
 
 /* Fields are private, but for `loop`. */
-struct batch {
+struct transfer_queue {
     struct ev_loop *loop;
     struct io_uring *ring;
-    struct batch_list readers, writers;
+    struct transfer_list readers, writers;
     ev_check receive; /* never started: the first reader of a turn feeds it */
     uint8_t *arrived;
 };
 
 /* `ring` is the caller's; NULL: plain system calls. */
-void batch_init(struct batch *batch, struct ev_loop *loop, struct io_uring *ring);
-void batch_fini(struct batch *batch);
+void transfer_queue_init(struct transfer_queue *queue, struct ev_loop *loop, struct io_uring *ring);
+void transfer_queue_fini(struct transfer_queue *queue);
 
 /* The connection is read after libev's other callbacks of this turn. */
-void batch_add_reader(struct batch *batch, struct connection *connection);
-/* Its output leaves with batch_send at the latest, which must come before connections_reap. */
-void batch_add_writer(struct batch *batch, struct connection *connection);
-void batch_send(struct batch *batch);
+void transfer_queue_add_reader(struct transfer_queue *queue, struct connection *connection);
+/* Its output leaves with transfer_queue_send at the latest, which must come before
+ * connections_reap. */
+void transfer_queue_add_writer(struct transfer_queue *queue, struct connection *connection);
+void transfer_queue_send(struct transfer_queue *queue);
 /* Sends one connection's output at once. Callbacks may call this. */
-void batch_send_alone(struct connection *connection);
+void transfer_queue_send_alone(struct connection *connection);

@@ -12,7 +12,7 @@
 enum { COUNT = TRANSFERS_MAX + 44, FEW = 20, LARGE = 1 << 20 };
 
 static struct fixture {
-    struct batch batch;
+    struct transfer_queue transfers;
     struct connections set;
     struct connection *all[COUNT];
     int peers[COUNT];
@@ -62,8 +62,8 @@ static int setup(void **state)
 
     (void)state;
     f = (struct fixture){0};
-    batch_init(&f.batch, ev_loop_new(EVBACKEND_POLL | EVFLAG_NOENV), test_ring);
-    connections_init(&f.set, &type, &f.batch, NULL);
+    transfer_queue_init(&f.transfers, ev_loop_new(EVBACKEND_POLL | EVFLAG_NOENV), test_ring);
+    connections_init(&f.set, &type, &f.transfers, NULL);
     for (unsigned i = 0; i < COUNT; i++) {
         int pair[2];
 
@@ -78,8 +78,8 @@ static int teardown(void **state)
 {
     (void)state;
     connections_fini(&f.set);
-    batch_fini(&f.batch);
-    ev_loop_destroy(f.batch.loop);
+    transfer_queue_fini(&f.transfers);
+    ev_loop_destroy(f.transfers.loop);
     for (unsigned i = 0; i < COUNT; i++)
         (void)close(f.peers[i]);
     return 0;
@@ -87,10 +87,10 @@ static int teardown(void **state)
 
 static void turn(void)
 {
-    (void)ev_run(f.batch.loop, EVRUN_NOWAIT);
+    (void)ev_run(f.transfers.loop, EVRUN_NOWAIT);
     (void)connections_hand_on(&f.set);
     connections_flush(&f.set);
-    batch_send(&f.batch);
+    transfer_queue_send(&f.transfers);
     connections_reap(&f.set);
 }
 
@@ -189,8 +189,8 @@ static void test_a_failed_send_may_make_others_send_at_once(void **state)
     ask(FEW);
     assert_int_equal(shutdown(f.peers[FEW], SHUT_RD), 0);
     connection_send(f.all[FEW], bytes_of_string("fails first"));
-    (void)ev_run(f.batch.loop, EVRUN_NOWAIT);
-    f.meddle = batch_send_alone;
+    (void)ev_run(f.transfers.loop, EVRUN_NOWAIT);
+    f.meddle = transfer_queue_send_alone;
     turn();
     assert_int_equal(f.set.count, COUNT - 1);
     assert_echoes(FEW);
