@@ -70,7 +70,8 @@ static uint32_t progress_flags(struct node *node)
     const struct replica *replica = &node->replica;
     const struct epoch *epoch = node->cluster.epoch;
     const struct purge_status purge = purging_status(&node->background);
-    const bool copied = epoch->stage == EPOCH_COPYING && replica->repair && votes_copied(replica);
+    const bool copied =
+        epoch->stage == EPOCH_COPYING && replica->votes.repair && votes_copied(replica);
     uint32_t flags = 0;
 
     assert(replica->open);

@@ -69,9 +69,9 @@ static void tell_facts(struct node *node)
     const struct note note = {
         .kind = NOTE_FACTS,
         .flags = (node->replica.store ? NOTE_BEGUN : 0) |
-                 (node->replica.has_state ? NOTE_HAS_STATE : 0) |
+                 (node->replica.files.has_state ? NOTE_HAS_STATE : 0) |
                  (node->env.phase != NODE_OPENING ? NOTE_OPEN : 0) |
-                 (node->replica.catching_up_why[0] ? NOTE_CATCHING_UP : 0) |
+                 (node->replica.votes.catching_up_why[0] ? NOTE_CATCHING_UP : 0) |
                  (lacks_votes ? NOTE_UNCOMPARED : 0) | (node->stopping.drained ? NOTE_DRAINED : 0) |
                  (node->env.phase == NODE_STOPPED ? NOTE_ENDED : 0) |
                  (node->stopping.clean ? NOTE_CLEAN : 0),
@@ -119,8 +119,8 @@ void node_open_store(struct node *node, const struct note *note)
 static void greet_control(struct node *node)
 {
     const struct note note = {.kind = NOTE_HELLO,
-                              .flags = node->replica.has_state ? NOTE_HAS_STATE : 0,
-                              .incarnation = node->replica.stored_incarnation,
+                              .flags = node->replica.files.has_state ? NOTE_HAS_STATE : 0,
+                              .incarnation = node->replica.files.stored_incarnation,
                               .store_id = node->env.store_id};
 
     assert(node->env.phase == NODE_OPENING);
@@ -220,7 +220,7 @@ static inline void settle(struct node *node, bool turn_ends)
     while (!TAILQ_EMPTY(&node->requests.batches.beginning) &&
            requests_continue_batches(&node->requests))
         replica_start(&node->replica, false);
-    if (node->replica.damaged.bucket_size > 0)
+    if (node->replica.damage.reported.bucket_size > 0)
         requests_heal(&node->requests, replica_take_damaged(&node->replica));
     if (node->requests.queued_count > 0)
         requests_begin_queued(&node->requests);

@@ -188,7 +188,7 @@ static const struct {
  * serves. A wiped node may wait for an absent member, so only the first requests are held. */
 static bool is_about_to_serve(struct node *node)
 {
-    if (node->env.phase >= NODE_SERVING || node->replica.has_served || node->cluster.is_out)
+    if (node->env.phase >= NODE_SERVING || node->replica.files.has_served || node->cluster.is_out)
         return false;
     if (node->epochs.join_until_ms == 0)
         node->epochs.join_until_ms = node->env.now_ms + JOIN_MS;

@@ -76,9 +76,10 @@ static void send_exchanged(struct background *background, uint64_t link, struct 
                            bool synced)
 {
     message.kind = MESSAGE_EXCHANGED;
-    message.flags |= !background->replica->repair || repair_any_behind(background->replica->repair)
-                         ? MESSAGE_BEHIND
-                         : 0;
+    message.flags |=
+        !background->replica->votes.repair || repair_any_behind(background->replica->votes.repair)
+            ? MESSAGE_BEHIND
+            : 0;
     if (replica_may_share_loss(background->replica, peers_link_node(background->peers, link)))
         message.flags |= MESSAGE_RECOVERING;
     peers_send(background->peers, link, &message, replica_after(background->replica, synced));
@@ -107,7 +108,7 @@ static bool is_withheld(const struct background *background, const struct repair
     const struct replica *replica = background->replica;
 
     return (found ? store_key_is_register(&found->key)
-                  : outcome == STORE_E_UNREADABLE && replica_unreadable_is_register(replica)) &&
+                  : outcome == STORE_E_UNREADABLE && damage_is_in_register(&replica->damage)) &&
            !(peers_link_features(background->peers, portion->link) & MESSAGE_FEATURE_REGISTERS);
 }
 
@@ -178,7 +179,7 @@ void anti_entropy_question(struct background *background, uint64_t link,
 {
     const struct bytes question = message->payload;
     const bool ready =
-        background->replica->repair && background_works(background) &&
+        background->replica->votes.repair && background_works(background) &&
         cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
         background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2;
     const uint32_t bytes =
@@ -191,7 +192,8 @@ void anti_entropy_question(struct background *background, uint64_t link,
     if (ready && question.size > 1 && question.data[0] == EXCHANGE_PASS_ON &&
         take_passed_on(background, bytes_of(question.data + 1, question.size - 1))) {
         send_exchanged(background, link, (struct message){.id = message->id}, false);
-    } else if (ready && repair_answer(background->replica->repair, question, bytes, &answer) == 0) {
+    } else if (ready &&
+               repair_answer(background->replica->votes.repair, question, bytes, &answer) == 0) {
         begin_answer(background, link, message, &answer);
     } else {
         send_exchanged(background, link,
@@ -425,12 +427,12 @@ static bool ask_partner(struct background *background, const struct repair_effec
 static void step_repair(struct background *background, struct repair_event event,
                         struct epoch *asked_in)
 {
-    assert(background->replica->repair);
+    assert(background->replica->votes.repair);
     while (event.kind) {
         struct repair_effects effects;
 
         event.now_ms = background->env->now_ms;
-        repair_step(background->replica->repair, &event, &effects);
+        repair_step(background->replica->votes.repair, &event, &effects);
         background->env->counters.repair_tree_bytes += event.bytes.size - effects.records.size;
         background->env->counters.repair_record_bytes += effects.records.size;
         event = (struct repair_event){.number = effects.number};
@@ -510,7 +512,7 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
 {
     if (!background_works(background) || background->cluster->self_member < 0)
         return;
-    if (!background->replica->repair)
+    if (!background->replica->votes.repair)
         votes_start(background->replica);
     else if (gap_ms >= AWAY_MS)
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_AWAY});
@@ -537,14 +539,14 @@ void anti_entropy_restart(struct background *background)
             call_abandon(TAKE(background->questions[i].call));
         epoch_free(TAKE(background->questions[i].epoch));
     }
-    if (background->replica->repair)
+    if (background->replica->votes.repair)
         votes_start(background->replica);
 }
 
 uint64_t anti_entropy_wake_ms(const struct background *background)
 {
-    return background->replica->repair && background_works(background)
-               ? repair_wake_ms(background->replica->repair)
+    return background->replica->votes.repair && background_works(background)
+               ? repair_wake_ms(background->replica->votes.repair)
                : UINT64_MAX;
 }
 

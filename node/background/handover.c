@@ -50,7 +50,7 @@ uint64_t handover_keys(const struct background *background)
 {
     uint64_t keys = 0;
 
-    if (!background->replica->repair || background->cluster->epoch->changed == 1)
+    if (!background->replica->votes.repair || background->cluster->epoch->changed == 1)
         return 0;
     for (unsigned p = 0; p < background->cluster->layout->parameters.partitions; p++)
         keys += keys_left_in(background, p);

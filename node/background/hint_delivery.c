@@ -166,7 +166,7 @@ static void send_hint(void *owner, struct replica_op *op, int outcome,
     }
     item->sent = digest_of(background, record->object);
     message.object = record->object;
-    message.flags |= background->replica->hints_unrelayed ? MESSAGE_UNRELAYED : 0;
+    message.flags |= background->replica->lag.hints_unrelayed ? MESSAGE_UNRELAYED : 0;
     cluster_stamp(item->epoch, &message);
     after.write = background->replica->appended > background->replica->written
                       ? background->replica->appended

@@ -71,8 +71,8 @@ enum copy repair_status_copy(const struct background *background, unsigned membe
     bool behind;
 
     if ((int)member == background->cluster->self_member) {
-        behind =
-            refuses_copies(background) || repair_behind(background->replica->repair, partition);
+        behind = refuses_copies(background) ||
+                 repair_behind(background->replica->votes.repair, partition);
     } else if (!peer_usable(peer)) {
         return COPY_AWAY;
     } else if (compares(peer)) {
@@ -129,7 +129,7 @@ static void examine_partition(struct background *background, unsigned partition)
                  !anti_entropy_reaches(background, member, partition))
             waits_for = member + 1;
     }
-    background->replica->good_copies[partition] = (uint8_t)good;
+    background->replica->votes.good_copies[partition] = (uint8_t)good;
     if (mine == COPY_BEHIND)
         set_bit(&background->reporting.behind, partition);
     if (waits_for && epoch_owns(background->cluster->epoch, partition,
@@ -153,9 +153,9 @@ static void take_report(struct background *background)
     struct repair_status status;
     struct store_status store;
 
-    assert(background->replica->repair);
+    assert(background->replica->votes.repair);
     store_status(background->replica->store, &store);
-    repair_status(background->replica->repair, &status);
+    repair_status(background->replica->votes.repair, &status);
     reporting->was_behind = status.behind > 0;
     if (cluster->layout->members[cluster->self_member].weight == 0) /* no read asks this member */
         status.behind_since_ms = status.behind = status.recovering = 0;
@@ -246,10 +246,10 @@ static void examine_own(struct background *background)
     const bool busy = own[REPORT_BEHIND] || own[REPORT_UNCOMPARED] || reporting->lacks_votes ||
                       moves_data(&reporting->own.report);
 
-    if (!background->replica->repair)
+    if (!background->replica->votes.repair)
         return;
     /* A returning node may have caught up before a demand reaches it. The report includes that. */
-    if (repair_any_behind(background->replica->repair))
+    if (repair_any_behind(background->replica->votes.repair))
         reporting->settles_ms = background->env->now_ms + SETTLE_MS;
     if (background->env->now_ms >= reporting->settles_ms)
         reporting->fetched_settled = background->env->counters.repair_records;
@@ -263,7 +263,7 @@ static void examine_own(struct background *background)
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_DEMAND});
     }
     if (!reporting->own.valid || reporting->outdated ||
-        repair_any_behind(background->replica->repair) != reporting->was_behind ||
+        repair_any_behind(background->replica->votes.repair) != reporting->was_behind ||
         background->env->now_ms >= reporting->taken_ms + (busy ? BUSY_MS : QUIET_MS))
         take_report(background);
 }

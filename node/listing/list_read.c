@@ -156,8 +156,9 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
     const struct replica *replica = ((struct listing *)owner)->replica;
     bool whole = outcome == STORE_E_ABSENT;
 
-    if (outcome == STORE_E_UNREADABLE && replica->unreadable_key.size > 0) {
-        struct bytes bucket = replica->unreadable_bucket, key = replica->unreadable_key;
+    if (outcome == STORE_E_UNREADABLE && replica->damage.unreadable_key.size > 0) {
+        struct bytes bucket = replica->damage.unreadable_bucket,
+                     key = replica->damage.unreadable_key;
 
         whole = !slice_query_matches(&read->query, &bucket, &key);
     } else if (found) {

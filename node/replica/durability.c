@@ -27,13 +27,13 @@ static void store_has_opened(struct replica *replica)
 
     assert(!replica->open);
     store_status(replica->store, &status);
-    if (replica->outdated_below > status.next_sequence) { /* new records are not in doubt */
-        replica->outdated_below = status.next_sequence;
+    if (replica->files.outdated_below > status.next_sequence) { /* new records are not in doubt */
+        replica->files.outdated_below = status.next_sequence;
         replica_save_state(replica, false);
     }
-    replica->lost_unknown_keys = status.lost_keys;
-    if (status.lost_keys && !replica->lost_history) {
-        replica->lost_history = true;
+    replica->damage.lost_unknown_keys = status.lost_keys;
+    if (status.lost_keys && !replica->files.lost_history) {
+        replica->files.lost_history = true;
         effects_log(replica->env->effects, LOG_ERROR,
                     "store-damaged corrupt-bytes=%" PRIu64
                     " hint=\"records are unreadable whose keys are unknown: this node compares all "
@@ -41,7 +41,7 @@ static void store_has_opened(struct replica *replica)
                     status.corrupt_bytes);
         replica_save_state(replica, false);
     }
-    if (status.torn_bytes && replica->machine_crashed) {
+    if (status.torn_bytes && replica->files.machine_crashed) {
         effects_log(replica->env->effects, LOG_WARNING,
                     "writes-lost bytes=%" PRIu64 " hint=\"the machine crashed before they were "
                     "synced\"",
@@ -81,14 +81,14 @@ static void follow_store(struct replica *replica)
             "disk-failed hint=\"this node writes nothing any more; remove the cause and start it "
             "again; if the disk is broken, copy what is readable to a new one\"");
         if (replica->sync_in_doubt) /* acknowledged writes may be gone after a restart */
-            history_note_lost(replica);
+            store_files_note_lost(replica);
     }
     if (status.opened && !replica->open && replica->env->phase == NODE_OPENING)
         store_has_opened(replica);
-    if (!replica->log_noted && status.log_end.segment > replica->log_end.segment &&
+    if (!replica->files.log_noted && status.log_end.segment > replica->files.log_end.segment &&
         replica->env->phase != NODE_STOPPED) {
-        replica->log_noted = true;
-        replica->crash_unnoted = false;
+        replica->files.log_noted = true;
+        replica->files.crash_unnoted = false;
         replica_save_state(replica, false);
     }
 }
@@ -117,14 +117,14 @@ void replica_open(struct replica *replica, const struct note *note)
 
     assert(!replica->store);
     assert(note->kind == NOTE_BEGIN);
-    history_begin(replica, note);
+    store_files_begin(replica, note);
     options.partitions = replica->env->config.partitions;
     options.loops = replica->env->config.loops;
     options.store_id = replica->env->store_id;
-    options.machine_crashed = replica->machine_crashed;
-    options.purged_below = replica->purged_below;
-    options.outdated_below = replica->outdated_below;
-    options.log_end = replica->log_end;
+    options.machine_crashed = replica->files.machine_crashed;
+    options.purged_below = replica->files.purged_below;
+    options.outdated_below = replica->files.outdated_below;
+    options.log_end = replica->files.log_end;
     replica->store = store_new(&options, replica->env->config.segments,
                                replica->env->config.segment_count, replica->env->effects);
     replica->env->facts_changed = true;
@@ -142,9 +142,9 @@ void replica_tick(struct replica *replica)
     damaged_names_tick(replica);
     sorted_tick(replica);
     late_retries_tick(replica);
-    if (replica->disk_failed && replica->lost_history &&
-        replica->env->now_ms >= replica->note_ms + NOTE_MS)
-        history_note_lost(replica);
+    if (replica->disk_failed && replica->files.lost_history &&
+        replica->env->now_ms >= replica->files.note_ms + NOTE_MS)
+        store_files_note_lost(replica);
 }
 
 bool replica_idle(const struct replica *replica)

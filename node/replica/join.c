@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * An owner's part in the rounds of a register (node/REGISTERS.md): it joins what the proposer sends
- * into its record, and says whether it agrees. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 #include "proto/model/register.h"
 
@@ -15,7 +12,7 @@ struct after replica_after_register(const struct replica *replica, const struct 
 
 uint64_t replica_ballot_run(const struct replica *replica)
 {
-    return replica->run + replica->vote_losses;
+    return replica->run + replica->votes.losses;
 }
 
 int replica_register_outcome(const struct replica *replica, const struct replica_op *op,

@@ -1,12 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Knows how far each other region is behind this loop's writes. A write that a relay has not taken
- * is dropped, and never sent again. Instead the region's owners are asked to compare with this loop
- * until a majority of each partition's owners has done so since the last drop. Only durations cross
- * the link, so the clocks need not agree.
- *
- * The times of drops are neither stored nor passed on. So the lag is unknown while this loop has
- * writes from an earlier run, from former owners or from fallbacks that may not have crossed. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
 enum { ASK_MS = 250, ASK_MS_MAX = 1000, ASK_PART = 16 }; /* the pause grows with the lag */
@@ -24,20 +16,20 @@ void lag_start(struct replica *replica)
     const struct cluster *cluster = replica->cluster;
     struct drops all = {.age_unknown = true};
 
-    if (replica->owners_since_ms == 0) {
-        replica->hints_unrelayed = store_hints_count(replica->store, 0) > 0;
-        replica->started_behind = repair_any_behind(replica->repair);
+    if (replica->lag.owners_since_ms == 0) {
+        replica->lag.hints_unrelayed = store_hints_count(replica->store, 0) > 0;
+        replica->lag.started_behind = repair_any_behind(replica->votes.repair);
     }
-    replica->owners_since_ms = replica->env->now_ms;
+    replica->lag.owners_since_ms = replica->env->now_ms;
     note_drop(&all, replica->env->now_ms);
     for (unsigned i = 0; i < REGIONS_MAX; i++) {
-        if (replica->drops[i].first_ms)
-            note_drop(&all, replica->drops[i].first_ms);
+        if (replica->lag.drops[i].first_ms)
+            note_drop(&all, replica->lag.drops[i].first_ms);
     }
     for (unsigned i = 0; i < REGIONS_MAX; i++) {
         const bool is_other = i < cluster->layout->region_count && i != cluster->region;
 
-        replica->drops[i] = is_other ? all : (struct drops){0};
+        replica->lag.drops[i] = is_other ? all : (struct drops){0};
     }
 }
 
@@ -46,8 +38,8 @@ void lag_inherit(struct replica *replica)
     for (unsigned i = 0; i < replica->cluster->layout->region_count; i++) {
         if (i == replica->cluster->region)
             continue;
-        note_drop(&replica->drops[i], replica->env->now_ms);
-        replica->drops[i].age_unknown = true;
+        note_drop(&replica->lag.drops[i], replica->env->now_ms);
+        replica->lag.drops[i].age_unknown = true;
     }
 }
 
@@ -68,7 +60,7 @@ void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms)
     replica->env->counters.relay_drops++;
     for (unsigned region = 0; layout && region < layout->region_count; region++) {
         if (may_be_in_region(replica, member_id, region))
-            note_drop(&replica->drops[region], written_ms);
+            note_drop(&replica->lag.drops[region], written_ms);
     }
 }
 
@@ -84,7 +76,7 @@ static uint64_t partition_reached_ms(const struct replica *replica, unsigned reg
     for (unsigned i = 0; i < count; i++) {
         const struct peer *peer = peer_for_partition(replica->peers, owners[i], partition);
         const uint64_t compared_ms =
-            peer && peer->compared_ms > replica->owners_since_ms ? peer->compared_ms : 0;
+            peer && peer->compared_ms > replica->lag.owners_since_ms ? peer->compared_ms : 0;
         unsigned at = i;
 
         for (; at > 0 && latest_first[at - 1] < compared_ms; at--)
@@ -98,7 +90,7 @@ static void clear_drops(struct replica *replica, unsigned region)
 {
     const struct node_config *config = &replica->env->config;
     const struct cluster *cluster = replica->cluster;
-    struct drops *drops = &replica->drops[region];
+    struct drops *drops = &replica->lag.drops[region];
     uint64_t reached_ms = UINT64_MAX;
 
     for (unsigned p = config->loop; p < config->partitions && reached_ms > drops->first_ms;
@@ -120,7 +112,7 @@ static bool is_in_region(const struct replica *replica, const struct peer *peer,
 
 static void ask_to_compare(struct replica *replica, unsigned region)
 {
-    const uint64_t last_ms = replica->drops[region].last_ms;
+    const uint64_t last_ms = replica->lag.drops[region].last_ms;
     struct message message = {
         .kind = MESSAGE_COMPARE,
         .loop = replica->env->config.loop,
@@ -137,14 +129,14 @@ static void ask_to_compare(struct replica *replica, unsigned region)
 
 void lag_tick(struct replica *replica)
 {
-    if (replica->hints_unrelayed && store_hints_count(replica->store, 0) == 0)
-        replica->hints_unrelayed = false;
-    if (replica->started_behind && !repair_any_behind(replica->repair)) {
-        replica->started_behind = false;
+    if (replica->lag.hints_unrelayed && store_hints_count(replica->store, 0) == 0)
+        replica->lag.hints_unrelayed = false;
+    if (replica->lag.started_behind && !repair_any_behind(replica->votes.repair)) {
+        replica->lag.started_behind = false;
         lag_inherit(replica);
     }
     for (unsigned region = 0; region < replica->cluster->layout->region_count; region++) {
-        struct drops *drops = &replica->drops[region];
+        struct drops *drops = &replica->lag.drops[region];
 
         if (drops->first_ms == 0 || replica->env->now_ms < MAX(drops->ask_ms, drops->last_ms))
             continue;
@@ -164,17 +156,18 @@ void lag_serve_compare(struct replica *replica, uint64_t link, const struct mess
 {
     const struct cluster *cluster = replica->cluster;
     const uint64_t now_ms = replica->env->now_ms;
-    const int member =
-        replica->repair && cluster->epoch && cluster_epoch_for(cluster, message) == cluster->epoch
-            ? layout_find(cluster->layout, peers_link_node(replica->peers, link))
-            : -1;
+    const int member = replica->votes.repair && cluster->epoch &&
+                               cluster_epoch_for(cluster, message) == cluster->epoch
+                           ? layout_find(cluster->layout, peers_link_node(replica->peers, link))
+                           : -1;
     struct message reply = {
         .kind = MESSAGE_COMPARED, .id = message->id, .outcome = MESSAGE_NOT_READY};
 
     if (member >= 0 && message->loop < replica->peers->by_member[member].loops) {
         const struct tree_owner partner = {(unsigned)member, message->loop,
                                            replica->peers->by_member[member].loops};
-        const uint64_t compared_ms = MIN(repair_compared_ms(replica->repair, partner), now_ms);
+        const uint64_t compared_ms =
+            MIN(repair_compared_ms(replica->votes.repair, partner), now_ms);
 
         votes_note(replica, (struct repair_event){
                                 .kind = REPAIR_WANTED,
@@ -209,7 +202,8 @@ static uint64_t oldest_relay_ms(const struct lane *lane)
 uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region)
 {
     const uint64_t now_ms = replica->env->now_ms;
-    uint64_t since_ms = replica->drops[region].first_ms ? replica->drops[region].first_ms : now_ms;
+    uint64_t since_ms =
+        replica->lag.drops[region].first_ms ? replica->lag.drops[region].first_ms : now_ms;
 
     if (!replica->cluster->layout || region == replica->cluster->region)
         return 0;
@@ -225,6 +219,6 @@ uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region)
  */
 bool lag_is_known(const struct replica *replica, unsigned region)
 {
-    return replica->repair && !replica->catching_up && !replica->started_behind &&
-           !replica->hints_unrelayed && !replica->drops[region].age_unknown;
+    return replica->votes.repair && !replica->votes.catching_up && !replica->lag.started_behind &&
+           !replica->lag.hints_unrelayed && !replica->lag.drops[region].age_unknown;
 }

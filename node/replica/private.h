@@ -94,8 +94,8 @@ void trust_tick(struct replica *replica);
 void late_retries_enter_epoch(struct replica *replica);
 void late_retries_tick(struct replica *replica); /* fills in the times that were not known then */
 
-/* history.c */
-void history_begin(struct replica *replica, const struct note *note);
-void history_note_lost(struct replica *replica);
+/* store_files.c */
+void store_files_begin(struct replica *replica, const struct note *note);
+void store_files_note_lost(struct replica *replica);
 /* A record that needs the feature was appended in this turn: store/FORMAT names it first. */
 void replica_need_feature(struct replica *replica, enum feature feature);

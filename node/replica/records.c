@@ -1,6 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Reads records from the store, eight at a time, and lets one read-modify-write per key run. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
 enum {
@@ -88,8 +86,8 @@ static void finish_op(struct replica *replica, struct replica_op *op, int outcom
     }
     op->marked = outcome == STORE_E_MARKED;
     if (op->marked || outcome == STORE_E_UNREADABLE) {
-        replica->unreadable_bucket = record->key.bucket;
-        replica->unreadable_key = record->key.key;
+        replica->damage.unreadable_bucket = record->key.bucket;
+        replica->damage.unreadable_key = record->key.key;
         outcome = op->marked && op->exclusive ? STORE_E_ABSENT : STORE_E_UNREADABLE;
     }
     op->run(op->owner, op, outcome, outcome == 0 ? record : NULL);

@@ -10,7 +10,7 @@ void replica_init(struct replica *replica, struct env *env, const struct cluster
                                 .cluster = cluster,
                                 .peers = peers,
                                 .run = env->config.run,
-                                .good_copies = mem_alloc(env->config.partitions),
+                                .votes.good_copies = mem_alloc(env->config.partitions),
                                 .recent = recent_new(env->keys.tree_key)};
     TAILQ_INIT(&replica->subscriptions.by_age);
 }
@@ -66,7 +66,7 @@ uint32_t replica_outcome(const struct replica *replica, int outcome)
 
 void replica_report_damaged(struct replica *replica, const struct store_key *key, uint64_t hint_for)
 {
-    struct damaged_key *damaged = &replica->damaged;
+    struct damaged_key *damaged = &replica->damage.reported;
 
     assert(hint_for == 0 || key->space == STORE_HINT);
     assert(key->bucket.size > 0);
@@ -81,10 +81,10 @@ void replica_report_damaged(struct replica *replica, const struct store_key *key
 
 struct damaged_key replica_take_damaged(struct replica *replica)
 {
-    const struct damaged_key damaged = replica->damaged;
+    const struct damaged_key damaged = replica->damage.reported;
 
     assert(damaged.bucket_size > 0);
-    replica->damaged.bucket_size = 0;
+    replica->damage.reported.bucket_size = 0;
     return damaged;
 }
 
@@ -103,16 +103,16 @@ void replica_fini(struct replica *replica)
     sorted_fini(replica);
     map_fini(&replica->reads);
     map_fini(&replica->locks);
-    map_fini(&replica->recovering_peers);
+    map_fini(&replica->damage.recovering_peers);
     map_free_values(&replica->reply_links);
-    repair_free(replica->repair);
-    mem_free(replica->good_copies);
+    repair_free(replica->votes.repair);
+    mem_free(replica->votes.good_copies);
     store_free(replica->store);
     recent_free(replica->recent);
     mem_free(replica->purge_times.slots_s);
     buffer_fini(&replica->news);
-    buffer_fini(&replica->damaged.names);
-    damaged_names_fini(&replica->damaged_names);
+    buffer_fini(&replica->damage.reported.names);
+    damaged_names_fini(&replica->damage.names);
     object_fini(&replica->local);
     object_fini(&replica->incoming);
 }

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * The files beside the log. store/FORMAT says whose store this is, and store/state what has
- * happened to it. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 #include "node/store/state_file.h"
 
@@ -18,20 +15,20 @@ void replica_save_state(struct replica *replica, bool clean)
     CLEANUP(buffer_fini) struct buffer layout = {0}, epoch = {0};
     CLEANUP(buffer_fini) struct buffer peer_starts = {0};
     CLEANUP(buffer_fini) struct buffer sorted = {0};
-    struct store_status status = {.log_end = replica->log_end};
+    struct store_status status = {.log_end = replica->files.log_end};
     struct store_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
                               .loops = replica->env->config.loops,
-                              .clean = clean && !replica->crash_unnoted,
-                              .lost_history = replica->lost_history,
-                              .recovered = replica->recovered};
+                              .clean = clean && !replica->files.crash_unnoted,
+                              .lost_history = replica->files.lost_history,
+                              .recovered = replica->files.recovered};
 
     assert(file.incarnation != 0);
     assert(!clean || replica->synced >= replica->appended);
     if (replica->store)
         store_status(replica->store, &status);
-    file.purged_below = replica->purged_below;
-    file.outdated_below = replica->outdated_below;
+    file.purged_below = replica->files.purged_below;
+    file.outdated_below = replica->files.outdated_below;
     file.horizon = replica->horizon.epoch;
     file.entered_wall_ms = replica->purge_times.entered_wall_ms;
     file.log_end = status.log_end;
@@ -41,13 +38,13 @@ void replica_save_state(struct replica *replica, bool clean)
     file.peer_starts = buffer_bytes(&peer_starts);
     sorted_save(replica, &sorted);
     file.sorted = buffer_bytes(&sorted);
-    if (replica->has_served && replica->cluster->layout) {
+    if (replica->files.has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
         epoch_encode(replica->cluster->epoch, &epoch);
     }
     file.epoch = buffer_bytes(&epoch);
     file.layout = buffer_bytes(&layout);
-    if (!replica->crash_unnoted) /* without a boot id the next start sees the crash too */
+    if (!replica->files.crash_unnoted) /* without a boot id the next start sees the crash too */
         (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);
     store_file_encode(&file, &buffer);
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
@@ -55,11 +52,11 @@ void replica_save_state(struct replica *replica, bool clean)
 
 /* The failed disk may refuse this write too, and no event reports that. So replica_tick repeats it
  * while the process lives. */
-void history_note_lost(struct replica *replica)
+void store_files_note_lost(struct replica *replica)
 {
     assert(replica->disk_failed);
-    replica->lost_history = true;
-    replica->note_ms = replica->env->now_ms;
+    replica->files.lost_history = true;
+    replica->files.note_ms = replica->env->now_ms;
     replica_save_state(replica, false);
 }
 
@@ -80,9 +77,9 @@ static void persist_format(struct replica *replica)
     char text[FORMAT_SIZE];
     const struct bytes head = format_text(replica, text);
 
-    assert(replica->env->config.segment_count == 0 || replica->store_features != 0);
+    assert(replica->env->config.segment_count == 0 || replica->files.features != 0);
     buffer_append(&format, head.data, head.size);
-    store_format_append_features(&format, replica->store_features);
+    store_format_append_features(&format, replica->files.features);
     effects_add(replica->env->effects,
                 &(struct effect){.kind = EFFECT_FILE_REPLACE, .file = NODE_FILE_FORMAT},
                 buffer_bytes(&format));
@@ -90,9 +87,9 @@ static void persist_format(struct replica *replica)
 
 void replica_need_feature(struct replica *replica, enum feature feature)
 {
-    if (replica->store_features & feature_bit(feature))
+    if (replica->files.features & feature_bit(feature))
         return;
-    replica->store_features |= feature_bit(feature);
+    replica->files.features |= feature_bit(feature);
     persist_format(replica);
 }
 
@@ -124,7 +121,7 @@ static int load_format(struct replica *replica, char *ret_error)
         return node_refuse(ret_error,
                            "store/FORMAT is missing beside log segments; " NODE_STORE_LOST);
     }
-    if (!store_format_take_features(&format, &replica->store_features, ret_error))
+    if (!store_format_take_features(&format, &replica->files.features, ret_error))
         return NODE_E_CONFIG;
     if (bytes_equal(format, mine))
         return 0;
@@ -162,20 +159,20 @@ static int load_state(struct replica *replica, char *ret_error)
                                     : "damaged");
     }
     replica->env->store_id = file.store_id;
-    replica->stored_incarnation = file.incarnation;
-    replica->lost_history = file.lost_history;
-    replica->recovered = file.recovered;
-    replica->purged_below = file.purged_below;
-    replica->outdated_below = file.outdated_below;
-    replica->stored_epoch = store_file_epoch_number(&file);
+    replica->files.stored_incarnation = file.incarnation;
+    replica->files.lost_history = file.lost_history;
+    replica->files.recovered = file.recovered;
+    replica->files.purged_below = file.purged_below;
+    replica->files.outdated_below = file.outdated_below;
+    replica->files.stored_epoch = store_file_epoch_number(&file);
     replica->horizon.epoch = file.horizon;
     replica->purge_times.entered_wall_ms = file.entered_wall_ms;
-    replica->log_end = file.log_end;
-    replica->has_state = true;
-    replica->has_served = file.layout.size > 0;
-    replica->machine_crashed =
+    replica->files.log_end = file.log_end;
+    replica->files.has_state = true;
+    replica->files.has_served = file.layout.size > 0;
+    replica->files.machine_crashed =
         !file.clean && strcmp(file.boot_id, replica->env->config.boot_id) != 0;
-    replica->crash_unnoted = replica->machine_crashed;
+    replica->files.crash_unnoted = replica->files.machine_crashed;
     trust_load(replica, &file);
     sorted_load(replica, file.sorted);
     return 0;
@@ -183,7 +180,7 @@ static int load_state(struct replica *replica, char *ret_error)
 
 int replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE])
 {
-    assert(!replica->has_state);
+    assert(!replica->files.has_state);
     return load_format(replica, ret_error) != 0 ? NODE_E_CONFIG : load_state(replica, ret_error);
 }
 
@@ -193,28 +190,28 @@ static bool is_kept_backup(const struct replica *replica)
 {
     const struct cluster *cluster = replica->cluster;
 
-    return replica->has_served && cluster->epoch && cluster->layout->owner_count > 1 &&
-           replica->stored_epoch + OUTDATED_EPOCHS <= cluster->epoch->number;
+    return replica->files.has_served && cluster->epoch && cluster->layout->owner_count > 1 &&
+           replica->files.stored_epoch + OUTDATED_EPOCHS <= cluster->epoch->number;
 }
 
-void history_begin(struct replica *replica, const struct note *note)
+void store_files_begin(struct replica *replica, const struct note *note)
 {
     assert(replica->env->incarnation == note->incarnation);
-    if (replica->has_state && replica->stored_incarnation < note->kept_incarnation)
-        replica->lost_history = true; /* an older copy of the store was put back */
+    if (replica->files.has_state && replica->files.stored_incarnation < note->kept_incarnation)
+        replica->files.lost_history = true; /* an older copy of the store was put back */
     if (is_kept_backup(replica)) {
-        replica->lost_history = true;
-        replica->outdated_below = UINT64_MAX; /* until the store is open */
+        replica->files.lost_history = true;
+        replica->files.outdated_below = UINT64_MAX; /* until the store is open */
     }
 
-    if (!replica->has_state && note->store_id)
+    if (!replica->files.has_state && note->store_id)
         replica->env->store_id = note->store_id;
     trust_begin(replica);
     votes_check(replica);
     if (!replica->env->config.format_file.data)
         persist_format(replica);
     replica_save_state(replica, false);
-    if (replica->machine_crashed) {
+    if (replica->files.machine_crashed) {
         effects_log(replica->env->effects, LOG_WARNING,
                     "machine-crashed hint=\"writes that were acknowledged before they were synced "
                     "may be missing from this store\"");
@@ -223,23 +220,23 @@ void history_begin(struct replica *replica, const struct note *note)
 
 void replica_note_purge_mark(struct replica *replica, uint64_t mark)
 {
-    if (mark <= replica->purged_below)
+    if (mark <= replica->files.purged_below)
         return;
-    replica->purged_below = mark;
+    replica->files.purged_below = mark;
     replica_save_state(replica, false);
 }
 
 void replica_start_serving(struct replica *replica)
 {
     assert(replica->cluster->layout && replica->open);
-    if (!replica->has_served) { /* the layout is stored before the first record */
-        replica->has_served = true;
+    if (!replica->files.has_served) { /* the layout is stored before the first record */
+        replica->files.has_served = true;
         replica_save_state(replica, false);
     }
-    if (replica->catching_up_why[0]) {
+    if (replica->votes.catching_up_why[0]) {
         effects_log(replica->env->effects, LOG_WARNING,
                     "catching-up reason=\"%s\" loop=%u hint=\"it takes writes, and each "
                     "partition counts again once it was compared with its other owners\"",
-                    replica->catching_up_why, replica->env->config.loop);
+                    replica->votes.catching_up_why, replica->env->config.loop);
     }
 }

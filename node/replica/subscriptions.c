@@ -1,8 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Tells other loops when a record changes. A subscription ends with its first notice, or after
- * LIFE_MS. A notice is only a reason to read again, so a lost one delays an answer and a needless
- * one costs a read (node/waiting/waiting.h). */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 

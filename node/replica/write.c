@@ -1,6 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * The one way in which records change, and the merge of another node's object into a record. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
 enum {
@@ -34,7 +32,7 @@ int replica_write(struct replica *replica, const struct store_record *record)
 void replica_note_typed(struct replica *replica, const struct object *object)
 {
     replica_need_feature(replica, FEATURE_TYPES);
-    if (!(replica->store_features & feature_bit(FEATURE_KEY_TTL)) && typed_lifetime(object))
+    if (!(replica->files.features & feature_bit(FEATURE_KEY_TTL)) && typed_lifetime(object))
         replica_need_feature(replica, FEATURE_KEY_TTL);
 }
 
@@ -44,7 +42,7 @@ int replica_mark(struct replica *replica, const struct store_key *key)
     uint64_t write = 0;
     int r = 0;
 
-    if (replica->env->now_ms >= replica->unmarked_until_ms)
+    if (replica->env->now_ms >= replica->damage.unmarked_until_ms)
         r = store_put_marker(replica->store, key, &write);
     if (r == 0 && write)
         replica->appended = write;

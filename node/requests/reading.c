@@ -335,9 +335,10 @@ enum request_next reading_start(struct requests *requests, struct request *reque
         uint64_t cost =
             peer ? peer_cost(requests->peers, peer)
                  : requests->replica->disk_latency.mean_us * requests->replica->reads.count;
-        bool behind = peer ? peer->behind
-                           : requests->replica->repair &&
-                                 repair_behind(requests->replica->repair, request->place.partition);
+        bool behind =
+            peer ? peer->behind
+                 : requests->replica->votes.repair &&
+                       repair_behind(requests->replica->votes.repair, request->place.partition);
 
         down[i] = request_target_down(requests, request, i) && !is_leaver(request, &options, i);
         costs[i] = (uint32_t)MIN(cost, (uint64_t)BEHIND_COST - 1) + (behind ? BEHIND_COST : 0);

@@ -335,7 +335,7 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
                       (unsigned)request->place.self, down);
     request->writing.started = true;
     if (relays && !place_is_own(&request->place))
-        requests->replica->hints_unrelayed = true;
+        requests->replica->lag.hints_unrelayed = true;
     request_wait_for_disk(requests, request, request->dw > 0);
     if (relays && rpc_quorum_is_wide(request->options.w))
         relays_write(requests, request);
@@ -437,7 +437,7 @@ static bool is_new_and_unlinked(const struct requests *requests, const struct re
 {
     const struct place *place = &request->place;
 
-    if (!requests->replica->catching_up || place->epoch->number == 1 ||
+    if (!requests->replica->votes.catching_up || place->epoch->number == 1 ||
         place_member(place, (unsigned)place->self)->rev != place->epoch->changed)
         return false;
     for (unsigned i = 0; i < place->writers; i++) {

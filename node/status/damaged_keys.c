@@ -7,7 +7,7 @@
 
 void damaged_keys_observe(const struct node *node, struct loop_status *status)
 {
-    const struct damaged_names *names = &node->replica.damaged_names;
+    const struct damaged_names *names = &node->replica.damage.names;
     CLEANUP(buffer_fini) struct buffer list = {0};
 
     for (unsigned i = 0; i < names->count; i++) {

@@ -48,7 +48,7 @@ void node_ring(const struct node *node, struct buffer *packed)
     const struct layout *layout = node->cluster.layout;
     CLEANUP(buffer_fini) struct buffer table = {0};
 
-    if (node->env.phase != NODE_SERVING || !node->replica.repair) {
+    if (node->env.phase != NODE_SERVING || !node->replica.votes.repair) {
         pack_nil(packed);
         return;
     }

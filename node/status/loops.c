@@ -135,8 +135,8 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->reporting = node->background.reporting.own;
     status->memory_max = node->env.config.memory_max;
     status->disk_failed = node->replica.disk_failed;
-    status->machine_crashed = node->replica.machine_crashed;
-    memcpy(status->catching_up, node->replica.catching_up_why, sizeof(status->catching_up));
+    status->machine_crashed = node->replica.files.machine_crashed;
+    memcpy(status->catching_up, node->replica.votes.catching_up_why, sizeof(status->catching_up));
     mark_routed_around(node, status->routed_around);
     observe_regions(node, status);
     observe_store(node, status);

@@ -100,7 +100,7 @@ static void begin_turn(struct requests *requests, struct proposer *proposer)
                   proposer->op.key.key, &proposer->place);
     asking_find_voters(requests, proposer);
     proposer->began_ms = requests->env->now_ms;
-    proposer->vote_losses = requests->replica->vote_losses;
+    proposer->vote_losses = requests->replica->votes.losses;
     group_take(proposer);
 }
 
@@ -335,7 +335,7 @@ static enum message_outcome check_own(const struct requests *requests,
 
 static bool has_lost_vote(const struct requests *requests, const struct proposer *proposer)
 {
-    return proposer->vote_losses != requests->replica->vote_losses;
+    return proposer->vote_losses != requests->replica->votes.losses;
 }
 
 /* Runs at the beginning of a turn, after a failed read round, and after a successful prepare. */

@@ -80,7 +80,8 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
     const struct store_key *key = &request->writing.op.key;
     const uint64_t wall_ms = requests->env->wall_ms;
     const bool is_own = key->space == STORE_OWN, lost = is_own && !replica_votes(replica, key);
-    const bool behind = is_own && replica->repair && repair_behind(replica->repair, key->partition);
+    const bool behind =
+        is_own && replica->votes.repair && repair_behind(replica->votes.repair, key->partition);
 
     if (typed_has_ended(change->object, wall_ms))
         request->r = MAX(request->r, request->place.list.owner_count / 2 + 1);

@@ -100,7 +100,7 @@ static bool owners_agree(const struct sim_cluster *cluster, unsigned key)
 static bool catching_up(const struct machine *machine)
 {
     for (unsigned loop = 0; loop < machine->loops; loop++)
-        if (machine->parts[MACHINE_LOOP + loop].node->replica.catching_up)
+        if (machine->parts[MACHINE_LOOP + loop].node->replica.votes.catching_up)
             return true;
     return false;
 }

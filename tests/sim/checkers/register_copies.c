@@ -147,8 +147,9 @@ static void forgive_losses(struct sim_cluster *cluster, unsigned key)
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
         const struct register_copy *copy = &held->copies[i];
 
-        if (owners >> i & 1 && !(is_running(cluster, held, i) && copy->votes &&
-                                 copy->asked == owners && !copy->part->node->replica.catching_up))
+        if (owners >> i & 1 &&
+            !(is_running(cluster, held, i) && copy->votes && copy->asked == owners &&
+              !copy->part->node->replica.votes.catching_up))
             return;
     }
     held->losers = 0;

@@ -320,7 +320,7 @@ static bool step_part(struct driver *driver, struct driver_part *part, struct ev
         driver->hooks.stepped(driver->hooks.context, part);
     part->machine->store_harmed |=
         event->kind == EVENT_SYNC_FAILED || event->kind == EVENT_WRITE_FAILED;
-    if (part->node && part->node->replica.catching_up && !part->machine->store_harmed &&
+    if (part->node && part->node->replica.votes.catching_up && !part->machine->store_harmed &&
         part->machine->index < driver->config.nodes)
         driver->hooks.broken(driver->hooks.context, "node %u is catching up, and nothing was lost",
                              part->machine->index);

@@ -199,7 +199,7 @@ static void test_a_counter_stays_small_through_restarts_and_is_erased(void **sta
         }
     }
     assert_int_equal(number(f, get(f, 0), "value"), 3 * RESTARTS);
-    assert_true(replica(f, 0)->store_features & feature_bit(FEATURE_TYPES));
+    assert_true(replica(f, 0)->files.features & feature_bit(FEATURE_TYPES));
     (void)node_rig_delete(&f->rig, 0, "k", NULL);
     node_rig_run(&f->rig, 10 * EPOCH_MS);
     assert_int_equal(stored_size(f, 0) + stored_size(f, 1) + stored_size(f, 2), 0);

@@ -263,7 +263,7 @@ static void run_until_caught_up(struct fixture *f, unsigned machine)
     do {
         assert_true(f->rig.now_ms < end_ms);
         node_rig_run(&f->rig, 100);
-    } while (replica->env->phase != NODE_SERVING || replica->catching_up);
+    } while (replica->env->phase != NODE_SERVING || replica->votes.catching_up);
 }
 
 /* The two others have copied from a whole store, so they have all that it loses a moment later. */
@@ -419,7 +419,7 @@ static void leave_damaged_leftover(struct fixture *f, const char *name, bool res
     f->rig.filter = spare_last;
     while (f->rig.machines[1].node->env.counters.purged == 0) {
         assert_true(f->rig.now_ms < end_ms);
-        if (!restored || last->node->replica.purged_below == 0)
+        if (!restored || last->node->replica.files.purged_below == 0)
             disk_copy(&backup, &last->disk);
         node_rig_run(&f->rig, 100);
     }

@@ -417,7 +417,7 @@ static void test_every_loop_tells_the_sum_of_all(void **state)
     told = f->statuses;
     run(f, 1000); /* nothing new, nothing told */
     assert_int_equal(f->statuses, told);
-    f->nodes[2]->replica.machine_crashed = true;
+    f->nodes[2]->replica.files.machine_crashed = true;
     run(f, 100);
     assert_int_equal(f->statuses, told + LOOPS - 1);
 }

@@ -198,7 +198,7 @@ static void test_copying_counts_only_after_older_requests_have_ended(void **stat
     f->rig.no_exchange = true;
     RUN_UNTIL(f, node_of(f, NEW)->cluster.all_announced)
     node_rig_run(&f->rig, 500);
-    assert_false(repair_copied(node_of(f, NEW)->replica.repair));
+    assert_false(repair_copied(node_of(f, NEW)->replica.votes.repair));
 }
 
 static void test_a_former_owner_keeps_a_record_until_all_owners_have_it(void **state)

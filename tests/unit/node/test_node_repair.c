@@ -51,7 +51,7 @@ static void wipe_node(struct fixture *f, unsigned machine)
 
 static void assert_whole(struct fixture *f, unsigned machine)
 {
-    assert_false(node_of(f, machine)->replica.catching_up);
+    assert_false(node_of(f, machine)->replica.votes.catching_up);
     assert_int_equal(root_of(f, machine).hash, root_of(f, 0).hash);
 }
 
@@ -139,7 +139,7 @@ static void test_a_wiped_node_gets_its_own_partitions_and_stays_whole(void **sta
     kill_node(f, 2);
     f->rig.no_exchange = true;
     start_node(f, 2);
-    assert_false(node_of(f, 2)->replica.catching_up);
+    assert_false(node_of(f, 2)->replica.votes.catching_up);
 }
 
 static void test_partitions_vote_that_do_not_need_a_dead_owner(void **state)
@@ -195,8 +195,8 @@ static void test_a_recovery_is_persisted_only_when_its_records_are(void **state)
 
     f->rig.machines[2].writes_stall = true;
     wipe_node(f, 2);
-    assert_true(repair_all_vote(node_of(f, 2)->replica.repair) &&
-                node_of(f, 2)->replica.catching_up);
+    assert_true(repair_all_vote(node_of(f, 2)->replica.votes.repair) &&
+                node_of(f, 2)->replica.votes.catching_up);
     f->rig.machines[2].writes_stall = false;
     node_rig_release(&f->rig);
     node_rig_run(&f->rig, 500);
@@ -210,7 +210,7 @@ static void test_an_owner_whose_disk_refuses_to_read_is_not_counted_as_compared(
     f->rig.machines[0].reads_fail = f->rig.machines[1].reads_fail = true;
     wipe_node(f, 2);
     node_rig_run(&f->rig, 60000);
-    assert_true(node_of(f, 2)->replica.catching_up);
+    assert_true(node_of(f, 2)->replica.votes.catching_up);
 }
 
 static void test_a_node_on_an_old_copy_of_its_data_directory_loses_its_votes(void **state)
@@ -230,7 +230,7 @@ static void test_a_node_on_an_old_copy_of_its_data_directory_loses_its_votes(voi
     f->rig.machines[2].disk = *old;
     f->rig.no_exchange = true;
     start_node(f, 2);
-    assert_true(node_of(f, 2)->replica.catching_up);
+    assert_true(node_of(f, 2)->replica.votes.catching_up);
     f->rig.no_exchange = false;
     node_rig_run(&f->rig, 20000);
     assert_whole(f, 2);
@@ -255,7 +255,7 @@ static void test_damaged_records_are_replaced_once_all_owners_answer(void **stat
     struct fixture *f = damaged_twice(state);
 
     start_node(f, 1);
-    assert_false(node_of(f, 1)->replica.catching_up);
+    assert_false(node_of(f, 1)->replica.votes.catching_up);
     assert_int_equal(node_rig_number(&f->rig, node_rig_status(&f->rig, 1), "unreadable_keys", NULL),
                      1);
     start_node(f, 2);
@@ -281,7 +281,7 @@ test_a_replaced_record_costs_its_partition_the_vote_until_all_were_compared(void
     start_node(f, 2);
     start_node(f, 1);
     node_rig_run(&f->rig, 20000);
-    repair_status(node_of(f, 1)->replica.repair, &status);
+    repair_status(node_of(f, 1)->replica.votes.repair, &status);
     assert_int_equal(status.recovering, 1);
     assert_int_equal(root_of(f, 1).hash, root_of(f, 0).hash);
 }

@@ -182,7 +182,8 @@ static void put_and_delete(struct fixture *f, const char *key)
 }
 
 /* With this id a put at `mine` left the mark that says of `other` "what was applied here is gone"
- * (node/replica/recent_requests.c), when marks were (id ^ position * a constant) * another. */
+ * (node/replica/retries/recent_requests.c), when marks were (id ^ position * a constant) * another.
+ */
 static void remember_chosen_id(struct fixture *f, const char *mine, const char *other)
 {
     const uint8_t *seed = f->rig.machines[0].node->cluster.layout->parameters.ring_seed;

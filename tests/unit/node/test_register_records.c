@@ -202,7 +202,7 @@ static void test_owners_join_records_with_the_longest_name_and_keep_them(void **
     assert_true(holds(f, A, joined));
     f->rig.no_exchange = false;
     restart(f, B, true);
-    RUN_UNTIL(f, node_of(f, B)->replica.recovered)
+    RUN_UNTIL(f, node_of(f, B)->replica.files.recovered)
     assert_true(holds(f, B, joined) && format_names_registers(f, B));
 }
 
@@ -331,8 +331,8 @@ static void test_only_anti_entropy_replaces_damage_and_takes_the_vote_first(void
     f->rig.no_exchange = false;
     (void)node_rig_ask(&f->rig, A, RPC_REPAIR, NULL);
     RUN_UNTIL(f, holds(f, A, whole))
-    assert_int_not_equal(node_of(f, A)->replica.catching_up + node_of(f, A)->replica.recovered_ms,
-                         0);
+    assert_int_not_equal(
+        node_of(f, A)->replica.votes.catching_up + node_of(f, A)->replica.votes.recovered_ms, 0);
 }
 
 static void test_status_names_damage_only_to_tokens_for_the_bucket(void **state)
@@ -503,7 +503,7 @@ static void test_an_older_version_gets_no_register_and_does_not_catch_up(void **
     f->rig.no_exchange = false;
     node_rig_run(&f->rig, 20000);
     assert_int_equal(root_of(f, C).count, 1);
-    assert_true(node_of(f, C)->replica.catching_up);
+    assert_true(node_of(f, C)->replica.votes.catching_up);
     assert_false(format_names_registers(f, C));
 }
 

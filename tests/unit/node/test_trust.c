@@ -121,7 +121,7 @@ static void test_a_doubtful_start_waits_for_all_owners_and_only_with_registers(v
         kill_and_start(f, B, found[i]);
         assert_false(votes(f, B));
         assert_int_equal(doubt_of(f, B), why[i]);
-        assert_false(replica_of(f, B)->catching_up);
+        assert_false(replica_of(f, B)->votes.catching_up);
         stop(f, B);
         start(f, B, AS_IT_WAS);
         assert_false(votes(f, B));
@@ -142,11 +142,11 @@ static void test_a_member_remembers_a_later_start_beyond_restarts_of_both(void *
     for (unsigned i = 0; i < 3; i++)
         kill_and_start(f, B, AS_IT_WAS);
     assert_true(votes(f, B)); /* alone it is no majority */
-    const uint64_t losses = replica_of(f, B)->vote_losses;
+    const uint64_t losses = replica_of(f, B)->votes.losses;
 
     start(f, C, AS_IT_WAS);
     assert_int_equal(doubt_of(f, B), DOUBT_OLDER);
-    assert_true(replica_of(f, B)->vote_losses > losses);
+    assert_true(replica_of(f, B)->votes.losses > losses);
     kill_and_start(f, B, AS_IT_WAS);
     assert_false(votes(f, B));
     start(f, A, AS_IT_WAS);

@@ -210,7 +210,7 @@ static void test_a_key_expires_after_its_last_change(void **state)
     f->options.set |= RPC_OPTION_KEY_TTL_MS;
     f->options.key_ttl_ms = 1000;
     (void)add(f, 0, 0);
-    assert_true(replica(f, 1)->store_features & feature_bit(FEATURE_KEY_TTL));
+    assert_true(replica(f, 1)->files.features & feature_bit(FEATURE_KEY_TTL));
     rpc_options_default(&f->options);
     for (int field = 1; field < 4; field++) {
         node_rig_run(&f->rig, 700);
@@ -295,7 +295,7 @@ static void test_an_outdated_coordinator_reads_before_it_counts(void **state)
     assert_int_equal(add(f, 2, 1), 2);
 
     votes_note(replica(f, 2), (struct repair_event){.kind = REPAIR_LOST_ALL});
-    replica(f, 2)->catching_up = true;
+    replica(f, 2)->votes.catching_up = true;
     f->rig.filter = loses_reads;
     request = change(f, 2, 2, NONE);
     node_rig_run(&f->rig, TIMEOUT_MS_DEFAULT);

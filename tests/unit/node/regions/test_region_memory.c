@@ -132,7 +132,7 @@ static void test_a_refill_takes_dead_keys_whatever_the_memory(void **state)
     node_rig_run(&f->rig, 1000);
     fill_to(f, 0, 90);
     cut_region(f, 1, false);
-    for (unsigned ms = 0; node_of(f, 0)->replica.catching_up; ms += 100) {
+    for (unsigned ms = 0; node_of(f, 0)->replica.votes.catching_up; ms += 100) {
         assert_in_range(ms, 0, LONG_MS);
         node_rig_run(&f->rig, 100);
     }

@@ -13,7 +13,7 @@ static void add_name(void *owner, struct replica_op *op, int outcome,
                      const struct store_record *found)
 {
     struct replica *replica = owner;
-    struct damaged_names *names = &replica->damaged_names;
+    struct damaged_names *names = &replica->damage.names;
     struct damaged_name *name = &names->at[names->count];
 
     (void)found;
@@ -23,16 +23,17 @@ static void add_name(void *owner, struct replica_op *op, int outcome,
         return;
     name->item =
         (struct tree_item){.position = op->key.position, .fingerprint = op->key.fingerprint};
-    name->bucket_size = replica->unreadable_bucket.size;
+    name->bucket_size = replica->damage.unreadable_bucket.size;
     buffer_clear(&name->names);
-    buffer_append(&name->names, replica->unreadable_bucket.data, name->bucket_size);
-    buffer_append(&name->names, replica->unreadable_key.data, replica->unreadable_key.size);
+    buffer_append(&name->names, replica->damage.unreadable_bucket.data, name->bucket_size);
+    buffer_append(&name->names, replica->damage.unreadable_key.data,
+                  replica->damage.unreadable_key.size);
     names->count++;
 }
 
 static void drop_repaired(struct replica *replica)
 {
-    struct damaged_names *names = &replica->damaged_names;
+    struct damaged_names *names = &replica->damage.names;
 
     for (unsigned i = names->count; i-- > 0;) {
         const struct damaged_name name = names->at[i];
@@ -54,7 +55,7 @@ static bool is_listed(const struct damaged_names *names, const struct tree_item 
 
 void damaged_names_tick(struct replica *replica)
 {
-    struct damaged_names *names = &replica->damaged_names;
+    struct damaged_names *names = &replica->damage.names;
     struct store_status status;
     struct tree_item item;
     bool found;

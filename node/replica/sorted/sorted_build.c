@@ -99,8 +99,8 @@ static void take_name(void *owner, struct replica_op *op, int outcome,
 
     assert(op >= portion->reads && portion->waiting > 0);
     if (found || outcome == STORE_E_UNREADABLE) {
-        bucket = found ? found->key.bucket : replica->unreadable_bucket;
-        key = found ? found->key.key : replica->unreadable_key;
+        bucket = found ? found->key.bucket : replica->damage.unreadable_bucket;
+        key = found ? found->key.key : replica->damage.unreadable_key;
     }
     if (portion->index && key.size == 0 && outcome != STORE_E_ABSENT)
         portion->index->flawed = true;

@@ -1,8 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Whether a start may be a restore. An owner that has gone back to a backup and one that lags would
- * be a majority without a write that was acknowledged. So a store in doubt votes on registers only
- * where it was compared with all other owners. repair/README.md lists the evidence. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 #include "node/store/state_file.h"
 
@@ -20,7 +16,7 @@ static enum doubt doubt_at_start(const struct node_config *config, const struct 
 
 void trust_load(struct replica *replica, const struct store_file *file)
 {
-    assert(!replica->repair);
+    assert(!replica->votes.repair);
     replica->trust.starts = file->starts;
     if (!replica->env->config.trust_store)
         replica->trust.doubt = doubt_at_start(&replica->env->config, file);
@@ -45,7 +41,7 @@ void trust_begin(struct replica *replica)
 /* Damage to the last synced write looks the same, and a reply may have relied on that write. */
 void trust_log_was_cut(struct replica *replica)
 {
-    assert(!replica->repair);
+    assert(!replica->votes.repair);
     if (replica->trust.doubt != DOUBT_NONE || replica->env->config.trust_store)
         return;
     replica->trust.doubt = DOUBT_CUT;
@@ -55,7 +51,7 @@ void trust_log_was_cut(struct replica *replica)
 static void doubt_all(struct replica *replica)
 {
     replica->trust.doubt = DOUBT_OLDER;
-    replica->vote_losses++;
+    replica->votes.losses++;
     votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
 }
 
@@ -84,7 +80,8 @@ void trust_greeted(struct replica *replica, const struct message *hello)
  * the loop has partitions, and has copied those that are new. */
 void trust_tick(struct replica *replica)
 {
-    if (replica->trust.doubt == DOUBT_NONE || !repair_trusts_all(replica->repair, replica->synced))
+    if (replica->trust.doubt == DOUBT_NONE ||
+        !repair_trusts_all(replica->votes.repair, replica->synced))
         return;
     replica->trust.doubt = DOUBT_NONE;
     replica_save_state(replica, false);
@@ -93,10 +90,13 @@ void trust_tick(struct replica *replica)
 unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why)
 {
     const struct cluster *cluster = replica->cluster;
-    const bool is_asked = replica->repair && cluster->layout->members[cluster->self_member].weight;
-    const unsigned count = is_asked ? repair_doubted(replica->repair) : 0;
+    const bool is_asked =
+        replica->votes.repair && cluster->layout->members[cluster->self_member].weight;
+    const unsigned count = is_asked ? repair_doubted(replica->votes.repair) : 0;
 
-    *ret_why = count == 0 ? DOUBT_NONE : replica->catching_up ? DOUBT_LOST : replica->trust.doubt;
+    *ret_why = count == 0                   ? DOUBT_NONE
+               : replica->votes.catching_up ? DOUBT_LOST
+                                            : replica->trust.doubt;
     return count;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/replica/recent_requests.h"
+#include "node/replica/retries/recent_requests.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

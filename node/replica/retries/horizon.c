@@ -1,8 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * An owner that lacks a write has either purged it or not received it yet. Its horizon tells the
- * two apart: it has received every record that any node had before that epoch. A context carries
- * the epoch by which its records existed (node/RETRIES.md). */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
 /* A node that starts on a restored directory can be so many epochs behind, and keep its writes. */
@@ -74,7 +70,7 @@ void horizon_forget(struct replica *replica)
 void horizon_tick(struct replica *replica)
 {
     struct horizon *horizon = &replica->horizon;
-    const enum repair_audit audit = repair_audit(replica->repair);
+    const enum repair_audit audit = repair_audit(replica->votes.repair);
 
     if (audit == AUDIT_NONE)
         horizon->next = 0;

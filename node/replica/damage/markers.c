@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Damage markers: an owner that lacks a key remembers that another copy of it is damaged, so that
- * it does not answer "not found" (node/store/README.md). */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
 enum {
@@ -24,8 +21,8 @@ bool replica_is_marker(struct bytes object)
 
 void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer)
 {
-    struct exchange_record marker = {.bucket = replica->unreadable_bucket,
-                                     .key = replica->unreadable_key,
+    struct exchange_record marker = {.bucket = replica->damage.unreadable_bucket,
+                                     .key = replica->damage.unreadable_key,
                                      .object = bytes_of(empty_object, sizeof(empty_object))};
     uint8_t key[sizeof(position)];
 
@@ -56,12 +53,12 @@ static bool another_member_lost_data(const struct replica *replica)
 bool replica_damage_is_old(struct replica *replica, const struct replica_op *op)
 {
     const bool restored =
-        replica->env->config.state_copied || replica->trust.objected || replica->told_older;
+        replica->env->config.state_copied || replica->trust.objected || replica->votes.told_older;
 
-    replica->damage_met_loss |= another_member_lost_data(replica);
-    return !op->marked && !replica->damage_met_loss &&
+    replica->damage.met_loss |= another_member_lost_data(replica);
+    return !op->marked && !replica->damage.met_loss &&
            store_sequence(replica->store, &op->key) <
-               MAX(replica->purged_below, restored ? replica->trust.first_sequence : 0);
+               MAX(replica->files.purged_below, restored ? replica->trust.first_sequence : 0);
 }
 
 /* The tombstone covers no value, so a whole copy on another owner survives the merge. */
@@ -106,10 +103,10 @@ bool replica_take_nameless_marker(struct replica *replica, const struct exchange
 /* A recovery that ended while the asker's store was whole has fetched all that it lost later. */
 bool replica_may_share_loss(const struct replica *replica, uint64_t asker)
 {
-    if (replica->catching_up)
+    if (replica->votes.catching_up)
         return true;
-    return map_get(&replica->recovering_peers, asker) &&
-           replica->env->now_ms < replica->recovered_ms + LATELY_MS;
+    return map_get(&replica->damage.recovering_peers, asker) &&
+           replica->env->now_ms < replica->votes.recovered_ms + LATELY_MS;
 }
 
 static bool others_lost_data(const struct replica *replica, unsigned partition)
@@ -121,7 +118,7 @@ static bool others_lost_data(const struct replica *replica, unsigned partition)
         const struct layout_member *owner = &layout->members[owners[i]];
 
         if (owners[i] != replica->cluster->self_member && !owner->removed &&
-            !map_get(&replica->recovering_peers, owner->id))
+            !map_get(&replica->damage.recovering_peers, owner->id))
             return false;
     }
     return true;
@@ -133,7 +130,7 @@ void markers_check_partitions(struct replica *replica)
     const unsigned partitions = layout->parameters.partitions;
 
     assert(replica->cluster->self_member >= 0);
-    for (unsigned p = 0; replica->lost_unknown_keys && p < partitions; p++) {
+    for (unsigned p = 0; replica->damage.lost_unknown_keys && p < partitions; p++) {
         if (layout_owns(layout, p, (unsigned)replica->cluster->self_member) &&
             others_lost_data(replica, p))
             markers_put_nameless(replica, (uint64_t)p << (64 - __builtin_ctz(partitions)));
@@ -142,9 +139,9 @@ void markers_check_partitions(struct replica *replica)
 
 void replica_note_recovering_peer(struct replica *replica, uint64_t id)
 {
-    if (!replica->catching_up || map_get(&replica->recovering_peers, id))
+    if (!replica->votes.catching_up || map_get(&replica->damage.recovering_peers, id))
         return;
-    map_set(&replica->recovering_peers, id, replica);
+    map_set(&replica->damage.recovering_peers, id, replica);
     markers_check_partitions(replica);
 }
 
@@ -163,8 +160,8 @@ void replica_give_up_damaged(struct replica *replica)
     uint64_t position = 0;
     unsigned count = 0, total = 0;
 
-    replica->lost_unknown_keys = false;
-    replica->unmarked_until_ms = replica->env->now_ms + GIVE_UP_MS;
+    replica->damage.lost_unknown_keys = false;
+    replica->damage.unmarked_until_ms = replica->env->now_ms + GIVE_UP_MS;
     do {
         count += store_next_damaged(replica->store, &position, UINT32_MAX, false, &items[count]);
         if (count == ARRAY_SIZE(items) || (position == 0 && count > 0)) {

@@ -1,9 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * A partition votes if this loop's answers for it count as an owner's. After a loss of data, it
- * votes again when it was compared with all its other owners. repair/ tracks that for each
- * partition. store/state only says whether all of them count, so after a restart during a recovery
- * all are compared again; that is cheap where they are equal. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
 #include <stdio.h>
@@ -41,24 +36,25 @@ void votes_check(struct replica *replica)
     const char *why = "";
 
     if (self && starts_as_only_copy(replica->cluster->epoch, self))
-        replica->recovered = true;
+        replica->files.recovered = true;
     if (self && is_last_owner(replica->cluster->epoch, (unsigned)replica->cluster->self_member))
-        replica->recovered = true;
-    if (replica->lost_history)
+        replica->files.recovered = true;
+    if (replica->files.lost_history)
         why = "the store lost part of its history";
-    else if (self && self->store_id != replica->env->store_id && !replica->recovered)
+    else if (self && self->store_id != replica->env->store_id && !replica->files.recovered)
         why = "the store is new: it was wiped, or it came after the layout";
-    replica->catching_up = why[0] != '\0';
-    if (self && self->weight == 0 && !replica->lost_history)
+    replica->votes.catching_up = why[0] != '\0';
+    if (self && self->weight == 0 && !replica->files.lost_history)
         why = ""; /* a new member: no read asks it yet, so this is no alarm */
-    (void)snprintf(replica->catching_up_why, sizeof(replica->catching_up_why), "%s", why);
+    (void)snprintf(replica->votes.catching_up_why, sizeof(replica->votes.catching_up_why), "%s",
+                   why);
 }
 
 /* Hints belong to no own partition: they count when all of these do. */
 bool replica_votes(const struct replica *replica, const struct store_key *key)
 {
-    return !replica->catching_up || (replica->repair && key->space == STORE_OWN &&
-                                     repair_votes(replica->repair, key->partition));
+    return !replica->votes.catching_up || (replica->votes.repair && key->space == STORE_OWN &&
+                                           repair_votes(replica->votes.repair, key->partition));
 }
 
 /* With one copy of each key there is no other owner to compare with. */
@@ -68,8 +64,8 @@ bool replica_votes_on_registers(const struct replica *replica, const struct stor
 
     if (!replica_votes(replica, key))
         return false;
-    if (replica->repair)
-        return repair_trusts(replica->repair, key->partition, replica->synced);
+    if (replica->votes.repair)
+        return repair_trusts(replica->votes.repair, key->partition, replica->synced);
     return replica->trust.doubt == DOUBT_NONE ||
            (epoch && epoch->from->owner_count == 1 && epoch->to->owner_count == 1);
 }
@@ -82,18 +78,18 @@ bool votes_copied(const struct replica *replica)
     const struct epoch *epoch = replica->cluster->epoch;
     struct repair_status status;
 
-    assert(epoch->stage == EPOCH_COPYING && replica->repair);
-    if (repair_copied(replica->repair))
+    assert(epoch->stage == EPOCH_COPYING && replica->votes.repair);
+    if (repair_copied(replica->votes.repair))
         return true;
     if (store_may_repair(replica->store) || !cluster_settled(replica->cluster) ||
         tree_copies_fall(epoch->from, epoch->to))
         return false;
     for (unsigned p = 0; p < epoch->from->parameters.partitions; p++) {
-        if (!repair_votes(replica->repair, p) &&
+        if (!repair_votes(replica->votes.repair, p) &&
             !layout_owns(epoch->from, p, (unsigned)replica->cluster->self_member))
             return false;
     }
-    repair_status(replica->repair, &status);
+    repair_status(replica->votes.repair, &status);
     return status.uncopied == 0;
 }
 
@@ -110,14 +106,14 @@ void votes_note(struct replica *replica, struct repair_event event)
 
     assert(event.kind > REPAIR_MERGED);
     event.now_ms = replica->env->now_ms;
-    if (replica->repair)
-        repair_step(replica->repair, &event, &none);
+    if (replica->votes.repair)
+        repair_step(replica->votes.repair, &event, &none);
 }
 
 void votes_start(struct replica *replica)
 {
-    struct repair *former = replica->repair;
-    const bool forgiven = former && !replica->catching_up && !repair_all_vote(former);
+    struct repair *former = replica->votes.repair;
+    const bool forgiven = former && !replica->votes.catching_up && !repair_all_vote(former);
     const struct repair_config config = {.layout = replica->cluster->epoch->from,
                                          .next = replica->cluster->epoch->to,
                                          .copying = replica->cluster->epoch->stage == EPOCH_COPYING,
@@ -126,7 +122,7 @@ void votes_start(struct replica *replica)
                                          .self = replica_tree_owner(replica),
                                          .source = store_tree_source(replica->store),
                                          .budget = &replica->env->budget,
-                                         .good_copies = replica->good_copies,
+                                         .good_copies = replica->votes.good_copies,
                                          .appended = &replica->appended,
                                          .far_bytes_per_s = replica->env->config.wan_rate,
                                          .seed = prng_next(&replica->env->prng)};
@@ -134,19 +130,19 @@ void votes_start(struct replica *replica)
     assert(replica->open);
     if (!former)
         replica->trust.first_sequence = store_purge_source(replica->store).mark(replica->store);
-    replica->vote_losses++;
-    replica->repair = repair_new(&config, replica->env->now_ms);
+    replica->votes.losses++;
+    replica->votes.repair = repair_new(&config, replica->env->now_ms);
     if (former)
         repair_free(former);
-    else if (replica->catching_up)
+    else if (replica->votes.catching_up)
         votes_note(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
-    else if (replica->has_state)
+    else if (replica->files.has_state)
         votes_note(replica, (struct repair_event){.kind = REPAIR_AWAY});
     if (!former && replica->trust.doubt != DOUBT_NONE)
         votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
-    if (repair_doubted(replica->repair) > 0)
+    if (repair_doubted(replica->votes.repair) > 0)
         replica->trust.doubt = MAX(replica->trust.doubt, (enum doubt)DOUBT_EARLIER);
-    if (!repair_all_vote(replica->repair))
+    if (!repair_all_vote(replica->votes.repair))
         horizon_forget(replica);
     markers_check_partitions(replica);
     lag_start(replica);
@@ -154,8 +150,8 @@ void votes_start(struct replica *replica)
 
 static void set_lost_history(struct replica *replica, bool lost)
 {
-    assert(lost || replica->recovered);
-    replica->lost_history = lost;
+    assert(lost || replica->files.recovered);
+    replica->files.lost_history = lost;
     votes_check(replica);
     replica_save_state(replica, false);
     replica->env->facts_changed = true;
@@ -164,11 +160,11 @@ static void set_lost_history(struct replica *replica, bool lost)
 static void lose_votes(struct replica *replica, struct repair_event event)
 {
     assert(event.kind == REPAIR_LOST || event.kind == REPAIR_LOST_ALL);
-    replica->vote_losses++;
-    replica->recovery_syncs = false;
+    replica->votes.losses++;
+    replica->votes.recovery_syncs = false;
     votes_note(replica, event);
     horizon_forget(replica);
-    if (!replica->lost_history)
+    if (!replica->files.lost_history)
         set_lost_history(replica, true);
 }
 
@@ -185,9 +181,9 @@ void votes_lose_all(struct replica *replica)
 
 void votes_told_older(struct replica *replica, struct bytes peer_name)
 {
-    if (replica->told_older)
+    if (replica->votes.told_older)
         return;
-    replica->told_older = true;
+    replica->votes.told_older = true;
     replica->env->counters.evidence++;
     effects_log(replica->env->effects, LOG_ERROR,
                 "store-older peer=%.*s hint=\"this peer knew a later state of the data directory; "
@@ -198,13 +194,13 @@ void votes_told_older(struct replica *replica, struct bytes peer_name)
 
 static void end_recovery(struct replica *replica)
 {
-    assert(replica->catching_up);
-    assert(replica->synced >= replica->recovery_write);
-    replica->recovery_syncs = false;
-    replica->recovered = true;
-    replica->recovered_ms = replica->env->now_ms;
-    replica->lost_unknown_keys = false;
-    replica->outdated_below = 0;
+    assert(replica->votes.catching_up);
+    assert(replica->synced >= replica->votes.recovery_write);
+    replica->votes.recovery_syncs = false;
+    replica->files.recovered = true;
+    replica->votes.recovered_ms = replica->env->now_ms;
+    replica->damage.lost_unknown_keys = false;
+    replica->files.outdated_below = 0;
     store_forgive(replica->store);
     set_lost_history(replica, false);
     lag_inherit(replica);
@@ -240,16 +236,16 @@ static void mark_lost_keys(struct replica *replica)
 /* Fetched records must survive a power loss before store/state says that they are there. */
 void votes_tick(struct replica *replica)
 {
-    assert(replica->repair);
+    assert(replica->votes.repair);
     mark_lost_keys(replica);
     horizon_tick(replica);
     trust_tick(replica);
-    if (!replica->catching_up || !repair_all_vote(replica->repair) ||
+    if (!replica->votes.catching_up || !repair_all_vote(replica->votes.repair) ||
         store_purge_source(replica->store).waiting(replica->store, PURGE_UNCONFIRMED) > 0)
         return;
-    if (!replica->recovery_syncs)
-        replica->recovery_write = replica->appended;
-    replica->recovery_syncs = true;
-    if (replica->synced >= replica->recovery_write)
+    if (!replica->votes.recovery_syncs)
+        replica->votes.recovery_write = replica->appended;
+    replica->votes.recovery_syncs = true;
+    if (replica->synced >= replica->votes.recovery_write)
         end_recovery(replica);
 }

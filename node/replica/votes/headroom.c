@@ -1,9 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Keeps anti-entropy from filling the memory that clients need. After a cut, each side has dead
- * keys that the other lacks, and all of them together may not fit. They need not cross: their
- * owners can purge them where they are. A comparison in which a record was held back does not
- * count. */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
 enum {
@@ -50,7 +45,7 @@ bool headroom_holds_back(struct replica *replica, const struct replica_merge *me
 
     if (used <= fetch_limit(replica) || replica_is_marker(merge->object) ||
         store_size(replica->store, merge->key) > 0 ||
-        repair_must_fetch(replica->repair, merge->key->partition))
+        repair_must_fetch(replica->votes.repair, merge->key->partition))
         return false;
     store_status(replica->store, &store);
     if (used <= replica->env->limits.key_bytes) {

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Damage markers: an owner that lacks a key remembers that another copy of it is damaged, so that
+ * it does not answer "not found" (node/store/README.md). */
+#pragma once
+
+#include "node/base/map.h"
+#include "node/replica/records.h"
+#include "repair/repair.h"
+
+/* A record that cannot be read, and that a read of the other owners should replace. */
+struct damaged_key {
+    struct buffer names; /* bucket, then key */
+    size_t bucket_size;  /* 0: there is none */
+    uint64_t hint_for;   /* the record is a hint for this owner; 0: an own record */
+};
+
+enum { DAMAGED_NAMES_MAX = 32 };
+
+/* Some of the loop's own damaged records and markers, for `status`. */
+struct damaged_names {
+    struct damaged_name {
+        struct tree_item item;
+        struct buffer names; /* bucket, then key; empty: they are destroyed */
+        size_t bucket_size;  /* 0 for a register */
+    } at[DAMAGED_NAMES_MAX];
+    unsigned count;
+    uint64_t position, resume_ms; /* where and when the search goes on */
+    struct replica_op read;
+    bool reading;
+};
+
+struct damage {
+    struct damaged_key reported;
+    struct damaged_names names;
+    /* During a `run` with STORE_E_UNREADABLE: the record's name; the key is empty if it is
+     * destroyed. */
+    struct bytes unreadable_bucket, unreadable_key;
+    uint64_t unmarked_until_ms;  /* an operator has given damaged keys up */
+    bool lost_unknown_keys;      /* until the store has caught up */
+    struct map recovering_peers; /* by id: they had lost data while this loop caught up */
+    bool met_loss; /* a damaged record was asked for while another member had lost data */
+};
+
+/* Stands for the unknown versions of a damaged key, so that a delete has something to cover and
+ * leaves a tombstone. It names no value: no run is 0. */
+#define DAMAGE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
+
+/* Between nodes, the empty object stands for a damaged record. */
+bool replica_is_marker(struct bytes object);
+/* During a `run` with STORE_E_UNREADABLE. */
+static inline bool damage_is_in_register(const struct damage *damage)
+{
+    return damage->unreadable_bucket.size == 0 && damage->unreadable_key.size > 0;
+}
+/* During a `run` with STORE_E_UNREADABLE: what to send in place of the record. */
+void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
+/* During a `run` with STORE_E_UNREADABLE: whether the other owners may have purged the key. */
+bool replica_damage_is_old(struct replica *replica, const struct replica_op *op);
+/* For a marker of such a record: a tombstone to merge in its place if this owner knows that the key
+ * is gone, and otherwise `object` itself. */
+struct bytes replica_answer_old_marker(const struct replica *replica, const struct store_key *key,
+                                       struct bytes object, struct buffer *tombstone);
+/* Stores a fetched record if it is a marker without a name. False: it is something else. */
+bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record);
+/* Whether this loop may lack the keys that the asker has lost: it is catching up, or has just done
+ * so while the asker was catching up too. Its answers tell the asker. */
+bool replica_may_share_loss(const struct replica *replica, uint64_t asker);
+void replica_note_recovering_peer(struct replica *replica, uint64_t id);
+/* Removes all own damaged records and markers, so that their keys count as absent. */
+void replica_give_up_damaged(struct replica *replica);
+void replica_report_damaged(struct replica *replica, const struct store_key *key,
+                            uint64_t hint_for);
+struct damaged_key replica_take_damaged(struct replica *replica); /* borrowed */

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Knows how far each other region is behind this loop's writes. A write that a relay has not taken
+ * is dropped, and never sent again. Instead the region's owners are asked to compare with this loop
+ * until a majority of each partition's owners has done so since the last drop. Only durations cross
+ * the link, so the clocks need not agree.
+ *
+ * The times of drops are neither stored nor passed on. So the lag is unknown while this loop has
+ * writes from an earlier run, from former owners or from fallbacks that may not have crossed. */
+#pragma once
+
+#include "node/peers/peers.h"
+
+struct replica;
+
+/* The writes of this loop that one region may lack, by the times of the first and the last. */
+struct drops {
+    uint64_t first_ms, last_ms; /* 0: there are none */
+    uint64_t ask_ms;            /* when the region's owners are next asked to compare */
+    bool age_unknown;           /* some may be older than `first_ms` */
+};
+
+struct lag {
+    struct drops drops[REGIONS_MAX];
+    uint64_t owners_since_ms; /* a comparison before then was about other partitions */
+    bool hints_unrelayed;     /* the hints may have writes that other regions lack */
+    bool started_behind;      /* and has not caught up in its region yet */
+};
+
+/* A write that was made at that time has not reached the region of this member. */
+void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms);
+/* This loop has got writes of unknown age that the other regions may lack. */
+void lag_inherit(struct replica *replica);
+void lag_tick(struct replica *replica);
+void lag_serve_compare(struct replica *replica, uint64_t link, const struct message *message);
+void lag_compared(struct peer *peer, uint64_t asked_ms, const struct message *reply);
+/* The age of this loop's oldest write that the region may lack. */
+uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region);
+bool lag_is_known(const struct replica *replica, unsigned region); /* else it may be more */

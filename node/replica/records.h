@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads records from the store, eight at a time, and lets one read-modify-write per key run. */
+#pragma once
+
+#include "node/cluster/cluster.h"
+#include "node/store/store.h"
+
+struct replica;
+
+/* A read, or a read-modify-write, of one record through the store. `run` is called exactly once,
+ * when the turn ends or later. The key's views must live until then. */
+struct replica_op {
+    struct store_key key;
+    bool exclusive;
+    /* Set for `run`: only a damage marker is there. The outcome is STORE_E_ABSENT if the operation
+     * is exclusive, so that any write replaces the marker. Otherwise it is STORE_E_UNREADABLE. */
+    bool marked;
+    void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
+    /* May be NULL. True: `item_hash` tells enough, so `run` follows at once with REPLICA_UNREAD. */
+    bool (*skips_read)(void *owner, struct replica_op *op);
+    uint64_t item_hash; /* set for skips_read */
+    void *owner;        /* the module that began it */
+    uint64_t tag;
+    uint64_t link;             /* a peer's read: where the record goes */
+    uint64_t deadline_ms;      /* the same: when the peer stops waiting; 0: none */
+    uint64_t large;            /* counted in the link's `unsent` */
+    struct replica_op *next;   /* waiting for the same key */
+    struct replica_op *last;   /* of those that wait, for the one that has the key; or itself */
+    struct replica_op *behind; /* in the list of those to start */
+};
+
+struct replica_list {
+    struct replica_op *first, *last;
+    unsigned count;
+};
+
+/* Beside enum store_outcome. */
+enum replica_outcome { REPLICA_E_OVERLOADED = 100, REPLICA_E_MEMORY, REPLICA_UNREAD };
+
+/* An owner has a record of its own. Any other node can only have a hint. */
+static inline struct store_key replica_key(const struct place *place, struct bytes bucket,
+                                           struct bytes key)
+{
+    return (struct store_key){.space = place_is_own(place) ? STORE_OWN : STORE_HINT,
+                              .partition = place->partition,
+                              .position = place->position,
+                              .bucket = bucket,
+                              .key = key};
+}
+
+/* Chooses the record that a read gets: a former owner without a hint shows the one that it has not
+ * handed over yet. True: this node also has a record of the other kind. */
+bool replica_aim_read(const struct replica *replica, struct store_key *key);
+
+void replica_begin(struct replica *replica, struct replica_op *op);
+bool replica_locked(const struct replica *replica, const struct store_key *key);
+/* The last exclusive operation of this position that has not run yet, or NULL. */
+struct replica_op *replica_last_in_line(const struct replica *replica, const struct store_key *key);
+void replica_turn_begin(struct replica *replica);
+/* Looks up what was begun: `all` of it, or only when enough have gathered. */
+void replica_start(struct replica *replica, bool all);

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Recognises a repeated write (node/RETRIES.md): by the ids that a record took lately (write.c),
+ * and for a late one by the times of purges (late_retries.c). */
+#pragma once
+
+#include "node/replica/retries/recent_requests.h"
+#include "node/store/store.h"
+
+struct replica;
+
+/* When this loop last agreed to purge a key. A Unix time is 0 until the cluster's time is known. */
+struct purge_times {
+    uint32_t *slots_s;        /* monotonic seconds, by the last bits of the position; 0: never */
+    uint64_t since_wall_ms;   /* the slots do not tell about puts from before this Unix time */
+    uint64_t entered_wall_ms; /* when the present epoch began here; kept in store/state */
+};
+
+/* Whether the record took the request lately. That counts only together with the record. */
+bool replica_took(const struct replica *replica, const struct store_key *key,
+                  const struct request_id *id);
+/* Fills replica->news with the ids of the versions that `local` has not seen. If the record took
+ * such a request under another dot and has replaced it since, the id becomes a dead one. */
+void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
+                       const struct object *incoming);
+/* For a coordinator: adds the version that it has created to replica->news. */
+void replica_add_news(struct replica *replica, const struct version *version);
+/* Call it only after the write was accepted: a retry must not take a refused write for done. */
+void replica_remember_news(struct replica *replica, const struct store_key *key,
+                           uint64_t since_unix_ms);
+
+/* Whether the first attempt is old enough to have been deleted and purged. */
+bool replica_retry_is_late(const struct replica *replica, const struct request_id *id);
+/* Whether this owner knows that the key was not purged since the first attempt of a late retry. */
+bool replica_clears_retry(const struct replica *replica, const struct store_key *key,
+                          const struct request_id *id);
+void replica_note_purge(struct replica *replica, uint64_t position);

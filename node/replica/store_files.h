@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The files beside the log. store/FORMAT says whose store this is, and store/state what has
+ * happened to it. */
+#pragma once
+
+#include "node/base/loop_message.h"
+#include "node/store/store.h"
+
+struct replica;
+
+struct store_files {
+    uint32_t features;           /* that store/FORMAT names */
+    bool has_state;              /* the store is not new */
+    bool has_served;             /* store/state has the layout */
+    bool recovered;              /* the store has caught up once */
+    bool lost_history;           /* records are gone that peers may know */
+    bool machine_crashed;        /* the boot id changed without a clean stop */
+    bool crash_unnoted;          /* and the log has no record of that yet (store_options) */
+    bool log_noted;              /* store/state names a segment of this run */
+    uint64_t note_ms;            /* when store/state was last told that history is lost */
+    uint64_t stored_incarnation; /* at the start, like the next */
+    struct store_log_end log_end;
+    uint64_t stored_epoch;                 /* in store/state at the start */
+    uint64_t purged_below, outdated_below; /* as in struct store_options */
+};
+
+/* Reads store/FORMAT and store/state. NODE_E_CONFIG: they do not fit this node. */
+MUST_CHECK int replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]);
+void replica_start_serving(struct replica *replica);
+void replica_save_state(struct replica *replica, bool clean);
+/* Stores that the keys of records below this sequence may be purged from now on. */
+void replica_note_purge_mark(struct replica *replica, uint64_t mark);

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells other loops when a record changes. A subscription ends with its first notice, or after
+ * LIFE_MS. A notice is only a reason to read again, so a lost one delays an answer and a needless
+ * one costs a read (node/waiting/waiting.h). */
+#pragma once
+
+#include "node/base/map.h"
+#include "proto/wire/message.h"
+
+struct replica;
+
+/* The loops that want to hear of the next change of a record. */
+struct subscriptions {
+    struct map table;                  /* by position: a chain of struct subscription */
+    TAILQ_HEAD(, subscription) by_age; /* oldest first */
+    unsigned count;
+    struct buffer changed; /* u64: the subscribed positions that were written in this turn */
+};
+
+/* Takes a WATCH. That of a local loop is also passed on to the other owners. */
+void subscriptions_add(struct replica *replica, uint64_t link, const struct message *request);
+void subscriptions_note_write(struct replica *replica, uint64_t position);
+void subscriptions_notify(struct replica *replica); /* of the writes of this turn */
+/* Another owner has written: tells the local loops. */
+void subscriptions_relay(struct replica *replica, uint64_t position);
+void subscriptions_tick(struct replica *replica);
+void subscriptions_fini(struct replica *replica);

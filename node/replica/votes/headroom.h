@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps anti-entropy from filling the memory that clients need. After a cut, each side has dead
+ * keys that the other lacks, and all of them together may not fit. They need not cross: their
+ * owners can purge them where they are. A comparison in which a record was held back does not
+ * count. */
+#pragma once
+
+#include "node/replica/write.h"
+
+/* The last part of the keys' memory, which anti-entropy leaves to clients. */
+struct headroom {
+    uint64_t taken;   /* keys that anti-entropy has put there in this epoch */
+    uint64_t held_ms; /* when it last held a record back; 0: there has been room since */
+    uint64_t full_ms; /* when the disk last had no room for a key that this loop lacks; 0: never */
+};
+
+/* Whether a fetched record must not be stored now. */
+bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge);
+void headroom_note_full_disk(struct replica *replica);      /* it has kept a fetched key out */
+bool headroom_has_held_back(const struct replica *replica); /* lately, for either reason */
+void headroom_tick(struct replica *replica);

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A partition votes if this loop's answers for it count as an owner's. After a loss of data, it
+ * votes again when it was compared with all its other owners. repair/ tracks that for each
+ * partition. store/state only says whether all of them count, so after a restart during a recovery
+ * all are compared again; that is cheap where they are equal. */
+#pragma once
+
+#include "node/store/store.h"
+#include "repair/repair.h"
+
+struct replica;
+
+struct votes {
+    struct repair *repair; /* NULL until the node serves; anti_entropy.c carries out its effects */
+    uint8_t *good_copies;  /* by partition, for `repair`; background/repair_status.c counts them */
+    bool catching_up;      /* some partition does not vote */
+    char catching_up_why[96];
+    uint64_t losses;     /* of votes, and changes of owners; each ends this loop's ballots */
+    bool told_older;     /* by a peer, in this run */
+    bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
+    uint64_t recovery_write;
+    uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
+};
+
+bool replica_votes(const struct replica *replica, const struct store_key *key);
+bool replica_votes_on_registers(const struct replica *replica, const struct store_key *key);
+struct tree_owner replica_tree_owner(const struct replica *replica);
+void votes_check(struct replica *replica); /* sets `catching_up`, and why */
+void votes_start(
+    struct replica *replica); /* makes replica->votes.repair, also when owners change */
+void votes_note(struct replica *replica, struct repair_event event); /* an event without effects */
+void votes_lose(struct replica *replica, unsigned partition);        /* the store has lost data */
+void votes_lose_key(struct replica *replica, uint64_t position);
+void votes_lose_all(struct replica *replica);
+void votes_told_older(struct replica *replica, struct bytes peer_name);
+/* Whether reads may switch to the new owners as far as this loop is concerned. */
+bool votes_copied(const struct replica *replica);
+void votes_tick(struct replica *replica);

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The one way in which records change, and the merge of another node's object into a record. */
+#pragma once
+
+#include "node/store/store.h"
+#include "proto/model/typed.h"
+#include "repair/repair.h"
+
+struct replica;
+
+/* The only way in which a record changes. A hint without targets is removed. */
+MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);
+
+/* Removes the own records that still have the hashes of these items. */
+MUST_CHECK int replica_erase(struct replica *replica, const struct tree_item *items,
+                             unsigned count);
+
+/* For purging: writes an own record again without old clock entries, ids and expired siblings. */
+MUST_CHECK int replica_strip(struct replica *replica, const struct store_record *found,
+                             uint64_t wall_ms);
+/* Writes a record or a hint again without the values that had expired by `wall_ms`.
+ * STORE_E_ABSENT: it has none. */
+MUST_CHECK int replica_reclaim(struct replica *replica, const struct store_record *found,
+                               uint64_t wall_ms);
+/* Call it before a typed object is written: store/FORMAT must name the feature first. */
+void replica_note_typed(struct replica *replica, const struct object *object);
+
+struct replica_merge {
+    const struct store_key *key;
+    struct bytes object; /* encoded */
+    uint64_t target;     /* a hint for this owner; 0: none */
+    bool replaces;       /* replica_may_replace has just agreed; nothing is `found` */
+    bool changed;        /* set if the record was written */
+};
+
+/* Whether the disk has room for an object that anti-entropy, handover or a hint brings. `found`: as
+ * for replica_merge. */
+bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
+                       const struct store_record *found);
+/* Whether a successor of an own record may replace it unread. Decodes it into replica->incoming. */
+bool replica_may_replace(struct replica *replica, struct bytes successor);
+/* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. For a
+ * register both are its records. The object must not lie in env->scratch. */
+MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
+                             const struct store_record *found);
+
+bool replica_makes_room(const struct object *object); /* it has no live value */
+/* Whether memory_max forbids this object. Tombstones and keys that exist are always let in. */
+bool replica_no_room(const struct replica *replica, const struct store_key *key,
+                     const struct object *object);
+bool object_fits(const struct object *object); /* in a frame, so that it may be stored and sent */
+
+/* --- new dots (mint.c) --- */
+
+struct actor replica_actor_for(struct replica *replica, const struct store_record *record);
+void replica_check_evidence(struct replica *replica, const struct store_record *record,
+                            const struct object *local, const struct version_vector *incoming);
