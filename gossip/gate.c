@@ -35,7 +35,7 @@ struct stranger {
 
     unsigned conflicts; /* in a row, at most one in RETRY_MS */
     uint64_t conflict_ms;
-    struct address twin; /* where it sees this node's identity alive; port 0: nowhere */
+    struct address duplicate; /* where it sees this node's identity alive; port 0: nowhere */
 
     /* Once it is admitted. The addresses differ behind NAT, or with several interfaces. */
     uint64_t id;
@@ -194,14 +194,14 @@ static void report(const struct gate *gate, const struct gate_refusal *refusal)
     gate->effects->refused(gate->effects->gossip.context, refusal);
 }
 
-static void report_twin(const struct gate *gate, const struct address *twin,
-                        const struct address *stranger, bool is_seed)
+static void report_duplicate(const struct gate *gate, const struct address *duplicate,
+                             const struct address *stranger, bool is_seed)
 {
     report(gate, &(struct gate_refusal){.stranger = *stranger,
                                         .is_seed = is_seed,
                                         .id = gate->gossip->config.self_id,
                                         .here = gate->gossip->config.address,
-                                        .there = *twin,
+                                        .there = *duplicate,
                                         .certain = true});
 }
 
@@ -217,7 +217,7 @@ static void on_table_request(struct gate *gate, const struct datagram *datagram,
     }
     push_pull_send_table(gate->gossip, datagram, from);
     if (same_identity)
-        report_twin(gate, from, from, false);
+        report_duplicate(gate, from, from, false);
     else if (may_pass(gate, datagram->from, from)) /* it may know another process in our place */
         (void)request_table_paced(gate, from, REQUEST_BACK_PAUSE_MS);
 }
@@ -225,13 +225,13 @@ static void on_table_request(struct gate *gate, const struct datagram *datagram,
 /* Views */
 
 /* A process with this node's identity has answered a table request. */
-static void on_twin(const struct gate *gate, const struct stranger *twin)
+static void on_duplicate(const struct gate *gate, const struct stranger *duplicate)
 {
     for (unsigned i = 0; i < gate->count; i++) {
         const struct stranger *stranger = gate->strangers[i];
 
-        if (stranger == twin || address_equal(&stranger->twin, &twin->address))
-            report_twin(gate, &twin->address, &stranger->address, stranger->is_seed);
+        if (stranger == duplicate || address_equal(&stranger->duplicate, &duplicate->address))
+            report_duplicate(gate, &duplicate->address, &stranger->address, stranger->is_seed);
     }
 }
 
@@ -278,7 +278,7 @@ static void refuse(struct gate *gate, struct stranger *stranger, const struct re
                                         .there = record->address,
                                         .certain = stranger->conflicts >= CONFLICTS_CERTAIN});
     if (member == gate->gossip->self) {
-        stranger->twin = record->address;
+        stranger->duplicate = record->address;
         (void)request_table_paced(gate, &record->address, REQUEST_PAUSE_MS);
     }
 }
@@ -336,7 +336,7 @@ static bool on_view(struct gate *gate, struct stranger *stranger, const struct d
     if (is_other_member(gate, stranger, part->from))
         return false;
     if (part->from == gate->gossip->config.self_id) {
-        on_twin(gate, stranger);
+        on_duplicate(gate, stranger);
         return false;
     }
     if (conflict != NULL) {
@@ -357,7 +357,7 @@ static bool on_view(struct gate *gate, struct stranger *stranger, const struct d
     stranger->source = *source;
     stranger->advertised = stranger->view.address;
     stranger->view = (struct view){0};
-    stranger->twin = (struct address){0};
+    stranger->duplicate = (struct address){0};
     stranger->conflicts = 0;
     return true;
 }

@@ -204,7 +204,7 @@ static void merge_self(struct gossip *gossip, const struct record *record)
     struct member *self = gossip->self;
     bool current = record->incarnation >= self->is.incarnation;
     bool accused = current && record->state != GOSSIP_ALIVE;
-    bool twin = current && !address_equal(&record->address, &self->is.address);
+    bool duplicate = current && !address_equal(&record->address, &self->is.address);
 
     if (gossip_is_silent(gossip))
         return;
@@ -219,11 +219,11 @@ static void merge_self(struct gossip *gossip, const struct record *record)
         self->is.payload_version = record->payload_version + 1;
         spread(gossip, self);
     }
-    if (twin) {
-        gossip->counters.twins++;
-        gossip->counters.twin = record->address;
+    if (duplicate) {
+        gossip->counters.duplicates++;
+        gossip->counters.duplicate = record->address;
     }
-    if (!accused && !twin && record->incarnation <= self->is.incarnation)
+    if (!accused && !duplicate && record->incarnation <= self->is.incarnation)
         return;
     if (record->incarnation >= GOSSIP_INCARNATION_MAX)
         return;

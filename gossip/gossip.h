@@ -78,8 +78,8 @@ struct gossip_counters {
     uint64_t probes, probes_failed, refutations;
     /* Times that this node's own record was seen with another address and as new as its own: so
      * another process has its identity. More than one: it lives, for it answered a refutation. */
-    uint64_t twins;
-    struct address twin; /* the last of them */
+    uint64_t duplicates;
+    struct address duplicate; /* the last of them */
     unsigned
         health; /* Lifeguard's local score: 0 is well, 8 is slow; probes are that much slower */
 };

@@ -24,9 +24,9 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
         requests_start_serving(&node->requests);
         receive_peer_held(node);
     }
-    if (!(note->flags & (NOTE_TWIN | NOTE_OUT)) || node->cluster.is_out)
+    if (!(note->flags & (NOTE_DUPLICATE | NOTE_OUT)) || node->cluster.is_out)
         return;
-    cluster_leave(&node->cluster, note->flags & NOTE_TWIN);
+    cluster_leave(&node->cluster, note->flags & NOTE_DUPLICATE);
     if (note->flags & NOTE_GAVE_WAY) /* clients stay with the first cluster that they are told of */
         node->env.cluster_id[0] = '\0';
     node->progress = (struct epoch_progress){0};

@@ -162,7 +162,7 @@ static bool check_lists(struct formation *f, const struct formation_input *input
         return conflict(f, "`expect` does not name this node, %s", self->name);
     for (unsigned i = 0; i < input->member_count; i++) {
         const struct formation_member *m = &input->members[i];
-        const struct formation_member *twin;
+        const struct formation_member *namesake;
 
         if (m->gone)
             continue;
@@ -170,10 +170,10 @@ static bool check_lists(struct formation *f, const struct formation_input *input
             return false;
         if (named(input->expect, m->name) && !check_settings(f, self, m))
             return false;
-        twin = find_name(input, i + 1, bytes_of_string(m->name));
-        if (twin && named(input->expect, m->name))
+        namesake = find_name(input, i + 1, bytes_of_string(m->name));
+        if (namesake && named(input->expect, m->name))
             return conflict(f, "two nodes are named %s, with the ids %016llx and %016llx", m->name,
-                            (unsigned long long)m->id, (unsigned long long)twin->id);
+                            (unsigned long long)m->id, (unsigned long long)namesake->id);
     }
     return true;
 }

@@ -38,7 +38,7 @@ enum note_kind {
     NOTE_BEGIN,  /* incarnation, kept_incarnation, store_id for a store without state; 0: its own */
     NOTE_MEMBER, /* id, address, state, incarnation, bytes = payload */
     NOTE_FORGET, /* id: a node outside the layout that has been gone for a while */
-    NOTE_STATE,  /* SERVING, TWIN, OUT; bytes = what formation waits for or objects to */
+    NOTE_STATE,  /* SERVING, DUPLICATE, OUT; bytes = what formation waits for or objects to */
     NOTE_DRAIN,  /* begin nothing new, and say DRAINED when nothing is under way */
     NOTE_END,    /* all are drained, or time is up: close the store and stop */
     /* bytes = an epoch (ring/epoch.h) that has this node as a member and is synced in the file
@@ -68,7 +68,7 @@ enum note_flag {
     NOTE_CLEAN = 1 << 6,
     NOTE_UNCOMPARED = 1 << 7, /* some partitions do not vote on registers, or it has damage */
     NOTE_SERVING = 1 << 8,
-    NOTE_TWIN = 1 << 9,
+    NOTE_DUPLICATE = 1 << 9,
     NOTE_OUT = 1 << 10,    /* removed, or its data is outdated: it serves no more in this run */
     NOTE_COPIED = 1 << 11, /* copying: all that the loop owns in the new layout votes */
     NOTE_HANDED_OVER = 1 << 12, /* it holds no hints, and no partitions that it does not own */

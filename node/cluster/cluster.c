@@ -166,11 +166,11 @@ void cluster_note_forming(struct cluster *cluster, struct bytes text)
                    (const char *)text.data);
 }
 
-void cluster_leave(struct cluster *cluster, bool has_twin)
+void cluster_leave(struct cluster *cluster, bool has_duplicate)
 {
     assert(!cluster->is_out);
     cluster->is_out = true;
-    cluster->has_twin = has_twin;
+    cluster->has_duplicate = has_duplicate;
 }
 
 bool cluster_is_stray(const struct cluster *cluster, uint64_t id)

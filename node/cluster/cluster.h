@@ -36,8 +36,8 @@ struct cluster {
     bool region_serves;             /* see cluster_region_serves */
     struct buffer expect;           /* sorted names of `expect`, each ended by a newline */
     char forming[256];              /* what formation waits for or objects to */
-    bool is_out;   /* it has a twin, was removed, or its data is outdated: it sends nothing */
-    bool has_twin; /* another process had this identity first */
+    bool is_out; /* it has a duplicate, was removed, or its data is outdated: it sends nothing */
+    bool has_duplicate; /* another process had this identity first */
     struct {
         uint64_t at_ms; /* 0: never */
         struct address address;
@@ -150,7 +150,7 @@ const struct cluster_member *cluster_update(struct cluster *cluster, const struc
                                             struct bytes payload);
 void cluster_forget(struct cluster *cluster, uint64_t id);
 void cluster_enter(struct cluster *cluster, struct epoch *epoch); /* takes the reference */
-void cluster_leave(struct cluster *cluster, bool has_twin);       /* sets `is_out` */
+void cluster_leave(struct cluster *cluster, bool has_duplicate);  /* sets `is_out` */
 void cluster_ignore(struct cluster *cluster, struct bytes ids);
 void cluster_note_announced(struct cluster *cluster, uint64_t number);
 void cluster_note_forming(struct cluster *cluster, struct bytes text);

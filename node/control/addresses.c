@@ -92,7 +92,7 @@ void control_call_absent(struct control *control)
     if (control->now_ms < control->call_ms)
         return;
     control->calls = false;
-    if (!control->gossip || !control->layout || control->has_twin || control->gave_way ||
+    if (!control->gossip || !control->layout || control->has_duplicate || control->gave_way ||
         control->agreement.removed_in || control->phase >= STOPPING)
         return;
     if (control_note_addresses(control))

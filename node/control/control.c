@@ -65,7 +65,7 @@ void control_tell_state(struct control *control)
 {
     const struct note note = {.kind = NOTE_STATE,
                               .flags = (control->phase == SERVING ? NOTE_SERVING : 0) |
-                                       (control->has_twin ? NOTE_TWIN : 0) |
+                                       (control->has_duplicate ? NOTE_DUPLICATE : 0) |
                                        (control->is_out ? NOTE_OUT : 0) |
                                        (control->gave_way ? NOTE_OUT | NOTE_GAVE_WAY : 0)};
 
@@ -387,7 +387,7 @@ uint64_t control_wake_ms(const struct control *control)
         control->phase == JOINING || control->phase == STOPPING || control->phase == ENDING;
     uint64_t wake = waits ? control->tick_ms + TICK_MS : UINT64_MAX;
 
-    if (!control->gossip || control->has_twin || control->phase == STOPPED)
+    if (!control->gossip || control->has_duplicate || control->phase == STOPPED)
         return wake;
     wake = MIN(wake, control->epochs_ms);
     if (control->calls)

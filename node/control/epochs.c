@@ -280,7 +280,7 @@ void control_run_epochs(struct control *control)
     struct announcement own = {0};
 
     control->epochs_ms = UINT64_MAX;
-    if (!control->gossip || control->has_twin || control->phase >= ENDING)
+    if (!control->gossip || control->has_duplicate || control->phase >= ENDING)
         return;
     if (control->phase == SERVING) {
         feed_agreement(control);

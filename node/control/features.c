@@ -27,7 +27,7 @@ bool control_gain_features(struct control *control)
     uint32_t gained;
 
     if (control->features == FEATURES_KNOWN || !control->epoch || control->is_out ||
-        control->gave_way || control->has_twin)
+        control->gave_way || control->has_duplicate)
         return false;
     gained = shown_features(control) & ~control->features;
     control->features |= gained;

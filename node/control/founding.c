@@ -57,8 +57,9 @@ void control_ask_seeds(struct control *control)
 {
     const struct gossip_effects effects = control_gossip_effects(control);
 
-    if (!control->gossip || control->has_twin || control->gave_way || control->phase >= STOPPING ||
-        (control->epoch && !control->on_probation) || control->now_ms < control->ask_seeds_ms)
+    if (!control->gossip || control->has_duplicate || control->gave_way ||
+        control->phase >= STOPPING || (control->epoch && !control->on_probation) ||
+        control->now_ms < control->ask_seeds_ms)
         return;
     for (unsigned i = 0; i < control->seed_count; i++) {
         if (has_answered(control, &control->seeds[i]))
@@ -157,8 +158,8 @@ static void give_way(struct control *control)
 
 void control_check_claims(struct control *control)
 {
-    if (!control->gossip || control->has_twin || control->gave_way || control->phase >= STOPPING ||
-        (control->layout && control->layout->version > 1))
+    if (!control->gossip || control->has_duplicate || control->gave_way ||
+        control->phase >= STOPPING || (control->layout && control->layout->version > 1))
         return;
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
         struct gossip_member member;

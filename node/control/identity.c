@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What a node does when two processes have one identity, because a data directory was copied. The
- * other process with this node's own identity is its *twin*. gossip/gate.h finds such conflicts. */
+ * other process with this node's own identity is its *duplicate*. gossip/gate.h finds such
+ * conflicts. */
 #include "node/control/machine.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 enum {
-    NEWCOMER_MS = 5000, /* a node that serves and has run for longer does not give way to a twin */
+    NEWCOMER_MS = 5000, /* a node that serves and has run longer does not give way to a duplicate */
     DOUBT_MS = 3000,    /* a seed's objection counts for so long; the gate asks again sooner */
     LOG_PAUSE_MS = 10000,
 };
@@ -59,13 +60,14 @@ static bool may_log(const struct control *control, uint64_t *next_ms)
     return true;
 }
 
-void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way)
+void control_meet_duplicate(struct control *control, const struct address *duplicate,
+                            bool may_give_way)
 {
     char address[ADDRESS_TEXT_SIZE];
 
-    control->twins++;
-    address_text(twin, address);
-    if (may_log(control, &control->twin_log_ms)) {
+    control->duplicates++;
+    address_text(duplicate, address);
+    if (may_log(control, &control->duplicate_log_ms)) {
         effects_log(control->effects, LOG_ERROR,
                     "identity-refused id=%016" PRIx64
                     " address=%s reason=\"another process has this node's identity: its data "
@@ -74,7 +76,7 @@ void control_meet_twin(struct control *control, const struct address *twin, bool
     }
     if (!may_give_way || !is_newcomer(control))
         return;
-    control->has_twin = true;
+    control->has_duplicate = true;
     if (control->phase == SERVING)
         control->phase = JOINING;
     (void)snprintf(control->forming, sizeof(control->forming),
@@ -148,5 +150,5 @@ void control_gate_refused(void *context, const struct gate_refusal *refusal)
     if (refusal->is_seed && !(at_home && alone))
         ban(control, &refusal->stranger);
     if (refusal->id == control->config.node_id)
-        control_meet_twin(control, &refusal->there, refusal->is_seed && (alone || !at_home));
+        control_meet_duplicate(control, &refusal->there, refusal->is_seed && (alone || !at_home));
 }

@@ -103,10 +103,10 @@ struct control {
     /* identity.c; the first two are kept in the cluster file */
     struct address served_at;       /* where this node last settled; port 0: unknown */
     struct gate_addresses banned;   /* seeds that belong to another copy of this cluster */
-    bool has_twin;                  /* another process had this identity first: send nothing */
-    uint64_t twins;                 /* how often such a process was seen */
+    bool has_duplicate;             /* another process had this identity first: send nothing */
+    uint64_t duplicates;            /* how often such a process was seen */
     char doubt[FORMATION_WHY_SIZE]; /* why a seed was last refused */
-    uint64_t doubt_until_ms, gossip_started_ms, twin_log_ms, gate_log_ms;
+    uint64_t doubt_until_ms, gossip_started_ms, duplicate_log_ms, gate_log_ms;
 };
 
 /* control.c */
@@ -188,7 +188,8 @@ bool control_has_moved(const struct control *control); /* and has not settled ye
 void control_settle(struct control *control);          /* notes a new address, when that is due */
 /* Why this process must not serve yet, as it could be a copy; NULL: it may serve. */
 const char *control_identity_doubt(const struct control *control);
-void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way);
+void control_meet_duplicate(struct control *control, const struct address *duplicate,
+                            bool may_give_way);
 void control_gate_refused(void *context, const struct gate_refusal *refusal);
 
 /* pace.c */

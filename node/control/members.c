@@ -217,7 +217,7 @@ void control_form(struct control *control)
     char text[FORMATION_WHY_SIZE];
     const char *doubt;
 
-    if (control->has_twin || control->is_out || control->gave_way || control->phase != JOINING)
+    if (control->has_duplicate || control->is_out || control->gave_way || control->phase != JOINING)
         return;
     doubt = control_identity_doubt(control);
     if (!control->epoch && control->agreement.epoch)
@@ -478,7 +478,7 @@ void control_gossip(struct control *control, const struct gossip_event *event)
     const struct gate_effects effects = {control_gossip_effects(control), control_gate_refused};
     struct gossip_counters before, after;
 
-    if (!control->gossip || control->has_twin || control->phase == STOPPED)
+    if (!control->gossip || control->has_duplicate || control->phase == STOPPED)
         return;
     before = gossip_counters(control->gossip);
     gate_step(control->gate, event, &effects);
@@ -488,9 +488,9 @@ void control_gossip(struct control *control, const struct gossip_event *event)
         refuse_datagram(control, event,
                         "it is of another cluster: `cluster_name` differs from this node's");
     }
-    /* Two twins can pass the gates of different members. A dead one answers no refutation. */
-    if (after.twins > before.twins)
-        control_meet_twin(control, &after.twin, after.twins >= 2);
+    /* Two duplicates can pass the gates of different members. A dead one answers no refutation. */
+    if (after.duplicates > before.duplicates)
+        control_meet_duplicate(control, &after.duplicate, after.duplicates >= 2);
     if (after.wrong_version > before.wrong_version)
         refuse_datagram(control, event, "it speaks another version of the protocol");
     if (control->publish_due) {
@@ -537,7 +537,7 @@ void control_leave(struct control *control)
     struct gossip_effects effects = control_gossip_effects(control);
 
     assert(control->phase == ENDING);
-    if (control->gossip && !control->has_twin)
+    if (control->gossip && !control->has_duplicate)
         gossip_leave(control->gossip, &effects);
 }
 
@@ -571,7 +571,7 @@ void control_metrics(const struct control *control, struct metrics *metrics)
     metrics->gossip.probes = gossip.probes;
     metrics->gossip.probes_failed = gossip.probes_failed;
     metrics->gossip.refutations = gossip.refutations;
-    metrics->gossip.twins = control->twins;
+    metrics->gossip.duplicates = control->duplicates;
     metrics->gossip.health = gossip.health;
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
         struct gossip_member member;

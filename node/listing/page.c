@@ -415,7 +415,7 @@ static int admit(const struct listing *listing, struct page *page,
     struct rpc_refusal *why = &page->failure;
 
     if (listing->cluster->is_out) {
-        return rpc_refuse(why, listing->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY, "%s",
+        return rpc_refuse(why, listing->cluster->has_duplicate ? RPC_REFUSED : RPC_NOT_READY, "%s",
                           listing->cluster->forming);
     }
     if (env->phase != NODE_SERVING)

@@ -451,7 +451,7 @@ static void whole_text(const struct metrics *m, struct buffer *text)
     counter(text, "shoal_gossip_refutations_total",
             "Times others took this node for dead and it spoke up.", m->gossip.refutations);
     counter(text, "shoal_gossip_twins_total",
-            "Times another process was seen under this node's identity.", m->gossip.twins);
+            "Times another process was seen under this node's identity.", m->gossip.duplicates);
     gauge(text, "shoal_gossip_health", "Lifeguard's local score: 0 is well, 8 is slow.",
           m->gossip.health);
 }

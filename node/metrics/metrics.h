@@ -97,7 +97,7 @@ struct metrics {
     uint64_t differing[MEMBER_SETTINGS]; /* running members, by the setting that differs */
     struct {
         uint64_t sent, received, malformed, wrong_version, wrong_cluster;
-        uint64_t probes, probes_failed, refutations, twins, health;
+        uint64_t probes, probes_failed, refutations, duplicates, health;
     } gossip;
     unsigned region_count;
     struct metrics_region regions[REGIONS_MAX];

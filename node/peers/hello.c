@@ -202,15 +202,15 @@ static bool check_loop(const struct link *link, const struct message *hello, cha
 }
 
 /* Of two processes with one identity, the one with a working link stays. The other is refused. */
-static bool check_twin(const struct peers *peers, const struct link *link,
-                       const struct message *hello, char *ret_why)
+static bool check_duplicate(const struct peers *peers, const struct link *link,
+                            const struct message *hello, char *ret_why)
 {
     const struct peer *peer = peer_of(peers, hello->node_id);
 
     if (peers->cluster->is_out) {
         return refuse(ret_why, "%s %s", peers->env->config.name,
-                      peers->cluster->has_twin ? "shares its identity with another process"
-                                               : "was removed, or its data is outdated");
+                      peers->cluster->has_duplicate ? "shares its identity with another process"
+                                                    : "was removed, or its data is outdated");
     }
     if (link->lane || !peer_usable(peer) || peer->interactive.incarnation == hello->incarnation)
         return true;
@@ -241,7 +241,7 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
     if (!check_number("partitions", peers->env->config.partitions, hello->partitions, ret_why) ||
         !check_number("n_max", peers->env->config.n_max, hello->n_max, ret_why) ||
         !check_identity(peers, link, hello, ret_why) || !check_name_unique(peers, hello, ret_why) ||
-        !check_twin(peers, link, hello, ret_why) || !check_expect(peers, hello, ret_why) ||
+        !check_duplicate(peers, link, hello, ret_why) || !check_expect(peers, hello, ret_why) ||
         !check_loop(link, hello, ret_why))
         return false;
     if (peers->cluster->layout && hello->cluster_id &&

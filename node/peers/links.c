@@ -119,7 +119,7 @@ void peers_link_up(struct peers *peers, const struct event *event)
     assert(!(event->from & LOCAL_LINK));
     assert(!map_get(&peers->links, event->from));
     /* A hello needs this run's incarnation. With an older one the peer would take this process for
-     * a twin. */
+     * a duplicate. */
     if (!peers->env->incarnation || (event->peer && (!lane || !lane->dialling || lane->link))) {
         effects_signal(peers->env->effects, EFFECT_LINK_CLOSE, event->from);
         return;

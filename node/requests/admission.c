@@ -66,7 +66,7 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
     }
     if (requests->cluster->is_out) {
         ret_why->text = requests->cluster->forming;
-        return requests->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY;
+        return requests->cluster->has_duplicate ? RPC_REFUSED : RPC_NOT_READY;
     }
     if (requests->leaving && !relay) {
         ret_why->text =

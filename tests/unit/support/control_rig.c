@@ -54,7 +54,7 @@ static void take_note(struct control_rig *rig, struct control_rig_machine *machi
     if (note.kind == NOTE_STATE) {
         machine->serving = note.flags & NOTE_SERVING;
         machine->ever_served |= machine->serving;
-        machine->stays_out = note.flags & (NOTE_TWIN | NOTE_OUT);
+        machine->stays_out = note.flags & (NOTE_DUPLICATE | NOTE_OUT);
         (void)snprintf(machine->why, sizeof(machine->why), "%.*s", (int)bytes.size,
                        (const char *)bytes.data);
     } else if (note.kind == NOTE_EPOCH) {

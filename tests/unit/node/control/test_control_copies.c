@@ -39,12 +39,12 @@ static void assert_apart(const struct control_rig *rig)
     }
 }
 
-static uint64_t twins_of(const struct control_rig *rig, unsigned machine)
+static uint64_t duplicates_of(const struct control_rig *rig, unsigned machine)
 {
     struct metrics metrics = {0};
 
     control_metrics(rig->machines[machine].control, &metrics);
-    return metrics.gossip.twins;
+    return metrics.gossip.duplicates;
 }
 
 static void test_a_copy_with_a_seed_of_the_original_never_serves(void **state)
@@ -57,7 +57,7 @@ static void test_a_copy_with_a_seed_of_the_original_never_serves(void **state)
     assert_false(rig->machines[COPY_A].ever_served);
     assert_true(control_rig_united(rig, ORIGINALS));
     assert_true(control_rig_united(rig, AT(COPY_B) | AT(COPY_C)));
-    assert_true(twins_of(rig, A) > 0);
+    assert_true(duplicates_of(rig, A) > 0);
 }
 
 static void test_the_same_holds_behind_address_translation(void **state)
@@ -199,7 +199,7 @@ static void test_nodes_move_after_a_stop_and_after_a_crash(void **state)
     control_rig_start(rig, COPY_B, ORIGINALS);
     control_rig_run(rig, 6000);
     assert_true(control_rig_united(rig, AT(COPY_A) | AT(COPY_B) | AT(C)));
-    assert_int_equal(twins_of(rig, COPY_B), 0);
+    assert_int_equal(duplicates_of(rig, COPY_B), 0);
 }
 
 static void test_a_view_of_several_datagrams_is_checked_whole(void **state)
