@@ -188,6 +188,18 @@ check_folders()
         $1 > most { print $2 ":1: more than " most " source files in one folder" }'
 }
 
+# pip and npm read only a package's own folder, so these two files repeat the number of meson.build.
+check_version()
+{
+    local version file
+    [[ -f meson.build ]] || return 0
+    version=$(sed -n "s/^project(.* version: '\([^']*\)'.*/\1/p" meson.build)
+    for file in proto/client/python/pyproject.toml proto/client/node/package.json; do
+        grep -sqE "^ *\"?version\"? ?[=:] \"$version\"" "$file" ||
+            echo "$file:1: the version is $version, as in meson.build"
+    done
+}
+
 # Prints the breaches in the tree at $1.
 check()
 {
@@ -202,6 +214,7 @@ check()
         -o -name node_modules -o -name '*.egg-info' -o -name .mypy_cache \) \
         -prune -o -type f -print | sed 's|^\./||' | sort)
     check_files <<<"$files"
+    check_version
     check_labels <<<"$files"
     check_folders <<<"$files"
     grep -E '\.[ch]$' <<<"$files" | xargs -r awk "$rules"

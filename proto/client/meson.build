@@ -17,10 +17,10 @@ client_io_lib = static_library('shoal_client_io',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
 client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: [client_dep, tls_dep])
 
-# For others: shoal.h says what is visible. Its soname names each version, for structs may grow.
+# For others: shoal.h says what is visible. Its file names are the same in every release.
 libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib],
   link_with: [tls_lib, proto_lib],
-  dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
+  dependencies: [dep_msgpack, dep_sodium], version: '0.1.0', soversion: '0.1',
   install: true)
 install_headers('shoal.h', 'shoal_batch.h', 'shoal_register.h', 'shoal_scan.h', 'shoal_types.h',
   'shoal_watch.h')

@@ -576,7 +576,7 @@ uint64_t shoal_timestamp_us(const struct shoal *shoal);
 SHOAL_MUST_CHECK int shoal_write_after(struct shoal *shoal, uint64_t timestamp_us);
 
 const char *shoal_outcome_text(int outcome); /* of any int above: a phrase, never NULL */
-const char *shoal_version(void);             /* of the library: "0.1.0" */
+const char *shoal_version(void);             /* of the library, such as "0.4.0" */
 /* The clock of timeouts and latencies: microseconds, monotonic. It counts the time in which the
  * machine is suspended. */
 uint64_t shoal_now_us(void);

@@ -69,6 +69,13 @@ def test_the_commit_is_the_same_everywhere(cluster):
     assert f'shoal_build_info{{version="{version}",commit="{commit}"}}' in metrics(node)
 
 
+def test_status_shows_the_version_of_each_member(cluster):
+    nodes = started(cluster, 'abc')
+    version = nodes[0].status()['version']
+    table = shoal('status', '--node', nodes[0].address).stdout.split('answers in  version\n')[1]
+    assert [version in row.split() for row in table.splitlines()[:3]] == [True] * 3, table
+
+
 def test_counters_move_as_the_requests_say(cluster):
     nodes = started(cluster)
     before = metrics(nodes[0])

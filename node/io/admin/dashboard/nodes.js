@@ -102,7 +102,7 @@ function nodeRow(answer, member) {
   return element('tr',
     element('td', href ? Object.assign(element('a', member.name), { href }) : element('b', member.name), ' ',
       element('small', facts(member.address, member.id === status.id && 'this node',
-        member.version && member.version !== status.version && `version ${member.version}`))),
+        member.version && `version ${member.version}`))),
     element(`td.${tone}`, element('span.state', state)),
     element('td', facts(status.regions.length > 1 && member.region, member.zone) || '–'),
     element('td', isAway(member) ? '–' : timeOrDash(member.latency_us)), ...cells);

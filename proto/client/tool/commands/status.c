@@ -143,10 +143,8 @@ static void begin_note(unsigned *count, const char *text)
     printf("%s%s", (*count)++ ? "; " : "  ", text);
 }
 
-/* `version`: of the node that was asked; in the middle of an upgrade others have another. */
-static void print_member_notes(const json_t *member, const char *version)
+static void print_member_notes(const json_t *member)
 {
-    const char *its_version = json_get_string(member, "version");
     unsigned count = 0;
 
     if (json_get_bool(member, "stray"))
@@ -159,10 +157,6 @@ static void print_member_notes(const json_t *member, const char *version)
     }
     if (json_get_bool(member, "catching_up"))
         begin_note(&count, "catching up");
-    if (its_version[0] && strcmp(its_version, version) != 0) {
-        begin_note(&count, "version");
-        printf(" %s", its_version);
-    }
     JSON_EACH (each, json_object_get(member, "differs")) {
         if (each_at == 0)
             begin_note(&count, "differs in");
@@ -179,7 +173,7 @@ static void print_member_notes(const json_t *member, const char *version)
     }
 }
 
-static void print_member(const json_t *member, const char *version, bool regions)
+static void print_member(const json_t *member, bool regions)
 {
     const json_int_t latency_us = json_get_number(member, "latency_us");
 
@@ -193,7 +187,8 @@ static void print_member(const json_t *member, const char *version, bool regions
         printf("%7.1f ms", (double)latency_us / 1000);
     else
         printf("%10s", "");
-    print_member_notes(member, version);
+    printf("  %-7s", json_get_string(member, "version"));
+    print_member_notes(member);
     (void)fputc('\n', stdout);
 }
 
@@ -264,9 +259,10 @@ static void print_status(const json_t *status)
         print_member_alarms(member);
     printf("\n  %-12s ", "member");
     region_print_cell(regions, NULL);
-    printf("%-8s %-8s %-22s %-22s %10s\n", "zone", "state", "clients", "nodes", "answers in");
+    printf("%-8s %-8s %-22s %-22s %10s  version\n", "zone", "state", "clients", "nodes",
+           "answers in");
     JSON_EACH (member, members)
-        print_member(member, json_get_string(status, "version"), regions);
+        print_member(member, regions);
     if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
         !json_has_string(status, "state", "joining"))
         tool_print_replicas(members);
