@@ -20,6 +20,7 @@ BEGIN {
     allowed["proto/client/tool"] = " proto proto/client proto/client/tool proto/client/tool/io "
     allowed["proto/client/tool/io"] = " proto proto/client proto/client/tool/io "
     allowed["proto/client/io"] = " proto proto/client proto/client/io "
+    allowed["proto/client/gateway/io"] = " proto proto/client proto/client/io proto/client/tool proto/client/gateway/io "
     allowed["proto/client/examples"] = " " # other people, who have <shoal.h>
     allowed["ring"] = " ring proto "
     allowed["gossip"] = " gossip proto "
@@ -44,6 +45,7 @@ BEGIN {
 
     # Whose library is whose.
     libraries["^ev([+][+])?[.]h$"] = "node/io"
+    libraries["^llhttp[.]h$"] = "proto/client"
     libraries["^ini[.]h$"] = "node/io"
     libraries["^csv[.]h$"] = "proto/client/tool"
     libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto"
@@ -70,7 +72,7 @@ function module(name, below,    each, i) {
 function layer_of(path) {
     if (path ~ /^deploy\//) return "tests" # its relay is no part of the product either
     if (match(path, /^node\/[a-z]+\//)) return substr(path, 1, RLENGTH - 1)
-    if (match(path, /^proto\/client\/(tool\/)?io\//)) return substr(path, 1, RLENGTH - 1)
+    if (match(path, /^proto\/client\/(tool\/|gateway\/)?io\//)) return substr(path, 1, RLENGTH - 1)
     if (match(path, /^proto\/client\/(examples|tool)\//)) return substr(path, 1, RLENGTH - 1)
     if (path ~ /^proto\/client\//) return "proto/client"
     return index(path, "/") ? substr(path, 1, index(path, "/") - 1) : ""
@@ -121,7 +123,7 @@ function check_own_include(path,    target) {
         breach(path " is private to its folder")
 }
 function check_system_include(path,    library) {
-    if (layer == "tests" || stranger) return
+    if (layer == "tests" || stranger || (path == "ev.h" && layer == "proto/client/gateway/io")) return
     for (library in libraries) {
         if (path !~ library) continue
         if (index(layer, libraries[library]) != 1) breach(path " outside " libraries[library])

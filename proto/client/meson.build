@@ -51,6 +51,8 @@ tool_lib = static_library('shoal_tool',
   include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
+subdir('gateway')
+
 shoal = executable('shoal', commit_c,
   'tool/io/guard.c', 'tool/io/signals.c', 'tool/cli/main.c', 'tool/cli/retry.c',
   'tool/reads/get_many.c',
@@ -65,7 +67,7 @@ shoal = executable('shoal', commit_c,
   'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
   'tool/commands/types.c', 'tool/commands/types_view.c',
   'tool/reads/watch.c',
-  dependencies: tool_dep, install: true)
+  dependencies: [tool_dep, gateway_io_dep], install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.
 executable('shoal-demo',

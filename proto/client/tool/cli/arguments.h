@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/client/gateway/settings.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_batch.h"
 #include "proto/client/shoal_register.h"
@@ -54,6 +55,8 @@ struct arguments {
     struct buffer context; /* of --context, decoded; `options` looks into it */
     bool sibling;          /* put: no overwrite */
     const char *value, *file, *token_file;
+
+    struct gateway_settings gateway;
 
     bool reset; /* map add */
 

@@ -170,6 +170,13 @@ COMMAND(IMPORT, tool_import, ROUTES, "import", "FILE", 1, 1,
     "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"
     "A register gets a higher version than in the file. One that has a value stays\n"
     "as it is, unless --overwrite is given. So do counters and the fields of maps.\n")
+COMMAND(GATEWAY, tool_gateway, ROUTES, "gateway", "", 0, 0,
+    "http redis redis-bucket redis-non-atomic hosts insecure max-connections "
+    "serve-certificate-file serve-key-file serve-client-ca-file", "serves HTTP and Redis clients",
+    "  curl -X PUT --data-binary red http://127.0.0.1:7480/v1/keys/fruit/apple\n"
+    "The gateway keeps no state and has no token of its own: it passes on that of each\n"
+    "client. Flags that begin with --serve are for its clients; the other TLS flags are\n"
+    "for its connections to the nodes. SIGTERM stops it after the requests in progress.\n")
 COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "n r w pr pw dw no-sloppy lww notfound-ok overwrite sibling ttl-ms connections depth batch "
     "seconds requests rate keys value-size gets mode runs bucket", "measures gets and puts",

@@ -108,6 +108,27 @@ const struct flag help_flags[] = {
     {"holder", FLAG_TEXT, ARGUMENT(holder), 0, 0, 0, "NAME",
      "names this holder in the register (host and process id)"},
 
+    {"http", FLAG_TEXT, ARGUMENT(gateway.http), 0, 0, 0, "HOST:PORT",
+     "serve HTTP there (127.0.0.1:7480, unless only --redis is given)"},
+    {"redis", FLAG_TEXT, ARGUMENT(gateway.redis), 0, 0, 0, "HOST:PORT",
+     "serve Redis clients there"},
+    {"redis-bucket", FLAG_TEXT, ARGUMENT(gateway.redis_bucket), 0, 0, 0, "BUCKET",
+     "the bucket whose registers are the Redis keys (redis)"},
+    {"redis-non-atomic", FLAG_ON, ARGUMENT(gateway.redis_non_atomic), 0, 0, 0, NULL,
+     "accept transactions over several keys, which are not atomic"},
+    {"hosts", FLAG_TEXT, ARGUMENT(gateway.hosts), 0, 0, 0, "NAME,...",
+     "the gateway's host names; needed without tokens and TLS"},
+    {"insecure", FLAG_ON, ARGUMENT(gateway.insecure), 0, 0, 0, NULL,
+     "listen beyond loopback although the nodes ask for no token"},
+    {"max-connections", FLAG_NUMBER, ARGUMENT(gateway.connections_max), 0, 1, 1000000, "NUMBER",
+     "connections of clients (16384)"},
+    {"serve-certificate-file", FLAG_TEXT, ARGUMENT(gateway.certificate_file), 0, 0, 0, "FILE",
+     "serve only TLS, with this certificate and its chain"},
+    {"serve-key-file", FLAG_TEXT, ARGUMENT(gateway.key_file), 0, 0, 0, "FILE",
+     "the key of that certificate, unless it is in the same file"},
+    {"serve-client-ca-file", FLAG_TEXT, ARGUMENT(gateway.client_ca_file), 0, 0, 0, "FILE",
+     "require client certificates from these authorities"},
+
     {"value", FLAG_TEXT, ARGUMENT(value), 0, 0, 0, "TEXT",
      "the value, taken literally even if it is '-' or like a flag"},
     {"file", FLAG_TEXT, ARGUMENT(file), 0, 0, 0, "FILE",
@@ -187,7 +208,7 @@ bool help_takes(enum command command, const struct flag *flag)
 
 static void print_flag(const struct flag *flag)
 {
-    char text[32];
+    char text[40];
 
     (void)snprintf(text, sizeof(text), "--%s%s%s", flag->name, flag->value ? " " : "",
                    flag->value ? flag->value : "");

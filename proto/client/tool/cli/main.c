@@ -212,6 +212,8 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
     const char *path = tool->arguments.token_file;
     char error[SECRET_FILE_ERROR_SIZE];
 
+    if (tool->arguments.command == COMMAND_GATEWAY) /* it must have no rights of its own */
+        return TOOL_OK;
     if (!path)
         path = getenv("SHOAL_TOKEN_FILE");
     if (!path || !*path)
@@ -228,17 +230,18 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
 }
 
 /* The variables are for commands that route. The others ask the named nodes, in any region. */
-static int set_region(const struct tool *tool, bool routes)
+static int set_region(const struct arguments *arguments, bool routes, struct shoal *shoal)
 {
-    const char *region = tool->arguments.region, *failover = tool->arguments.failover;
+    const char *region = arguments->region, *failover = arguments->failover;
 
     if (!routes)
-        return shoal_set_region(tool->shoal, region, NULL);
-    return shoal_set_region(tool->shoal, region ? region : getenv("SHOAL_CLIENT_REGION"),
+        return shoal_set_region(shoal, region, NULL);
+    return shoal_set_region(shoal, region ? region : getenv("SHOAL_CLIENT_REGION"),
                             failover ? failover : getenv("SHOAL_FAILOVER"));
 }
 
-static enum exit_code open_and_run(struct tool *tool)
+static int open_for_command(const struct tool *tool, const char *token, char *ret_error,
+                            struct shoal **ret_shoal)
 {
     const struct arguments *arguments = &tool->arguments;
     const bool routes = (help_commands[arguments->command].traits & ROUTES) && !arguments->no_route;
@@ -246,20 +249,36 @@ static enum exit_code open_and_run(struct tool *tool)
                                         .node_count = arguments->node_count,
                                         .connections = (unsigned)arguments->connections,
                                         .no_routing = !routes,
-                                        .token = tool->token};
+                                        .token = token};
+    int r = open_handle(tool, &config, ret_error, ret_shoal);
+
+    if (r)
+        return r;
+    r = set_region(arguments, routes, *ret_shoal);
+    if (r)
+        shoal_close(TAKE(*ret_shoal));
+    return r;
+}
+
+int tool_open_as(const struct tool *tool, const char *token, struct shoal **ret_shoal)
+{
+    return open_for_command(tool, token, NULL, ret_shoal);
+}
+
+static enum exit_code open_and_run(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
     char error[SHOAL_ERROR_SIZE];
     enum exit_code code;
     int r;
 
-    r = open_handle(tool, &config, error, &tool->shoal);
+    r = open_for_command(tool, tool->token, error, &tool->shoal);
     if (r == SHOAL_E_TLS)
         return tool_complain("%s", error);
     if (r)
         return tool_refused(r);
     unix_time_from(tool->shoal);
     r = shoal_write_after(tool->shoal, arguments->after_us);
-    if (r == 0)
-        r = set_region(tool, routes);
     code = r ? tool_refused(r) : handlers[arguments->command](tool);
     if (code != TOOL_ERROR && *shoal_region_problem(tool->shoal))
         tool_complain("warning: %s", shoal_region_problem(tool->shoal));

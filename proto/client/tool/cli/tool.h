@@ -29,6 +29,8 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
                                     json_t *plan, const json_t *asked);
 /* Opens a handle that asks only this node. Returns an outcome of libshoal. */
 MUST_CHECK int tool_open_node(const struct tool *tool, const char *node, struct shoal **ret_shoal);
+/* Opens a handle like the command's own, but with this token, which may be NULL. */
+MUST_CHECK int tool_open_as(const struct tool *tool, const char *token, struct shoal **ret_shoal);
 /* From now on the handle asks only this node. Returns an outcome of libshoal. */
 int tool_stay_with(struct tool *tool, const char *node);
 

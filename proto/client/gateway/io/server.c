@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * shoal gateway: its listeners, its signals and its loop. */
+#include "proto/client/gateway/io/server.h"
+
+#include "proto/base/address.h"
+#include "proto/client/io/socket.h"
+#include "proto/client/lib/endpoint.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <sys/random.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define HTTP_DEFAULT "127.0.0.1:7480"
+
+enum { CONNECTIONS_DEFAULT = 16384, ACCEPTS_MAX = 64, SPARE_DESCRIPTORS = 4096 };
+static const double sweep_s = 0.5, stop_sweep_s = 0.05;
+
+static const struct gateway_driver driver = {.open = handles_open,
+                                             .close = handles_close,
+                                             .flush = sockets_flush,
+                                             .hang_up = sockets_hang_up};
+
+static void on_listener(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    const struct listener *listener = CONTAINER_OF(watcher, struct listener, watcher);
+    int fd = 0;
+
+    (void)events;
+    for (unsigned i = 0; i < ACCEPTS_MAX && fd >= 0; i++) {
+        fd = accept4(watcher->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd >= 0)
+            sockets_adopt(ev_userdata(loop), fd, listener->protocol);
+        else if (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == ENOBUFS)
+            ev_io_stop(loop, watcher); /* until the next sweep */
+    }
+}
+
+static struct address address_of(const struct sockaddr *socket)
+{
+    const struct sockaddr_in *v4 = (const void *)socket;
+    const struct sockaddr_in6 *v6 = (const void *)socket;
+    struct address address;
+
+    if (socket->sa_family == AF_INET)
+        return address_ipv4(ntohl(v4->sin_addr.s_addr), ntohs(v4->sin_port));
+    memcpy(address.ip, &v6->sin6_addr, sizeof(address.ip));
+    address.port = ntohs(v6->sin6_port);
+    return address;
+}
+
+/* Returns 0 or an errno. */
+static int listen_at(struct server *server, const struct addrinfo *at,
+                     enum gateway_protocol_id protocol)
+{
+    struct listener *listener = &server->listeners[server->listener_count];
+    const struct address address = address_of(at->ai_addr);
+    const int fd = socket(at->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), on = 1;
+    int error;
+
+    if (fd < 0)
+        return errno;
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+    if (bind(fd, at->ai_addr, at->ai_addrlen) < 0 || listen(fd, SOMAXCONN) < 0) {
+        error = errno;
+        (void)close(fd);
+        return error;
+    }
+    server->listener_count++;
+    listener->protocol = protocol;
+    ev_io_init(&listener->watcher, on_listener, fd, EV_READ);
+    ev_io_start(server->loop, &listener->watcher);
+    if (!address_is_loopback(&address) && !server->settings.insecure)
+        server->gateway.needs_guard = true;
+    return 0;
+}
+
+/* Listens at each address of the name that this machine has. */
+static bool listen_on(struct server *server, const char *text, enum gateway_protocol_id protocol)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+    const char *port, *name = protocol == GATEWAY_HTTP ? "http" : "redis";
+    const unsigned before = server->listener_count;
+    char host[SHOAL_NODE_SIZE];
+    struct addrinfo *found;
+    int r;
+
+    if (!text)
+        return true;
+    if (!gateway_protocol(protocol))
+        return !tool_complain("--%s is not built yet", name);
+    if (!endpoint_address_valid(text))
+        return !tool_complain("--%s takes HOST:PORT or [IPv6]:PORT, not '%s'", name, text);
+    socket_split(text, host, &port);
+    r = getaddrinfo(host, port, &hints, &found);
+    if (r)
+        return !tool_complain("cannot listen on %s: %s", text, gai_strerror(r));
+    for (const struct addrinfo *at = found;
+         at && r != EADDRINUSE && server->listener_count < before + LISTENERS_MAX / 2;
+         at = at->ai_next)
+        r = listen_at(server, at, protocol);
+    freeaddrinfo(found);
+    if (r == EADDRINUSE || server->listener_count == before)
+        return !tool_complain("cannot listen on %s: %s", text, strerror(r));
+    tool_complain("the gateway listens on %s%s://%s", name, server->tls ? "s" : "", text);
+    return true;
+}
+
+static void close_listeners(struct server *server)
+{
+    for (; server->listener_count > 0; server->listener_count--) {
+        ev_io *watcher = &server->listeners[server->listener_count - 1].watcher;
+
+        ev_io_stop(server->loop, watcher);
+        (void)close(watcher->fd);
+    }
+}
+
+void server_stop(struct server *server)
+{
+    for (unsigned i = 0; i < server->listener_count; i++)
+        on_listener(server->loop, &server->listeners[i].watcher, EV_READ);
+    close_listeners(server);
+    gateway_stop(&server->gateway);
+    server->sweep.repeat = stop_sweep_s;
+    ev_timer_again(server->loop, &server->sweep);
+}
+
+static void on_signal(struct ev_loop *loop, ev_signal *watcher, int events)
+{
+    struct server *server = ev_userdata(loop);
+
+    (void)events;
+    if (watcher->signum != SIGHUP)
+        server_stop(server);
+    else if (server->tls)
+        certificate_load(server);
+}
+
+static void on_sweep(struct ev_loop *loop, ev_timer *watcher, int events)
+{
+    struct server *server = ev_userdata(loop);
+
+    (void)watcher;
+    (void)events;
+    for (unsigned i = 0; i < server->listener_count; i++)
+        ev_io_start(loop, &server->listeners[i].watcher);
+    gateway_sweep(&server->gateway);
+    probes_send(server);
+    if (server->tls)
+        certificate_watch(server);
+}
+
+static void on_wake(struct ev_loop *loop, ev_timer *watcher, int events)
+{
+    (void)loop;
+    (void)watcher;
+    (void)events;
+}
+
+static void after_wait(struct ev_loop *loop, ev_check *watcher, int events)
+{
+    (void)watcher;
+    (void)events;
+    ((struct server *)ev_userdata(loop))->gateway.now_us = shoal_now_us();
+}
+
+/* The first step takes the nodes' answers, and the second sends what the clients have asked. */
+static void before_wait(struct ev_loop *loop, ev_prepare *watcher, int events)
+{
+    struct server *server = ev_userdata(loop);
+    struct gateway *gateway = &server->gateway;
+    uint64_t wait_us, wake_us;
+    int wait_ms;
+
+    (void)watcher;
+    (void)events;
+    (void)handles_step(server);
+    gateway_run(gateway);
+    wait_ms = handles_step(server);
+    wake_us = gateway_wake_us(gateway);
+    wait_us = MIN(wake_us - MIN(wake_us, gateway->now_us),
+                  (uint64_t)(wait_ms < 0 ? SHOAL_TIMEOUT_MS_MAX : wait_ms) * 1000);
+    ev_timer_stop(loop, &server->wake);
+    ev_timer_set(&server->wake, (double)wait_us / 1e6, 0);
+    ev_timer_start(loop, &server->wake);
+    if (gateway_has_stopped(gateway))
+        ev_break(loop, EVBREAK_ALL);
+}
+
+static void run(struct server *server)
+{
+    static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++) {
+        ev_signal_init(&server->signals[i], on_signal, numbers[i]);
+        ev_signal_start(server->loop, &server->signals[i]);
+    }
+    (void)signal(SIGPIPE, SIG_IGN); /* the reader of the log may go away */
+    ev_prepare_init(&server->before_wait, before_wait);
+    ev_prepare_start(server->loop, &server->before_wait);
+    ev_check_init(&server->after_wait, after_wait);
+    ev_set_priority(&server->after_wait, EV_MAXPRI);
+    ev_check_start(server->loop, &server->after_wait);
+    ev_init(&server->wake, on_wake);
+    ev_timer_init(&server->sweep, on_sweep, 0, sweep_s);
+    ev_timer_start(server->loop, &server->sweep);
+    server->gateway.now_us = shoal_now_us();
+    ev_run(server->loop, 0);
+}
+
+/* Descriptors beyond the clients' are for the connections to the nodes. */
+static void fit_descriptors(struct gateway_settings *settings)
+{
+    const bool given = settings->connections_max > 0;
+    struct rlimit limit;
+    uint64_t room;
+
+    if (!given)
+        settings->connections_max = CONNECTIONS_DEFAULT;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
+        return;
+    limit.rlim_cur = MIN(limit.rlim_max, (rlim_t)1 << 20);
+    if (setrlimit(RLIMIT_NOFILE, &limit) < 0)
+        return;
+    room = limit.rlim_cur - MIN(limit.rlim_cur / 4, (rlim_t)SPARE_DESCRIPTORS);
+    if (room < (given ? settings->connections_max : CONNECTIONS_DEFAULT / 2))
+        tool_complain("warning: ulimit -n allows only %llu connections", (unsigned long long)room);
+    settings->connections_max = MIN(settings->connections_max, room);
+}
+
+static const char *fault_of(const struct arguments *arguments)
+{
+    const struct gateway_settings *settings = &arguments->gateway;
+
+    if (arguments->token_file)
+        return "the gateway takes no --token-file: it passes on the token of each client";
+    if ((settings->key_file || settings->client_ca_file) && !settings->certificate_file)
+        return "--serve-key-file and --serve-client-ca-file need --serve-certificate-file";
+    if ((settings->redis_bucket || settings->redis_non_atomic) && !settings->redis)
+        return "--redis-bucket and --redis-non-atomic need --redis";
+    if (settings->redis_bucket &&
+        (!*settings->redis_bucket || strlen(settings->redis_bucket) > SHOAL_BUCKET_SIZE_MAX))
+        return "--redis-bucket takes a name of 1 to 255 bytes";
+    if (arguments->options.set)
+        return "--timeout-ms has no meaning for gateway; an HTTP request has its own timeout_ms";
+    return NULL;
+}
+
+enum exit_code tool_gateway(struct tool *tool)
+{
+    struct server server = {.tool = tool, .settings = tool->arguments.gateway};
+    struct gateway_settings *settings = &server.settings;
+    const char *fault = fault_of(&tool->arguments);
+
+    if (fault)
+        return tool_complain("%s", fault);
+    if (!settings->http && !settings->redis)
+        settings->http = HTTP_DEFAULT;
+    if (!settings->redis_bucket)
+        settings->redis_bucket = "redis";
+    fit_descriptors(settings);
+    gateway_init(&server.gateway, settings, &driver);
+    server.loop = ev_default_loop(EVFLAG_NOENV);
+    if (!server.loop || getrandom(&server.gateway.prng, sizeof(server.gateway.prng), 0) < 0)
+        return tool_refused(-errno);
+    ev_set_userdata(server.loop, &server);
+    if ((!settings->certificate_file || certificate_load(&server)) && probes_open(&server) &&
+        listen_on(&server, settings->http, GATEWAY_HTTP) &&
+        listen_on(&server, settings->redis, GATEWAY_REDIS))
+        run(&server);
+    else
+        server.exit_code = TOOL_ERROR;
+    close_listeners(&server);
+    gateway_fini(&server.gateway);
+    probes_close(&server);
+    tls_context_drop(server.tls);
+    ev_loop_destroy(server.loop);
+    return server.exit_code;
+}

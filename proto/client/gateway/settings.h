@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+
+#include "proto/base/base.h"
+
+/* From the command line. A text that was not given is NULL. */
+struct gateway_settings {
+    const char *http, *redis; /* HOST:PORT to listen on */
+    const char *redis_bucket; /* never NULL */
+    bool redis_non_atomic;    /* a transaction over several keys is accepted, and split by key */
+    const char *hosts;        /* further names that HTTP clients may use, with commas between */
+    const char *certificate_file, *key_file, *client_ca_file;
+    bool insecure; /* listen beyond loopback although the nodes ask for no tokens */
+    uint64_t connections_max;
+};
