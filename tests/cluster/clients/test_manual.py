@@ -77,6 +77,22 @@ def test_no_page_is_too_long(_):
     assert not long, long
 
 
+def test_the_protocol_pages_are_complete(_):
+    def rows(table, pattern):
+        found = re.findall(pattern, read(f'proto/wire/{table}'), re.M)
+        assert len(found) > 20, table
+        return found
+    client, node = map(read, REFERENCES)
+    client += ''.join(read(path) for path in {path for path, _ in links(REFERENCES[0])} if path in pages())
+    methods = rows('rpc_methods.h', r'^ +X\(\w+, +"(\w+)"')
+    options = rows('rpc_option_table.h', r'^ +X\(\w+, (\w+),')
+    kinds = rows('message.h', r'^ +\(\w+, (\d+),')
+    messages = node.split('\n## Messages')[1].split('\n### ')[0]
+    missing = [name for name in methods + options if f'`{name}`' not in client]
+    missing += [f'message {kind}' for kind in kinds if f'\n| {kind} | ' not in messages]
+    assert not missing, missing
+
+
 C_COMMENT = r'/\*.*?\*/|(?<!\S)//[^\n]*'
 SCRIPT_COMMENT = r'(?<!\S)#[^\n]*|^ *""".*?"""'
 SOURCE_NAME = r'(?<![\w./<*$}-])(?:\.\./)*(\w[\w./-]*\.(?:[ch]|py|sh|md))(?![\w*-]|\.\w)'
