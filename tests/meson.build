@@ -14,11 +14,13 @@ subdir('unit')
 
 fs = import('fs')
 slow_unit_tests = ['store_crash', 'store_damage']    # `tests/run --quick` leaves out the suite `slow`
+one_case_lib = static_library('one_case', 'unit/support/one_case.c', dependencies: dep_cmocka)
 foreach path, dep : unit_tests
   name = fs.name(path)
   source = 'unit' / fs.parent(path) / 'test_' + name + '.c'
   test(name, executable('test_' + name, source, dependencies: [dep, dep_cmocka],
-    include_directories: root), suite: name in slow_unit_tests ? ['unit', 'slow'] : 'unit')
+    link_whole: one_case_lib, include_directories: root),
+    suite: name in slow_unit_tests ? ['unit', 'slow'] : 'unit')
 endforeach
 
 tidy = find_program('tidy.sh')

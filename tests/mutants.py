@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Plants known faults, one at a time, in a copy of the tree: a named test must find each.
 
-    tests/mutants.py BUILD [NAME...] [--seconds N]
+    tests/mutants.py BUILD [NAME...] [--seconds N] [--resume]
 
 BUILD is a directory for the copy and its build, kept for the next run. Mutants are read from
 tests/mutants/*.txt: blocks of `key: value` lines, separated by empty lines; `#` begins a comment
@@ -13,38 +13,56 @@ line. Indentation after the one space that follows the colon counts.
     from: if (entry->owner)
     to: if (true)
     fails: write_quorum
+    case: test_pw_counts_only_owners
 
 `from` must occur exactly once in `file`; repeated `from:` or `to:` lines are joined by newlines,
-an empty `to:` deletes. `fails` is the name of one meson test, which passes on the unchanged tree.
-A mutant that its test does not notice, that does not apply or does not compile is a failure.
-Mutants not begun N seconds after the copy was built are skipped. Those go first that do not apply,
-then those that were found the longest ago or never (BUILD/found, a line each time), so that a few
-runs try all; where that says nothing, chance decides. Ends with `N passed, N failed, N skipped`.
+an empty `to:` deletes. `fails` is the name of one meson test. `case` is optional, and saves time: it
+names the function or scenario of that test to try first. If another one catches the mutant, the run
+prints its name. A mutant in a header is slow, because all that includes it is compiled twice.
+
+A mutant is caught if a case fails with it and passes without it. A timeout does not count.
+
+BUILD/found gets a line for each mutant that was caught, and --resume leaves those out. With --seconds,
+mutants not begun N seconds after the copy was built are skipped. Those go first that do not apply,
+then those that were found the longest ago or never, so that a few runs try all; where that says
+nothing, chance decides. Ends with `N passed, N failed, N skipped`.
 """
 import argparse
 import json
 import os
 import pathlib
 import random
+import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
-KEYS = {'mutant', 'file', 'from', 'to', 'fails'}
-TEST_SECONDS_MAX = 60
+REQUIRED = {'mutant', 'file', 'from', 'to', 'fails'}
+KEYS = REQUIRED | {'case'}
+# A busy machine stretches the seconds of a test, but not its processor time.
+LIMITS = ['timeout', '--kill-after=10', '600', 'prlimit', '--cpu=120:130', '--core=0']
+TIMED_OUT = {124, -signal.SIGKILL, -signal.SIGXCPU, 128 + signal.SIGKILL, 128 + signal.SIGXCPU}
+# How unit tests and the simulator begin a case, and how cluster tests report a failed one.
+CASE = re.compile(r'^\[ RUN +\] (\w+)|^scenario (\w+) seed|^not ok ([\w ]+) \(', re.MULTILINE)
+
+Mutant = dict[str, str]
 
 
 class Broken(Exception):
     """What is wrong with a mutant."""
 
 
-def run(command, cwd, seconds=None, env=None):
+def run(command, cwd, env=None):
     return subprocess.run(command, cwd=cwd, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True, errors='replace', timeout=seconds,
-                          env=env)
+                          stderr=subprocess.STDOUT, text=True, errors='replace', env=env)
+
+
+def last_lines(result: subprocess.CompletedProcess) -> str:
+    return '\n'.join(result.stdout.splitlines()[-15:])
 
 
 def read_mutants(path):
@@ -65,7 +83,7 @@ def parse(path, block):
             sys.exit(f'{path}:{number}: not one of {", ".join(sorted(KEYS))}')
         value = value[1:] if value.startswith(' ') else value
         mutant[key] = f'{mutant[key]}\n{value}' if key in mutant else value
-    missing = KEYS - set(mutant)
+    missing = REQUIRED - set(mutant)
     if missing:
         sys.exit(f'{path}:{block[0][0]}: no {", ".join(sorted(missing))}')
     return mutant
@@ -89,94 +107,118 @@ def copy_tree(to):
 class Copy:
     """The copy of the tree, built without optimisation and sanitizers."""
 
-    def __init__(self, directory):
+    def __init__(self, directory: pathlib.Path):
         self.tree = directory / 'tree'
         self.build = directory / 'build'
-        self.seconds = {}
+        self.healthy: set[tuple[str, str]] = set()
         self.tree.mkdir(parents=True, exist_ok=True)
         copy_tree(self.tree)
+        linker = {'CC_LD': 'gold'} if shutil.which('ld.gold') else {}
         # gcc: both compilers see the tree without a warning. A mutant may leave things unused.
         setup = run([self.tree / 'deploy/configure', self.build, '-Doptimization=0',
                      '-Ddebug=false', '-Dwerror=true', '-Dc_args=-Wno-unused'], self.tree,
-                    env={**os.environ, 'CC': 'gcc'})
+                    env={**os.environ, 'CC': 'gcc', **linker})
         if setup.returncode != 0:
             sys.exit(setup.stdout)
         try:
             self.compile([])
         except Broken as broken:
             sys.exit(f'the unchanged tree {broken}')
-        listed = run(['meson', 'introspect', '--tests', str(self.build)], self.tree)
-        self.tests = {test['name']: test for test in json.loads(listed.stdout)}
+        self.tests = {test['name']: test for test in self.introspect('tests')}
+        self.targets = {target['id']: os.path.relpath(target['filename'][0], self.build)
+                        for target in self.introspect('targets')}
 
-    def compile(self, targets):
-        result = run(['ninja', *targets], self.build)
+    def introspect(self, what: str) -> list[dict]:
+        return json.loads((self.build / 'meson-info' / f'intro-{what}.json').read_text())
+
+    def compile(self, targets: list[str]) -> None:
+        result = run(['ninja', '-j', str(os.cpu_count()), *targets], self.build)
         if result.returncode != 0:
-            raise Broken('does not compile:\n' + '\n'.join(result.stdout.splitlines()[-15:]))
+            raise Broken(f'does not compile:\n{last_lines(result)}')
 
-    def passes(self, name, seconds):
-        """Builds one test, or all if it is a script, and says whether it passes in time."""
-        test = self.tests[name]
-        programs = [pathlib.Path(os.path.normpath(word)) for word in test['cmd']
-                    if word.startswith('/')]
-        self.compile([str(program.relative_to(self.build)) for program in programs
-                      if program.is_relative_to(self.build)])
-        try:
-            return run(test['cmd'], test['workdir'] or self.build, seconds,
-                       {**os.environ, **test['env'], 'TESTS_QUICK': '1'}).returncode == 0
-        except subprocess.TimeoutExpired:
-            return False
-
-    def patience(self, name):
-        """Runs a test on the healthy tree: how long to wait for it on a mutant."""
+    def run_test(self, name: str, case: str) -> subprocess.CompletedProcess:
+        """Builds what the test needs, and runs one case of it, or all if `case` is empty."""
         if name not in self.tests:
             raise Broken(f'no test is called {name}')
-        if name not in self.seconds:
-            begin = time.monotonic()
-            if not self.passes(name, TEST_SECONDS_MAX):
-                raise Broken(f'test {name} fails without it')
-            self.seconds[name] = 2 + 5 * (time.monotonic() - begin)
-        return self.seconds[name]
+        test = self.tests[name]
+        self.compile([self.targets[target] for target in test['depends']])
+        command = [*LIMITS, *test['cmd']]
+        env = {**os.environ, **test['env'], 'TESTS_QUICK': '1', 'CMOCKA_TEST_ABORT': '1'}
+        if case and any(suite.endswith(':unit') for suite in test['suite']):
+            env['TESTS_CASE'] = case
+        elif case:
+            command += ['--scenario', case] if '--scenario' in command else [case]
+        result = run(command, test['workdir'] or self.build, env)
+        if result.returncode in TIMED_OUT:
+            raise Broken(f'test {name} does not end:\n{last_lines(result)}')
+        return result
+
+    def run_planted(self, mutant: Mutant, case: str) -> subprocess.CompletedProcess:
+        path = self.tree / mutant['file']
+        original = path.read_text()
+        path.write_text(original.replace(mutant['from'], mutant['to']))
+        try:
+            return self.run_test(mutant['fails'], case)
+        finally:
+            path.write_text(original)
+
+    def passes(self, name: str, case: str) -> bool:
+        if (name, case) not in self.healthy and self.run_test(name, case).returncode == 0:
+            self.healthy.add((name, case))
+        return (name, case) in self.healthy
 
 
-def places(mutant):
+def places(mutant: Mutant, tree: pathlib.Path = ROOT) -> int:
     """How often its `from` occurs."""
-    path = ROOT / mutant['file']
+    path = tree / mutant['file']
     return path.read_text().count(mutant['from']) if path.is_file() else 0
 
 
-def try_mutant(copy, mutant):
-    if places(mutant) != 1:
-        raise Broken(f'`from` occurs {places(mutant)} times in {mutant["file"]}')
-    path = copy.tree / mutant['file']
-    original = path.read_text()
-    seconds = copy.patience(mutant['fails'])
-    path.write_text(original.replace(mutant['from'], mutant['to']))
-    try:
-        if copy.passes(mutant['fails'], seconds):
-            raise Broken(f'test {mutant["fails"]} does not notice')
-    finally:
-        path.write_text(original)
+def last_case(output: str) -> str:
+    names = CASE.findall(output)
+    return ''.join(names[-1]).replace(' ', '_') if names else ''
 
 
-def choose(names, found):
+def catch(copy: Copy, mutant: Mutant) -> str:
+    """Returns the case that catches the mutant; empty if its test names no cases."""
+    if (count := places(mutant, copy.tree)) != 1:
+        raise Broken(f'`from` occurs {count} times in {mutant["file"]}')
+    for first in dict.fromkeys([mutant.get('case', ''), '']):
+        result = copy.run_planted(mutant, first)
+        case = first or last_case(result.stdout)
+        if result.returncode != 0 and copy.passes(mutant['fails'], case):
+            return case
+    if result.returncode == 0:
+        raise Broken(f'test {mutant["fails"]} does not notice')
+    raise Broken(f'test {mutant["fails"]} fails without it, too, in {case or "some case"}')
+
+
+def choose(options: argparse.Namespace, found: list[str]) -> list[Mutant]:
     files = sorted((ROOT / 'tests' / 'mutants').glob('*.txt'))
-    mutants = [mutant for path in files for mutant in read_mutants(path)
-               if not names or mutant['mutant'] in names]
+    mutants = [mutant for path in files for mutant in read_mutants(path)]
+    if unknown := set(options.names) - {mutant['mutant'] for mutant in mutants}:
+        sys.exit(f'no mutant is called "{min(unknown)}"')
+    if options.names:
+        mutants = [mutant for mutant in mutants if mutant['mutant'] in options.names]
+    if options.resume:
+        mutants = [mutant for mutant in mutants if mutant['mutant'] not in found]
+    if options.seconds == float('inf'):  # mutants of one file and test share work
+        return sorted(mutants, key=lambda mutant: (' ' in mutant['fails'], mutant['file'], mutant['fails']))
     random.shuffle(mutants)
-    lines = found.read_text().splitlines() if found.exists() else []
-    last = {name: number for number, name in enumerate(lines, 1)}
+    last = {name: number for number, name in enumerate(found, 1)}
     return sorted(mutants,
                   key=lambda mutant: (places(mutant) == 1, last.get(mutant['mutant'], 0)))
 
 
-def main():
+def main() -> bool:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument('build', type=pathlib.Path)
     parser.add_argument('--seconds', type=float, default=float('inf'))
+    parser.add_argument('--resume', action='store_true')
     parser.add_argument('names', nargs='*')
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     found = options.build / 'found'
-    mutants = choose(options.names, found)
+    mutants = choose(options, found.read_text().splitlines() if found.exists() else [])
     copy = Copy(options.build.resolve())
     end = time.monotonic() + options.seconds
     failed = skipped = 0
@@ -185,12 +227,15 @@ def main():
             skipped += 1
             continue
         try:
-            try_mutant(copy, mutant)
-            with found.open('a') as file:
-                print(mutant['mutant'], file=file)
+            case = catch(copy, mutant)
         except Broken as broken:
             failed += 1
-            print(f'mutant "{mutant["mutant"]}": {broken}')
+            print(f'mutant "{mutant["mutant"]}": {broken}', flush=True)
+            continue
+        with found.open('a') as file:
+            print(mutant['mutant'], file=file)
+        if case != mutant.get('case', ''):
+            print(f'mutant "{mutant["mutant"]}" is caught sooner with case: {case}', flush=True)
     if skipped:
         print(f'{len(mutants) - skipped} of {len(mutants)} mutants had their turn; the next run goes on')
     print(f'{len(mutants) - failed - skipped} passed, {failed} failed, {skipped} skipped')

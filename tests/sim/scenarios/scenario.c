@@ -134,7 +134,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     return kept;
 }
 
-bool cluster_scenarios(const struct cluster_options *options, const char *only)
+bool cluster_scenarios(const struct cluster_options *options, const char *only, bool keep_going)
 {
     static const struct scenario *const lists[] = {
         scenarios_basic,   scenarios_clocks,     scenarios_expiry,  scenarios_library,
@@ -148,6 +148,8 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only)
                 continue;
             found = true;
             kept &= run(scenario, *options);
+            if (!kept && !keep_going)
+                return false;
         }
     }
     if (only && !found)

@@ -118,4 +118,4 @@ struct cluster_result {
 MUST_CHECK int cluster_swarm(const struct cluster_options *options, bool verbose,
                              struct cluster_result *ret_result);
 /* Runs all scenarios, or those that match a pattern; false if any failed. */
-bool cluster_scenarios(const struct cluster_options *options, const char *only);
+bool cluster_scenarios(const struct cluster_options *options, const char *only, bool keep_going);
