@@ -13,7 +13,7 @@ line. Indentation after the one space that follows the colon counts.
     from: if (entry->owner)
     to: if (true)
     fails: write_quorum
-    case: test_pw_counts_only_owners
+    case: test_fallbacks_do_not_count_for_pw
 
 `from` must occur exactly once in `file`; repeated `from:` or `to:` lines are joined by newlines,
 an empty `to:` deletes. `fails` is the name of one meson test. `case` is optional, and saves time: it
