@@ -8,10 +8,10 @@
 #include "proto/model/counter.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/varint.h"
 
 enum {
     RESTART_GAP = 3, /* epochs from one write to the next, between which a purge can lie */
-    NUMBER_SIZE_MAX = 10,
 };
 
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
@@ -310,72 +310,43 @@ uint64_t counter_last_epoch(const struct counter *counter)
 
 /* --- bytes --- */
 
-static uint8_t *put_number(uint8_t *at, uint64_t number)
-{
-    for (; number >= 0x80; number >>= 7)
-        *at++ = (uint8_t)(number | 0x80);
-    *at++ = (uint8_t)number;
-    return at;
-}
-
 static uint8_t *put_total(uint8_t *at, uint64_t total)
 {
-    return put_number(at, total << 1 ^ (total >> 63 ? UINT64_MAX : 0));
+    return varint_store(at, total << 1 ^ (total >> 63 ? UINT64_MAX : 0));
 }
 
 static void append_tally(struct buffer *buffer, const struct counter_tally *tally)
 {
     uint8_t *at;
 
-    buffer_reserve(buffer, (5 + 4 * (size_t)tally->count) * NUMBER_SIZE_MAX);
-    at = put_number(buffer->data + buffer->size, tally->base.through);
+    buffer_reserve(buffer, (5 + 4 * (size_t)tally->count) * VARINT_SIZE_MAX);
+    at = varint_store(buffer->data + buffer->size, tally->base.through);
     if (tally->base.through > 0) {
-        at = put_number(put_number(at, tally->base.since), tally->base.count);
+        at = varint_store(varint_store(at, tally->base.since), tally->base.count);
         at = put_total(at, tally->base.total);
     }
-    at = put_number(at, tally->count);
+    at = varint_store(at, tally->count);
     for (unsigned i = 0; i < tally->count; i++) {
-        at = put_number(at, tally->shares[i].epoch);
+        at = varint_store(at, tally->shares[i].epoch);
         bytes_store64(at, tally->shares[i].actor);
-        at = put_total(put_number(at + 8, tally->shares[i].count), tally->shares[i].total);
+        at = put_total(varint_store(at + 8, tally->shares[i].count), tally->shares[i].total);
     }
     buffer->size = (size_t)(at - buffer->data);
-}
-
-static void append_number(struct buffer *buffer, uint64_t number)
-{
-    buffer_reserve(buffer, NUMBER_SIZE_MAX);
-    buffer->size = (size_t)(put_number(buffer->data + buffer->size, number) - buffer->data);
 }
 
 void counter_encode(const struct counter *counter, struct buffer *buffer)
 {
     append_tally(buffer, &counter->added);
-    append_number(buffer, counter->reset_count);
+    buffer_append_varint(buffer, counter->reset_count);
     for (unsigned i = 0; i < counter->reset_count; i++) {
-        append_number(buffer, counter->resets[i].epoch);
+        buffer_append_varint(buffer, counter->resets[i].epoch);
         append_tally(buffer, &counter->resets[i].seen);
     }
 }
 
-static uint64_t read_number(struct reader *reader)
-{
-    uint64_t number = 0;
-
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        const uint8_t byte = reader_u8(reader);
-
-        number |= (uint64_t)(byte & 0x7f) << shift;
-        if (byte < 0x80)
-            return number;
-    }
-    reader->failed = true;
-    return 0;
-}
-
 static uint64_t read_total(struct reader *reader)
 {
-    const uint64_t number = read_number(reader);
+    const uint64_t number = reader_varint(reader);
 
     return number >> 1 ^ (number & 1 ? UINT64_MAX : 0);
 }
@@ -383,7 +354,7 @@ static uint64_t read_total(struct reader *reader)
 /* Counting on from an epoch must not wrap. */
 static uint64_t read_epoch(struct reader *reader)
 {
-    const uint64_t epoch = read_number(reader);
+    const uint64_t epoch = reader_varint(reader);
 
     reader->failed |= epoch > INT64_MAX;
     return epoch;
@@ -394,17 +365,17 @@ static void read_tally(struct reader *reader, struct counter_tally *tally)
     tally->base.through = read_epoch(reader);
     if (tally->base.through > 0) {
         tally->base.since = read_epoch(reader);
-        tally->base.count = read_number(reader);
+        tally->base.count = reader_varint(reader);
         tally->base.total = read_total(reader);
     }
-    for (uint64_t left = read_number(reader); left > 0 && !reader->failed; left--) {
+    for (uint64_t left = reader_varint(reader); left > 0 && !reader->failed; left--) {
         struct share *share;
 
         reserve_share(tally);
         share = &tally->shares[tally->count++];
         share->epoch = read_epoch(reader);
         share->actor = reader_u64(reader);
-        share->count = read_number(reader);
+        share->count = reader_varint(reader);
         share->total = read_total(reader);
         reader->failed |= share->epoch <= tally->base.through ||
                           (tally->count > 1 && share_compare(share - 1, share) >= 0);
@@ -427,7 +398,7 @@ bool counter_decode(struct counter *counter, struct bytes bytes)
 
     counter_clear(counter);
     read_tally(&reader, &counter->added);
-    for (uint64_t left = read_number(&reader); left > 0 && !reader.failed; left--) {
+    for (uint64_t left = reader_varint(&reader); left > 0 && !reader.failed; left--) {
         const uint64_t epoch = read_epoch(&reader);
 
         reader.failed |= epoch <= former;

@@ -2,6 +2,7 @@
 #include "node/io/admin/figures.h"
 
 #include "node/store/store.h"
+#include "proto/base/varint.h"
 
 enum { FORMAT = 1, LIST_FIELDS_MAX = 64 };
 
@@ -76,22 +77,15 @@ void figures_add(struct figures *figures, const struct metrics *metrics, uint64_
     timeline_add(&figures->timeline, counters, figures->handed_over, now_ms);
 }
 
-static void append_number(struct buffer *buffer, uint64_t number)
-{
-    for (; number >= 0x80; number >>= 7)
-        buffer_append_u8(buffer, (uint8_t)(number | 0x80));
-    buffer_append_u8(buffer, (uint8_t)number);
-}
-
 static void append_list(struct buffer *buffer, const uint64_t *fields, unsigned count)
 {
     uint64_t mask = 0;
 
     for (unsigned i = 0; i < count; i++)
         mask |= (uint64_t)(fields[i] != 0) << i;
-    append_number(buffer, mask);
+    buffer_append_varint(buffer, mask);
     for (; mask; mask &= mask - 1)
-        append_number(buffer, fields[__builtin_ctzll(mask)]);
+        buffer_append_varint(buffer, fields[__builtin_ctzll(mask)]);
 }
 
 void figures_encode(const struct figures *figures, struct buffer *buffer)
@@ -102,36 +96,21 @@ void figures_encode(const struct figures *figures, struct buffer *buffer)
         return;
     buffer_append_u8(buffer, FORMAT);
     buffer_append_text(buffer, figures->admin);
-    append_number(buffer, figures->started_ms);
-    append_number(buffer, interval.end_ms);
+    buffer_append_varint(buffer, figures->started_ms);
+    buffer_append_varint(buffer, interval.end_ms);
     append_list(buffer, figures->gauges, FIGURES_GAUGES);
     for (unsigned back = 0; timeline_interval(&figures->timeline, back, &interval); back++) {
-        append_number(buffer, interval.ms);
+        buffer_append_varint(buffer, interval.ms);
         append_list(buffer, interval.counts.of, TIMELINE_COUNTS);
     }
-}
-
-static uint64_t read_number(struct reader *reader)
-{
-    uint64_t number = 0;
-
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        const uint8_t byte = reader_u8(reader);
-
-        number |= (uint64_t)(byte & 0x7f) << shift;
-        if (byte < 0x80)
-            return number;
-    }
-    reader->failed = true;
-    return 0;
 }
 
 static void read_list(struct reader *reader, uint64_t *ret_fields, unsigned count)
 {
     uint64_t fields[LIST_FIELDS_MAX] = {0};
 
-    for (uint64_t mask = read_number(reader); mask; mask &= mask - 1)
-        fields[__builtin_ctzll(mask)] = read_number(reader);
+    for (uint64_t mask = reader_varint(reader); mask; mask &= mask - 1)
+        fields[__builtin_ctzll(mask)] = reader_varint(reader);
     memcpy(ret_fields, fields, count * sizeof(*fields));
 }
 
@@ -143,8 +122,8 @@ bool figures_decode(struct bytes bytes, struct figures_head *ret_head,
     if (reader_u8(&reader) != FORMAT)
         return false;
     reader_text(&reader, ret_head->admin, sizeof(ret_head->admin) - 1);
-    ret_head->started_ms = read_number(&reader);
-    ret_head->end_ms = read_number(&reader);
+    ret_head->started_ms = reader_varint(&reader);
+    ret_head->end_ms = reader_varint(&reader);
     read_list(&reader, ret_head->gauges, FIGURES_GAUGES);
     *ret_reader = (struct figures_reader){.bytes = reader, .end_ms = ret_head->end_ms};
     return !reader.failed;
@@ -153,7 +132,7 @@ bool figures_decode(struct bytes bytes, struct figures_head *ret_head,
 bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval)
 {
     ret_interval->end_ms = reader->end_ms;
-    ret_interval->ms = read_number(&reader->bytes);
+    ret_interval->ms = reader_varint(&reader->bytes);
     read_list(&reader->bytes, ret_interval->counts.of, TIMELINE_COUNTS);
     if (reader->bytes.failed || ret_interval->ms == 0 || ret_interval->ms > reader->end_ms)
         return false;
