@@ -1,126 +1,216 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Drives merge.h for one slice. It runs in the loop that has the slice's partition, because only
- * that loop has links to the owners' loops. */
-#include "node/listing/merge.h"
-#include "node/listing/private.h"
+ * An owner gets one question for all the partitions that it is asked about. All partitions rank the
+ * members in the same order, so that few owners are asked. Among equals that order is drawn anew
+ * each time, so that every owner keeps its sorted indexes. */
+#include "node/listing/gather.h"
+
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+
+enum { POLL_MS_MIN = 2, TROUBLE_SIZE = 96 };
+
+enum ask_state {
+    ASK_UNSENT,
+    ASK_SENT,
+    ASK_LATE,     /* it is still awaited, but other owners are asked too */
+    ASK_BUILDING, /* likewise; it is sent again after a pause */
+    ASK_ENDED,
+};
+
+struct ask {
+    enum ask_state state;
+    unsigned member;         /* in the gather's layout */
+    const struct peer *peer; /* while it is unsent */
+    struct call *call;
+    struct buffer partitions;
+    struct buffer answer;
+    struct scan_part part;        /* looks into these two; without partitions, none counts */
+    char trouble[TROUBLE_SIZE];   /* why some of its partitions have no vote from it */
+    enum message_outcome outcome; /* the same, if the owner has said it */
+};
+
+struct tally {
+    uint8_t tried; /* a bit for each owner */
+    uint8_t votes;
+    uint8_t expected; /* the votes, and the open calls that are not late */
+    uint8_t possible; /* the votes, and all open calls */
+};
 
 struct gather {
     struct timer timer;
-    uint64_t link, call, deadline_ms;
+    uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
     uint64_t charged;    /* in env->request_bytes */
     struct epoch *epoch; /* held, so that it cannot end before this work does */
-    unsigned partition;
-    bool one_bucket;
+    const struct layout *layout;
+    unsigned region, needed, first_member;
+    unsigned first, step, count; /* the partitions: first, first + step, and so on */
+    unsigned short_of_votes;     /* of these */
+    const struct gather_kind *kind;
     struct buffer question;
-    struct merge merge;
-    struct gather_owner {
-        const struct layout_member *member;
-        struct call *call;
-        const char *trouble; /* why it has given no slice so far */
-    } owners[LAYOUT_OWNERS_MAX];
+    struct ask *asks;
+    unsigned ask_count;
+    struct tally tallies[]; /* for these partitions */
 };
 
+static unsigned partition_at(const struct gather *gather, unsigned number)
+{
+    return gather->first + number * gather->step;
+}
+
 /* By id: the members' indexes may have changed since the gather began. NULL: it is not known. */
-static struct peer *peer_of_owner(const struct listing *listing, const struct gather *gather,
-                                  const struct layout_member *member)
+static struct peer *peer_of_member(const struct listing *listing, const struct gather *gather,
+                                   unsigned member, unsigned partition)
 {
-    const int index = layout_find(listing->cluster->layout, member->id);
+    const struct layout *layout = listing->cluster->layout;
+    const uint64_t id = gather->layout->members[member].id;
+    const int index = layout == gather->layout ? (int)member : layout_find(layout, id);
 
-    if (member->id == listing->env->config.node_id)
-        return loop_for(listing->peers, gather->partition);
-    return index < 0 ? NULL
-                     : peer_for_partition(listing->peers, (unsigned)index, gather->partition);
+    if (id == listing->env->config.node_id)
+        return &listing->peers->local_loops[listing->env->config.loop];
+    return index < 0 ? NULL : peer_for_partition(listing->peers, (unsigned)index, partition);
 }
 
-/* An owner that was slow still owes that answer, so the next slices do not wait for it again. */
-static uint64_t cost_of(const struct listing *listing, const struct peer *peer)
+static bool can_ask(const struct gather *gather, const struct peer *peer)
 {
-    if (!peer_usable(peer))
-        return UINT64_MAX;
-    if (peer->local)
-        return 2 * (uint64_t)(listing->list_reads != NULL);
-    return 1 + 2 * (uint64_t)peer->bulk.outstanding + ((uint64_t)peer->behind << 32);
+    return peer_usable(peer) && peer_serves(peer, gather->kind->question);
 }
 
-static void rank_owners(const struct listing *listing, struct gather *gather,
-                        const struct layout *layout)
+static struct ask *unsent_ask(struct gather *gather, unsigned member, const struct peer *peer)
 {
-    const uint16_t *row = layout_region_owners(layout, listing->cluster->region, gather->partition);
+    struct ask *ask;
+
+    for (unsigned i = gather->ask_count; i-- > 0 && gather->asks[i].state == ASK_UNSENT;)
+        if (gather->asks[i].member == member && gather->asks[i].peer == peer)
+            return &gather->asks[i];
+    gather->asks = mem_resize(gather->asks, gather->ask_count + 1, sizeof(*ask));
+    ask = &gather->asks[gather->ask_count++];
+    *ask = (struct ask){.member = member, .peer = peer};
+    partitions_init(&ask->partitions, gather->layout->parameters.partitions);
+    return ask;
+}
+
+/* Adds the partition to the asks of its best untried owners, as far as it needs them. */
+static void choose_owners(const struct listing *listing, struct gather *gather, unsigned number)
+{
+    const struct layout *layout = gather->layout;
+    const unsigned partition = partition_at(gather, number);
+    const uint16_t *row = layout_region_owners(layout, gather->region, partition);
+    const unsigned owner_count = layout->regions[gather->region].owner_count;
+    struct tally *tally = &gather->tallies[number];
+    const struct peer *peers[LAYOUT_OWNERS_MAX];
     uint64_t costs[LAYOUT_OWNERS_MAX];
 
-    assert(gather->merge.owner_count <= ARRAY_SIZE(gather->owners));
-    for (unsigned i = 0; i < gather->merge.owner_count; i++) {
-        const struct layout_member *member = &layout->members[row[i]];
-        const uint64_t cost = cost_of(listing, peer_of_owner(listing, gather, member));
-        unsigned at = i;
+    for (unsigned i = 0; i < owner_count; i++) {
+        peers[i] = peer_of_member(listing, gather, row[i], partition);
+        costs[i] = can_ask(gather, peers[i]) ? gather->kind->cost(listing, peers[i]) : UINT32_MAX;
+        costs[i] = costs[i] << 16 | (uint16_t)(row[i] - gather->first_member);
+    }
+    while (tally->expected < gather->needed) {
+        int best = -1;
 
-        for (; at > 0 && costs[at - 1] > cost; at--) {
-            costs[at] = costs[at - 1];
-            gather->owners[at] = gather->owners[at - 1];
-        }
-        costs[at] = cost;
-        gather->owners[at].member = member;
+        for (unsigned i = 0; i < owner_count; i++)
+            if (!(tally->tried >> i & 1) && (best < 0 || costs[i] < costs[best]))
+                best = (int)i;
+        if (best < 0)
+            return;
+        partitions_add(&unsent_ask(gather, row[best], peers[best])->partitions, partition);
+        tally->tried |= (uint8_t)(1U << best);
+        tally->expected++;
+        tally->possible++;
     }
 }
 
-const char *gather_trouble(uint32_t outcome)
+/* Moves an ask on to a later state. With ASK_ENDED, `votes` are the partitions that it has given.
+ */
+static void settle_ask(struct gather *gather, struct ask *ask, enum ask_state state,
+                       struct bytes votes)
 {
-    switch (outcome) {
-    case MESSAGE_DONE:
-        return "sent a malformed answer";
-    case MESSAGE_ABSENT:
-        return "is catching up";
-    case MESSAGE_STALE:
-        return "is in another epoch";
-    case MESSAGE_OVERLOADED:
-        return "is overloaded";
-    case MESSAGE_DISK_FAILED:
-        return "has a failed disk";
-    case MESSAGE_UNREADABLE:
-        return "cannot read a record (its status names damaged keys)";
-    default:
-        return "is not serving";
+    const bool was_expected = ask->state <= ASK_SENT;
+
+    assert(ask->state != ASK_ENDED && state > ASK_SENT);
+    ask->state = state;
+    PARTITIONS_FOR_EACH (p, buffer_bytes(&ask->partitions)) {
+        struct tally *tally = &gather->tallies[(p - gather->first) / gather->step];
+        const bool voted = partitions_have(votes, p);
+
+        tally->expected = (uint8_t)(tally->expected - was_expected + voted);
+        tally->possible = (uint8_t)(tally->possible - (state == ASK_ENDED) + voted);
+        if (voted && ++tally->votes == gather->needed)
+            gather->short_of_votes--;
     }
 }
 
-static void ask_owner(struct listing *listing, struct gather *gather, unsigned index)
+static void note_trouble(struct ask *ask, const char *trouble)
 {
-    struct gather_owner *owner = &gather->owners[index];
-    struct peer *peer = peer_of_owner(listing, gather, owner->member);
-    struct message message = {.kind = MESSAGE_LIST, .payload = buffer_bytes(&gather->question)};
+    (void)snprintf(ask->trouble, sizeof(ask->trouble), "%s", trouble);
+}
 
-    assert(!owner->call);
+static void refuse_ask(struct gather *gather, struct ask *ask, const char *trouble)
+{
+    note_trouble(ask, trouble);
+    settle_ask(gather, ask, ASK_ENDED, bytes_of(NULL, 0));
+}
+
+/* False: it has ended at once. */
+static bool send_ask(struct listing *listing, struct gather *gather, unsigned number)
+{
+    struct ask *ask = &gather->asks[number];
+    const struct bytes partitions = buffer_bytes(&ask->partitions);
+    struct peer *peer =
+        peer_of_member(listing, gather, ask->member, partitions_next(partitions, 0));
+    struct message message = {.kind = gather->kind->question,
+                              .payload = buffer_bytes(&gather->question)};
+
+    if (!can_ask(gather, peer)) {
+        refuse_ask(gather, ask, peer_usable(peer) ? gather->kind->too_old : "is down");
+        return false;
+    }
+    if (gather->kind->narrow) {
+        gather->kind->narrow(message.payload, partitions, &listing->env->scratch);
+        message.payload = buffer_bytes(&listing->env->scratch);
+    }
     cluster_stamp(gather->epoch, &message);
-    if (!peer_usable(peer)) {
-        owner->trouble = "is down";
-    } else if (!peer_serves(peer, MESSAGE_LIST)) {
-        owner->trouble = "runs a version that cannot list (upgrade it)";
-    } else {
-        owner->call =
-            peers_call(listing->peers, peer, (struct call_for){CALL_LIST_READ, gather, index},
-                       &message, (struct after){0});
-        owner->trouble = owner->call ? "has not answered" : "is overloaded";
+    ask->call = peers_call(listing->peers, peer, (struct call_for){CALL_GATHER, gather, number},
+                           &message, (struct after){0});
+    if (!ask->call)
+        refuse_ask(gather, ask, "is overloaded");
+    else if (ask->state == ASK_UNSENT)
+        ask->state = ASK_SENT;
+    return ask->call != NULL;
+}
+
+static void ask_owners(struct listing *listing, struct gather *gather)
+{
+    for (bool again = true; again;) {
+        const unsigned first = gather->ask_count;
+
+        again = false;
+        for (unsigned i = 0; i < gather->count; i++)
+            if (gather->tallies[i].expected < gather->needed)
+                choose_owners(listing, gather, i);
+        for (unsigned i = first; i < gather->ask_count; i++)
+            again |= !send_ask(listing, gather, i);
     }
-    if (!owner->call)
-        merge_answer(&gather->merge, index, bytes_of(NULL, 0));
 }
 
 static void gather_free(struct listing *listing, struct gather *gather)
 {
-    for (unsigned i = 0; i < gather->merge.owner_count; i++)
-        if (gather->owners[i].call)
-            call_abandon(gather->owners[i].call);
+    for (struct ask *ask = gather->asks; ask && ask < gather->asks + gather->ask_count; ask++) {
+        if (ask->call)
+            call_abandon(ask->call);
+        buffer_fini(&ask->partitions);
+        buffer_fini(&ask->answer);
+    }
     assert(listing->env->request_bytes >= gather->charged);
     listing->env->request_bytes -= gather->charged;
     timers_cancel(&listing->gathers, &gather->timer);
     epoch_free(gather->epoch);
-    merge_fini(&gather->merge);
     buffer_fini(&gather->question);
+    mem_free(gather->asks);
     mem_free(gather);
 }
 
@@ -128,7 +218,7 @@ static void finish_gather(struct listing *listing, struct gather *gather,
                           enum message_outcome outcome, struct bytes payload)
 {
     const struct message reply = {
-        .kind = MESSAGE_LISTED, .id = gather->call, .outcome = outcome, .payload = payload};
+        .kind = gather->kind->answer, .id = gather->call, .outcome = outcome, .payload = payload};
 
     assert(gather->link & LOCAL_LINK);
     peers_send(listing->peers, gather->link, &reply, (struct after){0});
@@ -142,128 +232,215 @@ static void fail_gather(struct listing *listing, struct gather *gather,
     finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(why, sizeof(*why)));
 }
 
-void gather_name_owner(struct rpc_refusal *why, const char *name, const char *trouble)
-{
-    const size_t size = strlen(why->message);
-
-    (void)snprintf(why->message + size, sizeof(why->message) - size, "%c %s %s",
-                   strchr(why->message, ':') ? ',' : ':', name, trouble);
-    text_make_readable(why->message, strlen(why->message)); /* a name may be cut off */
-    if (strcmp(trouble, gather_trouble(MESSAGE_UNREADABLE)) == 0)
-        why->reason = REASON_DAMAGED;
-}
-
-static void fail_gather_quorum(struct listing *listing, struct gather *gather, enum rpc_error error)
+/* `late`: the time is over. Otherwise too many owners have refused. */
+static void fail_quorum(struct listing *listing, struct gather *gather, unsigned partition,
+                        bool late)
 {
     struct rpc_refusal why = {0};
 
-    assert(merge_state(&gather->merge) != MERGE_DONE);
-    (void)rpc_refuse(&why, error, "r=%u is not met in partition %u", gather->merge.needed,
-                     gather->partition);
-    for (unsigned i = 0; i < gather->merge.owner_count; i++) {
-        const struct gather_owner *owner = &gather->owners[i];
+    (void)rpc_refuse(&why, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, "r=%u is not met in partition %u",
+                     gather->needed, partition);
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        const struct ask *ask = &gather->asks[i];
+        const size_t size = strlen(why.message);
 
-        if (gather->merge.owners[i] == MERGE_REFUSED || (owner->call && error == RPC_TIMEOUT))
-            gather_name_owner(&why, owner->member->name, owner->trouble);
+        if (!partitions_have(buffer_bytes(&ask->partitions), partition) ||
+            partitions_have(ask->part.partitions, partition) || (!late && ask->state != ASK_ENDED))
+            continue;
+        (void)snprintf(why.message + size, sizeof(why.message) - size, "%c %s %s",
+                       strchr(why.message, ':') ? ',' : ':',
+                       gather->layout->members[ask->member].name,
+                       ask->trouble[0] ? ask->trouble : "has not answered");
+        if (ask->state == ASK_BUILDING)
+            why.error = RPC_NOT_READY;
+        else if (ask->outcome == MESSAGE_MEMORY_FULL && !late)
+            why.error = RPC_MEMORY_FULL;
+        else if (ask->outcome == MESSAGE_UNREADABLE)
+            why.reason = REASON_DAMAGED;
     }
+    text_make_readable(why.message, strlen(why.message)); /* a name may be cut off */
     fail_gather(listing, gather, &why);
-}
-
-void gather_refuse_oversized(struct rpc_refusal *why, struct bytes key)
-{
-    (void)rpc_refuse(why, RPC_TOO_LARGE,
-                     "the siblings of a key are too many or too large (over 4,096, or 32 MiB); "
-                     "resolve them. The key: %s",
-                     key.size > 0 ? rpc_quote(key).text
-                                  : "ask for one bucket at a time to see its name");
 }
 
 static void send_merged(struct listing *listing, struct gather *gather)
 {
-    CLEANUP(buffer_fini) struct buffer slice = {0};
-    struct slice_record oversized;
+    CLEANUP(mem_freep) struct scan_part *parts = mem_alloc(gather->ask_count * sizeof(*parts));
+    CLEANUP(buffer_fini) struct buffer merged = {0};
+    struct merge_parts all = {.at = parts, .partitions = listing->env->config.partitions};
     struct rpc_refusal why = {0};
 
-    if (merge_result(&gather->merge, &slice, &oversized)) {
-        finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&slice));
-        return;
+    for (unsigned i = 0; i < gather->ask_count; i++)
+        if (gather->asks[i].part.partitions.size > 0)
+            parts[all.count++] = gather->asks[i].part;
+    if (gather->kind->merge(buffer_bytes(&gather->question), all, &merged, &why))
+        finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&merged));
+    else
+        fail_gather(listing, gather, &why);
+}
+
+/* An owner that builds its index is asked again soon, and then less and less often. */
+static uint64_t next_wake_ms(const struct listing *listing, const struct gather *gather)
+{
+    uint64_t wake_ms = MIN(gather->deadline_ms, gather->hedge_ms);
+
+    for (unsigned i = 0; i < gather->ask_count; i++)
+        if (gather->asks[i].state == ASK_BUILDING && !gather->asks[i].call)
+            wake_ms = MIN(wake_ms, listing->env->now_ms + gather->poll_ms);
+    return wake_ms;
+}
+
+/* A probe only saves time, so it asks no further owners and waits for no late ones. */
+static void advance_probe(struct listing *listing, struct gather *gather)
+{
+    CLEANUP(buffer_fini) struct buffer empty = {0};
+
+    if (gather->ask_count == 0)
+        ask_owners(listing, gather);
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        if (gather->asks[i].state == ASK_SENT && listing->env->now_ms < gather->deadline_ms) {
+            timers_set(&listing->gathers, &gather->timer, next_wake_ms(listing, gather));
+            return;
+        }
     }
-    /* Without a bucket, the key may be one that the client's token must not see. */
-    gather_refuse_oversized(&why, gather->one_bucket ? oversized.key : bytes_of(NULL, 0));
-    fail_gather(listing, gather, &why);
+    partitions_init(&empty, listing->env->config.partitions);
+    for (unsigned i = 0; i < gather->count; i++)
+        if (gather->tallies[i].votes >= gather->needed)
+            partitions_add(&empty, partition_at(gather, i));
+    finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&empty));
 }
 
 static void advance_gather(struct listing *listing, struct gather *gather)
 {
-    for (int index; (index = merge_next_owner(&gather->merge)) >= 0;)
-        ask_owner(listing, gather, (unsigned)index);
-    if (merge_state(&gather->merge) == MERGE_DONE) {
-        send_merged(listing, gather);
-    } else if (merge_state(&gather->merge) == MERGE_FAILED) {
-        fail_gather_quorum(listing, gather, RPC_UNAVAILABLE);
-    } else if (listing->env->now_ms >= gather->deadline_ms) {
-        fail_gather_quorum(listing, gather, RPC_TIMEOUT);
-    } else {
-        timers_set(&listing->gathers, &gather->timer,
-                   MIN(gather->deadline_ms, listing->env->now_ms + HEDGE_MS));
+    const bool late = listing->env->now_ms >= gather->deadline_ms;
+
+    if (!gather->kind->merge) {
+        advance_probe(listing, gather);
+        return;
     }
+    if (gather->short_of_votes == 0) {
+        send_merged(listing, gather);
+        return;
+    }
+    if (!late)
+        ask_owners(listing, gather);
+    for (unsigned i = 0; i < gather->count; i++) {
+        if ((late ? gather->tallies[i].votes : gather->tallies[i].possible) < gather->needed) {
+            fail_quorum(listing, gather, partition_at(gather, i), late);
+            return;
+        }
+    }
+    timers_set(&listing->gathers, &gather->timer, next_wake_ms(listing, gather));
 }
 
-void gather_begin(struct listing *listing, uint64_t link, const struct message *message)
+void gather_begin(struct listing *listing, uint64_t link, const struct message *message,
+                  struct gather_scope scope)
 {
+    struct env *env = listing->env;
+    const struct node_config *config = &env->config;
     const struct layout *layout = listing->cluster->layout;
-    struct gather *gather = mem_alloc(sizeof(*gather));
-    struct slice_query query;
-    const bool decoded = slice_query_decode(message->payload, &query);
+    const bool whole = scope.partition == GATHER_WHOLE_LOOP;
+    const unsigned count =
+        whole ? (config->partitions - config->loop + config->loops - 1) / config->loops : 1;
+    struct gather *gather = mem_alloc(sizeof(*gather) + count * sizeof(struct tally));
+    unsigned owner_count;
 
-    assert(decoded); /* page.c has made it */
-    gather->link = link;
-    gather->call = message->id;
-    if (listing->env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
+    *gather = (struct gather){.link = link,
+                              .call = message->id,
+                              .deadline_ms = env->now_ms + message->timeout_ms,
+                              .hedge_ms = env->now_ms + HEDGE_MS,
+                              .poll_ms = POLL_MS_MIN,
+                              .first = whole ? config->loop : (unsigned)scope.partition,
+                              .step = config->loops,
+                              .count = count,
+                              .short_of_votes = count,
+                              .kind = scope.kind};
+    if (env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
         fail_gather(listing, gather,
                     &(struct rpc_refusal){.error = RPC_NOT_READY,
                                           .message = "this node is not serving; use another"});
         return;
     }
-    gather->deadline_ms = listing->env->now_ms + message->timeout_ms;
-    gather->epoch = epoch_ref(listing->cluster->epoch);
-    gather->partition = layout_partition(layout, query.first);
-    gather->one_bucket = query.bucket.size > 0;
-    gather->merge.first = query.first;
-    gather->merge.registers = query.registers;
-    gather->merge.owner_count = layout->regions[listing->cluster->region].owner_count;
-    gather->merge.needed =
-        MIN((unsigned)rpc_quorum_of(query.r, gather->merge.owner_count), gather->merge.owner_count);
     buffer_append(&gather->question, message->payload.data, message->payload.size);
-    rank_owners(listing, gather, layout);
+    gather->epoch = epoch_ref(listing->cluster->epoch);
+    gather->layout = layout;
+    gather->region = listing->cluster->region;
+    owner_count = layout->regions[gather->region].owner_count;
+    gather->needed = MIN((unsigned)rpc_quorum_of(scope.r, owner_count), owner_count);
+    assert(gather->needed > 0);
+    gather->first_member = (unsigned)prng_below(&env->prng, layout->member_count);
     advance_gather(listing, gather);
+}
+
+static void take_part(struct listing *listing, struct gather *gather, struct ask *ask,
+                      struct bytes payload)
+{
+    struct scan_part part;
+
+    buffer_append(&ask->answer, payload.data, payload.size);
+    gather->charged += payload.size;
+    listing->env->request_bytes += payload.size;
+    if (!gather->kind->open(buffer_bytes(&gather->question), buffer_bytes(&ask->partitions),
+                            buffer_bytes(&ask->answer), &part)) {
+        refuse_ask(gather, ask, "sent a malformed answer");
+        return;
+    }
+    ask->part = part;
+    ask->outcome = part.trouble;
+    if (part.trouble != MESSAGE_DONE)
+        note_trouble(ask, message_outcome_text(part.trouble));
+    settle_ask(gather, ask, ASK_ENDED, part.partitions);
 }
 
 void gather_reply(struct listing *listing, const struct call_for *call, const struct message *reply)
 {
     struct gather *gather = call->owner;
-    struct gather_owner *owner = &gather->owners[call->target];
-    const struct bytes slice =
-        reply && reply->outcome == MESSAGE_DONE ? reply->payload : bytes_of(NULL, 0);
+    struct ask *ask = &gather->asks[call->target];
+    const uint64_t number = reply ? reader_u64(&(struct reader){.rest = reply->payload}) : 0;
 
-    assert(call->kind == CALL_LIST_READ);
-    assert(owner->call);
-    owner->call = NULL;
-    owner->trouble = reply ? gather_trouble(reply->outcome) : "is down";
-    gather->charged += slice.size;
-    listing->env->request_bytes += slice.size;
-    merge_answer(&gather->merge, call->target, slice);
+    assert(call->kind == CALL_GATHER && ask->call);
+    ask->call = NULL;
+    ask->outcome = reply ? reply->outcome : MESSAGE_NOT_READY;
+    if (!reply) {
+        refuse_ask(gather, ask, "is down");
+    } else if (reply->outcome == MESSAGE_DONE) {
+        take_part(listing, gather, ask, reply->payload);
+    } else if (reply->outcome == MESSAGE_ABSENT && reply->kind == MESSAGE_SCANNED) {
+        (void)snprintf(ask->trouble, sizeof(ask->trouble),
+                       "is building the bucket's sorted index (%" PRIu64 " %% done)", number);
+        settle_ask(gather, ask, ASK_BUILDING, bytes_of(NULL, 0));
+    } else if (reply->outcome == MESSAGE_MEMORY_FULL) {
+        (void)snprintf(ask->trouble, sizeof(ask->trouble),
+                       "has no room in memory_max for a sorted index of %" PRIu64 " KiB",
+                       number / 1024 + 1);
+        settle_ask(gather, ask, ASK_ENDED, bytes_of(NULL, 0));
+    } else {
+        refuse_ask(gather, ask, message_outcome_text(reply->outcome));
+    }
+    advance_gather(listing, gather);
+}
+
+static void wake_gather(struct listing *listing, struct gather *gather)
+{
+    const bool hedges = listing->env->now_ms >= gather->hedge_ms;
+
+    if (hedges)
+        gather->hedge_ms = listing->env->now_ms + HEDGE_MS;
+    gather->poll_ms = MIN(2 * gather->poll_ms, (uint64_t)HEDGE_MS);
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        struct ask *ask = &gather->asks[i];
+
+        if (ask->state == ASK_SENT && hedges)
+            settle_ask(gather, ask, ASK_LATE, bytes_of(NULL, 0));
+        else if (ask->state == ASK_BUILDING && !ask->call)
+            (void)send_ask(listing, gather, i);
+    }
     advance_gather(listing, gather);
 }
 
 void gathers_wake(struct listing *listing)
 {
-    for (struct timer *timer; (timer = timers_pop(&listing->gathers, listing->env->now_ms));) {
-        struct gather *gather = CONTAINER_OF(timer, struct gather, timer);
-
-        merge_hedge(&gather->merge);
-        advance_gather(listing, gather);
-    }
+    for (struct timer *timer; (timer = timers_pop(&listing->gathers, listing->env->now_ms));)
+        wake_gather(listing, CONTAINER_OF(timer, struct gather, timer));
 }
 
 void gathers_fini(struct listing *listing)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/listing/private.h"
+#include "node/listing/gather.h"
 
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients)
 {
@@ -8,6 +8,7 @@ void listing_init(struct listing *listing, struct replica *replica, struct clien
                                 .peers = replica->peers,
                                 .replica = replica,
                                 .clients = clients};
+    TAILQ_INIT(&listing->list_reads);
     TAILQ_INIT(&listing->scan_reads);
 }
 
@@ -15,9 +16,8 @@ void listing_fini(struct listing *listing)
 {
     pages_fini(listing);
     gathers_fini(listing);
-    list_reads_fini(listing);
-    scan_gathers_fini(listing);
-    scan_reads_fini(listing);
+    owner_reads_fini(listing, &listing->list_reads);
+    owner_reads_fini(listing, &listing->scan_reads);
     object_fini(&listing->object);
 }
 
@@ -26,12 +26,10 @@ void listing_question(struct listing *listing, uint64_t link, const struct messa
     const bool hop = message->flags & MESSAGE_HOP && link & LOCAL_LINK;
 
     assert(message->kind == MESSAGE_LIST || message->kind == MESSAGE_SCAN);
-    if (message->kind == MESSAGE_SCAN && hop)
-        scan_gather_begin(listing, link, message);
+    if (hop)
+        gather_begin(listing, link, message, gather_scope_of(listing, message));
     else if (message->kind == MESSAGE_SCAN)
         scan_read_begin(listing, link, message);
-    else if (hop)
-        gather_begin(listing, link, message);
     else
         list_read_begin(listing, link, message);
 }
@@ -39,12 +37,8 @@ void listing_question(struct listing *listing, uint64_t link, const struct messa
 void listing_reply(struct listing *listing, const struct call_for *call,
                    const struct message *reply)
 {
-    if (call->kind == CALL_LIST_READ) {
+    if (call->kind == CALL_GATHER) {
         gather_reply(listing, call, reply);
-        return;
-    }
-    if (call->kind == CALL_SCAN_READ) {
-        scan_gather_reply(listing, call, reply);
         return;
     }
     assert(reply); /* links within a node do not break */
@@ -58,21 +52,15 @@ void listing_reply(struct listing *listing, const struct call_for *call,
         page_take_delete(listing, call, reply->payload);
 }
 
-static uint64_t next_gather_ms(const struct listing *listing)
-{
-    return MIN(timers_next_ms(&listing->gathers), timers_next_ms(&listing->scan_gathers));
-}
-
 uint64_t listing_wake_ms(const struct listing *listing)
 {
-    if (listing->pages.count + listing->gathers.count + listing->scan_gathers.count == 0)
+    if (listing->pages.count + listing->gathers.count == 0)
         return UINT64_MAX;
-    return MIN(timers_next_ms(&listing->pages), next_gather_ms(listing));
+    return MIN(timers_next_ms(&listing->pages), timers_next_ms(&listing->gathers));
 }
 
 void listing_wake(struct listing *listing)
 {
     gathers_wake(listing);
-    scan_gathers_wake(listing);
     pages_wake(listing);
 }

@@ -3,16 +3,14 @@
  * The methods `list`, `drop` and `scan` (node/DESIGN.md, "Listing"). This module owns the pages,
  * gathers and reads that are under way. Only the files at the top of node/ call it.
  *
- *     page.c     in the client's loop: asks for slice after slice, and lists or deletes their keys
- *     gather.c   in this node's loop for the partition: asks the owners, and merges their slices
- *     probe.c    beside page.c: finds the partitions that need no slice
- *     list_read.c     in an owner's loop: reads one slice from the store
+ *                                             list and drop       scan
+ *     the client's loop fills a page          page.c, probe.c     scan_page.c
+ *     a loop asks the owners, and merges      gather.h, merge.h   the same
+ *     an owner reads from its store           list_read.c         scan_read.c
+ *     the payloads between them               slice.h             scan_query.h
  *
- * The method `scan` has the same steps, but goes by keys and covers all partitions at once:
- *
- *     scan_page.c     asks each of this node's loops for its next keys, and merges them
- *     scan_gather.c   asks enough owners for all partitions of one loop, and merges their parts
- *     scan_read.c     reads one part from the bucket's sorted index and the store
+ * A listing goes through the ring, one partition at a time. A scan goes by keys, and so covers all
+ * partitions at once.
  *
  * The steps always talk by messages, also within one loop. Nothing is kept between two pages. */
 #pragma once
@@ -28,11 +26,10 @@ struct listing {
     struct replica *replica;
     struct clients *clients;
 
-    struct timers pages, gathers, scan_gathers; /* each one has a timer as long as it exists */
-    unsigned scan_pages;                        /* of `pages` */
-    TAILQ_HEAD(, scan_read) scan_reads;         /* oldest first */
-    struct list_read *list_reads;               /* chained by `next` */
-    struct object object;                       /* memory that each step uses anew */
+    struct timers pages, gathers; /* each one has a timer as long as it exists */
+    unsigned scan_pages;          /* of `pages` */
+    TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
+    struct object object; /* memory that each step uses anew */
 };
 
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients);

@@ -5,44 +5,6 @@
 
 #include <stdlib.h>
 
-unsigned merge_count(const struct merge *merge, enum merge_owner state)
-{
-    unsigned count = 0;
-
-    assert(merge->needed > 0 && merge->needed <= merge->owner_count);
-    for (unsigned i = 0; i < merge->owner_count; i++)
-        count += merge->owners[i] == state;
-    return count;
-}
-
-enum merge_state merge_state(const struct merge *merge)
-{
-    if (merge_count(merge, MERGE_ANSWERED) >= merge->needed)
-        return MERGE_DONE;
-    return merge->owner_count - merge_count(merge, MERGE_REFUSED) < merge->needed ? MERGE_FAILED
-                                                                                  : MERGE_WAITS;
-}
-
-int merge_next_owner(struct merge *merge)
-{
-    if (merge_count(merge, MERGE_ANSWERED) + merge_count(merge, MERGE_ASKED) >= merge->needed)
-        return -1;
-    for (unsigned i = 0; i < merge->owner_count; i++) {
-        if (merge->owners[i] == MERGE_UNASKED) {
-            merge->owners[i] = MERGE_ASKED;
-            return (int)i;
-        }
-    }
-    return -1;
-}
-
-void merge_hedge(struct merge *merge)
-{
-    for (unsigned i = 0; i < merge->owner_count; i++)
-        if (merge->owners[i] == MERGE_ASKED)
-            merge->owners[i] = MERGE_LATE;
-}
-
 static bool is_register_with_state(struct bytes bytes)
 {
     struct register_record record;
@@ -50,28 +12,20 @@ static bool is_register_with_state(struct bytes bytes)
     return register_decode(bytes, &record) && record.step > 0;
 }
 
-static bool is_well_formed(const struct merge *merge, struct bytes slice)
+bool merge_slice_fits(const struct slice_query *query, struct bytes slice)
 {
-    const uint64_t first = merge->first;
+    const uint64_t first = query->first;
     CLEANUP(object_fini) struct object object = {0};
     struct reader reader = slice_records(slice);
     struct slice_record record;
 
     for (unsigned count = 1; slice_next(&reader, &record); count++) {
         if (count > SLICE_RECORDS_MAX || record.position < first ||
-            !(merge->registers ? is_register_with_state(record.object)
+            !(query->registers ? is_register_with_state(record.object)
                                : object_decode(&object, record.object)))
             return false;
     }
     return !reader.failed && slice_last(slice) >= first;
-}
-
-void merge_answer(struct merge *merge, unsigned owner, struct bytes slice)
-{
-    assert(merge->owners[owner] == MERGE_ASKED || merge->owners[owner] == MERGE_LATE);
-    merge->owners[owner] = is_well_formed(merge, slice) ? MERGE_ANSWERED : MERGE_REFUSED;
-    if (merge->owners[owner] == MERGE_ANSWERED)
-        buffer_append(&merge->slices[owner], slice.data, slice.size);
 }
 
 /* Two keys may share a position. */
@@ -87,17 +41,15 @@ static int compare_keys(const void *left, const void *right)
 }
 
 /* Fills `ret_records` with all owners' records, sorted. Returns the end of the shortest slice. */
-static uint64_t collect_records(const struct merge *merge, struct buffer *ret_records)
+static uint64_t collect_records(struct merge_parts parts, struct buffer *ret_records)
 {
     struct slice_record record;
     uint64_t last = UINT64_MAX;
 
     assert(ret_records->size == 0);
-    for (unsigned i = 0; i < merge->owner_count; i++) {
-        const struct bytes slice = buffer_bytes(&merge->slices[i]);
+    for (unsigned i = 0; i < parts.count; i++) {
+        const struct bytes slice = parts.at[i].slice;
 
-        if (merge->owners[i] != MERGE_ANSWERED)
-            continue;
         last = MIN(last, slice_last(slice));
         for (struct reader reader = slice_records(slice); slice_next(&reader, &record);)
             buffer_append(ret_records, &record, sizeof(record));
@@ -143,17 +95,16 @@ static struct bytes newest_register(const struct slice_record *copies, size_t co
     return newest;
 }
 
-bool merge_result(const struct merge *merge, struct buffer *ret_slice,
+bool merge_slices(struct merge_parts parts, struct buffer *ret_slice,
                   struct slice_record *ret_oversized)
 {
     CLEANUP(buffer_fini) struct buffer collected = {0};
     CLEANUP(buffer_fini) struct buffer scratch = {0};
-    const uint64_t last = collect_records(merge, &collected);
+    const uint64_t last = collect_records(parts, &collected);
     const struct slice_record *all = (const struct slice_record *)collected.data;
     const size_t count = collected.size / sizeof(*all);
-    const unsigned answers = merge_count(merge, MERGE_ANSWERED);
 
-    assert(merge_state(merge) == MERGE_DONE && ret_slice->size == 0);
+    assert(ret_slice->size == 0);
     buffer_append_u64(ret_slice, last);
     for (size_t at = 0, end = 0; at < count && all[at].position <= last; at = end) {
         struct slice_record record = all[at];
@@ -161,10 +112,10 @@ bool merge_result(const struct merge *merge, struct buffer *ret_slice,
 
         for (; end < count && compare_keys(&record, &all[end]) == 0; end++)
             equal += bytes_equal(record.object, all[end].object);
-        record.differs = equal < answers;
+        record.differs = equal < parts.count;
         if (equal < end - at) {
-            record.object = merge->registers ? newest_register(&all[at], end - at)
-                                             : join_copies(&all[at], end - at, &scratch);
+            record.object = parts.registers ? newest_register(&all[at], end - at)
+                                            : join_copies(&all[at], end - at, &scratch);
         }
         if (at > 0 && all[at - 1].position < record.position &&
             ret_slice->size + record.object.size > SLICE_BYTES) {
@@ -180,12 +131,6 @@ bool merge_result(const struct merge *merge, struct buffer *ret_slice,
     return true;
 }
 
-void merge_fini(struct merge *merge)
-{
-    for (unsigned i = 0; i < merge->owner_count; i++)
-        buffer_fini(&merge->slices[i]);
-}
-
 bool merge_part_fits(const struct scan_query *query, const struct scan_part *part)
 {
     struct reader reader = slice_records(part->slice);
@@ -193,7 +138,7 @@ bool merge_part_fits(const struct scan_query *query, const struct scan_part *par
 
     if (part->partitions.size != query->partitions.size ||
         (part->last.size > 0 && !scan_covers(query, part->last)) ||
-        !is_well_formed(&(struct merge){0}, part->slice))
+        !merge_slice_fits(&(struct slice_query){0}, part->slice))
         return false;
     for (size_t i = 0; i < part->partitions.size; i++)
         if (part->partitions.data[i] & ~query->partitions.data[i])

@@ -8,7 +8,6 @@
 enum { HEDGE_MS = 100 }; /* then a further owner is asked */
 
 struct page;
-struct gather;
 
 void page_take_slice(struct listing *listing, struct page *page, const struct message *reply);
 void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer);
@@ -17,37 +16,45 @@ void page_take_probe(struct listing *listing, const struct call_for *call,
 void pages_wake(struct listing *listing);
 void pages_fini(struct listing *listing);
 
-/* If a gather fails, the payload of its reply is a struct rpc_refusal. It never leaves the node. */
-void gather_begin(struct listing *listing, uint64_t link, const struct message *message);
-void gather_reply(struct listing *listing, const struct call_for *call,
-                  const struct message *reply);
-void gathers_wake(struct listing *listing);
-void gathers_fini(struct listing *listing);
-/* For messages to clients: why an owner's answer with this outcome does not count. */
-const char *gather_trouble(uint32_t outcome);
-/* Appends an owner and its trouble to the refusal of a missed quorum. */
-void gather_name_owner(struct rpc_refusal *why, const char *name, const char *trouble);
-/* `key` is empty if the client may not see it. */
-void gather_refuse_oversized(struct rpc_refusal *why, struct bytes key);
-
-void list_read_begin(struct listing *listing, uint64_t link, const struct message *message);
-void list_reads_fini(struct listing *listing);
-/* MESSAGE_DONE: this loop has the partition, and its answer counts. */
-enum message_outcome listing_vote(const struct listing *listing, unsigned partition);
-MUST_CHECK bool strip_values(struct listing *listing, struct bytes *bytes);
-
 void scan_page_take(struct listing *listing, const struct call_for *call,
                     const struct message *reply);
-/* It fails like the other gather. */
-void scan_gather_begin(struct listing *listing, uint64_t link, const struct message *message);
-void scan_gather_reply(struct listing *listing, const struct call_for *call,
-                       const struct message *reply);
-void scan_gathers_wake(struct listing *listing);
-void scan_gathers_fini(struct listing *listing);
+/* `key` is empty if the client may not see it. */
+void refuse_oversized(struct rpc_refusal *why, struct bytes key);
 
+/* owner_read.c: an owner's work on one slice or part. */
+struct owner_read {
+    TAILQ_ENTRY(owner_read) in_queue;
+    struct owner_reads *queue;
+    struct epoch *epoch; /* held, so that it cannot end before this work does */
+    uint64_t link, call, begun_ms;
+    uint64_t charged;         /* in env->peer_bytes */
+    struct slice_query query; /* looks into `names`; a scan sets only `values` */
+    struct buffer names, slice;
+    struct buffer partitions, last; /* of a scan's part */
+    uint8_t trouble;                /* an enum message_outcome */
+    unsigned waiting;
+    struct owner_op {
+        struct replica_op op;
+        struct owner_read *read;
+    } ops[];
+};
+
+/* MESSAGE_DONE: this loop has the partition, and its answer counts. */
+enum message_outcome listing_vote(const struct listing *listing, unsigned partition);
+struct owner_read *owner_read_new(struct listing *listing, struct owner_reads *queue, uint64_t link,
+                                  const struct message *message, unsigned records_max);
+/* Reads the record with the key's position and fingerprint. `op.run` is called in a later step. */
+void owner_read_fetch(struct listing *listing, struct owner_read *read, struct replica_op op,
+                      uint64_t size);
+/* Appends a record to the slice. False: it cannot be sent. */
+MUST_CHECK bool owner_read_add(struct listing *listing, struct owner_read *read,
+                               struct slice_record record);
+/* Sends the reply, and frees the read. */
+void owner_read_end(struct listing *listing, struct owner_read *read, struct message reply);
+void owner_reads_fini(struct listing *listing, struct owner_reads *queue);
+
+void list_read_begin(struct listing *listing, uint64_t link, const struct message *message);
 void scan_read_begin(struct listing *listing, uint64_t link, const struct message *message);
-bool scan_reads_are_slow(const struct listing *listing);
-void scan_reads_fini(struct listing *listing);
 
 /* entry.c: one merged record as a client sees it. */
 struct page_entry {

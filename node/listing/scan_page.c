@@ -144,8 +144,10 @@ static bool take_parts(struct listing *listing, struct page *page)
 {
     const struct node_config *config = &listing->env->config;
     struct scan_part parts[LOOPS_MAX];
-    const struct merge_parts all = {parts, config->loops, config->partitions,
-                                    page->request.options.reverse};
+    const struct merge_parts all = {.at = parts,
+                                    .count = config->loops,
+                                    .partitions = config->partitions,
+                                    .reverse = page->request.options.reverse};
     CLEANUP(buffer_fini) struct buffer merged = {0};
     struct slice_record oversized;
     bool decoded = true;
@@ -153,7 +155,7 @@ static bool take_parts(struct listing *listing, struct page *page)
     for (unsigned loop = 0; loop < all.count; loop++)
         decoded &= scan_part_decode(buffer_bytes(&page->scan->parts[loop]), &parts[loop]);
     if (all.count > 1 && !merge_parts(all, &merged, &oversized)) {
-        gather_refuse_oversized(&page->failure, oversized.key);
+        refuse_oversized(&page->failure, oversized.key);
         return false;
     }
     if (all.count > 1)

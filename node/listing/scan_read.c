@@ -6,36 +6,20 @@
 #include "node/listing/private.h"
 #include "node/listing/scan_query.h"
 #include "node/store/index/buckets.h"
-#include "proto/base/memory.h"
 
 enum {
     KEYS_VISITED_MAX = 4096, /* for one part, with those of other partitions */
     PROBE_SLOTS = 1 << 18,   /* of the index; then a probe leaves out the other partitions */
 };
 
-struct scan_read {
-    TAILQ_ENTRY(scan_read) in_listing;
-    struct epoch *epoch; /* held, so that it cannot end before this work does */
-    uint64_t link, call, begun_ms;
-    uint64_t charged; /* in env->peer_bytes */
-    bool values;
-    struct buffer partitions, last, slice; /* of the part */
-    uint8_t trouble;
-    unsigned waiting;
-    struct scan_op {
-        struct replica_op op;
-        struct scan_read *read;
-    } ops[];
-};
-
-static void leave_out(struct scan_read *read, unsigned partition, enum message_outcome why)
+static void leave_out(struct owner_read *read, unsigned partition, enum message_outcome why)
 {
     read->partitions.data[partition / 8] &= (uint8_t) ~(1U << partition % 8);
     read->trouble = (uint8_t)why;
 }
 
 /* `index` NULL: it was looked at before. Returns how many partitions are left. */
-static unsigned check_partitions(const struct listing *listing, struct scan_read *read,
+static unsigned check_partitions(const struct listing *listing, struct owner_read *read,
                                  const struct sorted_index *index)
 {
     unsigned count = 0;
@@ -53,54 +37,31 @@ static unsigned check_partitions(const struct listing *listing, struct scan_read
     return count;
 }
 
-static void read_free(struct listing *listing, struct scan_read *read)
-{
-    TAILQ_REMOVE(&listing->scan_reads, read, in_listing);
-    assert(listing->env->peer_bytes >= read->charged);
-    listing->env->peer_bytes -= read->charged;
-    epoch_free(read->epoch);
-    buffer_fini(&read->partitions);
-    buffer_fini(&read->last);
-    buffer_fini(&read->slice);
-    mem_free(read);
-}
-
 /* Partitions may have lost their votes, or moved, while the disk was reading. */
-static void read_end(struct listing *listing, struct scan_read *read)
+static void read_end(struct listing *listing, struct owner_read *read)
 {
-    struct message reply = {.kind = MESSAGE_SCANNED, .id = read->call};
     CLEANUP(buffer_fini) struct buffer part = {0};
 
-    assert(read->waiting == 0);
     (void)check_partitions(listing, read, NULL);
     scan_part_encode(&(struct scan_part){buffer_bytes(&read->partitions), read->trouble,
                                          buffer_bytes(&read->last), buffer_bytes(&read->slice)},
                      &part);
-    reply.payload = buffer_bytes(&part);
-    peers_send(listing->peers, read->link, &reply, replica_after(listing->replica, false));
-    read_free(listing, read);
-}
-
-/* False: the record cannot be sent. */
-static bool add_record(struct listing *listing, struct scan_read *read,
-                       const struct store_record *found)
-{
-    struct slice_record record = {found->key.position, false, found->key.bucket, found->key.key,
-                                  found->object};
-
-    if ((!read->values && !strip_values(listing, &record.object)) ||
-        read->slice.size + record.object.size > SLICE_SIZE_MAX)
-        return false;
-    slice_append(&read->slice, &record);
-    return true;
+    owner_read_end(listing, read,
+                   (struct message){.kind = MESSAGE_SCANNED, .payload = buffer_bytes(&part)});
 }
 
 static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
-    struct scan_read *read = CONTAINER_OF(op, struct scan_op, op)->read;
+    struct owner_read *read = CONTAINER_OF(op, struct owner_op, op)->read;
+    bool whole = outcome == STORE_E_ABSENT;
 
-    if (found ? !add_record(owner, read, found) : outcome != STORE_E_ABSENT)
+    if (found) {
+        whole = owner_read_add(owner, read,
+                               (struct slice_record){found->key.position, false, found->key.bucket,
+                                                     found->key.key, found->object});
+    }
+    if (!whole)
         leave_out(read, op->key.partition, MESSAGE_UNREADABLE);
     assert(read->waiting > 0);
     if (--read->waiting == 0)
@@ -119,18 +80,6 @@ static unsigned records_wanted(const struct scan_query *query, unsigned count, u
     return MIN(expected + 3 * deviation, query->records_max);
 }
 
-static void begin_op(struct listing *listing, struct scan_read *read, const struct store_key *key)
-{
-    struct scan_op *op = &read->ops[read->waiting++];
-
-    *op = (struct scan_op){{.run = take_record, .owner = listing}, read};
-    op->op.key = (struct store_key){.partition = key->partition,
-                                    .position = key->position,
-                                    .fingerprint = key->fingerprint,
-                                    .nameless = true};
-    replica_begin(listing->replica, &op->op);
-}
-
 static struct names_cursor first_place(const struct names *names, const struct scan_query *query)
 {
     if (!query->reverse)
@@ -139,7 +88,7 @@ static struct names_cursor first_place(const struct names *names, const struct s
 }
 
 /* Begins the reads, which end in a later step, and sets the end of the part. */
-static void begin_ops(struct listing *listing, struct scan_read *read, struct sorted_index *index,
+static void begin_ops(struct listing *listing, struct owner_read *read, struct sorted_index *index,
                       const struct scan_query *query)
 {
     struct replica *replica = listing->replica;
@@ -169,11 +118,11 @@ static void begin_ops(struct listing *listing, struct scan_read *read, struct so
         buffer_clear(&read->last);
         buffer_append(&read->last, name.data, name.size);
         if (size > 0)
-            begin_op(listing, read, &key);
+            owner_read_fetch(listing, read, (struct replica_op){.key = key, .run = take_record},
+                             size);
         else if (asked)
             cursor = sorted_forget(replica, index, buffer_bytes(&read->last));
         bytes += size;
-        read->charged += size;
     }
     buffer_clear(&read->last);
 }
@@ -249,8 +198,7 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
     struct message reply = {.kind = MESSAGE_SCANNED, .id = message->id};
     struct scan_query query = {0};
     struct sorted_index *index;
-    struct scan_read *read;
-    size_t size;
+    struct owner_read *read;
 
     reply.outcome = check_question(listing, message, &query);
     if (reply.outcome != MESSAGE_DONE) {
@@ -266,34 +214,10 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
         send_without_index(listing, link, reply, index);
         return;
     }
-    size = sizeof(*read) + query.records_max * sizeof(struct scan_op);
-    read = mem_alloc(size);
-    *read = (struct scan_read){.epoch = epoch_ref(listing->cluster->epoch),
-                               .link = link,
-                               .call = message->id,
-                               .begun_ms = listing->env->now_ms,
-                               .charged = size,
-                               .values = query.values};
-    TAILQ_INSERT_TAIL(&listing->scan_reads, read, in_listing);
+    read = owner_read_new(listing, &listing->scan_reads, link, message, query.records_max);
+    read->query.values = query.values;
     buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
-    buffer_append_u64(&read->slice, UINT64_MAX);
     begin_ops(listing, read, index, &query);
-    listing->env->peer_bytes += read->charged;
     if (read->waiting == 0)
         read_end(listing, read);
-}
-
-bool scan_reads_are_slow(const struct listing *listing)
-{
-    const struct scan_read *oldest = TAILQ_FIRST(&listing->scan_reads);
-
-    return oldest && listing->env->now_ms >= oldest->begun_ms + HEDGE_MS;
-}
-
-void scan_reads_fini(struct listing *listing)
-{
-    for (struct scan_read *read = TAILQ_FIRST(&listing->scan_reads), *next; read; read = next) {
-        next = TAILQ_NEXT(read, in_listing);
-        read_free(listing, read);
-    }
 }

@@ -98,10 +98,9 @@ enum call_kind {
     CALL_RELAY_ALONE, /* the same without a request */
     CALL_RELAY_READ,
     CALL_LIST_PAGE, /* for a merged slice */
-    CALL_LIST_READ, /* for one owner's slice */
     CALL_SCAN_PAGE, /* for the merged part of a local loop */
     CALL_PROBE,     /* for the empty partitions of a local loop */
-    CALL_SCAN_READ, /* for one owner's part */
+    CALL_GATHER,    /* for one owner's slice or part */
     CALL_DROP,      /* a delete for `drop` */
     CALL_WAIT,      /* a read for requests that wait for a change */
     CALL_HANDOFF,

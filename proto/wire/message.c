@@ -426,3 +426,18 @@ bool message_decode(struct bytes bytes, struct message *ret_message)
         *ret_message = (struct message){0};
     return decoded;
 }
+
+const char *message_outcome_text(uint32_t outcome)
+{
+    static const char *const texts[MESSAGE_OUTCOME_END] = {
+        [MESSAGE_ABSENT] = "is catching up",
+        [MESSAGE_STALE] = "is in another epoch",
+        [MESSAGE_OVERLOADED] = "is overloaded",
+        [MESSAGE_DISK_FULL] = "has a full disk",
+        [MESSAGE_DISK_FAILED] = "has a failed disk",
+        [MESSAGE_UNREADABLE] = "cannot read a record (its status names damaged keys)",
+        [MESSAGE_MEMORY_FULL] = "has no memory for new keys",
+    };
+
+    return outcome < ARRAY_SIZE(texts) && texts[outcome] ? texts[outcome] : "is not serving";
+}

@@ -177,6 +177,9 @@ enum message_outcome {
     MESSAGE_OUTCOME_END
 };
 
+/* For messages to clients: what an owner that answered so "is" or "has". */
+const char *message_outcome_text(uint32_t outcome);
+
 struct message {
     enum message_kind kind;
     uint64_t id;         /* pairs answers with requests on one link */

@@ -34,17 +34,34 @@ static void append(struct buffer *slice, struct copy copy)
                                                bytes_of_string(copy.key), buffer_bytes(&encoded)});
 }
 
+struct merge {
+    unsigned count;
+    struct buffer slices[2];
+    struct scan_part parts[2];
+};
+
+static void merge_fini(struct merge *merge)
+{
+    for (unsigned i = 0; i < merge->count; i++)
+        buffer_fini(&merge->slices[i]);
+}
+
 /* As the next owner. `copies` end with a zero one. */
 static void answer(struct merge *merge, uint64_t last, const struct copy *copies)
 {
-    CLEANUP(buffer_fini) struct buffer slice = {0};
-    const int owner = merge_next_owner(merge);
+    struct buffer *slice = &merge->slices[merge->count];
 
-    assert_true(owner >= 0);
-    buffer_append_u64(&slice, last);
-    for (; copies && copies->key; copies++)
-        append(&slice, *copies);
-    merge_answer(merge, (unsigned)owner, buffer_bytes(&slice));
+    buffer_append_u64(slice, last);
+    for (; copies->key; copies++)
+        append(slice, *copies);
+    merge->parts[merge->count++].slice = buffer_bytes(slice);
+}
+
+static bool merge_result(const struct merge *merge, struct buffer *ret_slice,
+                         struct slice_record *ret_oversized)
+{
+    return merge_slices((struct merge_parts){.at = merge->parts, .count = merge->count}, ret_slice,
+                        ret_oversized);
 }
 
 /* For each key: its name, '=' if the owners agree or else '~', and its number of values. */
@@ -68,7 +85,7 @@ static void assert_result(const struct merge *merge, uint64_t last, const char *
 
 static void test_copies_are_joined_up_to_the_shortest_slice(void **state)
 {
-    CLEANUP(merge_fini) struct merge merge = {.needed = 2, .owner_count = 3};
+    CLEANUP(merge_fini) struct merge merge = {0};
 
     (void)state;
     answer(&merge, 9, (struct copy[]){{3, "c", 1, 1}, {1, "a", 1, TOMBSTONE}, {2, "b", 1, 1}, {0}});
@@ -76,13 +93,12 @@ static void test_copies_are_joined_up_to_the_shortest_slice(void **state)
         &merge, 20,
         (struct copy[]){
             {1, "a", 1, 1}, {2, "b", 1, 1}, {3, "d", 1, 1}, {3, "c", 2, 1}, {10, "e", 1, 1}, {0}});
-    assert_int_equal(merge_next_owner(&merge), -1);
     assert_result(&merge, 9, "a~0 b=1 c~2 d~1 ");
 }
 
 static void test_a_full_slice_ends_between_two_positions(void **state)
 {
-    CLEANUP(merge_fini) struct merge merge = {.needed = 2, .owner_count = 2};
+    CLEANUP(merge_fini) struct merge merge = {0};
 
     (void)state;
     answer(&merge, UINT64_MAX, (struct copy[]){{0x123, "a", 1, SLICE_BYTES}, {0}});
@@ -92,7 +108,7 @@ static void test_a_full_slice_ends_between_two_positions(void **state)
 
 static void test_a_key_that_fits_no_frame_is_named(void **state)
 {
-    CLEANUP(merge_fini) struct merge merge = {.needed = 2, .owner_count = 2};
+    CLEANUP(merge_fini) struct merge merge = {0};
     CLEANUP(buffer_fini) struct buffer slice = {0};
     struct slice_record oversized;
 
@@ -103,21 +119,6 @@ static void test_a_key_that_fits_no_frame_is_named(void **state)
     assert_true(bytes_equal(oversized.key, bytes_of_string("a")));
 }
 
-static void test_a_slow_owner_is_hedged_and_still_awaited(void **state)
-{
-    CLEANUP(merge_fini) struct merge merge = {.first = 5, .needed = 2, .owner_count = 3};
-
-    (void)state;
-    assert_int_equal(merge_next_owner(&merge), 0);
-    answer(&merge, 9, NULL);
-    assert_int_equal(merge_next_owner(&merge), -1);
-    merge_hedge(&merge);
-    answer(&merge, 4, NULL); /* it would move the cursor backwards */
-    assert_int_equal(merge_state(&merge), MERGE_WAITS);
-    merge_answer(&merge, 0, bytes_of(NULL, 0));
-    assert_int_equal(merge_state(&merge), MERGE_FAILED);
-}
-
 static void test_a_truncated_slice_is_a_refusal(void **state)
 {
     CLEANUP(buffer_fini) struct buffer slice = {0};
@@ -126,12 +127,11 @@ static void test_a_truncated_slice_is_a_refusal(void **state)
     buffer_append_u64(&slice, 9);
     append(&slice, (struct copy){1, "a", 1, 1});
     for (size_t size = 0; size <= slice.size; size++) {
-        CLEANUP(merge_fini) struct merge merge = {.needed = 1, .owner_count = 1};
-
-        merge_answer(&merge, (unsigned)merge_next_owner(&merge), bytes_of(slice.data, size));
-        assert_int_equal(merge_state(&merge),
-                         size == 8 || size == slice.size ? MERGE_DONE : MERGE_FAILED);
+        assert_int_equal(merge_slice_fits(&(struct slice_query){0}, bytes_of(slice.data, size)),
+                         size == 8 || size == slice.size);
     }
+    /* This one would move the cursor backwards. */
+    assert_false(merge_slice_fits(&(struct slice_query){.first = 10}, bytes_of(slice.data, 8)));
 }
 
 int main(void)
@@ -140,7 +140,6 @@ int main(void)
         cmocka_unit_test(test_copies_are_joined_up_to_the_shortest_slice),
         cmocka_unit_test(test_a_full_slice_ends_between_two_positions),
         cmocka_unit_test(test_a_key_that_fits_no_frame_is_named),
-        cmocka_unit_test(test_a_slow_owner_is_hedged_and_still_awaited),
         cmocka_unit_test(test_a_truncated_slice_is_a_refusal),
     };
 

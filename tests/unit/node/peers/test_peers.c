@@ -206,7 +206,7 @@ static void test_abandoned_calls_take_no_more_than_their_share_of_memory(void **
 
 static void test_a_request_goes_only_to_a_peer_that_has_announced_it(void **state)
 {
-    const struct call_for what = {.kind = CALL_LIST_READ};
+    const struct call_for what = {.kind = CALL_GATHER};
     struct message list = {.kind = MESSAGE_LIST, .payload = bytes_of_string("query")};
 
     (void)state;

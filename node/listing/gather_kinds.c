@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The gathers of a slice, of a scan and of a probe. */
+#include "node/listing/gather.h"
+#include "proto/wire/rpc_options.h"
+
+void refuse_oversized(struct rpc_refusal *why, struct bytes key)
+{
+    (void)rpc_refuse(why, RPC_TOO_LARGE,
+                     "the siblings of a key are too many or too large (over 4,096, or 32 MiB); "
+                     "resolve them. The key: %s",
+                     key.size > 0 ? rpc_quote(key).text
+                                  : "ask for one bucket at a time to see its name");
+}
+
+static struct slice_query slice_query_of(struct bytes question)
+{
+    struct slice_query query;
+    const bool decoded = slice_query_decode(question, &query);
+
+    assert(decoded); /* this node has made it */
+    return query;
+}
+
+/* An owner that was slow still owes that answer, so the next slices do not wait for it again. */
+static uint32_t slice_cost(const struct listing *listing, const struct peer *peer)
+{
+    if (peer->local)
+        return TAILQ_EMPTY(&listing->list_reads) ? 0 : 2;
+    return 1 + 2 * (uint32_t)peer->bulk.outstanding + ((uint32_t)peer->behind << 30);
+}
+
+static bool open_slice(struct bytes question, struct bytes partitions, struct bytes answer,
+                       struct scan_part *ret_part)
+{
+    const struct slice_query query = slice_query_of(question);
+
+    *ret_part = (struct scan_part){.partitions = partitions, .slice = answer};
+    return merge_slice_fits(&query, answer);
+}
+
+static bool join_slices(struct bytes question, struct merge_parts parts, struct buffer *ret_slice,
+                        struct rpc_refusal *why)
+{
+    const struct slice_query query = slice_query_of(question);
+    struct slice_record oversized;
+
+    parts.registers = query.registers;
+    if (merge_slices(parts, ret_slice, &oversized))
+        return true;
+    /* Without a bucket, the key may be one that the client's token must not see. */
+    refuse_oversized(why, query.bucket.size > 0 ? oversized.key : bytes_of(NULL, 0));
+    return false;
+}
+
+static struct scan_query scan_query_of(struct bytes question, struct bytes partitions)
+{
+    struct scan_query query;
+    const bool decoded = scan_query_decode(question, &query);
+
+    assert(decoded); /* this node has made it */
+    query.partitions = partitions;
+    return query;
+}
+
+static uint32_t scan_cost(const struct listing *listing, const struct peer *peer)
+{
+    const struct call *call = TAILQ_FIRST(&peer->interactive.calls);
+    const struct owner_read *read = TAILQ_FIRST(&listing->scan_reads);
+
+    if (peer->local)
+        return read && listing->env->now_ms >= read->begun_ms + HEDGE_MS ? 3 : 0;
+    if (call && listing->env->now_us >= call->sent_us + HEDGE_MS * UINT64_C(1000))
+        return 3;
+    return peer->behind ? 2 : 1;
+}
+
+static void narrow_scan(struct bytes question, struct bytes partitions, struct buffer *ret_question)
+{
+    const struct scan_query query = scan_query_of(question, partitions);
+
+    scan_query_encode(&query, ret_question);
+}
+
+static bool open_part(struct bytes question, struct bytes partitions, struct bytes answer,
+                      struct scan_part *ret_part)
+{
+    const struct scan_query query = scan_query_of(question, partitions);
+
+    return scan_part_decode(answer, ret_part) && merge_part_fits(&query, ret_part);
+}
+
+static bool join_parts(struct bytes question, struct merge_parts parts, struct buffer *ret_part,
+                       struct rpc_refusal *why)
+{
+    struct slice_record oversized;
+
+    parts.reverse = scan_query_of(question, bytes_of(NULL, 0)).reverse;
+    if (merge_parts(parts, ret_part, &oversized))
+        return true;
+    refuse_oversized(why, oversized.key);
+    return false;
+}
+
+#define CANNOT(method) "runs a version that cannot " method " (upgrade it)"
+
+static const struct gather_kind slice_kind = {MESSAGE_LIST, MESSAGE_LISTED, CANNOT("list"),
+                                              slice_cost,   NULL,           open_slice,
+                                              join_slices},
+                                scan_kind = {MESSAGE_SCAN, MESSAGE_SCANNED, CANNOT("scan"),
+                                             scan_cost,    narrow_scan,     open_part,
+                                             join_parts},
+                                probe_kind = {MESSAGE_SCAN, MESSAGE_SCANNED, CANNOT("scan"),
+                                              scan_cost,    narrow_scan,     open_part,
+                                              NULL};
+
+struct gather_scope gather_scope_of(const struct listing *listing, const struct message *message)
+{
+    if (message->kind == MESSAGE_SCAN) {
+        const struct scan_query query = scan_query_of(message->payload, bytes_of(NULL, 0));
+
+        return (struct gather_scope){query.probes ? &probe_kind : &scan_kind, query.r,
+                                     GATHER_WHOLE_LOOP};
+    }
+    const struct slice_query query = slice_query_of(message->payload);
+    const unsigned shift = 64 - (unsigned)__builtin_ctz(listing->env->config.partitions);
+
+    return (struct gather_scope){&slice_kind, query.r, (int)(query.first >> shift)};
+}
