@@ -133,7 +133,7 @@ static void coordinate(struct node *node, struct client_call *call)
     if (call->request->options.set & RPC_OPTION_WAIT_MS)
         waiting_begin(&node->waiting, call->client, call->request);
     else
-        requests_begin(&node->requests, call->client, call->request, call->event);
+        requests_begin(&node->requests, call->client, call->request, call->event, NULL);
 }
 
 static void begin_batch(struct node *node, struct client_call *call)

@@ -10,7 +10,7 @@ static const struct {
     enum plan_verb verb;
     enum packed_type type;
     const char *parameter;
-} methods[] = {
+} methods[RPC_METHOD_END] = {
     [RPC_ADD] = {PLAN_ADD, PACKED_ARRAY, "an array of names"},
     [RPC_REMOVE] = {PLAN_REMOVE, PACKED_ARRAY, "an array of names"},
     [RPC_REPLACE] = {PLAN_REPLACE, PACKED_ARRAY, "an array of the old and the new name"},
@@ -181,7 +181,7 @@ int command_decode(const struct rpc_request *request, struct plan_command *ret_c
     ret_command->count = 0;
     if (request->method == RPC_REGION)
         return decode_region(&reader, ret_command, ret_refusal);
-    assert(request->method >= RPC_ADD && request->method <= RPC_HOLD);
+    assert(rpc_method_is(request->method, RPC_PLANNED) && methods[request->method].parameter);
     type = methods[request->method].type;
     ret_command->verb = methods[request->method].verb;
     if (type == PACKED_NIL ||

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Admits a request, queues it, or refuses it because the node is overloaded or not ready. */
-#include "node/requests/request.h"
+#include "node/requests/batches/key_batch.h"
+#include "node/requests/regions/regions.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,11 +17,6 @@ enum {
     FORCED_VALUE_SIZE_MAX = 8 << 20, /* the most that value_bytes_max may be */
     ANSWERS_WAIT_MS = 2000, /* for earlier answers to leave; then the driver closes slow readers */
 };
-
-static unsigned client_times(const struct client *client)
-{
-    return client->requests < MODEST ? MODEST_TIMES : 1;
-}
 
 /* A single request may pass the limit, because waiting would not make more room. */
 static bool is_full(const struct requests *requests, uint64_t charge)
@@ -43,16 +39,6 @@ static enum rpc_error refuse_full(const struct requests *requests, struct why *r
                    requests->env->config.inflight_bytes_max);
     ret_why->text = ret_why->room;
     return RPC_OVERLOADED;
-}
-
-static enum rpc_error refuse_value(const struct requests *requests, size_t size,
-                                   struct why *ret_why)
-{
-    (void)snprintf(ret_why->room, sizeof(ret_why->room),
-                   "the value has %zu bytes, but value_bytes_max is %" PRIu64, size,
-                   requests->env->config.value_bytes_max);
-    ret_why->text = ret_why->room;
-    return RPC_TOO_LARGE;
 }
 
 /* Returns why a request is refused, or RPC_OK. A relay is admitted even while this node refuses
@@ -92,8 +78,13 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
     if (is_full(requests, charge))
         return refuse_full(requests, ret_why);
     if (request->value.size > requests->env->config.value_bytes_max &&
-        (!request->options.force || request->value.size > FORCED_VALUE_SIZE_MAX))
-        return refuse_value(requests, request->value.size, ret_why);
+        (!request->options.force || request->value.size > FORCED_VALUE_SIZE_MAX)) {
+        (void)snprintf(ret_why->room, sizeof(ret_why->room),
+                       "the value has %zu bytes, but value_bytes_max is %" PRIu64,
+                       request->value.size, requests->env->config.value_bytes_max);
+        ret_why->text = ret_why->room;
+        return RPC_TOO_LARGE;
+    }
     return RPC_OK;
 }
 
@@ -112,8 +103,8 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
 
     if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    request_place(requests, requests->cluster->epoch, request->method, request->bucket,
-                  request->key, &place);
+    operation_of(request->method)
+        ->place(requests->cluster, requests->cluster->epoch, request->bucket, request->key, &place);
     return other_loop_for(requests->peers, place.partition);
 }
 
@@ -158,10 +149,19 @@ static void enqueue(struct requests *requests, struct request *request)
     request_arm(requests, request);
 }
 
+enum request_next admission_fail_late(struct requests *requests, struct request *request)
+{
+    return request_fail(requests, request, RPC_OVERLOADED, &RPC_RETRY_AFTER(RETRY_SOON_MS, false),
+                        "this node has too much under way to begin this in its time "
+                        "(inflight_bytes_max allows %" PRIu64
+                        " bytes for each loop); try again later or use another",
+                        requests->env->config.inflight_bytes_max);
+}
+
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
                               uint64_t size)
 {
-    return requests->env->answers_pile_up && !request_writes(request) && request->answer.client &&
+    return requests->env->answers_pile_up && !request->writes && request->answer.client &&
            !request->answered &&
            size > (request->admission.first ? 0 : request->admission.expected) + MODEST_BYTES;
 }
@@ -175,7 +175,7 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
     struct rpc_refusal refusal;
     struct request *request;
 
-    assert(!request_writes(first) && !first->answered);
+    assert(!first->writes && !first->answered);
     if (!client || rpc_request_decode(message, &decoded, &refusal) != 0)
         return false;
     request = request_new(requests, &decoded, message, first->admission.charged);
@@ -206,13 +206,12 @@ static void refuse_late(struct requests *requests, struct request *request)
                      &RPC_NOT_APPLIED,
                      "the timeout of this %s had passed when the node read it; send it again if "
                      "it is still wanted",
-                     request_writes(request) ? "write" : "read");
+                     request->writes ? "write" : "read");
     }
     request_release(requests, request);
 }
 
-/* The time that a write has `waited_ms` unread counts toward its timeout. A late get does no harm.
- */
+/* The time that a write has waited unread counts toward its timeout. A late get is harmless. */
 static void start_request(struct requests *requests, struct request *request, uint32_t timeout_ms,
                           uint64_t waited_ms)
 {
@@ -223,7 +222,7 @@ static void start_request(struct requests *requests, struct request *request, ui
     request->deadline_ms = requests->env->now_ms + timeout_ms;
     if (options->deadline_ms)
         request->deadline_ms = MIN(request->deadline_ms, options->deadline_ms);
-    else if (request_writes(request))
+    else if (request->writes)
         request->deadline_ms -= MIN(waited_ms, (uint64_t)timeout_ms);
     if (request->deadline_ms <= requests->env->now_ms) {
         refuse_late(requests, request);
@@ -241,7 +240,7 @@ static void start_request(struct requests *requests, struct request *request, ui
 /* `options` are the client's own, without the bucket's defaults. */
 static bool is_blind(const struct request *request, const struct rpc_options *options)
 {
-    return request_writes(request) && !options->return_body && !options->retry &&
+    return request->writes && !options->return_body && !options->retry &&
            !request->operation->needs_read(options);
 }
 
@@ -266,9 +265,9 @@ void requests_refuse(struct requests *requests, uint64_t client, const struct rp
     request_refuse_client(requests, (struct request_answer){.client = client}, request, error, why);
 }
 
-void request_admit(struct requests *requests, struct client *client,
-                   const struct rpc_request *decoded, const struct event *event,
-                   struct key_batch *batch)
+void requests_begin(struct requests *requests, struct client *client,
+                    const struct rpc_request *decoded, const struct event *event,
+                    struct key_batch *batch)
 {
     uint64_t charge = event->bytes.size + REQUEST_OVERHEAD_BYTES;
     struct peer *hop = requests->leaving ? NULL : hop_target(requests, decoded);
@@ -278,7 +277,8 @@ void request_admit(struct requests *requests, struct client *client,
     uint32_t timeout_ms;
 
     if (!hop)
-        error = admission(requests, decoded, charge, client_times(client), false, &why);
+        error = admission(requests, decoded, charge, client->requests < MODEST ? MODEST_TIMES : 1,
+                          false, &why);
     else if (is_full(requests, charge)) /* the loop that has the key checks the rest */
         error = refuse_full(requests, &why);
     if (error != RPC_OK) {
@@ -300,12 +300,6 @@ void request_admit(struct requests *requests, struct client *client,
     if (batch) /* the time of all its keys began when it arrived */
         timeout_ms -= (uint32_t)MIN(key_batch_age_ms(requests, batch), (uint64_t)timeout_ms);
     start_request(requests, request, timeout_ms, event->waited_ms);
-}
-
-void requests_begin(struct requests *requests, struct client *client,
-                    const struct rpc_request *decoded, const struct event *event)
-{
-    request_admit(requests, client, decoded, event, NULL);
 }
 
 /* A get without a client, for the read repair that follows it. */
@@ -357,8 +351,8 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
         return;
     }
     request = request_new(requests, &decoded, message->payload, charge);
-    request->answer.link = link;
-    request->answer.link_call = message->id;
+    request->answer = (struct request_answer){
+        .link = link, .link_call = message->id, .id = decoded.id, .link_reply = reply.kind};
     start_request(requests, request, message->timeout_ms,
                   requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
@@ -408,8 +402,8 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
         return;
     }
     request = request_new(requests, &decoded, message->payload, charge);
-    request->answer.link = link;
-    request->answer.link_call = message->id;
+    request->answer = (struct request_answer){
+        .link = link, .link_call = message->id, .id = decoded.id, .link_reply = reply.kind};
     request->forwarded_here = true;
     if (relay)
         relayed_init(requests, request, &decoded.options, message);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Packs and sends answers and errors. Every request is answered exactly once. */
-#include "node/requests/request.h"
+#include "node/requests/batches/key_batch.h"
+#include "node/requests/private.h"
 #include "proto/base/memory.h"
 #include "proto/model/context_token.h"
 #include "proto/wire/typed_answer.h"
@@ -24,8 +25,7 @@ static void discharge(struct requests *requests, struct request *request, size_t
 
     assert(request->held >= request->admission.charged);
     if (client) {
-        if (request->admission
-                .begun) /* one that timed out in the queue says nothing about its size */
+        if (request->admission.begun) /* else it says nothing about its size */
             client_measure(client, request->admission.blind, taken, done);
         client_discharge(requests->clients, client,
                          request->admission.charged + request->admission.expected);
@@ -58,15 +58,10 @@ struct buffer *answer_begin(struct requests *requests, const struct request *req
     return answer;
 }
 
-static enum message_kind reply_kind(const struct request *request)
-{
-    return request->relayed ? MESSAGE_RELAYED : MESSAGE_FORWARDED;
-}
-
 static void send_answer(struct requests *requests, struct request *request,
                         const struct buffer *buffer, bool done, struct after after)
 {
-    struct message reply = {.kind = reply_kind(request),
+    struct message reply = {.kind = request->answer.link_reply,
                             .id = request->answer.link_call,
                             .payload = buffer_bytes(buffer)};
 
@@ -83,16 +78,6 @@ static void send_answer(struct requests *requests, struct request *request,
         clients_send(requests->clients, request->answer.client, buffer, after);
     }
     discharge(requests, request, reply.payload.size, done);
-}
-
-/* The answer is too large. If the request is a write, it was applied. */
-static void fail_oversized(struct requests *requests, struct request *request)
-{
-    assert(!request->answered);
-    request_fail(
-        requests, request, RPC_TOO_LARGE, &RPC_MAY_APPLY(true),
-        "the values of this key are together larger than an answer may be (32 MiB); a get with "
-        "`head` gives the context with which one value replaces them all");
 }
 
 /* Counts and logs an error that another node or loop has answered for a client of this loop. */
@@ -116,8 +101,11 @@ void request_answer(struct requests *requests, struct request *request, const st
 {
     enum rpc_error error = RPC_OK;
 
-    if (buffer->size > ANSWER_SIZE_MAX) {
-        fail_oversized(requests, request);
+    if (buffer->size > ANSWER_SIZE_MAX) { /* if the request is a write, it was applied */
+        request_fail(
+            requests, request, RPC_TOO_LARGE, &RPC_MAY_APPLY(true),
+            "the values of this key are together larger than an answer may be (32 MiB); a get with "
+            "`head` gives the context with which one value replaces them all");
         return;
     }
     if (request->stage == REQUEST_FORWARDED)
@@ -132,11 +120,11 @@ static struct rpc_details tell_of_attempts(const struct request *request,
 {
     struct rpc_details told = *details;
 
-    if (!request_writes(request))
+    if (!request->writes)
         told.may_apply = -1;
-    else if (request->forwarding.lost || request->options.retry)
+    else if (request->in_doubt || request->options.retry)
         told.may_apply = 1;
-    assert(!request_writes(request) || told.may_apply >= 0);
+    assert(!request->writes || told.may_apply >= 0);
     return told;
 }
 
@@ -173,7 +161,7 @@ enum request_next request_refuse(struct requests *requests, struct request *requ
                                  enum message_outcome outcome)
 {
     struct message reply = {
-        .kind = reply_kind(request), .id = request->answer.link_call, .outcome = outcome};
+        .kind = request->answer.link_reply, .id = request->answer.link_call, .outcome = outcome};
 
     assert(outcome != MESSAGE_DONE);
     assert(request->forwarded_here && !request->answered);

@@ -3,7 +3,7 @@
  * What operations use to change the coordinator's copy of an object: naming a write, finding out
  * whether another attempt of it was applied (node/RETRIES.md), and adding a version. */
 #include "node/requests/lww.h"
-#include "node/requests/request.h"
+#include "node/requests/writing.h"
 
 bool change_is_named(const struct request *request)
 {

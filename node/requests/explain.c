@@ -2,7 +2,7 @@
  *
  * `explain`: each node that a request considered, its role, what became of it, and how long it
  * took. proto/CLIENT_PROTOCOL.md defines the words. */
-#include "node/requests/request.h"
+#include "node/requests/private.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -71,75 +71,67 @@ static const char *write_verdict(const struct requests *requests, const struct r
     return target->down ? "down" : failure(requests, request, i, target->outcome == MESSAGE_DONE);
 }
 
-static void pack_line(const struct request *request, unsigned target, const char *verdict,
-                      uint64_t asked_us, uint64_t answered_us, struct buffer *buffer)
-{
-    pack_map(buffer, 4);
-    pack_entry_str(buffer, "node", place_member(&request->place, target)->name);
-    pack_entry_str(buffer, "role", target < request->place.writers ? "owner" : "fallback");
-    pack_entry_str(buffer, "verdict", verdict);
-    pack_entry_uint(buffer, "us", answered_us > asked_us ? answered_us - asked_us : 0);
-}
+/* What became of one target. */
+struct line {
+    const char *node, *role, *verdict;
+    uint64_t asked_us, answered_us;
+};
 
-void explain_read(const struct requests *requests, const struct request *request,
-                  struct buffer *buffer)
+/* Of the write quorum, or of the read quorum. Returns how many there are. */
+static unsigned find_lines(const struct requests *requests, const struct request *request,
+                           bool write, struct line lines[static PREFLIST_MAX])
 {
+    const struct read_quorum *read = &request->read_quorum;
+    const struct write_target *written = request->write_quorum.targets;
+    const unsigned count = write                      ? request->write_quorum.count
+                           : request->reading.started ? read->count
+                                                      : 0;
     CLEANUP(buffer_fini) struct buffer merged = {0};
 
-    assert(request->reading.started);
-    if (request->read_quorum.has_merged)
-        object_encode(&request->read_quorum.merged, &merged);
-    pack_entry_array(buffer, "explain", request->read_quorum.count);
-    for (unsigned i = 0; i < request->read_quorum.count; i++) {
-        const struct read_target *target = &request->read_quorum.targets[i];
-
-        pack_line(request, i, read_verdict(requests, request, i, buffer_bytes(&merged)),
-                  target->asked_us, target->answered_us, buffer);
+    if (!write && count > 0 && read->has_merged)
+        object_encode(&read->merged, &merged);
+    for (unsigned i = 0; i < count; i++) {
+        lines[i] = (struct line){place_member(&request->place, i)->name,
+                                 i < request->place.writers ? "owner" : "fallback",
+                                 write ? write_verdict(requests, request, i)
+                                       : read_verdict(requests, request, i, buffer_bytes(&merged)),
+                                 write ? written[i].asked_us : read->targets[i].asked_us,
+                                 write ? written[i].answered_us : read->targets[i].answered_us};
     }
+    return count;
 }
 
-void explain_write(const struct requests *requests, const struct request *request,
-                   struct buffer *buffer)
+void explain_pack(const struct requests *requests, const struct request *request,
+                  struct buffer *buffer)
 {
-    assert(request->options.explain);
-    pack_entry_array(buffer, "explain", request->write_quorum.count);
-    for (unsigned i = 0; i < request->write_quorum.count; i++) {
-        const struct write_target *target = &request->write_quorum.targets[i];
+    struct line lines[PREFLIST_MAX];
+    const unsigned count = find_lines(requests, request, request->writes, lines);
 
-        pack_line(request, i, write_verdict(requests, request, i), target->asked_us,
-                  target->answered_us, buffer);
+    pack_entry_array(buffer, "explain", count);
+    for (const struct line *line = lines; line < lines + count; line++) {
+        pack_map(buffer, 4);
+        pack_entry_str(buffer, "node", line->node);
+        pack_entry_str(buffer, "role", line->role);
+        pack_entry_str(buffer, "verdict", line->verdict);
+        pack_entry_uint(buffer, "us", MAX(line->answered_us, line->asked_us) - line->asked_us);
     }
 }
 
 void explain_text(const struct requests *requests, const struct request *request,
                   struct buffer *text)
 {
-    CLEANUP(buffer_fini) struct buffer merged = {0};
-    bool put = request->writing.started;
-    unsigned count = put                        ? request->write_quorum.count
-                     : request->reading.started ? request->read_quorum.count
-                                                : 0;
-    char line[NODE_NAME_SIZE_MAX + 64];
+    struct line lines[PREFLIST_MAX];
+    const unsigned count = find_lines(requests, request, request->writing.started, lines);
+    char words[NODE_NAME_SIZE_MAX + 64];
 
-    if (!put && request->reading.started && request->read_quorum.has_merged)
-        object_encode(&request->read_quorum.merged, &merged);
-    for (unsigned i = 0; i < count; i++) {
-        const char *verdict = put ? write_verdict(requests, request, i)
-                                  : read_verdict(requests, request, i, buffer_bytes(&merged));
-        uint64_t asked_us = put ? request->write_quorum.targets[i].asked_us
-                                : request->read_quorum.targets[i].asked_us;
-        uint64_t answered_us = put ? request->write_quorum.targets[i].answered_us
-                                   : request->read_quorum.targets[i].answered_us;
-        uint64_t until_us = answered_us ? answered_us : requests->env->now_us;
-        int size;
+    for (const struct line *line = lines; line < lines + count; line++) {
+        const uint64_t until_us = line->answered_us ? line->answered_us : requests->env->now_us;
 
-        if (strcmp(verdict, "not_asked") == 0)
+        if (strcmp(line->verdict, "not_asked") == 0)
             continue;
-        size = snprintf(line, sizeof(line), "%s%s:%s:%s:%" PRIu64, text->size ? " " : "",
-                        place_member(&request->place, i)->name,
-                        i < request->place.writers ? "owner" : "fallback", verdict,
-                        asked_us ? MAX(until_us, asked_us) - asked_us : 0);
-        assert((size_t)size < sizeof(line));
-        buffer_append(text, line, (size_t)size);
+        (void)snprintf(words, sizeof(words), "%s%s:%s:%s:%" PRIu64, text->size ? " " : "",
+                       line->node, line->role, line->verdict,
+                       line->asked_us ? MAX(until_us, line->asked_us) - line->asked_us : 0);
+        buffer_append(text, words, strlen(words));
     }
 }

@@ -3,36 +3,21 @@
  * Forwards a write to an owner, which coordinates it. If no owner can be
  * reached, the first live fallback gets it. A fallback that reaches an owner forwards it once more.
  * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
- * would grow with every put.
- *
- * Requests for a register go to its first owner that is up, so that proposers rarely compete. */
-#include "node/requests/request.h"
+ * would grow with every put. */
+#include "node/requests/private.h"
 
 #include <inttypes.h>
 
-enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, OWNERS_CHANGE_MS = 2, FROZEN_MS = 400 };
+enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, WATCH_MS = 100 };
 
-/* A frozen proposer stops all work on its registers, and a second one costs only time. So registers
- * leave a silent peer before it is believed down. forwarding_watch has pinged it by then. */
-static bool seems_frozen(const struct requests *requests, const struct peer *peer)
-{
-    return peer_silent_since_ms(requests->peers, peer) + FROZEN_MS <= requests->peers->awake_ms ||
-           peer_is_stuck(peer);
-}
-
-/* The best owner to hand the request to, or -1. */
-static int best_owner(const struct requests *requests, const struct request *request)
+int forwarding_cheapest_owner(const struct requests *requests, const struct request *request)
 {
     int best = -1;
 
     for (unsigned i = 0; i < request->place.list.owner_count; i++) {
         const struct peer *peer = request_peer(requests, request, i);
-        bool tried = request->forwarding.tried & (1U << i);
 
-        if (!tried && request_on_register(request) && !request_target_down(requests, request, i) &&
-            ((int)i == request->place.self || !seems_frozen(requests, peer)))
-            return (int)i;
-        if (tried || !peer_usable(peer))
+        if (request->forwarding.tried & (1U << i) || !peer_usable(peer))
             continue;
         if (best < 0 ||
             peer_cost(requests->peers, peer) <
@@ -85,37 +70,20 @@ static void encode_for_owner(struct requests *requests, struct request *request,
                                  .change = request->change,
                                  .amount = request->amount};
 
-    assert(request_writes(request) || request_on_register(request));
-    if (request_writes(request) && request_repeatable(request) &&
+    if (request->writes && request_repeatable(request) &&
         !(request->options.set & RPC_OPTION_REQUEST_ID)) {
         request_draw_id(requests, request);
         request->options.set |= RPC_OPTION_REQUEST_ID;
     }
     onward.options = request->options;
     translate_times(request, &request_peer(requests, request, target)->clock, &onward.options);
+    onward.options.set &= ~request->operation->unforwarded;
     if (request->operation->prepare_forward)
         request->operation->prepare_forward(requests, request, &scratch, &onward.options);
     rpc_request_encode(&onward, ret_raw);
 }
 
-/* While owners change, nodes enter the epoch one after the other, and a register has no fallback.
- * So a request that an owner has refused as stale pauses, and is then routed again. */
-static bool awaits_new_owners(struct requests *requests, struct request *request)
-{
-    const uint64_t again_ms = requests->env->now_ms + OWNERS_CHANGE_MS;
-
-    if (!request_on_register(request) || again_ms >= request->half_ms ||
-        (request->forwarding.refusal != MESSAGE_STALE &&
-         !memchr(request->proposing.refusals, MESSAGE_STALE, request->place.writers)))
-        return false;
-    request->admission.linking = true;
-    request->forwarding.tried = 0;
-    request->forwarding.refusal = MESSAGE_DONE;
-    timers_set(&requests->timers, &request->timer, again_ms);
-    return true;
-}
-
-static enum request_next fail_unreachable(struct requests *requests, struct request *request)
+enum request_next forwarding_fail(struct requests *requests, struct request *request)
 {
     const struct node_config *config = &requests->env->config;
     struct rpc_details details = {
@@ -124,8 +92,6 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
     const char *why = "no node that may coordinate this write can be reached from here";
 
     assert(!request->writing.started);
-    if (awaits_new_owners(requests, request))
-        return REQUEST_WAITS;
     /* The limits of the other nodes are not known here, but are usually the same. */
     if (request->forwarding.refusal == MESSAGE_OVERLOADED) {
         return request_fail(requests, request, RPC_OVERLOADED, &details,
@@ -141,8 +107,6 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
                             " bytes); add nodes or memory",
                             config->memory_max * config->loops);
     }
-    if (request_on_register(request) && request->forwarding.refusal != MESSAGE_DISK_FULL)
-        return register_fail_missing(requests, request, RPC_UNAVAILABLE, 0);
     if (request->forwarding.refusal == MESSAGE_DISK_FULL) {
         error = RPC_DISK_FULL;
         why = "the disks of the nodes that may coordinate this write are nearly full (less than 10 "
@@ -160,7 +124,7 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
  * errors say `may_apply`. */
 static void mark_repeated(struct request *request)
 {
-    if (!request->forwarding.lost || !request_writes(request))
+    if (!request->in_doubt || !request->writes)
         return;
     assert(request->options.set & RPC_OPTION_REQUEST_ID);
     request->options.retry = true;
@@ -230,14 +194,14 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
     assert(!request->answered);
     mark_repeated(request);
     do {
-        target = gives_up(request) ? -1 : best_owner(requests, request);
+        target = gives_up(request) ? -1 : request->operation->choose_owner(requests, request);
         if (target < 0 && request->options.sloppy &&
             request->forwarding.refusal != MESSAGE_OVERLOADED && !all_owners_full(request))
             target = first_fallback(requests, request);
         if (target >= 0 && target == request->place.self)
-            return request_on_register(request) ? REQUEST_PROPOSES : REQUEST_WRITES;
+            return request->operation->here;
         if (target < 0)
-            return fail_unreachable(requests, request);
+            return request->operation->fail_unreachable(requests, request);
     } while (!forward_to(requests, request, (unsigned)target));
     request_arm(requests, request);
     return REQUEST_WAITS;
@@ -247,8 +211,8 @@ enum request_next forwarding_decline(struct requests *requests, struct request *
 {
     assert(request->forwarding.refusal != MESSAGE_DONE);
     /* A refusal says that nothing was done. That is not known if this node lost a forward. */
-    if (request->forwarded_here && request->forwarding.lost)
-        return fail_unreachable(requests, request);
+    if (request->forwarded_here && request->in_doubt)
+        return request->operation->fail_unreachable(requests, request);
     if (request->forwarded_here)
         return request_refuse(requests, request, request->forwarding.refusal);
     if (request->place.self >= 0) {
@@ -257,11 +221,6 @@ enum request_next forwarding_decline(struct requests *requests, struct request *
     }
     request->place.self = -1;
     return REQUEST_FORWARDS;
-}
-
-bool forwarding_finds_owner(const struct requests *requests, const struct request *request)
-{
-    return best_owner(requests, request) >= 0;
 }
 
 enum request_next forwarding_hop(struct requests *requests, struct request *request)
@@ -308,29 +267,42 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
     return REQUEST_ENDS;
 }
 
-enum request_next forwarding_watch(struct requests *requests, struct request *request)
-{
-    struct lane *lane = request->forwarding.call->lane;
-
-    if (!seems_frozen(requests, lane->peer) || !request_repeatable(request) ||
-        best_owner(requests, request) < 0) {
-        (void)lane_ping(requests->peers, lane, 0);
-        return REQUEST_WAITS;
-    }
-    call_abandon(TAKE(request->forwarding.call));
-    return forwarding_lost(requests, request);
-}
-
 enum request_next forwarding_lost(struct requests *requests, struct request *request)
 {
     assert(!request->forwarding.call);
-    request->forwarding.lost = true;
+    request->in_doubt = true;
     if (request_repeatable(request) && requests->env->now_ms < request->deadline_ms)
         return REQUEST_FORWARDS;
-    /* A client without an id reads the register next, so the write must be over by then. */
-    if (request_on_register(request) && requests->env->now_ms < request->deadline_ms)
+    if (request->operation->outwaits_lost && requests->env->now_ms < request->deadline_ms)
         return REQUEST_WAITS;
     return request_fail(requests, request, RPC_UNKNOWN, &RPC_MAY_APPLY(true),
                         "the owner that coordinates this request was lost before it answered; it "
                         "may have been done");
+}
+
+static bool is_watched(const struct request *request)
+{
+    return request->operation->watch && request->forwarding.call && !request->forwarding.hop;
+}
+
+uint64_t forwarding_wake_ms(const struct requests *requests, const struct request *request)
+{
+    return is_watched(request) ? requests->env->now_ms + WATCH_MS : UINT64_MAX;
+}
+
+enum request_next forwarding_wake(struct requests *requests, struct request *request, bool over,
+                                  bool half)
+{
+    (void)half;
+    request_arm(requests, request);
+    if (!over)
+        return is_watched(request) ? request->operation->watch(requests, request) : REQUEST_WAITS;
+    if (!request->writes) {
+        return request_fail(requests, request, RPC_TIMEOUT, &RPC_NOT_APPLIED,
+                            "the %s that has this key did not answer in time",
+                            request->forwarding.hop ? "loop" : "owner");
+    }
+    return request_fail(
+        requests, request, RPC_UNKNOWN, &RPC_MAY_APPLY(true),
+        "the owner that coordinates this request did not answer in time; it may have been done");
 }

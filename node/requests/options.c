@@ -2,7 +2,7 @@
  *
  * Completes the options of a request from its bucket's defaults, and refuses those that do not fit
  * the cluster. proto/wire/rpc_options.c has already refused unknown names and wrong types. */
-#include "node/requests/request.h"
+#include "node/requests/private.h"
 #include "proto/model/context_token.h"
 #include "proto/wire/rpc_options.h"
 
@@ -15,10 +15,8 @@ void options_apply_defaults(const struct requests *requests, struct request *req
 
         if (!bytes_equal(bytes_of_string(bucket->name), request->bucket))
             continue;
-        rpc_options_copy(
-            options, &bucket->options,
-            bucket->options.set & ~options->set &
-                (request_on_register(request) ? RPC_OPTION_TIMEOUT_MS : RPC_OPTIONS_ALL));
+        rpc_options_copy(options, &bucket->options,
+                         bucket->options.set & ~options->set & ~request->operation->no_defaults);
     }
 }
 

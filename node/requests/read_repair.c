@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * After a get, sends the merged object to the owners that answered with less. */
-#include "node/requests/request.h"
+#include "node/requests/reading.h"
 
 /* Replaces a damaged hint with the owners' merged object, even an empty one. Enough owners must
  * have answered to overlap every majority. */

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Carries out the reads that the read quorum asks for, for a get or before a write. */
-#include "node/requests/request.h"
+#include "node/requests/reading.h"
+
+#include "node/requests/regions/regions.h"
 
 #include <inttypes.h>
 
 enum {
+    HEDGE_MS_MIN = 2,
     HEDGE_COST = 1000,          /* of requests->hedge_credit */
     HEDGE_CREDIT_PER_READ = 30, /* so 3 % of them may ask one more */
     HEDGE_CREDIT_MAX = 20000,
@@ -58,7 +61,7 @@ static bool outgrows(const struct requests *requests, const struct request *requ
 {
     uint64_t max = requests->env->config.inflight_bytes_max;
 
-    return !request_writes(request) && requests->env->request_bytes > max &&
+    return !request->writes && requests->env->request_bytes > max &&
            requests->env->request_bytes - request->held > max / 2 &&
            request->held >
                request->admission.charged + MAX(request->admission.expected, (uint64_t)LARGE_BYTES);
@@ -70,7 +73,7 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, RPC_UNSAID);
     const bool waits = requests->env->answers_pile_up || requests->env->intake_max != UINT64_MAX;
 
-    assert(!request_writes(request));
+    assert(!request->writes);
     if (waits && !request->answered &&
         request_queue_again(requests, request, request->held - request->admission.charged))
         return REQUEST_ENDS;
@@ -109,14 +112,6 @@ static bool waits_for_leaver(const struct requests *requests, struct request *re
     return !request->half_told;
 }
 
-static void fail_too_large(struct requests *requests, struct request *request)
-{
-    request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
-                 "the replicas together have more of this key than an object may hold (4,096 "
-                 "siblings or actors); resolve its siblings: get with r=1, put one value with the "
-                 "context, and again until all can be read");
-}
-
 /* A node that has both a hint and a record of the key shows only one, so the search for the context
  * proves nothing. The hint is usually delivered in a moment. True: the request begins again then.
  */
@@ -134,8 +129,7 @@ static bool waits_for_delivery(struct requests *requests, struct request *reques
     request->writing.list_count = 0;
     request->has_context = false;
     context_clear(&request->context);
-    request->admission.linking = true;
-    timers_set(&requests->timers, &request->timer, again_ms);
+    (void)request_pause(requests, request, again_ms);
     return true;
 }
 
@@ -143,12 +137,15 @@ static bool waits_for_delivery(struct requests *requests, struct request *reques
 static enum request_next take_outcome(struct requests *requests, struct request *request)
 {
     if (request->read_quorum.outcome == READ_E_TOO_LARGE)
-        fail_too_large(requests, request);
-    else if ((!request->relays || !wide_read_fails(requests, request)) && !request_writes(request))
+        request_fail(
+            requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
+            "the replicas together have more of this key than an object may hold (4,096 "
+            "siblings or actors); resolve its siblings: get with r=1, put one value with the "
+            "context, and again until all can be read");
+    else if ((!request->regions.relays || !wide_read_fails(requests, request)) && !request->writes)
         request->operation->answer_read(requests, request);
-    if (request->relays)
-        relays_end(requests, request);
-    return request->answered || !request_writes(request) ? REQUEST_WAITS : REQUEST_HAS_READ;
+    regions_end(requests, request);
+    return request->answered || !request->writes ? REQUEST_WAITS : REQUEST_HAS_READ;
 }
 
 enum request_next reading_go_on(struct requests *requests, struct request *request, bool answer)
@@ -290,17 +287,29 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
     return reading_step(requests, request, &event);
 }
 
-enum request_next reading_timer(struct requests *requests, struct request *request, bool over,
-                                bool half)
+uint64_t reading_wake_ms(const struct requests *requests, const struct request *request)
+{
+    uint64_t p95_us = 0;
+
+    if (request->reading.hedged)
+        return UINT64_MAX;
+    for (unsigned i = 0; i < request->place.list.count; i++)
+        if (request->read_calls[i])
+            p95_us = MAX(p95_us, request->read_calls[i]->lane->peer->latency.p95_us);
+    return requests->env->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1);
+}
+
+enum request_next reading_wake(struct requests *requests, struct request *request, bool over,
+                               bool half)
 {
     struct read_event event = {.kind = over ? READ_DEADLINE : half ? READ_HALF : READ_HEDGE};
 
     assert(request->reading.started);
     request->reading.hedged |= event.kind == READ_HEDGE;
-    if (event.kind == READ_HALF && request_writes(request)) /* it must leave time for the write */
+    if (event.kind == READ_HALF && request->writes) /* it must leave time for the write */
         event.kind = READ_DEADLINE;
     request->reading.expired = event.kind == READ_DEADLINE;
-    if (request->reading.expired && request->relays)
+    if (request->reading.expired)
         relays_expire(request);
     request_arm(requests, request);
     return reading_step(requests, request, &event);

@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/requests/request.h"
-
+#include "node/requests/regions/regions.h"
 #include "proto/base/memory.h"
 
 enum {
-    HEDGE_MS_MIN = 2,
-    LATE_MS = 100,            /* past its deadline, a request is checked this often */
-    WATCH_MS = 100,           /* so often, one that waits for another node's proposer */
     FREE_REQUESTS_MAX = 2048, /* requests kept for reuse */
     FREE_BUFFER_MAX = 2048,   /* bytes that each of their buffers may keep */
 };
@@ -20,26 +16,14 @@ static struct bytes move_view(struct bytes view, struct bytes from, const struct
     return bytes_of(to->data + (view.data - from.data), view.size);
 }
 
-static void own_message(struct request *request, const struct rpc_request *decoded,
-                        struct bytes message)
-{
-    struct buffer *block = &request->block;
-
-    buffer_append(block, message.data, message.size);
-    request->bucket = move_view(decoded->bucket, message, block);
-    request->key = move_view(decoded->key, message, block);
-    request->value = move_view(decoded->value, message, block);
-    request->options.context = move_view(decoded->options.context, message, block);
-}
-
-void request_prefetch(const struct request *request, enum rpc_method method)
+void request_prefetch(const struct request *request, bool writes)
 {
     enum { TARGETS = 3 };
 
     if (!request)
         return;
     mem_prefetch(request, offsetof(struct request, read_quorum.replies[1]));
-    if (!rpc_method_is(method, RPC_WRITES_KEY))
+    if (!writes)
         mem_prefetch(request->read_quorum.targets, TARGETS * sizeof(struct read_target));
     else
         mem_prefetch(&request->write_quorum, offsetof(struct write_quorum, targets[TARGETS]));
@@ -51,13 +35,14 @@ void request_prefetch(const struct request *request, enum rpc_method method)
 struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
                             struct bytes message, uint64_t charge)
 {
+    const bool writes = rpc_method_is(decoded->method, RPC_WRITES_KEY);
     struct request *request = requests->free_request;
 
     if (request) {
         requests->free_request = TAILQ_NEXT(request, in_all);
         requests->free_count--;
         mem_prefetch(request->block.data, MIN(message.size, request->block.capacity));
-        request_prefetch(requests->free_request, decoded->method);
+        request_prefetch(requests->free_request, writes);
         memset(request, 0, offsetof(struct request, context));
     } else {
         request = mem_alloc(sizeof(*request));
@@ -65,10 +50,15 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     request->answer.id = decoded->id;
     request->operation = operation_of(decoded->method);
     request->method = decoded->method;
+    request->writes = writes;
     request->options = decoded->options;
     request->amount = decoded->amount;
     request->change = decoded->change;
-    own_message(request, decoded, message);
+    buffer_append(&request->block, message.data, message.size);
+    request->bucket = move_view(decoded->bucket, message, &request->block);
+    request->key = move_view(decoded->key, message, &request->block);
+    request->value = move_view(decoded->value, message, &request->block);
+    request->options.context = move_view(decoded->options.context, message, &request->block);
     request->place.self = -1;
     request->admission.charged = charge;
     request->begun_us = requests->env->now_us;
@@ -123,8 +113,7 @@ void request_charge(struct requests *requests, struct request *request, uint64_t
 
 void request_stop_asking(struct requests *requests, struct request *request)
 {
-    if (request->relays)
-        relays_end(requests, request);
+    regions_end(requests, request);
     for (unsigned i = 0; i < request->place.list.count; i++) {
         if (request->read_calls[i])
             call_abandon(TAKE(request->read_calls[i]));
@@ -154,14 +143,14 @@ void request_memory_free(struct request *request)
     mem_free(request);
 }
 
-static void request_free(struct requests *requests, struct request *request)
+void request_free(struct requests *requests, struct request *request)
 {
     assert(request->answered && request->busy == 0);
     TAILQ_REMOVE(&requests->all, request, in_all);
     requests->count--;
     epoch_free(request->place.epoch);
-    if (request->late_in) {
-        epoch_free(request->late_in);
+    if (request->regions.late_in) {
+        epoch_free(request->regions.late_in);
         requests->replica->late_ops--;
     }
     assert(requests->env->request_bytes >= request->held);
@@ -179,24 +168,6 @@ static void request_free(struct requests *requests, struct request *request)
     TAILQ_NEXT(request, in_all) = requests->free_request;
     requests->free_request = request;
     requests->free_count++;
-}
-
-void request_release(struct requests *requests, struct request *request)
-{
-    assert(request->answered);
-    request->done = true;
-    timers_cancel(&requests->timers, &request->timer);
-    request_unqueue(requests, request);
-    request_stop_waiting(requests, request);
-    request_stop_asking(requests, request);
-    if (request->stage == REQUEST_PROPOSING)
-        proposing_leave(requests, request);
-    else if (request->stage == REQUEST_FOLLOWING)
-        increments_leave(request);
-    if (request->writing.followers > 0)
-        increments_disband(requests, request);
-    if (request->busy == 0)
-        request_free(requests, request);
 }
 
 uint32_t request_remaining_ms(const struct requests *requests, const struct request *request)
@@ -229,27 +200,11 @@ bool request_target_down(const struct requests *requests, const struct request *
            !peer_usable(request_peer(requests, request, target));
 }
 
-/* When the request must be looked at next: to hedge, at half of its time, at its deadline. */
-void request_arm(struct requests *requests, struct request *request)
+enum request_next request_pause(struct requests *requests, struct request *request, uint64_t at_ms)
 {
-    uint64_t at_ms = request->half_told ? request->deadline_ms : request->half_ms;
-
-    assert(!request->done);
-    if (request->stage == REQUEST_READING && !request->reading.hedged) {
-        uint64_t p95_us = 0;
-
-        for (unsigned i = 0; i < request->place.list.count; i++)
-            if (request->read_calls[i])
-                p95_us = MAX(p95_us, request->read_calls[i]->lane->peer->latency.p95_us);
-        at_ms = MIN(at_ms, requests->env->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1));
-    }
-    if (request_awaits_proposer(request))
-        at_ms = MIN(at_ms, requests->env->now_ms + WATCH_MS);
-    if (request->relays)
-        at_ms = MIN(at_ms, MAX(relays_wake_ms(request), requests->env->now_ms + 1));
-    if (at_ms <= requests->env->now_ms)
-        at_ms = requests->env->now_ms + LATE_MS;
+    request->paused = true;
     timers_set(&requests->timers, &request->timer, at_ms);
+    return REQUEST_WAITS;
 }
 
 void request_draw_id(struct requests *requests, struct request *request)

@@ -3,17 +3,15 @@
  * One request, from its arrival until nothing is outstanding for it. Only this folder sees it. */
 #pragma once
 
-#include "node/requests/batches/key_batch.h"
-#include "node/requests/reading.h"
-#include "node/requests/regions/regions.h"
-#include "node/requests/registers/proposer.h"
-#include "node/requests/types/types.h"
-#include "node/requests/writing.h"
+#include "node/requests/operations/operation.h"
+#include "node/requests/write_quorum.h"
 
 /* `retry_after_ms` after an overload, and after a node was lost. */
 enum { RETRY_SOON_MS = 100, RETRY_LATER_MS = 1000 };
 
+/* Each has a row in requests.c. */
 enum request_stage {
+    REQUEST_QUEUED,    /* it has entered no other stage yet */
     REQUEST_FORWARDED, /* an owner coordinates: its answer is handed back */
     REQUEST_READING,   /* a get; or the read before an overwrite, a delete or a retry */
     REQUEST_WRITING,   /* the own copy is written, then the others */
@@ -29,15 +27,14 @@ struct request_admission {
     bool blind; /* a write that reads nothing first and returns no values */
     bool queued, begun;
     bool counted; /* a get that was queued again: its first attempt was counted */
-    bool linking; /* it waits for the first links to the owners, or for a register's new owners */
 };
 
 struct request_forwarding {
     struct call *call;
-    struct peer *hop; /* the local loop that has the key: it does the whole request */
-    uint32_t tried;   /* the targets that were asked to coordinate, by bit */
-    uint32_t refusal; /* enum message_outcome: why the last one refused */
-    bool lost;        /* one of them did not answer, so it may have applied the write */
+    struct peer *hop;               /* the local loop that has the key: it does the whole request */
+    uint32_t tried;                 /* the targets that were asked to coordinate, by bit */
+    uint32_t refusal;               /* enum message_outcome: why the last one refused */
+    uint8_t refusals[PREFLIST_MAX]; /* the same by target */
 };
 
 /* Where the answer goes: to a client of this loop, or over the link that forwarded the request. */
@@ -46,6 +43,70 @@ struct request_answer {
     struct key_batch *batch; /* the client's batch that collects the answer; NULL: none */
     uint64_t link, link_call;
     uint32_t id;
+    enum message_kind link_reply;
+};
+
+/* A read of this node's own store, for one target of the read quorum. */
+struct local_read {
+    struct replica_op op;
+    uint64_t horizon; /* before the read began */
+    unsigned target;
+    bool partial;
+};
+
+struct request_reading {
+    bool started;            /* request->read_quorum is valid */
+    bool hedged;             /* the time to ask one more node has passed */
+    bool expired;            /* its time is over, so no other region is asked any more */
+    bool decided;            /* it has its outcome, and waits for no other region any more */
+    bool seeks_copy;         /* it is relayed from a region whose copies are all damaged */
+    uint32_t silent_leavers; /* drained members that could not be asked, by bit */
+    uint64_t hint_for;       /* the read renews a damaged hint for this owner; 0: it does not */
+    struct local_read own;
+};
+
+struct request_writing {
+    struct replica_op op; /* locks and reads the own copy */
+    uint64_t begun_us;    /* when `op` began; 0: it has not */
+    uint64_t written;     /* the write number of the own copy */
+    uint64_t predecessor; /* the item hash of the object that the write changed; 0: none */
+    TAILQ_ENTRY(request) in_queue;
+    struct request_id name; /* the id under which the write is stored, but for its variant */
+    uint32_t siblings;      /* live versions after the write */
+    uint16_t followers;     /* increments that it writes too (types/types.h) */
+    uint8_t list_count;     /* of the preference list before a read added to it; 0: none did */
+    uint8_t body_entries;   /* in request->body */
+    bool started;           /* the own copy is changed, and request->write_quorum is valid */
+    bool waits_written, waits_synced; /* it is in requests->unwritten, or ->unsynced */
+    bool was_applied;                 /* by another attempt: spread what was read, change nothing */
+    bool found_damage;                /* the own copy is damaged, or is a damage marker */
+    bool replaces_damage; /* no owner has a readable copy, so the write starts the key anew */
+    bool reads_for_owner; /* this node only reads; then it forwards the write */
+};
+
+struct request_proposing {
+    struct proposer *proposer; /* in the stage REQUEST_PROPOSING; NULL: it has left */
+    TAILQ_ENTRY(request) in_queue;
+    bool in_group;
+    struct register_outcome outcome; /* if the present round succeeds */
+    struct request_id drawn;         /* the last id that this struct's requests have drawn */
+    unsigned awaited;                /* the owner for which a round has waited longest */
+    uint64_t awaited_us;             /* how long; 0: for none */
+};
+
+/* Increments of one counter that wait for the key's lock together become one write. The first one
+ * leads: it goes through the stages, and the followers share its outcome. */
+struct request_increments {
+    struct request_queue followers; /* valid while writing.followers > 0 */
+    struct request *leader;         /* in the stage REQUEST_FOLLOWING; NULL: it has left */
+    int64_t value;       /* a follower's answer; for a leader, the sum of its followers */
+    uint64_t expires_ms; /* of a leader's increments */
+};
+
+struct request_regions {
+    struct relays *relays; /* NULL: it waits for no other region */
+    struct epoch *late_in; /* a relayed write of the epoch before arrived in this one */
+    uint64_t stamp;        /* relayed: the epoch in which its coordinator began it */
 };
 
 struct request {
@@ -63,15 +124,14 @@ struct request {
     uint64_t sent_ms; /* the client sent its first attempt at this time or before */
     uint64_t held;    /* bytes counted in env->request_bytes, objects too, until it is freed */
     uint16_t busy;    /* the own store is reading for it: it may not be freed */
-    bool answered;
-    bool done;             /* it is freed when it is no longer busy */
-    bool half_told;        /* its stage was told that half of the timeout has passed */
-    bool has_context;      /* `context` is valid */
-    bool forwarded_here;   /* another node has forwarded it */
-    bool relayed;          /* that node is in another region */
-    uint64_t relay_stamp;  /* relayed: the epoch in which that node began it, as in its message */
-    struct epoch *late_in; /* a relayed write of the epoch before arrived in this one */
-    struct relays *relays; /* NULL: it waits for no other region */
+    bool writes, answered;
+    bool done;           /* it is freed when it is no longer busy */
+    bool half_told;      /* its stage was told that half of the timeout has passed */
+    bool has_context;    /* `context` is valid */
+    bool forwarded_here; /* another node has forwarded it */
+    bool relayed;        /* that node is in another region */
+    bool paused;         /* its timer routes it again */
+    bool in_doubt; /* an earlier attempt may be applied: it was proposed, or its owner was lost */
     TAILQ_ENTRY(request) in_all; /* a free request uses only the link to the next one */
 
     /* An operation that never enters a stage leaves that part all zeroes. */
@@ -80,6 +140,7 @@ struct request {
     struct request_answer answer;
     struct request_reading reading;
     struct request_writing writing;
+    struct request_regions regions;
 
     /* request_new does not zero the fields below, so that their memory is reused. Buffers start
      * empty. The quorums and arrays are undefined until their stage sets them. */
@@ -94,141 +155,3 @@ struct request {
     struct request_proposing proposing;
     struct request_increments increments;
 };
-
-/* requests.c */
-void request_begin(struct requests *requests, struct request *request);
-void request_advance(struct requests *requests, struct request *request, enum request_next next);
-
-/* admission.c: requests_begin and requests_refuse, also for a key of a batch. */
-void request_admit(struct requests *requests, struct client *client,
-                   const struct rpc_request *decoded, const struct event *event,
-                   struct key_batch *batch);
-void request_refuse_client(struct requests *requests, struct request_answer to,
-                           const struct rpc_request *request, enum rpc_error error,
-                           const char *why);
-/* For a get that has turned out to have `size` bytes. Whether that is more than was
- * expected, and its answer would have to wait behind too many others. */
-bool request_outgrows_answers(const struct requests *requests, const struct request *request,
-                              uint64_t size);
-/* Queues it again, and withdraws this attempt. False: it has no client here. */
-MUST_CHECK bool request_queue_again(struct requests *requests, struct request *first,
-                                    uint64_t size);
-
-/* request.c */
-struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
-                            struct bytes message, uint64_t charge);
-/* Ends an answered request. It is freed as soon as the store has no operation of it. */
-void request_release(struct requests *requests, struct request *request);
-/* Hundreds of requests do not fit the processor's cache, so this fetches the next one (or NULL). */
-void request_prefetch(const struct request *request, enum rpc_method method);
-void request_memory_free(struct request *request);
-void request_charge(struct requests *requests, struct request *request, uint64_t bytes);
-void request_arm(struct requests *requests, struct request *request);
-void request_unqueue(struct requests *requests, struct request *request);
-void request_wait_for_disk(struct requests *requests, struct request *request, bool synced);
-void request_stop_asking(struct requests *requests, struct request *request); /* all its calls */
-void request_stop_waiting(struct requests *requests, struct request *request);
-uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
-/* NULL: the target is this node, or is not known. */
-struct peer *requests_peer(const struct requests *requests, const struct place *place,
-                           unsigned target);
-/* The same for an index among the members of the place's epoch. */
-struct peer *requests_member_peer(const struct requests *requests, const struct place *place,
-                                  int member);
-bool request_target_down(const struct requests *requests, const struct request *request,
-                         unsigned target);
-void request_draw_id(struct requests *requests, struct request *request);
-
-static inline bool request_writes(const struct request *request)
-{
-    return rpc_method_is(request->method, RPC_WRITES_KEY);
-}
-
-static inline struct peer *request_peer(const struct requests *requests,
-                                        const struct request *request, unsigned target)
-{
-    return requests_peer(requests, &request->place, target);
-}
-
-static inline bool request_on_register(const struct request *request)
-{
-    return rpc_method_is(request->method, RPC_ON_REGISTER);
-}
-
-static inline bool request_awaits_proposer(const struct request *request)
-{
-    return request->forwarding.call && !request->forwarding.hop && request_on_register(request);
-}
-
-/* Where the key or register of a request belongs. */
-static inline void request_place(const struct requests *requests, struct epoch *epoch,
-                                 enum rpc_method method, struct bytes bucket, struct bytes key,
-                                 struct place *ret_place)
-{
-    if (rpc_method_is(method, RPC_ON_REGISTER))
-        cluster_place_register(requests->cluster, epoch, bucket, key, ret_place);
-    else
-        cluster_place(requests->cluster, epoch, bucket, key, ret_place);
-}
-
-static inline bool request_repeatable(const struct request *request)
-{
-    return request->operation->repeatable && request->operation->repeatable(request);
-}
-
-/* options.c. False: the request was answered with an error. */
-void options_apply_defaults(const struct requests *requests, struct request *request);
-MUST_CHECK bool options_resolve(struct requests *requests, struct request *request);
-void options_for_other_owners(const struct request *request, struct write_options *options);
-MUST_CHECK bool options_open_context(struct requests *requests, struct request *request);
-
-/* forwarding.c */
-/* The start of a write: REQUEST_WRITES if this node is to coordinate it, else REQUEST_FORWARDS. */
-enum request_next forwarding_route(struct requests *requests, struct request *request);
-enum request_next forwarding_start(struct requests *requests, struct request *request);
-enum request_next forwarding_decline(struct requests *requests, struct request *request);
-enum request_next forwarding_hop(struct requests *requests, struct request *request);
-enum request_next forwarding_reply(struct requests *requests, struct request *request,
-                                   const struct message *message);
-/* The timer of a request that waits for a proposer: gives that up if it has fallen silent. */
-enum request_next forwarding_watch(struct requests *requests, struct request *request);
-enum request_next forwarding_lost(struct requests *requests, struct request *request);
-bool forwarding_finds_owner(const struct requests *requests, const struct request *request);
-
-/* answer.c */
-struct buffer *answer_buffer(struct requests *requests); /* empty, for the next answer */
-/* The same, with the head of a successful answer. The caller packs the result. */
-struct buffer *answer_begin(struct requests *requests, const struct request *request);
-/* Packs "values", or with `head` "siblings" and "sizes". */
-void answer_pack_values(struct requests *requests, const struct request *request,
-                        const struct object *object, struct buffer *buffer);
-/* For a get with `typed`: packs "values" and the entries that describe the data types. */
-void answer_pack_typed(struct requests *requests, const struct request *request,
-                       const struct object *object, struct buffer *buffer);
-/* The context that covers the object, for answer_pack_context. NULL: the object is too large. */
-struct context *answer_context(struct requests *requests, const struct object *object);
-/* Packs "context"; nil for NULL. */
-void answer_pack_context(const struct requests *requests, const struct request *request,
-                         struct context *context, struct buffer *buffer);
-void request_answer(struct requests *requests, struct request *request,
-                    const struct buffer *buffer);
-/* It counts as answered, but nothing is sent. */
-void request_withdraw(struct requests *requests, struct request *request);
-/* Answers with an error. Like the next function, it returns REQUEST_ENDS. */
-__attribute__((format(printf, 5, 6))) enum request_next
-request_fail(struct requests *requests, struct request *request, enum rpc_error error,
-             const struct rpc_details *details, const char *format, ...);
-/* Tells the peer that forwarded it that nothing was done here, so that it may ask another node. */
-enum request_next request_refuse(struct requests *requests, struct request *request,
-                                 enum message_outcome outcome);
-/* The member `old` lacks the feature that offers `what`. `may_refuse`: as by request_refuse. */
-enum request_next request_lack_feature(struct requests *requests, struct request *request,
-                                       const char *what, const char *old, bool may_refuse);
-
-/* explain.c: name:role:verdict:us of each node that was asked, for the log */
-void explain_text(const struct requests *requests, const struct request *request,
-                  struct buffer *text);
-
-/* slow_log.c: counts an answered request, and logs it if it was slow */
-void slow_log_request_end(struct requests *requests, const struct request *request,
-                          enum rpc_error code);

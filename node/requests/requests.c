@@ -1,13 +1,54 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Takes each request from stage to stage. Replies, the disk and timers wake it here. */
-#include "node/requests/request.h"
+#include "node/requests/batches/key_batch.h"
+#include "node/requests/reading.h"
+#include "node/requests/regions/regions.h"
+#include "node/requests/registers/proposer.h"
+#include "node/requests/types/types.h"
 
 #include <inttypes.h>
 
-enum { LINKING_MS = 2000, LINKING_CHECK_MS = 10 };
+enum {
+    LINKING_MS = 2000,
+    LINKING_CHECK_MS = 10,
+    LATE_MS = 100, /* past its deadline, a request is checked this often */
+};
 
-static void advance(struct requests *requests, struct request *request, enum request_next next)
+/* A stage has either `wake` or `fail_late`. Its other members are optional. */
+static const struct stage {
+    /* When it needs its timer, besides at half of the timeout and at the deadline. */
+    uint64_t (*wake_ms)(const struct requests *requests, const struct request *request);
+    /* Sets the timer again. `over`: the deadline has passed. `half`: half the time has just passed.
+     */
+    enum request_next (*wake)(struct requests *requests, struct request *request, bool over,
+                              bool half);
+    enum request_next (*fail_late)(struct requests *requests, struct request *request);
+    void (*leave)(struct requests *requests, struct request *request); /* the request is released */
+} stages[] = {
+    [REQUEST_QUEUED] = {.fail_late = admission_fail_late, .leave = request_unqueue},
+    [REQUEST_FORWARDED] = {.wake_ms = forwarding_wake_ms, .wake = forwarding_wake},
+    [REQUEST_READING] = {.wake_ms = reading_wake_ms, .wake = reading_wake},
+    [REQUEST_WRITING] = {.wake = writing_wake, .leave = request_stop_waiting},
+    [REQUEST_PROPOSING] = {.fail_late = proposing_fail_late, .leave = proposing_leave},
+    [REQUEST_FOLLOWING] = {.fail_late = increments_fail_late, .leave = increments_leave},
+};
+
+void request_release(struct requests *requests, struct request *request)
+{
+    assert(request->answered);
+    request->done = true;
+    timers_cancel(&requests->timers, &request->timer);
+    request_stop_asking(requests, request);
+    if (stages[request->stage].leave)
+        stages[request->stage].leave(requests, request);
+    if (request->operation->leave)
+        request->operation->leave(requests, request);
+    if (request->busy == 0)
+        request_free(requests, request);
+}
+
+void request_advance(struct requests *requests, struct request *request, enum request_next next)
 {
     for (;;) {
         switch (next) {
@@ -29,7 +70,8 @@ static void advance(struct requests *requests, struct request *request, enum req
             next = forwarding_start(requests, request);
             break;
         case REQUEST_DECLINES:
-            increments_disband(requests, request);
+            if (request->operation->leave)
+                request->operation->leave(requests, request);
             next = forwarding_decline(requests, request);
             break;
         case REQUEST_ENDS:
@@ -37,11 +79,6 @@ static void advance(struct requests *requests, struct request *request, enum req
             return;
         }
     }
-}
-
-void request_advance(struct requests *requests, struct request *request, enum request_next next)
-{
-    advance(requests, request, next);
 }
 
 /* --- the own store --- */
@@ -54,8 +91,9 @@ static void own_read_run(void *owner, struct replica_op *op, int outcome,
 
     assert(request->busy > 0);
     request->busy--;
-    advance(requests, request,
-            request->done ? REQUEST_ENDS : reading_own_copy(requests, request, outcome, record));
+    request_advance(requests, request,
+                    request->done ? REQUEST_ENDS
+                                  : reading_own_copy(requests, request, outcome, record));
 }
 
 static void own_write_run(void *owner, struct replica_op *op, int outcome,
@@ -66,20 +104,9 @@ static void own_write_run(void *owner, struct replica_op *op, int outcome,
 
     assert(request->busy > 0);
     request->busy--;
-    advance(requests, request,
-            request->done ? REQUEST_ENDS : writing_own_copy(requests, request, outcome, record));
-}
-
-static void own_copy_is_there(struct requests *requests, struct request *request, bool failed)
-{
-    struct write_event event = {.kind = failed ? WRITE_FAILED : WRITE_ACK,
-                                .target = (unsigned)request->place.self,
-                                .durable = request->writing.waits_synced,
-                                .outcome = MESSAGE_DISK_FAILED};
-
-    assert(request->writing.waits_written != request->writing.waits_synced);
-    request_stop_waiting(requests, request);
-    advance(requests, request, writing_step(requests, request, &event));
+    request_advance(requests, request,
+                    request->done ? REQUEST_ENDS
+                                  : writing_own_copy(requests, request, outcome, record));
 }
 
 /* Wakes the requests whose writes the disk has done, up to the write number `done`. */
@@ -88,8 +115,15 @@ static void wake_waiting(struct requests *requests, struct request_queue *queue,
 {
     struct request *request;
 
-    while ((request = TAILQ_FIRST(queue)) && (failed || request->writing.written <= done))
-        own_copy_is_there(requests, request, failed);
+    while ((request = TAILQ_FIRST(queue)) && (failed || request->writing.written <= done)) {
+        struct write_event event = {.kind = failed ? WRITE_FAILED : WRITE_ACK,
+                                    .target = (unsigned)request->place.self,
+                                    .durable = request->writing.waits_synced,
+                                    .outcome = MESSAGE_DISK_FAILED};
+
+        request_stop_waiting(requests, request);
+        request_advance(requests, request, writing_step(requests, request, &event));
+    }
 }
 
 void requests_written(struct requests *requests)
@@ -133,12 +167,7 @@ static bool lacks_links(const struct requests *requests, const struct request *r
 
 static bool stores_time(const struct request *request)
 {
-    return request_writes(request) && (request->options.ttl_ms || request->options.lww);
-}
-
-static bool needs_time(const struct request *request)
-{
-    return stores_time(request) || !request_writes(request) || request->operation->judges_expiry;
+    return request->writes && (request->options.ttl_ms || request->options.lww);
 }
 
 /* A node serves before it has connected to its peers. A request that needs them waits, for up to a
@@ -152,69 +181,49 @@ static bool needs_first_links(const struct requests *requests, const struct requ
     if ((now_ms >= requests->linking_until_ms && !asks_time) ||
         now_ms + LINKING_CHECK_MS >= (request->begun_us / 1000 + request->half_ms) / 2)
         return false;
-    if (asks_time && needs_time(request))
+    if (asks_time &&
+        (stores_time(request) || !request->writes || request->operation->judges_expiry))
         return true;
-    if (request_writes(request))
+    if (request->writes)
         needed = MAX(request->w, MAX(request->pw, request->dw));
-    if (request->options.overwrite || !request_writes(request) || !request_repeatable(request))
+    if (request->options.overwrite || !request->writes || !request_repeatable(request))
         needed = MAX(needed, MAX(request->r, request->pr));
     return lacks_links(requests, request, (1U << request->place.list.owner_count) - 1, needed) ||
-           (request_writes(request) &&
-            lacks_links(requests, request, request->place.other_owners, needed));
-}
-
-/* A wrong time in a record would outlast the dispute. */
-static bool refuse_disputed_time(struct requests *requests, struct request *request)
-{
-    if (!stores_time(request) || request->relayed)
-        return false;
-    request_fail(requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
-                 "this write needs the time, but the members' clocks are %" PRIu64
-                 " s apart and no majority decides; set the clocks, or start the other members",
-                 requests->peers->time.disputed_ms / 1000);
-    return true;
-}
-
-/* The request cannot wait any longer, but a member may still tell the time in a moment. */
-static bool refuse_unknown_time(struct requests *requests, struct request *request)
-{
-    if (!cluster_time_is_awaited(&requests->peers->time, requests->env) || request->relayed ||
-        !(stores_time(request) || request->operation->judges_expiry))
-        return false;
-    request_fail(requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
-                 "this request needs the time, and this node has just started and is still asking "
-                 "the other members for it");
-    return true;
+           (request->writes && lacks_links(requests, request, request->place.other_owners, needed));
 }
 
 static enum request_next route(struct requests *requests, struct request *request)
 {
-    struct epoch *epoch =
-        request->relayed ? relayed_epoch(requests, request) : requests->cluster->epoch;
+    const struct cluster_time *time = &requests->peers->time;
+    struct epoch *epoch = request->operation->epoch ? request->operation->epoch(requests, request)
+                                                    : requests->cluster->epoch;
 
     assert(!request->place.epoch);
-    request_place(requests, epoch_ref(epoch), request->method, request->bucket, request->key,
-                  &request->place);
+    request->operation->place(requests->cluster, epoch_ref(epoch), request->bucket, request->key,
+                              &request->place);
     for (unsigned i = 0; i < request->place.list.count; i++)
         request->read_calls[i] = request->write_calls[i] = NULL;
-    if (!options_resolve(requests, request) ||
-        (epoch->from->region_count > 1 && relays_refuse(requests, request)))
+    if (!options_resolve(requests, request) || regions_refuse(requests, request))
         return REQUEST_ENDS;
-    request->admission.linking = needs_first_links(requests, request);
-    if (request->admission.linking) {
-        timers_set(&requests->timers, &request->timer, requests->env->now_ms + LINKING_CHECK_MS);
-        return REQUEST_WAITS;
+    request->paused = false;
+    if (needs_first_links(requests, request))
+        return request_pause(requests, request, requests->env->now_ms + LINKING_CHECK_MS);
+    if (time->disputed_ms && stores_time(request)) { /* a wrong time would outlast the dispute */
+        return request_fail(
+            requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
+            "this write needs the time, but the members' clocks are %" PRIu64
+            " s apart and no majority decides; set the clocks, or start the other members",
+            time->disputed_ms / 1000);
     }
-    if (requests->peers->time.disputed_ms && refuse_disputed_time(requests, request))
-        return REQUEST_ENDS;
-    if (!requests->peers->time.known && refuse_unknown_time(requests, request))
-        return REQUEST_ENDS;
+    /* The request cannot wait any longer, but a member may still tell the time in a moment. */
+    if (!time->known && cluster_time_is_awaited(time, requests->env) &&
+        (stores_time(request) || request->operation->judges_expiry)) {
+        return request_fail(
+            requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
+            "this request needs the time, and this node has just started and is still asking "
+            "the other members for it");
+    }
     return request->operation->start(requests, request);
-}
-
-static uint64_t *counter_of(struct requests *requests, const struct operation *operation)
-{
-    return (uint64_t *)((char *)&requests->env->counters + operation->counter);
 }
 
 void request_begin(struct requests *requests, struct request *request)
@@ -223,14 +232,15 @@ void request_begin(struct requests *requests, struct request *request)
     request->admission.begun = true;
     requests->expected_bytes += request->admission.expected;
     if (request->forwarding.hop) {
-        advance(requests, request, forwarding_hop(requests, request));
+        request_advance(requests, request, forwarding_hop(requests, request));
         return;
     }
-    *counter_of(requests, request->operation) += !request->admission.counted;
+    *(uint64_t *)((char *)&requests->env->counters + request->operation->counter) +=
+        !request->admission.counted;
     request->reading.own.op.owner = request->writing.op.owner = requests;
     request->reading.own.op.run = own_read_run;
     request->writing.op.run = own_write_run;
-    advance(requests, request, route(requests, request));
+    request_advance(requests, request, route(requests, request));
 }
 
 /* --- peers --- */
@@ -242,12 +252,12 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     enum request_next next;
 
     assert(!request->done);
-    __builtin_prefetch(request_writes(request) ? request->body.data
-                                               : request->read_quorum.first_reply.data);
-    request_prefetch(TAILQ_NEXT(request, in_all), request->method); /* it began next */
+    __builtin_prefetch(request->writes ? request->body.data
+                                       : request->read_quorum.first_reply.data);
+    request_prefetch(TAILQ_NEXT(request, in_all), request->writes); /* it began next */
     if (call->kind == CALL_FORWARD) {
         request->forwarding.call = NULL;
-        request->proposing.refusals[call->target] = (uint8_t)message->outcome;
+        request->forwarding.refusals[call->target] = (uint8_t)message->outcome;
         next = forwarding_reply(requests, request, message);
     } else if (call->kind == CALL_GET) {
         request->read_calls[call->target] = NULL;
@@ -262,7 +272,7 @@ void requests_reply(struct requests *requests, const struct call_for *call,
         request->write_calls[call->target] = NULL;
         next = writing_step(requests, request, &event);
     }
-    advance(requests, request, next);
+    request_advance(requests, request, next);
 }
 
 /* A lost read or copy counts as refused. A lost coordinator may have applied the write. */
@@ -277,7 +287,7 @@ void requests_failed(struct requests *requests, const struct call_for *call, uns
         return;
     }
     request->forwarding.call = NULL;
-    advance(requests, request, forwarding_lost(requests, request));
+    request_advance(requests, request, forwarding_lost(requests, request));
 }
 
 void requests_down(struct requests *requests, const struct call_for *call)
@@ -296,42 +306,23 @@ void requests_down(struct requests *requests, const struct call_for *call)
         call_abandon(TAKE(request->forwarding.call));
         next = forwarding_lost(requests, request);
     }
-    advance(requests, request, next);
+    request_advance(requests, request, next);
 }
 
 /* --- time --- */
 
-/* For a request that no quorum watches. */
-static enum request_next fail_late(struct requests *requests, struct request *request)
+void request_arm(struct requests *requests, struct request *request)
 {
-    struct rpc_details details = RPC_NOT_APPLIED;
+    uint64_t at_ms = request->half_told ? request->deadline_ms : request->half_ms;
 
-    assert(requests->env->now_ms >= request->deadline_ms);
-    if (request->admission.queued) {
-        details.retry_after_ms = RETRY_SOON_MS;
-        return request_fail(requests, request, RPC_OVERLOADED, &details,
-                            "this node has too much under way to begin this in its time "
-                            "(inflight_bytes_max allows %" PRIu64
-                            " bytes for each loop); try again later or use another",
-                            requests->env->config.inflight_bytes_max);
-    }
-    if (request->stage == REQUEST_PROPOSING)
-        return proposing_fail_late(requests, request);
-    if (request->stage == REQUEST_FOLLOWING)
-        return increments_fail_late(requests, request);
-    if (request->stage != REQUEST_FORWARDED) {
-        return request_fail(requests, request, RPC_TIMEOUT, &details,
-                            "this node's disk did not answer in time");
-    }
-    if (!request_writes(request)) {
-        return request_fail(requests, request, RPC_TIMEOUT, &details,
-                            "the %s that has this key did not answer in time",
-                            request->forwarding.hop ? "loop" : "owner");
-    }
-    details.may_apply = 1;
-    return request_fail(
-        requests, request, RPC_UNKNOWN, &details,
-        "the owner that coordinates this request did not answer in time; it may have been done");
+    assert(!request->done);
+    if (stages[request->stage].wake_ms)
+        at_ms = MIN(at_ms, stages[request->stage].wake_ms(requests, request));
+    if (request->regions.relays)
+        at_ms = MIN(at_ms, MAX(relays_wake_ms(request), requests->env->now_ms + 1));
+    if (at_ms <= requests->env->now_ms)
+        at_ms = requests->env->now_ms + LATE_MS;
+    timers_set(&requests->timers, &request->timer, at_ms);
 }
 
 /* Meanwhile the node may have been paused, or have learned that it was removed. */
@@ -339,12 +330,12 @@ static enum request_next route_again(struct requests *requests, struct request *
 {
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->options.retry);
 
-    assert(request->admission.linking);
+    assert(request->paused);
     if (!over && !requests->cluster->is_out) {
         epoch_free(TAKE(request->place.epoch));
         return route(requests, request);
     }
-    if (request->forwarded_here && !request->forwarding.lost)
+    if (request->forwarded_here && !request->in_doubt)
         return request_refuse(requests, request, MESSAGE_NOT_READY);
     return request_fail(requests, request, RPC_NOT_READY, &details, "%s",
                         over ? "this node has just started, and was still connecting to the others"
@@ -353,31 +344,20 @@ static enum request_next route_again(struct requests *requests, struct request *
 
 static enum request_next on_request_timer(struct requests *requests, struct request *request)
 {
+    const struct stage *stage = &stages[request->stage];
     bool over = requests->env->now_ms >= request->deadline_ms;
     bool half = requests->env->now_ms >= request->half_ms && !request->half_told;
 
     assert(!request->done);
-    if (request->admission.linking)
+    if (request->paused)
         return route_again(requests, request, over);
-    if (request->relays && !over && !half && requests->env->now_ms >= relays_wake_ms(request))
+    if (!over && !half && requests->env->now_ms >= relays_wake_ms(request))
         return relays_wake(requests, request);
     request->half_told |= half;
-    if (request->stage == REQUEST_READING)
-        return reading_timer(requests, request, over, half);
+    if (stage->wake)
+        return stage->wake(requests, request, over, half);
     request_arm(requests, request);
-    if (request->writing.started) {
-        return writing_step(requests, request,
-                            &(struct write_event){.kind = over ? WRITE_DEADLINE : WRITE_HALF});
-    }
-    if (over)
-        return fail_late(requests, request);
-    if (request_awaits_proposer(request))
-        return forwarding_watch(requests, request);
-    if (!half || request->stage != REQUEST_WRITING || request->relayed ||
-        !forwarding_finds_owner(requests, request))
-        return REQUEST_WAITS;
-    request->forwarding.refusal = MESSAGE_OVERLOADED; /* the own disk has not read the record yet */
-    return REQUEST_DECLINES;
+    return over ? stage->fail_late(requests, request) : REQUEST_WAITS;
 }
 
 void requests_wake(struct requests *requests)
@@ -387,7 +367,7 @@ void requests_wake(struct requests *requests)
     while ((timer = timers_pop(&requests->timers, requests->env->now_ms))) {
         struct request *request = CONTAINER_OF(timer, struct request, timer);
 
-        advance(requests, request, on_request_timer(requests, request));
+        request_advance(requests, request, on_request_timer(requests, request));
     }
     proposers_wake(requests);
 }
@@ -421,10 +401,10 @@ void requests_fini(struct requests *requests)
 
     proposers_fini(requests);
     key_batches_fini(requests);
-    TAILQ_FOREACH(request, &requests->all, in_all)
+    TAILQ_FOREACH(request, &requests->all, in_all) /* so that no follower goes on alone */
     {
-        if (request->stage == REQUEST_FOLLOWING)
-            increments_leave(request);
+        if (stages[request->stage].leave)
+            stages[request->stage].leave(requests, request);
     }
     while ((request = TAILQ_FIRST(&requests->all))) {
         request->answered = true;

@@ -4,8 +4,8 @@
  * their timers and their queue. Only the files at the top of node/ call it.
  *
  * admission.c lets a request in. requests.c takes it through forwarding.c, reading.c and
- * writing.c, or registers/, and answer.c answers it. operations/ holds what is special to each
- * method. */
+ * writing.c, or registers/, and answer.c answers it. operations/ has what is special to a method.
+ */
 #pragma once
 
 #include "node/base/timers.h"
@@ -73,9 +73,10 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
 void requests_start_serving(struct requests *requests);
 void requests_fini(struct requests *requests);
 
-/* A client's request for one key, decoded from the event. */
+/* A client's request for one key, decoded from the event. `batch` may be NULL. */
 void requests_begin(struct requests *requests, struct client *client,
-                    const struct rpc_request *decoded, const struct event *event);
+                    const struct rpc_request *decoded, const struct event *event,
+                    struct key_batch *batch);
 /* A client's batch. Its keys begin in requests_continue_batches, one with each call. False: none
  * can begin now. */
 void requests_begin_batch(struct requests *requests, struct client *client,

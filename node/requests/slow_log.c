@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Counts each answered request. For a slow one, logs what it waited for. */
-#include "node/requests/request.h"
+#include "node/requests/private.h"
 
 #include <inttypes.h>
 
@@ -13,20 +13,13 @@ enum {
 
 static const char *stage_text(const struct request *request)
 {
-    if (request->admission.queued || request->admission.linking || !request->admission.begun)
-        return "queued";
-    switch (request->stage) {
-    case REQUEST_FORWARDED:
-        return "forwarded";
-    case REQUEST_READING:
-        return "reading";
-    case REQUEST_PROPOSING:
-        return "proposing";
-    case REQUEST_WRITING:
-    case REQUEST_FOLLOWING:
-        break;
-    }
-    return request->writing.started ? "writing" : "local-write";
+    static const char *const names[] = {
+        [REQUEST_QUEUED] = "queued",       [REQUEST_FORWARDED] = "forwarded",
+        [REQUEST_READING] = "reading",     [REQUEST_WRITING] = "local-write",
+        [REQUEST_PROPOSING] = "proposing", [REQUEST_FOLLOWING] = "local-write"};
+
+    return request->writing.started ? "writing"
+                                    : names[request->paused ? REQUEST_QUEUED : request->stage];
 }
 
 /* The nodes that were asked to coordinate; the last one answered, or was waited for. */
@@ -34,11 +27,10 @@ static void append_coordinators(const struct request *request, struct buffer *te
 {
     assert(request->stage == REQUEST_FORWARDED);
     for (unsigned i = 0; i < request->place.list.count; i++) {
-        const char *name;
+        const char *name = place_member(&request->place, i)->name;
 
         if (!(request->forwarding.tried & (1U << i)))
             continue;
-        name = place_member(&request->place, i)->name;
         if (text->size > 0)
             buffer_append(text, " ", 1);
         buffer_append(text, name, strlen(name));
@@ -115,9 +107,9 @@ static void log_slow(struct requests *requests, const struct request *request, e
 
     effects_escape(&bucket, request->bucket);
     effects_escape(&key, request->key);
-    if (request->admission.begun && request->stage == REQUEST_FORWARDED)
+    if (request->stage == REQUEST_FORWARDED)
         append_coordinators(request, &asked);
-    else if (request->admission.begun)
+    else if (request->stage != REQUEST_QUEUED)
         explain_text(requests, request, &asked);
     effects_log(requests->env->effects, LOG_WARNING,
                 "request-slow method=%s bucket=\"%.*s\" key=\"%.*s\" ms=%" PRIu64
@@ -160,13 +152,14 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
         histogram_add(&requests->env->counters.request_us[metrics_data_method(request->method)],
                       &histogram_time, took_us);
         if (top_wants(&requests->clients->top, requests->env->now_ms, took_us)) {
-            clients_sample(requests->clients, request->answer.client,
-                           (struct top_request){.now_ms = requests->env->now_ms,
-                                                .took_us = took_us,
-                                                .write = request_writes(request),
-                                                .on_register = request_on_register(request),
-                                                .bucket = request->bucket,
-                                                .key = request->key});
+            clients_sample(
+                requests->clients, request->answer.client,
+                (struct top_request){.now_ms = requests->env->now_ms,
+                                     .took_us = took_us,
+                                     .write = request->writes,
+                                     .on_register = rpc_method_is(request->method, RPC_ON_REGISTER),
+                                     .bucket = request->bucket,
+                                     .key = request->key});
         }
     } else if (request->forwarded_here) {
         requests->env->counters.operations[METRICS_FORWARD][MESSAGE_DONE]++;

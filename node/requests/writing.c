@@ -2,8 +2,10 @@
  *
  * Writes at their coordinator: the read that some need first, the read-modify-write of the own
  * copy (mint, merge, write), the copies for the others, the answer. */
+#include "node/requests/writing.h"
+
 #include "node/requests/lww.h"
-#include "node/requests/request.h"
+#include "node/requests/regions/regions.h"
 
 #include <inttypes.h>
 
@@ -44,13 +46,11 @@ static void answer_write(struct requests *requests, struct request *request,
     pack_entry_uint(answer, "owners", write->acks.owners);
     pack_entry_uint(answer, "fallbacks", write->acks.fallbacks);
     pack_entry_uint(answer, "durable", write->acks.durable);
-    if (wide && leader->relays)
+    if (wide)
         relays_pack(leader, answer);
-    else if (wide) /* Nothing was stored, so no other region was asked to write. */
-        pack_entry_map(answer, "regions", 0);
     pack_raw(answer, buffer_bytes(&request->body));
     if (request->options.explain)
-        explain_write(requests, request, answer);
+        explain_pack(requests, request, answer);
     request_answer(requests, request, answer);
 }
 
@@ -83,10 +83,8 @@ void writing_answer(struct requests *requests, struct request *request,
 
     if (write->outcome != WRITE_OK)
         answer_write_failed(requests, request, write);
-    else if (leader->relays && !relays_agree(leader))
+    else if (!regions_agree(leader))
         relays_fail_quorum(requests, request, leader);
-    else if (request->relayed)
-        relayed_answer_write(requests, request);
     else
         answer_write(requests, request, leader);
 }
@@ -123,7 +121,7 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
     const struct node_config *config = &requests->env->config;
 
     if (object->version_count > config->siblings_max && object->version_count > count_before &&
-        !request->change.type && plain_count(object) > config->siblings_max) {
+        !request->operation->edits_items && plain_count(object) > config->siblings_max) {
         request_fail(requests, request, RPC_TOO_MANY_SIBLINGS, &RPC_NOT_APPLIED,
                      "the key would have %u siblings, but siblings_max is %u; read it and put one "
                      "value with the context",
@@ -132,9 +130,8 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
     }
     /* Removing a counter makes it larger. */
     if (object_value_bytes(object) > config->object_bytes_max &&
-        object_value_bytes(object) > bytes_before &&
-        (request->operation->mints(request) || request->change.counts) &&
-        request->operation->needs_space) {
+        object_value_bytes(object) > bytes_before && request->operation->grows &&
+        request->operation->grows(request)) {
         request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
                      "the key's values would have %zu bytes together, but object_bytes_max is "
                      "%" PRIu64 "; resolve its siblings",
@@ -167,8 +164,9 @@ static enum request_next change_object(struct requests *requests, struct request
     unsigned count_before = object->version_count;
     enum request_next next;
 
-    if (!request->change.type && (count_before >= config->siblings_max ||
-                                  bytes_before + request->value.size > config->object_bytes_max)) {
+    if (!request->operation->edits_items &&
+        (count_before >= config->siblings_max ||
+         bytes_before + request->value.size > config->object_bytes_max)) {
         writing_reclaim(requests, object);
         bytes_before = object_value_bytes(object);
         count_before = object->version_count;
@@ -266,8 +264,7 @@ static enum request_next answer_nothing_stored(struct requests *requests, struct
     return REQUEST_ENDS;
 }
 
-/* With `lww`, no clock orders the writes of a key whose timestamp lies in the future. A read does.
- */
+/* With `lww`, a timestamp in the future defeats the clock. So the write reads the key first. */
 static bool must_read_timestamps(const struct requests *requests, const struct request *request,
                                  const struct object *object)
 {
@@ -321,9 +318,7 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
     struct write_event start = {.kind = WRITE_START};
     struct write_options options = {
         .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
-    const bool relays = request->place.epoch->from->region_count > 1 && !request->relayed;
     bool down[PREFLIST_MAX];
-    enum request_next next;
 
     for (unsigned i = 0; i < request->place.list.count; i++)
         down[i] = request_target_down(requests, request, i);
@@ -334,16 +329,8 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
     write_quorum_init(&request->write_quorum, &options, &request->place.list,
                       (unsigned)request->place.self, down);
     request->writing.started = true;
-    if (relays && !place_is_own(&request->place))
-        requests->replica->lag.hints_unrelayed = true;
     request_wait_for_disk(requests, request, request->dw > 0);
-    if (relays && rpc_quorum_is_wide(request->options.w))
-        relays_write(requests, request);
-    next = writing_step(requests, request, &start);
-    /* The copies that the client waits for leave first. */
-    if (relays && !rpc_quorum_is_wide(request->options.w))
-        relays_write_alone(requests, request);
-    return next;
+    return regions_spread(requests, request, &start);
 }
 
 static enum request_next write_local(struct requests *requests, struct request *request,
@@ -455,7 +442,7 @@ enum request_next writing_start(struct requests *requests, struct request *reque
 {
     const struct operation *operation = request->operation;
 
-    assert(request_writes(request));
+    assert(request->writes);
     if (requests->replica->disk_failed)
         return decline(request, MESSAGE_DISK_FAILED);
     if (request->forwarded_here && is_new_and_unlinked(requests, request))
@@ -558,20 +545,14 @@ static uint32_t write_step(struct requests *requests, struct request *request,
     return failed;
 }
 
-static bool waits_for_regions(const struct request *request)
-{
-    return request->relays && request->write_quorum.outcome == WRITE_OK && !relays_agree(request) &&
-           relays_may_agree(request);
-}
-
 enum request_next writing_go_on(struct requests *requests, struct request *request)
 {
-    if (request->write_quorum.answered && !request->answered && !waits_for_regions(request)) {
-        writing_answer(requests, request, request);
-        if (request->writing.followers > 0)
-            increments_answer(requests, request);
-        if (request->relays)
-            relays_end(requests, request);
+    if (request->write_quorum.answered && !request->answered && !regions_pending(request)) {
+        if (request->operation->answer_write)
+            request->operation->answer_write(requests, request);
+        else
+            writing_answer(requests, request, request);
+        regions_end(requests, request);
     }
     return request->write_quorum.finished && request->answered ? REQUEST_ENDS : REQUEST_WAITS;
 }
@@ -582,8 +563,6 @@ enum request_next writing_step(struct requests *requests, struct request *reques
     uint32_t failed;
 
     assert(request->writing.started && !request->done);
-    if (request->relays && event->kind == WRITE_DEADLINE)
-        relays_expire(request);
     failed = write_step(requests, request, event);
     while (failed) {
         struct write_event refused = {.kind = WRITE_FAILED,
@@ -594,4 +573,23 @@ enum request_next writing_step(struct requests *requests, struct request *reques
         failed |= write_step(requests, request, &refused);
     }
     return writing_go_on(requests, request);
+}
+
+enum request_next writing_wake(struct requests *requests, struct request *request, bool over,
+                               bool half)
+{
+    request_arm(requests, request);
+    if (request->writing.started) {
+        if (over)
+            relays_expire(request);
+        return writing_step(requests, request,
+                            &(struct write_event){.kind = over ? WRITE_DEADLINE : WRITE_HALF});
+    }
+    if (over)
+        return fail_local(requests, request, RPC_TIMEOUT,
+                          "this node's disk did not answer in time");
+    if (!half || !request->operation->choose_owner ||
+        request->operation->choose_owner(requests, request) < 0)
+        return REQUEST_WAITS;
+    return decline(request, MESSAGE_OVERLOADED); /* the own disk has not read the record yet */
 }

@@ -3,27 +3,7 @@
  * The stage of a request that changes the coordinator's copy and writes it to a quorum. */
 #pragma once
 
-#include "node/requests/operations/operation.h"
-#include "node/requests/write_quorum.h"
-
-struct request_writing {
-    struct replica_op op; /* locks and reads the own copy */
-    uint64_t begun_us;    /* when `op` began; 0: it has not */
-    uint64_t written;     /* the write number of the own copy */
-    uint64_t predecessor; /* the item hash of the object that the write changed; 0: none */
-    TAILQ_ENTRY(request) in_queue;
-    struct request_id name; /* the id under which the write is stored, but for its variant */
-    uint32_t siblings;      /* live versions after the write */
-    uint16_t followers;     /* increments that it writes too (types/types.h) */
-    uint8_t list_count;     /* of the preference list before a read added to it; 0: none did */
-    uint8_t body_entries;   /* in request->body */
-    bool started;           /* the own copy is changed, and request->write_quorum is valid */
-    bool waits_written, waits_synced; /* it is in requests->unwritten, or ->unsynced */
-    bool was_applied;                 /* by another attempt: spread what was read, change nothing */
-    bool found_damage;                /* the own copy is damaged, or is a damage marker */
-    bool replaces_damage; /* no owner has a readable copy, so the write starts the key anew */
-    bool reads_for_owner; /* this node only reads; then it forwards the write */
-};
+#include "node/requests/private.h"
 
 enum request_next writing_start(struct requests *requests, struct request *request);
 void writing_drop_expired(const struct requests *requests, struct object *object);
@@ -41,6 +21,8 @@ enum request_next writing_lock(struct requests *requests, struct request *reques
 enum request_next writing_spread(struct requests *requests, struct request *request);
 /* A quorum has made progress or failed: answers the client if the outcome is now known. */
 enum request_next writing_go_on(struct requests *requests, struct request *request);
+enum request_next writing_wake(struct requests *requests, struct request *request, bool over,
+                               bool half);
 /* Answers with the outcome of the leader's quorums. Most requests are their own leader. */
 void writing_answer(struct requests *requests, struct request *request,
                     const struct request *leader);
@@ -63,7 +45,3 @@ bool change_find_attempt(struct requests *requests, struct request *request,
  * expiry and VERSION_DELETED. */
 void change_add_version(struct requests *requests, struct request *request,
                         struct object_change *change, struct version *version);
-
-/* explain.c: packs an entry of the answer's map. */
-void explain_write(const struct requests *requests, const struct request *request,
-                   struct buffer *buffer);

@@ -6,6 +6,29 @@
 /* Far more values than RPC_BATCH_KEYS_MAX keys need, so that too many keys get an answer. */
 const struct scan_limits scan_batch = {.depth_max = 8, .objects_max = 1 << 17, .size_max = 9 << 20};
 
+/* Only the methods with the trait RPC_BATCH have an entry. */
+static const enum rpc_method singles[RPC_METHOD_END] = {
+    [RPC_GET_MANY] = RPC_GET,       [RPC_REGISTER_GET_MANY] = RPC_REGISTER_GET,
+    [RPC_PUT_MANY] = RPC_PUT,       [RPC_REGISTER_PUT_MANY] = RPC_REGISTER_PUT,
+    [RPC_DELETE_MANY] = RPC_DELETE, [RPC_REGISTER_DELETE_MANY] = RPC_REGISTER_DELETE,
+};
+
+enum rpc_method rpc_single_method(enum rpc_method batch)
+{
+    assert(singles[batch]);
+    return singles[batch];
+}
+
+enum rpc_method rpc_batch_method(enum rpc_method single)
+{
+    enum rpc_method batch = RPC_METHOD_LAST;
+
+    while (batch && singles[batch] != single)
+        batch--;
+    assert(rpc_method_is(batch, RPC_BATCH));
+    return batch;
+}
+
 static bool names_batch(struct bytes bytes)
 {
     struct reader reader = {.rest = bytes};

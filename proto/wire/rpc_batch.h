@@ -23,29 +23,8 @@ enum {
 extern const struct scan_limits scan_batch;
 
 /* From get to get_many and so on, and back. */
-static inline enum rpc_method rpc_batch_method(enum rpc_method single)
-{
-    if (single >= RPC_REGISTER_GET && single <= RPC_REGISTER_DELETE)
-        return single - RPC_REGISTER_GET + RPC_REGISTER_GET_MANY;
-    assert(single >= RPC_GET && single <= RPC_DELETE);
-    return single - RPC_GET + RPC_GET_MANY;
-}
-
-static inline enum rpc_method rpc_single_method(enum rpc_method batch)
-{
-    static_assert(RPC_PUT_MANY - RPC_GET_MANY == RPC_PUT - RPC_GET &&
-                      RPC_DELETE_MANY - RPC_GET_MANY == RPC_DELETE - RPC_GET,
-                  "both have the same order");
-    static_assert(RPC_REGISTER_PUT_MANY - RPC_REGISTER_GET_MANY ==
-                          RPC_REGISTER_PUT - RPC_REGISTER_GET &&
-                      RPC_REGISTER_DELETE_MANY - RPC_REGISTER_GET_MANY ==
-                          RPC_REGISTER_DELETE - RPC_REGISTER_GET,
-                  "so have those of registers");
-    assert(rpc_method_is(batch, RPC_BATCH));
-    if (batch >= RPC_REGISTER_GET_MANY)
-        return batch - RPC_REGISTER_GET_MANY + RPC_REGISTER_GET;
-    return batch - RPC_GET_MANY + RPC_GET;
-}
+enum rpc_method rpc_batch_method(enum rpc_method single);
+enum rpc_method rpc_single_method(enum rpc_method batch);
 
 /* As message_size, with the limits for the request's method. */
 MUST_CHECK int rpc_request_size(struct bytes bytes, size_t *ret_size, const char **ret_why);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/requests/request.h"
+#include "node/requests/batches/key_batch.h"
+
+#include "node/requests/private.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_batch.h"
 
@@ -192,7 +194,7 @@ static void begin_key(struct requests *requests, struct key_batch *batch, struct
     } else {
         batch->under_way++;
         requests->env->request_bytes -= held; /* the batch must not crowd out its own keys */
-        request_admit(
+        requests_begin(
             requests, client, &decoded,
             &(struct event){.bytes = buffer_bytes(&batch->message), .waited_ms = batch->waited_ms},
             batch);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `change`: adds to a counter, or adds and removes items of a set or a map (node/TYPES.md). */
-#include "node/requests/request.h"
+#include "node/requests/types/types.h"
+#include "node/requests/writing.h"
 #include "proto/wire/rpc_change.h"
 #include "repair/tree.h"
 
@@ -41,13 +42,9 @@ static bool change_needs_read(const struct rpc_options *options)
     return options->retry;
 }
 
-static void change_prepare_forward(const struct requests *requests, const struct request *request,
-                                   struct buffer *scratch, struct rpc_options *onward)
+static bool change_grows(const struct request *request)
 {
-    (void)requests;
-    (void)request;
-    (void)scratch;
-    onward->set &= ~RPC_OPTION_SENT_MS; /* only `lww` uses it */
+    return request->change.adds || request->change.counts;
 }
 
 static bool change_mints(const struct request *request)
@@ -230,17 +227,22 @@ static unsigned change_describe(struct requests *requests, struct request *reque
 }
 
 const struct operation change_operation = {
+    OPERATION_WRITES,
     .counter = offsetof(struct counters, changes),
     .judges_expiry = true,
     .start = change_start,
     .repeatable = change_repeatable,
     .needs_read = change_needs_read,
-    .prepare_forward = change_prepare_forward,
+    .leave = increments_disband,
+    .unforwarded = RPC_OPTION_SENT_MS, /* only `lww` uses it */
     .plan_read = typed_plan_read,
     .needs_space = true,
+    .edits_items = true,
+    .grows = change_grows,
     .mints = change_mints,
     .hash_content = change_hash_content,
     .after_read = change_after_read,
     .apply = change_apply,
     .describe = change_describe,
+    .answer_write = increments_answer,
 };

@@ -2,7 +2,8 @@
  *
  * `delete`: removes the values that its context covers. Without a context it reads first, and
  * removes what it has found. With `lww` it adds a version without a value instead. */
-#include "node/requests/request.h"
+#include "node/requests/types/types.h"
+#include "node/requests/writing.h"
 #include "proto/model/context_token.h"
 
 /* A delete with the empty context changes nothing, not even with `lww`. */
@@ -139,6 +140,7 @@ static unsigned delete_describe(struct requests *requests, struct request *reque
 }
 
 const struct operation delete_operation = {
+    OPERATION_WRITES,
     .counter = offsetof(struct counters, deletes),
     .start = forwarding_route,
     .repeatable = delete_repeatable,

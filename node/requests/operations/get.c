@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `get`: reads from a quorum, and answers with the values and their context. */
-#include "node/requests/request.h"
+#include "node/requests/reading.h"
+#include "node/requests/regions/regions.h"
 
 /* A get is coordinated where it arrives. */
 static enum request_next get_start(struct requests *requests, struct request *request)
@@ -36,7 +37,7 @@ static void answer_values(struct requests *requests, struct request *request)
     struct buffer *answer = answer_begin(requests, request);
     const struct read_quorum *read = &request->read_quorum;
     struct context *context = answer_context(requests, &read->merged);
-    const bool wide = request->relays && request->relays->quorum != 0;
+    const bool wide = request->regions.relays && request->regions.relays->quorum != 0;
     bool head = request->options.head;
     size_t begin = 0;
 
@@ -64,7 +65,7 @@ static void answer_values(struct requests *requests, struct request *request)
     if (wide)
         relays_pack(request, answer);
     if (request->options.explain)
-        explain_read(requests, request, answer);
+        explain_pack(requests, request, answer);
     if (begin) {
         if (request->options.set & RPC_OPTION_WAIT_MS)
             get_pack_version(requests, request, answer);
@@ -184,6 +185,7 @@ static void get_answer_read(struct requests *requests, struct request *request)
 
 const struct operation get_operation = {
     .counter = offsetof(struct counters, gets),
+    .place = cluster_place,
     .start = get_start,
     .plan_read = get_plan_read,
     .answer_read = get_answer_read,

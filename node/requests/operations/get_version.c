@@ -3,7 +3,7 @@
  * The version of a key: a digest of what a get shows. A context cannot serve as one, because a
  * delete and an expiry leave the clock as it was. All nodes must compute the same number, so the
  * digest may never change. */
-#include "node/requests/request.h"
+#include "node/requests/reading.h"
 #include "proto/base/memory.h"
 #include "proto/wire/typed_answer.h"
 

@@ -5,7 +5,7 @@
  *
  * To add one, write its file and give it a line in OPERATIONS. Its row in proto/wire/rpc_methods.h
  * says whether it writes. put.c shows a write that uses the quorums. An operation with a
- * coordinator of its own needs only the first group of members. */
+ * coordinator of its own needs only the first two groups of members. */
 #pragma once
 
 #include "node/requests/read_quorum.h"
@@ -42,17 +42,34 @@ struct object_change {
 };
 
 struct operation {
-    /* --- for admission, forwarding, deadlines and answers --- */
+    /* --- for admission, deadlines and answers --- */
 
-    size_t counter;     /* the offset in struct counters of the field that counts its requests */
-    bool judges_expiry; /* writes: its result depends on which values have expired */
+    size_t counter;       /* the offset in struct counters of the field that counts its requests */
+    bool judges_expiry;   /* writes: its result depends on which values have expired */
+    uint64_t no_defaults; /* options for which the defaults of a bucket do not count */
+    void (*place)(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                  struct bytes key, struct place *ret_place);
+    /* Optional: the epoch in which it runs, if that is not the present one. */
+    struct epoch *(*epoch)(const struct requests *requests, const struct request *request);
     /* Chooses the first stage, once the key's owners and the quorums are known. */
     enum request_next (*start)(struct requests *requests, struct request *request);
-    /* If it is forwarded: whether a second coordinator may be asked while the first may still apply
-     * it. */
-    bool (*repeatable)(const struct request *request);
     /* Writes: whether its coordinator must read from a quorum first. */
     bool (*needs_read)(const struct rpc_options *options);
+    void (*leave)(struct requests *requests,
+                  struct request *request); /* optional: it is done here */
+
+    /* --- for forwarding.c --- */
+
+    /* The target that is to coordinate it, or -1. NULL: it is never forwarded. */
+    int (*choose_owner)(const struct requests *requests, const struct request *request);
+    enum request_next here; /* what follows if that is this node */
+    enum request_next (*fail_unreachable)(struct requests *requests, struct request *request);
+    /* Whether a second coordinator may be asked while the first may still apply it. */
+    bool (*repeatable)(const struct request *request);
+    bool outwaits_lost; /* if not, the error still waits for the deadline */
+    /* Optional: is called regularly while another node has the request. */
+    enum request_next (*watch)(struct requests *requests, struct request *request);
+    uint64_t unforwarded; /* options that an owner is not sent */
     /* Optional: changes the options that an owner is sent. They may point into `scratch`. */
     void (*prepare_forward)(const struct requests *requests, const struct request *request,
                             struct buffer *scratch, struct rpc_options *onward);
@@ -67,7 +84,9 @@ struct operation {
 
     /* --- for writing.c, in the order of their use --- */
 
-    bool needs_space; /* it is refused when the disk is nearly full */
+    bool needs_space;                             /* it is refused when the disk is nearly full */
+    bool edits_items;                             /* of a data type, which has its own limits */
+    bool (*grows)(const struct request *request); /* optional: object_bytes_max applies */
     /* Whether it adds a version, which its request id names. */
     bool (*mints)(const struct request *request);
     /* Tells apart different writes that a client gave the same request id. */
@@ -81,7 +100,20 @@ struct operation {
     /* Packs its own entries of the answer's map, given the changed object. Returns how many. */
     unsigned (*describe)(struct requests *requests, struct request *request,
                          const struct object *object, struct buffer *entries);
+    /* Optional: answers in place of writing_answer. */
+    void (*answer_write)(struct requests *requests, struct request *request);
 };
+
+/* The members that all writes of plain keys and data types share. */
+#define OPERATION_WRITES                                                                           \
+    .place = cluster_place, .choose_owner = forwarding_cheapest_owner, .here = REQUEST_WRITES,     \
+    .fail_unreachable = forwarding_fail
+
+static inline bool operation_always(const struct request *request)
+{
+    (void)request;
+    return true;
+}
 
 #define OPERATION_DECLARE(method, name) extern const struct operation name;
 OPERATIONS(OPERATION_DECLARE)

@@ -2,7 +2,7 @@
  *
  * `put`: adds a value in place of those that its context covers. With `overwrite` it reads first,
  * and replaces what it has found. */
-#include "node/requests/request.h"
+#include "node/requests/writing.h"
 #include "proto/model/context_token.h"
 #include "repair/tree.h"
 
@@ -16,12 +16,6 @@ static enum request_next put_start(struct requests *requests, struct request *re
     request->writing.reads_for_owner = true;
     change_name(requests, request);
     return REQUEST_READS;
-}
-
-static bool always(const struct request *request)
-{
-    (void)request;
-    return true;
 }
 
 static bool put_needs_read(const struct rpc_options *options)
@@ -105,14 +99,16 @@ static unsigned put_describe(struct requests *requests, struct request *request,
 }
 
 const struct operation put_operation = {
+    OPERATION_WRITES,
     .counter = offsetof(struct counters, puts),
     .start = put_start,
-    .repeatable = always,
+    .repeatable = operation_always,
     .needs_read = put_needs_read,
     .prepare_forward = put_prepare_forward,
     .plan_read = writing_plan_read,
     .needs_space = true,
-    .mints = always,
+    .grows = operation_always,
+    .mints = operation_always,
     .hash_content = put_hash_content,
     .after_read = put_after_read,
     .apply = put_apply,

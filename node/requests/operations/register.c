@@ -2,42 +2,49 @@
  *
  * The five methods of registers: what each asks of the state, and its answers and errors. The first
  * owner that is up carries them out (registers/proposer.h). */
-#include "node/requests/request.h"
+#include "node/requests/registers/proposer.h"
+#include "node/requests/writing.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+
+enum { OWNERS_CHANGE_MS = 2, FROZEN_MS = 400 };
 
 static enum request_next register_start(struct requests *requests, struct request *request)
 {
     const char *old = cluster_lacks_feature(requests->cluster, FEATURE_REGISTERS);
     /* A refusal means that nothing was done, so a write that was proposed here is forwarded. */
-    const bool is_handed_over = request->forwarded_here && !request->forwarding.lost;
+    const bool is_handed_over = request->forwarded_here && !request->in_doubt;
 
     if (old)
         return request_lack_feature(requests, request, "registers", old, is_handed_over);
     request->options.sloppy = false;
-    memset(request->proposing.refusals, MESSAGE_DONE, sizeof(request->proposing.refusals));
+    memset(request->forwarding.refusals, MESSAGE_DONE, sizeof(request->forwarding.refusals));
     request_arm(requests, request);
     return is_handed_over ? REQUEST_PROPOSES : REQUEST_FORWARDS;
 }
 
 void register_request_of(const struct request *request, struct register_request *ret_request)
 {
-    static_assert(RPC_REGISTER_ADD - RPC_REGISTER_GET == REGISTER_ADD, "both have the same order");
+    static const enum register_action actions[] = {[RPC_REGISTER_GET] = REGISTER_GET,
+                                                   [RPC_REGISTER_PUT] = REGISTER_PUT,
+                                                   [RPC_REGISTER_DELETE] = REGISTER_DELETE,
+                                                   [RPC_REGISTER_TOUCH] = REGISTER_TOUCH,
+                                                   [RPC_REGISTER_ADD] = REGISTER_ADD};
     const struct rpc_options *options = &request->options;
 
-    *ret_request = (struct register_request){
-        .action = (enum register_action)(request->method - RPC_REGISTER_GET),
-        .condition = options->if_exists ? REGISTER_IF_EXISTS : REGISTER_ALWAYS,
-        .match = options->if_match,
-        .id = options->request_id,
-        .retry = options->retry,
-        .value = request->value,
-        .ttl_ms = options->ttl_ms,
-        .after_version = options->after_version,
-        .amount = request->amount,
-        .min = options->min,
-        .max = options->max};
+    *ret_request = (struct register_request){.action = actions[request->method],
+                                             .condition = options->if_exists ? REGISTER_IF_EXISTS
+                                                                             : REGISTER_ALWAYS,
+                                             .match = options->if_match,
+                                             .id = options->request_id,
+                                             .retry = options->retry,
+                                             .value = request->value,
+                                             .ttl_ms = options->ttl_ms,
+                                             .after_version = options->after_version,
+                                             .amount = request->amount,
+                                             .min = options->min,
+                                             .max = options->max};
     if (options->if_absent || (options->set & RPC_OPTION_IF_MATCH))
         ret_request->condition = REGISTER_IF_MATCH;
 }
@@ -129,7 +136,7 @@ enum request_next register_answer(struct requests *requests, struct request *req
     if (verdict == REGISTER_ID_TOO_OLD || verdict == REGISTER_ID_AHEAD)
         return fail_for_id(requests, request);
     /* A retry has left a receipt, so no attempt of this write can be applied any more. */
-    request->options.retry = request->forwarding.lost = false;
+    request->options.retry = request->in_doubt = false;
     if (verdict == REGISTER_CONFLICT || verdict == REGISTER_OUT_OF_BOUNDS)
         return fail_conflict(requests, request);
     if (verdict == REGISTER_NO_NUMBER)
@@ -146,25 +153,21 @@ enum request_next register_answer(struct requests *requests, struct request *req
 static const char *why_missing(const struct requests *requests, const struct request *request,
                                unsigned owner, bool silent)
 {
+    static const char *const words[MESSAGE_OUTCOME_END] = {
+        [MESSAGE_ABSENT] = "must first compare its data with all other owners (see its status)",
+        [MESSAGE_UNREADABLE] = "cannot read its copy",
+        [MESSAGE_OVERLOADED] = "is overloaded",
+        [MESSAGE_DISK_FULL] = "has a full disk",
+        [MESSAGE_DISK_FAILED] = "has a failed disk",
+        [MESSAGE_MEMORY_FULL] = "has no memory for new keys"};
+    const unsigned refusal = request->forwarding.refusals[owner];
+
     if (request_target_down(requests, request, owner) &&
         place_member(&request->place, owner)->id != requests->env->config.node_id)
         return "cannot be reached";
-    switch (request->proposing.refusals[owner]) {
-    case MESSAGE_ABSENT:
-        return "must first compare its data with all other owners (see its status)";
-    case MESSAGE_UNREADABLE:
-        return "cannot read its copy";
-    case MESSAGE_OVERLOADED:
-        return "is overloaded";
-    case MESSAGE_DISK_FULL:
-        return "has a full disk";
-    case MESSAGE_DISK_FAILED:
-        return "has a failed disk";
-    case MESSAGE_MEMORY_FULL:
-        return "has no memory for new keys";
-    default:
-        return silent ? "has not answered" : NULL;
-    }
+    if (refusal < MESSAGE_OUTCOME_END && words[refusal])
+        return words[refusal];
+    return silent ? "has not answered" : NULL;
 }
 
 enum request_next register_fail_missing(struct requests *requests, struct request *request,
@@ -204,13 +207,62 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
         missing[0] ? missing : "; they are not ready, or cannot reach each other");
 }
 
-/* --- the operations --- */
+/* --- the way to the proposer --- */
 
-static bool always(const struct request *request)
+/* A frozen proposer stops all work on its registers, and a second one costs only time. So registers
+ * leave a silent peer before it is believed down. watch_proposer has pinged it by then. */
+static bool seems_frozen(const struct requests *requests, const struct peer *peer)
 {
-    (void)request;
-    return true;
+    return peer_silent_since_ms(requests->peers, peer) + FROZEN_MS <= requests->peers->awake_ms ||
+           peer_is_stuck(peer);
 }
+
+/* The first owner that is up, so that proposers rarely compete. */
+static int choose_proposer(const struct requests *requests, const struct request *request)
+{
+    for (unsigned i = 0; i < request->place.list.owner_count; i++) {
+        if (!(request->forwarding.tried & (1U << i)) &&
+            !request_target_down(requests, request, i) &&
+            ((int)i == request->place.self ||
+             !seems_frozen(requests, request_peer(requests, request, i))))
+            return (int)i;
+    }
+    return forwarding_cheapest_owner(requests, request);
+}
+
+static enum request_next watch_proposer(struct requests *requests, struct request *request)
+{
+    struct lane *lane = request->forwarding.call->lane;
+
+    if (!seems_frozen(requests, lane->peer) || !request_repeatable(request) ||
+        choose_proposer(requests, request) < 0) {
+        (void)lane_ping(requests->peers, lane, 0);
+        return REQUEST_WAITS;
+    }
+    call_abandon(TAKE(request->forwarding.call));
+    return forwarding_lost(requests, request);
+}
+
+/* While owners change, nodes enter the epoch one after the other, and a register has no fallback.
+ * So a request that an owner has refused as stale pauses, and is then routed again. */
+static enum request_next fail_unreachable(struct requests *requests, struct request *request)
+{
+    const uint64_t again_ms = requests->env->now_ms + OWNERS_CHANGE_MS;
+    const uint32_t why = request->forwarding.refusal;
+
+    if (again_ms < request->half_ms &&
+        (why == MESSAGE_STALE ||
+         memchr(request->forwarding.refusals, MESSAGE_STALE, request->place.writers))) {
+        request->forwarding.tried = 0;
+        request->forwarding.refusal = MESSAGE_DONE;
+        return request_pause(requests, request, again_ms);
+    }
+    if (why == MESSAGE_OVERLOADED || why == MESSAGE_MEMORY_FULL || why == MESSAGE_DISK_FULL)
+        return forwarding_fail(requests, request);
+    return register_fail_missing(requests, request, RPC_UNAVAILABLE, 0);
+}
+
+/* --- the operations --- */
 
 static bool never(const struct rpc_options *options)
 {
@@ -218,31 +270,23 @@ static bool never(const struct rpc_options *options)
     return false;
 }
 
-/* Only the proposer can draw an id that is not too old for the register. */
-static bool has_id(const struct request *request)
-{
-    return request->options.set & RPC_OPTION_REQUEST_ID;
-}
-
-static void register_prepare_forward(const struct requests *requests, const struct request *request,
-                                     struct buffer *scratch, struct rpc_options *onward)
-{
-    (void)requests;
-    (void)scratch;
-    onward->set &= ~RPC_OPTION_SENT_MS;
-    if (!request_writes(request))
-        onward->set &= RPC_OPTION_TIMEOUT_MS;
-}
-
-#define REGISTER_OPERATION(is_repeatable, takes_space)                                             \
+/* Only the proposer can draw an id that is not too old for the register. So a write without one is
+ * not repeated. Its client reads the register after an error, so it must be over by then. */
+#define REGISTER_OPERATION(...)                                                                    \
     {                                                                                              \
         .counter = offsetof(struct counters, register_requests), .judges_expiry = true,            \
-        .start = register_start, .repeatable = (is_repeatable), .needs_read = never,               \
-        .prepare_forward = register_prepare_forward, .needs_space = (takes_space)                  \
+        .no_defaults = ~RPC_OPTION_TIMEOUT_MS, .place = cluster_place_register,                    \
+        .start = register_start, .needs_read = never, .choose_owner = choose_proposer,             \
+        .here = REQUEST_PROPOSES, .fail_unreachable = fail_unreachable, .outwaits_lost = true,     \
+        .watch = watch_proposer, __VA_ARGS__                                                       \
     }
+#define REGISTER_WRITE(takes_space)                                                                \
+    REGISTER_OPERATION(.repeatable = change_is_named, .unforwarded = RPC_OPTION_SENT_MS,           \
+                       .needs_space = (takes_space))
 
-const struct operation register_get_operation = REGISTER_OPERATION(always, false);
-const struct operation register_put_operation = REGISTER_OPERATION(has_id, true);
-const struct operation register_delete_operation = REGISTER_OPERATION(has_id, false);
-const struct operation register_touch_operation = REGISTER_OPERATION(has_id, false);
-const struct operation register_add_operation = REGISTER_OPERATION(has_id, true);
+const struct operation register_get_operation =
+    REGISTER_OPERATION(.repeatable = operation_always, .unforwarded = ~RPC_OPTION_TIMEOUT_MS);
+const struct operation register_put_operation = REGISTER_WRITE(true);
+const struct operation register_delete_operation = REGISTER_WRITE(false);
+const struct operation register_touch_operation = REGISTER_WRITE(false);
+const struct operation register_add_operation = REGISTER_WRITE(true);

@@ -2,7 +2,7 @@
  *
  * Carries out a write or a read for a coordinator in another region. It is a request like any
  * other, but it never leaves this region, and its answer is a struct relay_result. */
-#include "node/requests/request.h"
+#include "node/requests/regions/regions.h"
 #include "proto/msgpack/read.h"
 
 enum { HEAD_SIZE = 4 };
@@ -51,12 +51,28 @@ bool relay_result_decode(struct bytes packed, struct relay_result *ret_result)
     return !reader.failed;
 }
 
+/* The coordinator counts by the owners of its own epoch. In the next one, this region may have
+ * none. */
+static struct epoch *relayed_epoch(const struct requests *requests, const struct request *request)
+{
+    struct epoch *present = requests->cluster->epoch;
+    const struct message stamped = {.cluster_id = present->cluster,
+                                    .epoch = request->regions.stamp};
+    struct epoch *epoch = cluster_epoch_for(requests->cluster, &stamped);
+
+    return epoch ? epoch : present;
+}
+
 /* --- writes --- */
 
-void relayed_answer_write(struct requests *requests, struct request *request)
+static void relayed_answer_write(struct requests *requests, struct request *request)
 {
     const struct write_quorum *write = &request->write_quorum;
 
+    if (write->outcome != WRITE_OK) {
+        writing_answer(requests, request, request);
+        return;
+    }
     relayed_answer(requests, request,
                    &(struct relay_result){.flags = RELAY_MET,
                                           .owners = (uint8_t)write->acks.owners,
@@ -114,7 +130,7 @@ static enum request_next relayed_write_start(struct requests *requests, struct r
     if (!place_is_own(&request->place))
         return request_refuse(requests, request, MESSAGE_STALE);
     if (request->place.epoch != requests->cluster->epoch) { /* handover and purging must wait */
-        request->late_in = epoch_ref(requests->cluster->epoch);
+        request->regions.late_in = epoch_ref(requests->cluster->epoch);
         requests->replica->late_ops++;
     }
     request->writing.op.run = own_merge_run;
@@ -125,7 +141,10 @@ static enum request_next relayed_write_start(struct requests *requests, struct r
 
 static const struct operation relayed_write_operation = {
     .counter = offsetof(struct counters, relays_served),
+    .place = cluster_place,
+    .epoch = relayed_epoch,
     .start = relayed_write_start,
+    .answer_write = relayed_answer_write,
 };
 
 /* --- reads --- */
@@ -169,21 +188,12 @@ static void relayed_answer_read(struct requests *requests, struct request *reque
 
 static const struct operation relayed_read_operation = {
     .counter = offsetof(struct counters, relays_served),
+    .place = cluster_place,
+    .epoch = relayed_epoch,
     .start = relayed_read_start,
     .plan_read = relayed_plan_read,
     .answer_read = relayed_answer_read,
 };
-
-/* The coordinator counts by the owners of its own epoch. In the next one, this region may have
- * none. */
-struct epoch *relayed_epoch(const struct requests *requests, const struct request *request)
-{
-    struct epoch *present = requests->cluster->epoch;
-    const struct message stamped = {.cluster_id = present->cluster, .epoch = request->relay_stamp};
-    struct epoch *epoch = cluster_epoch_for(requests->cluster, &stamped);
-
-    return epoch ? epoch : present;
-}
 
 /* The coordinator has applied the bucket's defaults. Like defaults, its numbers are lowered to the
  * copies that this region has. */
@@ -193,9 +203,8 @@ void relayed_init(struct requests *requests, struct request *request,
     const struct bytes context = request->options.context;
 
     request->relayed = true;
-    request->relay_stamp = message->epoch;
-    request->operation =
-        request_writes(request) ? &relayed_write_operation : &relayed_read_operation;
+    request->regions.stamp = message->epoch;
+    request->operation = request->writes ? &relayed_write_operation : &relayed_read_operation;
     request->options = *options;
     request->options.context = context;
     request->options.set = 0;

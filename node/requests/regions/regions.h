@@ -9,7 +9,7 @@
  * operations/relayed.c is the relay's side. */
 #pragma once
 
-#include "node/requests/operations/operation.h"
+#include "node/requests/writing.h"
 
 /* What a relay answers: a MessagePack-RPC result that is one byte string. It has the first four
  * members as u8. For a read the date follows as u64, and then the object. */
@@ -47,9 +47,9 @@ struct relays {
 /* relays.c */
 /* True: it has refused the request, because the path to a region that it needs is full. */
 bool relays_refuse(struct requests *requests, struct request *request);
-void relays_write(struct requests *requests, struct request *request);       /* with a wide `w` */
-void relays_write_alone(struct requests *requests, struct request *request); /* nobody waits */
-void relays_read(struct requests *requests, struct request *request, int32_t quorum);
+enum request_next relays_spread(struct requests *requests, struct request *request,
+                                struct write_event *start);
+void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum);
 bool relays_agree(const struct request *request); /* the quorum holds */
 bool relays_may_agree(const struct request *request);
 uint64_t relays_wake_ms(const struct request *request);
@@ -57,9 +57,9 @@ enum request_next relays_wake(struct requests *requests, struct request *request
 void relays_expire(struct request *request); /* the time is over */
 /* The first region of the set that has failed; -1: none has. */
 int relays_failed(const struct request *request, unsigned regions);
-/* Answers with an error that begins with `what`, and says why that region has failed. */
-void relays_fail(struct requests *requests, struct request *request, enum rpc_error error,
-                 const char *what, unsigned region);
+/* Answers with an error that begins with `what`, and says why that region has failed `asker`. */
+void relays_fail(struct requests *requests, struct request *request, const struct request *asker,
+                 enum rpc_error error, const char *what, unsigned region);
 void relays_fail_quorum(struct requests *requests, struct request *request,
                         const struct request *leader);
 void relays_pack(const struct request *request, struct buffer *answer); /* the entry "regions" */
@@ -80,6 +80,38 @@ enum rpc_method relayed_method(bool writes); /* of the request in a RELAY */
 bool relayed_fits(const struct rpc_request *decoded, const struct message *message);
 void relayed_init(struct requests *requests, struct request *request,
                   const struct rpc_options *options, const struct message *message);
-struct epoch *relayed_epoch(const struct requests *requests, const struct request *request);
-void relayed_answer_write(struct requests *requests, struct request *request);
 MUST_CHECK bool relay_result_decode(struct bytes packed, struct relay_result *ret_result);
+
+/* The stages call these for every request, so each begins with a cheap test. */
+
+static inline bool regions_refuse(struct requests *requests, struct request *request)
+{
+    return request->place.epoch->from->region_count > 1 && relays_refuse(requests, request);
+}
+
+/* Starts the write quorum of this region, and sends the write to the others. */
+static inline enum request_next regions_spread(struct requests *requests, struct request *request,
+                                               struct write_event *start)
+{
+    if (request->place.epoch->from->region_count > 1 && !request->relayed)
+        return relays_spread(requests, request, start);
+    return writing_step(requests, request, start);
+}
+
+static inline bool regions_agree(const struct request *request)
+{
+    return !request->regions.relays || relays_agree(request);
+}
+
+/* Whether the answer to a write must wait for other regions. */
+static inline bool regions_pending(const struct request *request)
+{
+    return !regions_agree(request) && request->write_quorum.outcome == WRITE_OK &&
+           relays_may_agree(request);
+}
+
+static inline void regions_end(struct requests *requests, struct request *request)
+{
+    if (request->regions.relays)
+        relays_end(requests, request);
+}

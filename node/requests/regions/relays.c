@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends a write or a read to one owner of each other region, and counts the regions that answer. */
-#include "node/requests/request.h"
+#include "node/requests/reading.h"
+#include "node/requests/regions/regions.h"
 #include "proto/base/memory.h"
 
 #include <stdio.h>
@@ -44,7 +45,7 @@ static unsigned others_among(const struct request *request, unsigned regions)
 /* The request's own region always counts: its quorum is needed in any case. */
 static bool are_enough(const struct request *request, unsigned regions)
 {
-    const struct relays *relays = request->relays;
+    const struct relays *relays = request->regions.relays;
 
     regions |= 1U << request->place.region;
     for (unsigned i = 0; relays->quorum != 0 && i < ARRAY_SIZE(relays->voters); i++) {
@@ -59,12 +60,12 @@ static bool are_enough(const struct request *request, unsigned regions)
 
 bool relays_agree(const struct request *request)
 {
-    return are_enough(request, request->relays->met);
+    return are_enough(request, request->regions.relays->met);
 }
 
 bool relays_may_agree(const struct request *request)
 {
-    return are_enough(request, request->relays->met | request->relays->open);
+    return are_enough(request, request->regions.relays->met | request->regions.relays->open);
 }
 
 /* --- admission --- */
@@ -72,9 +73,9 @@ bool relays_may_agree(const struct request *request)
 /* The quorum that the request waits for; 0: a local one. A register needs most regions. */
 static int32_t wide_quorum_of(const struct request *request)
 {
-    const int32_t quorum = request_writes(request) ? request->options.w : request->options.r;
+    const int32_t quorum = request->writes ? request->options.w : request->options.r;
 
-    if (request_on_register(request))
+    if (rpc_method_is(request->method, RPC_ON_REGISTER))
         return RPC_QUORUM_GLOBAL;
     return rpc_quorum_is_wide(quorum) && !request->relayed ? quorum : 0;
 }
@@ -91,7 +92,7 @@ bool relays_refuse(struct requests *requests, struct request *request)
     voters = regions_with_owners(layout);
     for (unsigned left = others_among(request, voters); left; left &= left - 1) {
         if (path_is_full(requests->peers, (unsigned)__builtin_ctz(left), request->value.size,
-                         !request_writes(request) && !request_on_register(request)))
+                         !request->writes && !rpc_method_is(request->method, RPC_ON_REGISTER)))
             full |= left & -left;
     }
     if (full == 0 ||
@@ -109,7 +110,7 @@ bool relays_refuse(struct requests *requests, struct request *request)
 /* A write that nobody waits for has the default options, and so needs a majority there. */
 static struct message message_for(struct requests *requests, const struct request *request)
 {
-    const struct relays *relays = request->relays;
+    const struct relays *relays = request->regions.relays;
     const bool writes = !relays || relays->writes;
     struct rpc_request onward = {.method = relayed_method(writes),
                                  .bucket = request->bucket,
@@ -196,7 +197,7 @@ static void note_full_link(struct relay *relay)
 /* The region has failed when no owner is left to ask, and none can still answer. */
 static void ask_next_owner(struct requests *requests, struct request *request, unsigned region)
 {
-    struct relays *relays = request->relays;
+    struct relays *relays = request->regions.relays;
     struct relay *relay = &relays->at[region];
     const struct place place = place_in(requests, request, region);
     struct message message = message_for(requests, request);
@@ -226,8 +227,7 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
         lag_drop(requests->replica, place_member(&place, 0)->id, requests->env->now_ms);
 }
 
-static void begin_waiting(struct requests *requests, struct request *request, bool writes,
-                          int32_t quorum)
+void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum)
 {
     const struct epoch *epoch = request->place.epoch;
     const unsigned counted = quorum == RPC_QUORUM_EACH ? regions_with_members(epoch->from) : ~0U;
@@ -236,14 +236,14 @@ static void begin_waiting(struct requests *requests, struct request *request, bo
     const unsigned to = writes ? regions_with_owners(epoch->to) : read;
     struct relays *relays = mem_alloc(sizeof(*relays));
 
-    assert(!request->relays);
+    assert(!request->regions.relays);
     relays->writes = writes;
     relays->quorum = quorum;
     /* After the switch, a region that is being removed never serves again. */
     relays->voters[0] = (quorum == RPC_QUORUM_EACH ? read : from) & counted;
     relays->voters[1] = to & counted;
     relays->asked = relays->open = others_among(request, from | to);
-    request->relays = relays;
+    request->regions.relays = relays;
     request_charge(requests, request, sizeof(*relays));
     requests->overload.far_away++;
     for (unsigned left = relays->asked; left; left &= left - 1)
@@ -251,12 +251,7 @@ static void begin_waiting(struct requests *requests, struct request *request, bo
     request_arm(requests, request);
 }
 
-void relays_write(struct requests *requests, struct request *request)
-{
-    begin_waiting(requests, request, true, request->options.w);
-}
-
-void relays_write_alone(struct requests *requests, struct request *request)
+static void write_alone(struct requests *requests, struct request *request)
 {
     const struct epoch *epoch = request->place.epoch;
     struct message message = message_for(requests, request);
@@ -267,9 +262,20 @@ void relays_write_alone(struct requests *requests, struct request *request)
         send_alone(requests, request, (unsigned)__builtin_ctz(left), &message);
 }
 
-void relays_read(struct requests *requests, struct request *request, int32_t quorum)
+enum request_next relays_spread(struct requests *requests, struct request *request,
+                                struct write_event *start)
 {
-    begin_waiting(requests, request, false, quorum);
+    enum request_next next;
+
+    requests->replica->lag.hints_unrelayed |= !place_is_own(&request->place);
+    if (rpc_quorum_is_wide(request->options.w)) {
+        relays_ask(requests, request, true, request->options.w);
+        return writing_step(requests, request, start);
+    }
+    next = writing_step(requests, request,
+                        start); /* the copies that the client waits for leave first */
+    write_alone(requests, request);
+    return next;
 }
 
 /* --- answers of relays --- */
@@ -291,20 +297,15 @@ static void stop_waiting_for(struct relays *relays, unsigned region)
 
 static const char *refusal_text(uint32_t outcome)
 {
-    switch (outcome) {
-    case MESSAGE_OVERLOADED:
-        return "its owners are overloaded";
-    case MESSAGE_DISK_FULL:
-        return "its owners have full disks";
-    case MESSAGE_DISK_FAILED:
-        return "its owners have failed disks";
-    case MESSAGE_MEMORY_FULL:
-        return "its owners have no memory for new keys";
-    case MESSAGE_UNREADABLE:
-        return "its owners cannot read their copies";
-    default:
-        return "its owners are not ready";
-    }
+    static const char *const words[MESSAGE_OUTCOME_END] = {
+        [MESSAGE_OVERLOADED] = "its owners are overloaded",
+        [MESSAGE_DISK_FULL] = "its owners have full disks",
+        [MESSAGE_DISK_FAILED] = "its owners have failed disks",
+        [MESSAGE_MEMORY_FULL] = "its owners have no memory for new keys",
+        [MESSAGE_UNREADABLE] = "its owners cannot read their copies"};
+
+    return outcome < MESSAGE_OUTCOME_END && words[outcome] ? words[outcome]
+                                                           : "its owners are not ready";
 }
 
 static void note_refusal(struct relay *relay, const struct message *reply)
@@ -329,8 +330,8 @@ static bool result_of(const struct message *reply, struct relay_result *ret_resu
 static enum request_next go_on(struct requests *requests, struct request *request)
 {
     request_arm(requests, request);
-    return request->relays->writes ? writing_go_on(requests, request)
-                                   : reading_go_on(requests, request, false);
+    return request->regions.relays->writes ? writing_go_on(requests, request)
+                                           : reading_go_on(requests, request, false);
 }
 
 /* Overload must not create load. Other failures are an owner's own, so the next one is asked. */
@@ -346,7 +347,7 @@ static void take_answer(struct requests *requests, struct request *request,
                         const struct arrival *end, const struct relay_result *result)
 {
     const unsigned region = end->call.target / LAYOUT_OWNERS_MAX;
-    struct relays *relays = request->relays;
+    struct relays *relays = request->regions.relays;
     struct relay *relay = &relays->at[region];
 
     relay->calls[end->call.target % LAYOUT_OWNERS_MAX] = NULL;
@@ -391,9 +392,9 @@ uint64_t relays_wake_ms(const struct request *request)
 {
     uint64_t wake_ms = UINT64_MAX;
 
-    for (unsigned i = 0; i < REGIONS_MAX; i++) {
-        if (request->relays->at[i].silent_ms != 0)
-            wake_ms = MIN(wake_ms, request->relays->at[i].silent_ms);
+    for (unsigned i = 0; request->regions.relays && i < REGIONS_MAX; i++) {
+        if (request->regions.relays->at[i].silent_ms != 0)
+            wake_ms = MIN(wake_ms, request->regions.relays->at[i].silent_ms);
     }
     return wake_ms;
 }
@@ -401,22 +402,24 @@ uint64_t relays_wake_ms(const struct request *request)
 enum request_next relays_wake(struct requests *requests, struct request *request)
 {
     for (unsigned i = 0; i < REGIONS_MAX; i++) {
-        const uint64_t silent_ms = request->relays->at[i].silent_ms;
+        const uint64_t silent_ms = request->regions.relays->at[i].silent_ms;
 
         if (silent_ms == 0 || silent_ms > requests->env->now_ms)
             continue;
         if (path_may_repeat(requests->peers, i))
             ask_next_owner(requests, request, i);
         else
-            request->relays->at[i].silent_ms = requests->env->now_ms + SILENT_MS;
+            request->regions.relays->at[i].silent_ms = requests->env->now_ms + SILENT_MS;
     }
     return go_on(requests, request);
 }
 
 void relays_expire(struct request *request)
 {
-    struct relays *relays = request->relays;
+    struct relays *relays = request->regions.relays;
 
+    if (!relays)
+        return;
     relays->late |= relays->open;
     while (relays->open)
         stop_waiting_for(relays, (unsigned)__builtin_ctz(relays->open));
@@ -426,28 +429,26 @@ void relays_end(struct requests *requests, struct request *request)
 {
     relays_expire(request);
     requests->overload.far_away--;
-    mem_free(TAKE(request->relays));
+    mem_free(TAKE(request->regions.relays));
 }
 
 /* --- answers for the client --- */
 
 int relays_failed(const struct request *request, unsigned regions)
 {
-    const struct relays *relays = request->relays;
+    const struct relays *relays = request->regions.relays;
     const unsigned failed = regions & relays->asked & ~relays->met & ~relays->open;
 
     return failed ? __builtin_ctz(failed) : -1;
 }
 
-/* `asker` has the relays. */
-static void fail_for(struct requests *requests, struct request *request,
-                     const struct request *asker, enum rpc_error error, const char *what,
-                     unsigned region)
+void relays_fail(struct requests *requests, struct request *request, const struct request *asker,
+                 enum rpc_error error, const char *what, unsigned region)
 {
-    const struct relay *relay = &asker->relays->at[region];
-    struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, asker->relays->writes);
+    const struct relay *relay = &asker->regions.relays->at[region];
+    struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, asker->regions.relays->writes);
     const char *why = relay->refusal[0] ? "has failed: " : "cannot be reached";
-    const bool late = asker->relays->late >> region & 1;
+    const bool late = asker->regions.relays->late >> region & 1;
 
     details.region = asker->place.epoch->from->regions[region].name;
     request_fail(requests, request, late && error == RPC_UNAVAILABLE ? RPC_TIMEOUT : error,
@@ -455,31 +456,26 @@ static void fail_for(struct requests *requests, struct request *request,
                  late ? "did not answer in time" : why, late ? "" : relay->refusal);
 }
 
-void relays_fail(struct requests *requests, struct request *request, enum rpc_error error,
-                 const char *what, unsigned region)
-{
-    fail_for(requests, request, request, error, what, region);
-}
-
 void relays_fail_quorum(struct requests *requests, struct request *request,
                         const struct request *leader)
 {
-    const struct relays *relays = leader->relays;
+    const struct relays *relays = leader->regions.relays;
     const int region = relays_failed(leader, relays->voters[0] | relays->voters[1]);
     char what[RPC_MESSAGE_SIZE_MAX];
 
     assert(region >= 0);
     (void)snprintf(what, sizeof(what), "%s=%s cannot be met", relays->writes ? "w" : "r",
                    rpc_quorum_word(relays->quorum));
-    fail_for(requests, request, leader, RPC_UNAVAILABLE, what, (unsigned)region);
+    relays_fail(requests, request, leader, RPC_UNAVAILABLE, what, (unsigned)region);
 }
 
 void relays_pack(const struct request *request, struct buffer *answer)
 {
-    const struct relays *relays = request->relays;
+    const struct relays *relays = request->regions.relays;
+    const unsigned met = relays ? relays->met : 0; /* a write that stores nothing has no relays */
 
-    pack_entry_map(answer, "regions", (uint32_t)__builtin_popcount(relays->met));
-    for (unsigned left = relays->met; left; left &= left - 1) {
+    pack_entry_map(answer, "regions", (uint32_t)__builtin_popcount(met));
+    for (unsigned left = met; left; left &= left - 1) {
         const unsigned region = (unsigned)__builtin_ctz(left);
         const struct relay_result *result = &relays->at[region].result;
 

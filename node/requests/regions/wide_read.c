@@ -2,7 +2,7 @@
  *
  * Reads that go beyond this region. A wide quorum asks the other regions from the start. Any other
  * read asks them only when this region has less than the context covers, or only damaged copies. */
-#include "node/requests/request.h"
+#include "node/requests/regions/regions.h"
 
 #include <stdio.h>
 
@@ -12,7 +12,7 @@ static bool uses_what_it_reads(const struct request *request)
     struct rpc_options first_attempt = request->options;
 
     first_attempt.retry = false;
-    return !request_writes(request) || request->operation->needs_read(&first_attempt);
+    return !request->writes || request->operation->needs_read(&first_attempt);
 }
 
 /* Its addition was cancelled, and its members have not left yet. */
@@ -45,7 +45,7 @@ void wide_read_start(struct requests *requests, struct request *request)
 {
     request->read_quorum.elsewhere = may_be_elsewhere(request, 0);
     if (!request->relayed && rpc_quorum_is_wide(request->options.r) && uses_what_it_reads(request))
-        relays_read(requests, request, request->options.r);
+        relays_ask(requests, request, false, request->options.r);
 }
 
 bool wide_read_take(struct requests *requests, struct request *request, unsigned region,
@@ -57,8 +57,8 @@ bool wide_read_take(struct requests *requests, struct request *request, unsigned
     if (result->object.size > 0 && !read_quorum_add(read, result->object, result->date))
         return false;
     read->had_context |= (result->flags & RELAY_HAD_CONTEXT) != 0;
-    request->relays->searched |= result->flags & RELAY_SEARCHED ? 1U << region : 0;
-    read->elsewhere = may_be_elsewhere(request, request->relays->searched);
+    request->regions.relays->searched |= result->flags & RELAY_SEARCHED ? 1U << region : 0;
+    read->elsewhere = may_be_elsewhere(request, request->regions.relays->searched);
     return true;
 }
 
@@ -82,11 +82,12 @@ bool wide_read_decides(struct requests *requests, struct request *request)
 
     if (!read->answered || request->reading.decided)
         return false;
-    if (!request->relays && !request->relayed && !request->reading.expired && others_may_help(read))
-        relays_read(requests, request, 0);
-    if (request->relays && others_may_help(read))
+    if (!request->regions.relays && !request->relayed && !request->reading.expired &&
+        others_may_help(read))
+        relays_ask(requests, request, false, 0);
+    if (request->regions.relays && others_may_help(read))
         read_quorum_reconsider(read);
-    if (request->relays && depends_on_relays(read) && request->relays->open &&
+    if (request->regions.relays && depends_on_relays(read) && request->regions.relays->open &&
         relays_may_agree(request) && (read->outcome != READ_OK || !relays_agree(request)))
         return false;
     request->reading.decided = true;
@@ -110,7 +111,7 @@ static void fail_stale(struct requests *requests, struct request *request, unsig
                    "no node that can be reached has all that the given context covers%s%s%s%s",
                    size ? "; the regions " : "", size ? layout->regions[first].name : "", others,
                    size ? " were not searched" : "");
-    relays_fail(requests, request, RPC_STALE, what, first);
+    relays_fail(requests, request, request, RPC_STALE, what, first);
 }
 
 bool wide_read_fails(struct requests *requests, struct request *request)

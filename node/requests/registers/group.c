@@ -118,11 +118,11 @@ static void apply_each(struct requests *requests, struct proposer *proposer,
     {
         struct register_request asked;
 
-        if (request_writes(request) != writes && (writes || !is_loser(request)))
+        if (request->writes != writes && (writes || !is_loser(request)))
             continue;
         if (writes && !(request->options.set & RPC_OPTION_REQUEST_ID))
             draw_id(requests, request, state->forgotten_ms);
-        if (!request_writes(request) && proposer->shown.size == 0)
+        if (!request->writes && proposer->shown.size == 0)
             register_describe(state, &proposer->shown);
         register_request_of(request, &asked);
         request->proposing.outcome = register_state_apply(state, &asked, rules);
@@ -158,7 +158,7 @@ void group_mark_proposed(struct proposer *proposer)
     {
         if (!request->proposing.outcome.changed)
             continue;
-        request->forwarding.lost = request->options.retry = true;
+        request->in_doubt = request->options.retry = true;
         request->options.set |= RPC_OPTION_REQUEST_ID | RPC_OPTION_RETRY;
     }
 }
@@ -214,12 +214,12 @@ void group_answer(struct requests *requests, struct proposer *proposer)
 
     while ((request = next)) {
         next = TAILQ_NEXT(request, proposing.in_queue);
-        if (!request_writes(request) && copied >= GROUP_SHOWN_MAX)
+        if (!request->writes && copied >= GROUP_SHOWN_MAX)
             continue;
         if (may_hold(requests, proposer, request) && losers++ > 0 &&
             requests->env->now_ms < request->begun_us / 1000 + CONFLICT_HOLD_MS)
             continue;
-        copied += request_writes(request) ? 0 : shown.size;
+        copied += request->writes ? 0 : shown.size;
         group_remove(proposer, request);
         request_advance(requests, request, register_answer(requests, request, shown));
     }
@@ -232,7 +232,7 @@ void group_decline(struct requests *requests, struct proposer *proposer, enum me
     while ((request = take_first(proposer))) {
         request->forwarding.refusal = why;
         request->proposing.awaited_us = 0;
-        request->proposing.refusals[request->place.self] = (uint8_t)why;
+        request->forwarding.refusals[request->place.self] = (uint8_t)why;
         request_advance(requests, request, REQUEST_DECLINES);
     }
 }
@@ -243,7 +243,7 @@ void group_fail_without_quorum(struct requests *requests, struct proposer *propo
 
     while ((request = take_first(proposer))) {
         if (request->place.epoch->changed == proposer->place.epoch->changed)
-            memcpy(request->proposing.refusals, proposer->round.refusals, PREFLIST_MAX);
+            memcpy(request->forwarding.refusals, proposer->round.refusals, PREFLIST_MAX);
         request_advance(requests, request,
                         register_fail_missing(requests, request, RPC_UNAVAILABLE, 0));
     }

@@ -3,8 +3,8 @@
  * What the files of this folder share. */
 #pragma once
 
+#include "node/requests/registers/proposer.h"
 #include "node/requests/registers/round.h"
-#include "node/requests/request.h"
 
 enum { CONFLICT_HOLD_MS = 20 }; /* how long a busy register holds back the losers of a race */
 

@@ -9,19 +9,7 @@
  *     round.c      decides when a round has succeeded or failed */
 #pragma once
 
-#include "node/requests/operations/operation.h"
-
-/* A request's part. Unlike the other parts, it is not zeroed for a new request. */
-struct request_proposing {
-    struct proposer *proposer; /* in the stage REQUEST_PROPOSING; NULL: it has left */
-    TAILQ_ENTRY(request) in_queue;
-    bool in_group;
-    struct register_outcome outcome; /* if the present round succeeds */
-    struct request_id drawn;         /* the last id that this struct's requests have drawn */
-    uint8_t refusals[PREFLIST_MAX];  /* why each owner could not help, as in struct round */
-    unsigned awaited;                /* the owner for which a round has waited longest */
-    uint64_t awaited_us;             /* how long; 0: for none */
-};
+#include "node/requests/private.h"
 
 enum request_next proposing_start(struct requests *requests, struct request *request);
 enum request_next proposing_fail_late(struct requests *requests, struct request *request);

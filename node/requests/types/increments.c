@@ -2,7 +2,8 @@
  *
  * Joins increments. None waits for others to arrive: an increment can follow only while the
  * leader waits for the key's lock, which is at least until the loop's turn ends. */
-#include "node/requests/request.h"
+#include "node/requests/types/types.h"
+#include "node/requests/writing.h"
 #include "proto/model/typed_edit.h"
 
 enum {
@@ -63,10 +64,11 @@ bool increments_follow(struct requests *requests, struct request *request)
     return true;
 }
 
-void increments_leave(struct request *follower)
+void increments_leave(struct requests *requests, struct request *follower)
 {
     struct request *leader = TAKE(follower->increments.leader);
 
+    (void)requests;
     assert(follower->stage == REQUEST_FOLLOWING);
     if (!leader)
         return;
@@ -128,6 +130,7 @@ unsigned increments_describe(struct request *leader, int64_t value, struct buffe
 
 void increments_answer(struct requests *requests, struct request *leader)
 {
+    writing_answer(requests, leader, leader);
     requests->env->counters.increments_joined += leader->writing.followers;
     while (leader->writing.followers > 0) {
         struct request *follower = TAILQ_FIRST(&leader->increments.followers);
@@ -142,11 +145,11 @@ void increments_answer(struct requests *requests, struct request *leader)
 
 void increments_disband(struct requests *requests, struct request *leader)
 {
-    assert(!leader->writing.started);
     while (leader->writing.followers > 0) {
         struct request *follower = TAILQ_FIRST(&leader->increments.followers);
 
-        increments_leave(follower);
+        assert(!leader->writing.started);
+        increments_leave(requests, follower);
         request_advance(requests, follower, REQUEST_WRITES);
     }
 }

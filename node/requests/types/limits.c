@@ -2,7 +2,7 @@
  *
  * The limits of a set or a map. They count what a reader sees. Removed counters have a wider bound
  * of their own, because a key must keep them while a member is away. */
-#include "node/requests/request.h"
+#include "node/requests/types/types.h"
 
 enum {
     REMOVED_TIMES = 4,        /* times the limit of items */

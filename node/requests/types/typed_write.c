@@ -3,7 +3,8 @@
  * A write to items never joins its context's clock, which also covers items that the write leaves
  * alone. So the coordinator must have all that the context saw, and reads until it does. */
 #include "node/requests/lww.h"
-#include "node/requests/request.h"
+#include "node/requests/types/types.h"
+#include "node/requests/writing.h"
 
 /* A node that was restored may write so many epochs before a horizon, and one more. */
 enum { FOLD_LAG = 3 };

@@ -4,16 +4,7 @@
  * (node/TYPES.md). */
 #pragma once
 
-#include "node/requests/operations/operation.h"
-
-/* Increments of one counter that wait for the key's lock together become one write. The first one
- * leads: it goes through the stages, and the followers share its outcome. */
-struct request_increments {
-    struct request_queue followers; /* valid while writing.followers > 0 */
-    struct request *leader;         /* in the stage REQUEST_FOLLOWING; NULL: it has left */
-    int64_t value;       /* a follower's answer; for a leader, the sum of its followers */
-    uint64_t expires_ms; /* of a leader's increments */
-};
+#include "node/requests/private.h"
 
 /* typed_write.c. The first is a `plan_read` that searches for what the request's context saw. */
 void typed_plan_read(struct requests *requests, struct request *request,
@@ -46,9 +37,9 @@ bool increments_follow(struct requests *requests, struct request *request);
 int64_t increments_sum(struct requests *requests, struct request *leader);
 /* A `describe`, given the counter's value after all joined increments. */
 unsigned increments_describe(struct request *leader, int64_t value, struct buffer *entries);
-/* The leader's write quorum has an outcome. */
+/* Answers the leader and its followers. */
 void increments_answer(struct requests *requests, struct request *leader);
 /* The leader has applied nothing, and will not: each follower goes on alone. */
 void increments_disband(struct requests *requests, struct request *leader);
 enum request_next increments_fail_late(struct requests *requests, struct request *follower);
-void increments_leave(struct request *follower);
+void increments_leave(struct requests *requests, struct request *follower);

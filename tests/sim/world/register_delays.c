@@ -3,7 +3,7 @@
  * Makes proposers compete and owners lag. Nodes disagree on the first owner only while links fail,
  * and a link delays all its messages alike, so the ordinary faults rarely cause the races of
  * rounds. Here a node can take a live owner for down, and single messages can be late. */
-#include "node/requests/request.h"
+#include "node/requests/private.h"
 #include "proto/base/memory.h"
 #include "repair/purge_private.h"
 #include "tests/sim/world/cluster.h"
@@ -40,8 +40,8 @@ bool doubted_target_down(const struct requests *requests, const struct request *
                          unsigned target)
 {
     return real_target_down(requests, request, target) ||
-           (running && request_on_register(request) && (int)target != request->place.self &&
-            is_stormy(running) &&
+           (running && rpc_method_is(request->method, RPC_ON_REGISTER) &&
+            (int)target != request->place.self && is_stormy(running) &&
             prng_chance(&running->registers.prng, running->registers.style.rival_per_million));
 }
 

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What all stages and operations use. */
+#pragma once
+
+#include "node/requests/request.h"
+
+/* requests.c */
+void request_begin(struct requests *requests, struct request *request);
+void request_advance(struct requests *requests, struct request *request, enum request_next next);
+void request_arm(struct requests *requests, struct request *request); /* sets its timer */
+/* Ends an answered request. It is freed as soon as the store has no operation of it. */
+void request_release(struct requests *requests, struct request *request);
+
+/* admission.c: requests_refuse, also for a key of a batch. */
+void request_refuse_client(struct requests *requests, struct request_answer to,
+                           const struct rpc_request *request, enum rpc_error error,
+                           const char *why);
+enum request_next admission_fail_late(struct requests *requests, struct request *request);
+/* For a get that has turned out to have `size` bytes. Whether that is more than was
+ * expected, and its answer would have to wait behind too many others. */
+bool request_outgrows_answers(const struct requests *requests, const struct request *request,
+                              uint64_t size);
+/* Queues it again, and withdraws this attempt. False: it has no client here. */
+MUST_CHECK bool request_queue_again(struct requests *requests, struct request *first,
+                                    uint64_t size);
+
+/* request.c */
+struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
+                            struct bytes message, uint64_t charge);
+void request_free(struct requests *requests, struct request *request);
+/* Hundreds of requests do not fit the processor's cache, so this fetches the next one (or NULL). */
+void request_prefetch(const struct request *request, bool writes);
+void request_memory_free(struct request *request);
+void request_charge(struct requests *requests, struct request *request, uint64_t bytes);
+/* Routes the request again at that time. It returns REQUEST_WAITS. */
+enum request_next request_pause(struct requests *requests, struct request *request, uint64_t at_ms);
+void request_unqueue(struct requests *requests, struct request *request);
+void request_wait_for_disk(struct requests *requests, struct request *request, bool synced);
+void request_stop_asking(struct requests *requests, struct request *request); /* all its calls */
+void request_stop_waiting(struct requests *requests, struct request *request);
+uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
+/* NULL: the target is this node, or is not known. */
+struct peer *requests_peer(const struct requests *requests, const struct place *place,
+                           unsigned target);
+/* The same for an index among the members of the place's epoch. */
+struct peer *requests_member_peer(const struct requests *requests, const struct place *place,
+                                  int member);
+bool request_target_down(const struct requests *requests, const struct request *request,
+                         unsigned target);
+void request_draw_id(struct requests *requests, struct request *request);
+
+static inline struct peer *request_peer(const struct requests *requests,
+                                        const struct request *request, unsigned target)
+{
+    return requests_peer(requests, &request->place, target);
+}
+
+static inline bool request_repeatable(const struct request *request)
+{
+    return request->operation->repeatable && request->operation->repeatable(request);
+}
+
+/* options.c. False: the request was answered with an error. */
+void options_apply_defaults(const struct requests *requests, struct request *request);
+MUST_CHECK bool options_resolve(struct requests *requests, struct request *request);
+void options_for_other_owners(const struct request *request, struct write_options *options);
+MUST_CHECK bool options_open_context(struct requests *requests, struct request *request);
+
+/* forwarding.c */
+/* The start of a write: REQUEST_WRITES if this node is to coordinate it, else REQUEST_FORWARDS. */
+enum request_next forwarding_route(struct requests *requests, struct request *request);
+enum request_next forwarding_start(struct requests *requests, struct request *request);
+enum request_next forwarding_decline(struct requests *requests, struct request *request);
+enum request_next forwarding_hop(struct requests *requests, struct request *request);
+enum request_next forwarding_reply(struct requests *requests, struct request *request,
+                                   const struct message *message);
+enum request_next forwarding_lost(struct requests *requests, struct request *request);
+/* What most writes use as `choose_owner` and `fail_unreachable`. */
+int forwarding_cheapest_owner(const struct requests *requests, const struct request *request);
+enum request_next forwarding_fail(struct requests *requests, struct request *request);
+uint64_t forwarding_wake_ms(const struct requests *requests, const struct request *request);
+enum request_next forwarding_wake(struct requests *requests, struct request *request, bool over,
+                                  bool half);
+
+/* answer.c */
+struct buffer *answer_buffer(struct requests *requests); /* empty, for the next answer */
+/* The same, with the head of a successful answer. The caller packs the result. */
+struct buffer *answer_begin(struct requests *requests, const struct request *request);
+/* Packs "values", or with `head` "siblings" and "sizes". */
+void answer_pack_values(struct requests *requests, const struct request *request,
+                        const struct object *object, struct buffer *buffer);
+/* For a get with `typed`: packs "values" and the entries that describe the data types. */
+void answer_pack_typed(struct requests *requests, const struct request *request,
+                       const struct object *object, struct buffer *buffer);
+/* The context that covers the object, for answer_pack_context. NULL: the object is too large. */
+struct context *answer_context(struct requests *requests, const struct object *object);
+/* Packs "context"; nil for NULL. */
+void answer_pack_context(const struct requests *requests, const struct request *request,
+                         struct context *context, struct buffer *buffer);
+void request_answer(struct requests *requests, struct request *request,
+                    const struct buffer *buffer);
+/* It counts as answered, but nothing is sent. */
+void request_withdraw(struct requests *requests, struct request *request);
+/* Answers with an error. Like the next function, it returns REQUEST_ENDS. */
+__attribute__((format(printf, 5, 6))) enum request_next
+request_fail(struct requests *requests, struct request *request, enum rpc_error error,
+             const struct rpc_details *details, const char *format, ...);
+/* Tells the peer that forwarded it that nothing was done here, so that it may ask another node. */
+enum request_next request_refuse(struct requests *requests, struct request *request,
+                                 enum message_outcome outcome);
+/* The member `old` lacks the feature that offers `what`. `may_refuse`: as by request_refuse. */
+enum request_next request_lack_feature(struct requests *requests, struct request *request,
+                                       const char *what, const char *old, bool may_refuse);
+
+/* explain.c: packs an entry of the answer's map. */
+void explain_pack(const struct requests *requests, const struct request *request,
+                  struct buffer *buffer);
+/* name:role:verdict:us of each node that was asked, for the log */
+void explain_text(const struct requests *requests, const struct request *request,
+                  struct buffer *text);
+
+/* slow_log.c: counts an answered request, and logs it if it was slow */
+void slow_log_request_end(struct requests *requests, const struct request *request,
+                          enum rpc_error code);
