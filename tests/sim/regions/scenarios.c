@@ -55,10 +55,12 @@ const struct scenario scenarios_regions[] = {
     {"regions_registers_held_audit", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; heal; "
                "A try_horizon; A cut B; A try_get_with_context; let_go; heal;"},
-    /* A gets its horizon while B lacks the last write, and then takes B's record. */
+    /* A gets its horizon while B lacks the last write, and then takes B's record. A passes on
+     * what it fetches, so B has no room at that time. */
     {"regions_registers_held_horizon", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
      .script = "each; A put; local; AB cut CD; wait 3000; C put; C get; A hold_repair B; "
-               "A heal CD; A horizon; A cut CD; wait 3000; A damage_key; wait 5000; "
+               "B free_kib 0; A heal CD; wait 5000; B free_kib 1000000; "
+               "A horizon; A cut CD; wait 3000; A damage_key; wait 5000; "
                "A try_get_with_context; let_go; heal;"},
     {"regions_wan_rate", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "wan_rate 20000; B kill; B start; A no_lag; B free_kib 0; A fill; wait 300; "

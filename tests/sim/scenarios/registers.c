@@ -132,6 +132,11 @@ const struct scenario scenarios_registers[] = {
      .script = "A write; A hold_accepts B C; A hold_repair B C; A begin_write; wait 30; A "
                "kill;" B_IS_HALFWAY "B kill; let_go; A start; wait 5000; A read;"
                "A kill; B start; wait 2000; B read; A start;" ALL_READ},
+    /* The same, but A still holds the ballot, so only the promise tells against its read. */
+    {"registers_holder_has_unsettled_copy",
+     .script = "wait 100;" A_FAILS "B hold_joins A; C hold_repair A;" B_IS_HALFWAY
+               "B kill; let_go; wait 5000; A read; A kill; B start; wait 2000; B read;"
+               "A start;" ALL_READ},
     {"registers_get_meets_old_read",
      .script = "A write; wait 30; B C hold_replies A; A begin_read; wait 30;"
                "B hold_joins A; B write; A begin_read; wait 30;" ALL_READ},
@@ -163,6 +168,11 @@ const struct scenario scenarios_registers[] = {
                "A B gone; B hold_joins C; B write;" ALL_READ},
     {"registers_fast_clock", .script = "A write 1000; A clock_ms 2000; A read; B read;"
                                        "A clock_ms 0;" ALL_READ},
+    /* The cluster's time passes the expiry and returns. The value that A has shown as expired must
+       not. */
+    {"registers_time_is_set_back", .script =
+                                       "A write 60000; A B C D E clock_ms 61000; wait 1000; A read;"
+                                       "A B C D E clock_ms 0; wait 1000; B read;" ALL_READ},
     /* B builds on A's proposal, whose own round then fails. */
     {"registers_adopted_write_without_id",
      .script = "A write; A hold_accepts B C; A begin_write_without_id; wait 30;"
