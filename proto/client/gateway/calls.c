@@ -80,6 +80,19 @@ void gateway_submitted(struct gateway_call *call, int outcome)
         call->connection->calls++;
 }
 
+void gateway_hold(struct gateway_connection *connection)
+{
+    connection->calls++;
+}
+
+void gateway_release(struct gateway_connection *connection, bool served)
+{
+    if (served)
+        connection_note_served(connection);
+    connection->calls--;
+    gateway_touch(connection);
+}
+
 static void refuse(struct gateway_call *call)
 {
     const struct gateway *gateway = call->connection->gateway;

@@ -18,7 +18,6 @@ enum {
     STOP_US = 20 * SECOND_US,
 };
 
-#pragma weak redis_protocol
 #pragma weak http_protocol
 
 const struct gateway_protocol *gateway_protocol(enum gateway_protocol_id id)
@@ -172,7 +171,8 @@ bool gateway_has_room(const struct gateway_connection *connection, size_t size)
 
 static bool output_is_full(const struct gateway_connection *connection)
 {
-    return connection->output.size + connection->unsent >= GATEWAY_OUTPUT_MAX;
+    return connection->output.size + connection->unsent >=
+           MAX(connection->protocol->output_max, (size_t)GATEWAY_OUTPUT_MAX);
 }
 
 static bool stop_reads_no_more(const struct gateway *gateway)

@@ -43,6 +43,7 @@ struct gateway_protocol {
     size_t state_size;     /* of connection->state, which begins as zeroes; idle ones have it too */
     const char *refusal;   /* is sent to a client that finds too many connections */
     const char *needs_tls; /* is sent to a client that omits TLS; may be NULL */
+    size_t output_max;     /* if it needs more than GATEWAY_OUTPUT_MAX */
     /* If it leaves input unparsed because `output` is full, it returns GATEWAY_WORKING. */
     unsigned (*advance)(struct gateway_connection *connection);
     void (*end)(struct gateway_connection *connection); /* frees what the state points to */
@@ -73,6 +74,8 @@ struct gateway {
     struct gateway_counters counters[GATEWAY_PROTOCOLS];
     size_t memory;
     unsigned connection_count, caller_count;
+
+    struct redis_keys *redis; /* what the Redis connections share */
 
     const struct gateway_driver *driver;
     bool needs_guard; /* it listens beyond loopback, so it serves only if `guarded` */
@@ -140,6 +143,11 @@ void gateway_submitted(struct gateway_call *call, int outcome);
 
 /* Begins a call that only waits. */
 void gateway_pause(struct gateway_call *call, uint32_t ms);
+
+/* For a connection whose work is done by another's call. Between these two it counts as having a
+ * call of its own. `served`: a node has served the work. */
+void gateway_hold(struct gateway_connection *connection);
+void gateway_release(struct gateway_connection *connection, bool served);
 
 /* Whether a request of this size may be received now; if not, the protocol refuses it. Small ones
  * always may. Far above GATEWAY_MEMORY_MAX, the core closes the connections that hold most. */

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 gateway_sources = files('callers.c', 'calls.c', 'connections.c', 'metrics.c')
+gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
+  'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c')
 
 gateway_lib = static_library('shoal_gateway', gateway_sources,
   include_directories: root, dependencies: [client_io_dep, packed_json_dep])

@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Redis commands take effect once, or say that their outcome is unknown, while nodes fail."""
+import concurrent.futures
+import socket
+import struct
+import threading
+
+from harness.cluster import run, wait_until
+from harness.proxy import Proxy
+from harness.redis_port import Error, add_gateway, start, wait_voting
+
+
+def test_counters_stay_exact_through_two_gateways_under_kills(cluster):
+    nodes, first = start(cluster)
+    gateways, stop = (first, add_gateway(cluster, nodes).start()), threading.Event()
+    sums, lengths, unknown = [], [], []
+
+    def count(number):
+        redis = gateways[number % 2].connect()
+        commands = ['append log x'] if number < 4 else ['incr n'] * (number % 3 + 1)
+        results = lengths if number < 4 else sums
+        while not stop.is_set():
+            for answer in redis.pipeline(*commands):
+                assert not isinstance(answer, Error) or answer.code in ('UNKNOWN', 'UNAVAILABLE'), answer
+                (unknown if isinstance(answer, Error) else results).append(answer)
+
+    def wait_for_progress():
+        goals = len(sums) + 200, len(lengths) + 5
+        wait_until('both counters grow', lambda: len(sums) > goals[0] and len(lengths) > goals[1])
+    with concurrent.futures.ThreadPoolExecutor(40) as pool:
+        workers = [pool.submit(count, number) for number in range(40)]
+        try:
+            for node in nodes:
+                wait_for_progress()
+                node.kill()
+                wait_for_progress()
+                node.start()
+                wait_voting(nodes)
+        finally:
+            stop.set()
+    for worker in workers:
+        worker.result()
+    stored = first.connect().pipeline('get n', 'strlen log')
+    doubts = sum(answer.code == 'UNKNOWN' for answer in unknown)
+    print(f'{len(sums)} increments, {len(lengths)} appends, {len(unknown)} errors {unknown[:1]}')
+    for results, total in (sums, int(stored[0])), (lengths, stored[1]):
+        assert len(set(results)) == len(results) and max(results) <= total <= len(results) + doubts
+
+
+def test_a_write_in_doubt_is_repeated_under_its_id_or_called_unknown(cluster):
+    (node,), _ = start(cluster, names='a')
+    proxy = Proxy(node)
+    redis = add_gateway(cluster, [proxy], '--no-route').start().connect()
+    assert redis('incr', 'n') == 1
+    proxy.faults['register_add'] = ['unavailable', 'planted', {'may_apply': True}]
+    redis.send(['incr', 'n'])
+    wait_until('libshoal has given up more than once', lambda: len(proxy.heard('register_add')) > 20)
+    attempts = proxy.heard('register_add')[1:]
+    node.call('register_add', *attempts[0][:3], {'request_id': attempts[0][3]['request_id']})
+    proxy.faults.clear()
+    assert redis.receive() == 2 and redis('get', 'n') == b'2'
+
+    proxy.faults['register_put'] = ['unavailable', 'planted', {'may_apply': False}]
+    assert redis('set', 'k', 1).code == 'UNAVAILABLE'
+    proxy.faults['register_put'] = ['timeout', 'planted', {'may_apply': True}]
+    write, other = redis.pipeline('set k 1', 'get n')
+    assert write.code == 'UNKNOWN' and 'planted' in write and other == b'2', write
+
+
+def test_a_client_that_vanishes_harms_no_other_client_of_its_key(cluster):
+    (node,), gateway = start(cluster, names='a')
+    stays = gateway.connect()
+    assert stays('incr', 'n') == 1
+    node.pause()
+    for _ in range(20):
+        leaves = gateway.connect()
+        leaves.send(['ping'], ['incr', 'n'], ['append', 'log', 'x'], ['mget', 'n', 'log'])
+        assert leaves.receive() == 'PONG'
+        leaves.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+        leaves.close()
+    stays.send(['incr', 'n'])
+    node.resume()
+    assert stays.receive() == 22
+    node.kill()
+    assert stays('get', 'n').code == 'UNAVAILABLE' and stays('ping') == 'PONG'
+    node.start()
+    wait_until('the gateway has found the node again', lambda: stays('get', 'n') == b'22')
+
+
+if __name__ == '__main__':
+    run(globals())
