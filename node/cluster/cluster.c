@@ -64,21 +64,24 @@ bool cluster_listens_to(const struct cluster *cluster, uint64_t id)
     return cluster->epoch && epoch_has_member(cluster->epoch, id);
 }
 
-const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id)
+/* The members are in order of id. */
+static unsigned place_of(const struct cluster *cluster, uint64_t id)
 {
-    for (unsigned i = 0; i < cluster->member_count; i++)
-        if (cluster->members[i].id == id)
-            return &cluster->members[i];
-    return NULL;
+    return LOWER_BOUND(i, cluster->member_count, cluster->members[i].id < id);
 }
 
-/* In order of id; there are a few hundred at most. */
+const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id)
+{
+    const unsigned at = place_of(cluster, id);
+
+    return at < cluster->member_count && cluster->members[at].id == id ? &cluster->members[at]
+                                                                       : NULL;
+}
+
 static struct cluster_member *find_or_add(struct cluster *cluster, uint64_t id)
 {
-    unsigned at = 0;
+    const unsigned at = place_of(cluster, id);
 
-    while (at < cluster->member_count && cluster->members[at].id < id)
-        at++;
     if (at < cluster->member_count && cluster->members[at].id == id)
         return &cluster->members[at];
     cluster->members =

@@ -318,7 +318,7 @@ static void tick_control(struct control *control)
     control->tick_ms = control->now_ms;
     control_ask_seeds(control);
     control_check_claims(control);
-    control_form(control);
+    control_form_now_and_then(control);
     control_end_probation(control);
     control_tell_unseen(control);
     control_settle(control);

@@ -47,6 +47,7 @@ struct control {
     struct gate *gate;     /* stands before gossip */
     struct map metas;      /* node id: struct member_meta */
     bool formed;           /* the layout was acked by all its members once */
+    uint64_t form_ms;      /* news and ticks cause no look at the formation before */
     bool form_due;         /* gossip brought news: look at the formation after the step */
     bool publish_due;      /* likewise: this node's record has changed */
     bool has_aside;        /* the data directory has a store that was set aside */
@@ -176,6 +177,9 @@ void control_gossip(struct control *control, const struct gossip_event *event);
 void control_leave(struct control *control);
 void control_publish(struct control *control); /* this node's payload may have changed */
 void control_form(struct control *control);
+/* For news and ticks. A look at the formation compares all members' names with each other. In a
+ * large cluster, one look for each piece of news would delay gossip, whose suspicions are news. */
+void control_form_now_and_then(struct control *control);
 void control_tell_unseen(struct control *control);                   /* to the log, once */
 void control_learned(struct control *control, struct bytes encoded); /* that a peer sent */
 /* Tells the loops of a refused link or datagram, for `status`. */

@@ -246,6 +246,16 @@ void control_form(struct control *control)
         set_serving(control);
 }
 
+void control_form_now_and_then(struct control *control)
+{
+    const uint64_t count = control->gossip ? gossip_count(control->gossip) : 0;
+
+    if (control->now_ms < control->form_ms)
+        return;
+    control->form_ms = control->now_ms + count * count / 32; /* 0.45 s with 120 members */
+    control_form(control);
+}
+
 void control_tell_unseen(struct control *control)
 {
     if (control->unseen_log_ms == 0 || control->now_ms < control->unseen_log_ms)
@@ -500,7 +510,7 @@ void control_gossip(struct control *control, const struct gossip_event *event)
     if (control->form_due) {
         control->form_due = false;
         control_check_features(control);
-        control_form(control);
+        control_form_now_and_then(control);
     }
 }
 

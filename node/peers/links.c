@@ -9,8 +9,10 @@
 #include <stdio.h>
 
 enum {
-    HELLO_MS = 1000, /* timeout of the hello */
-    PING_MS = 300,   /* to a peer that is believed down and still has a link */
+    HELLO_MS = 1000, /* from the end of the handshake to the dialler's hello */
+    /* And to the answer. A busy peer is not helped by a second handshake. */
+    HELLO_ANSWER_MS = 4000,
+    PING_MS = 300, /* to a peer that is believed down and still has a link */
     DIAL_MS_MIN = 100,
     DIAL_MS_MAX = 2000,
     DIALS_SILENT = 5, /* failed dials before a warning: a second or two */
@@ -87,6 +89,7 @@ void lane_dial(struct peers *peers, struct lane *lane)
     assert(!lane->peer->gone);
     wait = MIN(wait, (uint64_t)DIAL_MS_MAX);
     lane->dialling = true;
+    lane->dialled_ms = peers->env->now_ms;
     lane->dial_ms = peers->env->now_ms + wait / 2 + prng_below(&peers->env->prng, wait);
     effects_add(peers->env->effects,
                 &(struct effect){.kind = EFFECT_LINK_OPEN,
@@ -334,7 +337,7 @@ static uint64_t hello_due_ms(const struct peers *peers, const struct link *link)
 {
     const struct peer *peer = link->lane ? link->lane->peer : peer_of(peers, link->proven);
 
-    return link->opened_ms + HELLO_MS + peer_slack_ms(peer);
+    return link->opened_ms + (link->lane ? HELLO_ANSWER_MS : HELLO_MS) + peer_slack_ms(peer);
 }
 
 /* Closes the links whose hello has timed out. */

@@ -13,6 +13,8 @@ enum {
     LINK_SILENCE_MS = 10000, /* then redial, since TCP may take much longer to retransmit */
     CALL_AGE_MS = 70000,     /* longer than any request lives */
     ALONE_MS = 3000,         /* longer than links take to come back, and news that others stop */
+    DIALS_MAX = 8,           /* first dials under way at once */
+    DIAL_COUNTS_MS = 1000,   /* a slower one no longer keeps others waiting */
 };
 
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer)
@@ -66,13 +68,33 @@ static void check_age(struct peers *peers, const struct lane *lane)
     }
 }
 
-static void keep_dialled(struct peers *peers, struct lane *lane)
+static bool is_dialling(const struct peers *peers, const struct lane *lane)
+{
+    return (lane->dialling || lane->link) && !lane->greeted && lane->dial_failures == 0 &&
+           peers->env->now_ms < lane->dialled_ms + DIAL_COUNTS_MS;
+}
+
+/* When a large cluster starts, hundreds of handshakes at once would make each other time out, and
+ * be repeated. So first dials take turns. Repeated ones have their own pauses. */
+static unsigned room_for_dials(const struct peers *peers)
+{
+    unsigned count = 0;
+
+    MAP_FOR_EACH (const struct peer, peer, &peers->table)
+        count += is_dialling(peers, &peer->interactive) + is_dialling(peers, &peer->bulk);
+    return DIALS_MAX - MIN(count, (unsigned)DIALS_MAX);
+}
+
+static void keep_dialled(struct peers *peers, struct lane *lane, unsigned *room)
 {
     assert(!(lane->link && lane->dialling));
-    if (!lane->link && !lane->dialling && !lane->peer->gone &&
-        peers->env->now_ms >= lane->dial_ms && peers->env->phase < NODE_STOPPING &&
-        !peers->cluster->is_out)
-        lane_dial(peers, lane);
+    if (lane->link || lane->dialling || lane->peer->gone || peers->env->now_ms < lane->dial_ms ||
+        peers->env->phase >= NODE_STOPPING || peers->cluster->is_out)
+        return;
+    if (lane->dial_failures == 0 && *room == 0)
+        return;
+    *room -= lane->dial_failures == 0;
+    lane_dial(peers, lane);
 }
 
 /* During a split the peer may have closed the link, and its reset may be lost. A peer answers a
@@ -119,14 +141,14 @@ static bool bulk_may_stay(struct peers *peers, struct peer *peer)
     return !bulk->down || peers->awake_ms < peer->orphaned_awake_ms + silence_ms(peer);
 }
 
-static void check_bulk(struct peers *peers, struct peer *peer)
+static void check_bulk(struct peers *peers, struct peer *peer, unsigned *room)
 {
     struct lane *bulk = &peer->bulk;
 
     if (!bulk_may_stay(peers, peer))
         lane_close(peers, bulk);
     if (peer->interactive.greeted)
-        keep_dialled(peers, bulk);
+        keep_dialled(peers, bulk, room);
 }
 
 /* If no peer answers, this node is probably cut off. A refused connection disproves that: the
@@ -160,6 +182,7 @@ static void check_alone(struct peers *peers, bool heard)
 void peers_tick(struct peers *peers)
 {
     const uint64_t passed_ms = peers->env->now_ms - peers->ticked_ms;
+    unsigned room = room_for_dials(peers);
     bool heard = false;
 
     /* While this loop is stalled, replies wait unread. That time does not count as silence. */
@@ -169,10 +192,10 @@ void peers_tick(struct peers *peers)
     MAP_FOR_EACH (struct peer, peer, &peers->table) {
         if (!peer->gone && !peer_usable(peer))
             peer_check_gone(peers, peer);
-        keep_dialled(peers, &peer->interactive);
+        keep_dialled(peers, &peer->interactive, &room);
         check_silence(peers, peer);
         check_age(peers, &peer->interactive);
-        check_bulk(peers, peer);
+        check_bulk(peers, peer, &room);
         backlog_tick(peers, peer, passed_ms);
         heard |= peer_usable(peer);
     }

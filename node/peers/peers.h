@@ -40,6 +40,7 @@ struct lane {
     bool pinging;
     unsigned dial_failures;
     uint64_t dial_ms, ping_ms; /* not before */
+    uint64_t dialled_ms;       /* when the last dial began */
     uint64_t incarnation;      /* of the process that said hello */
     uint64_t heard_awake_ms;   /* of the last byte */
     uint64_t pinged_awake_ms;

@@ -13,13 +13,18 @@ static struct peers peers;
 static struct peer *peer;
 static unsigned hello_takes_ms;
 
-static void meet_peer(uint8_t loops)
+static void meet(uint64_t id, uint8_t loops)
 {
-    const struct note note = {.kind = NOTE_MEMBER, .id = PEER, .state = GOSSIP_ALIVE};
+    const struct note note = {.kind = NOTE_MEMBER, .id = id, .state = GOSSIP_ALIVE};
     CLEANUP(buffer_fini) struct buffer record = {0};
 
     member_meta_encode(&(struct member_meta){.name = "b", .loops = loops}, &record);
     peers_member(&peers, cluster_update(&cluster, &note, buffer_bytes(&record)));
+}
+
+static void meet_peer(uint8_t loops)
+{
+    meet(PEER, loops);
     peer = peer_of(&peers, PEER);
 }
 
@@ -137,6 +142,27 @@ static void test_a_far_peer_has_eight_round_trips_more_for_a_new_link(void **sta
     assert_non_null(greet_and_call());
 }
 
+static void test_a_late_hello_costs_no_second_handshake(void **state)
+{
+    (void)state;
+    hello_takes_ms = 3000;
+    assert_non_null(greet_and_call());
+    assert_int_equal(take_effects(&env, EFFECT_LINK_CLOSE), 0);
+}
+
+static void test_first_dials_take_turns_but_silent_peers_block_nobody(void **state)
+{
+    (void)state;
+    for (uint64_t id = PEER + 1; id < PEER + 20; id++)
+        meet(id, 1);
+    run_for(500);
+    assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 8);
+    run_for(1000);
+    assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 8);
+    run_for(1000);
+    assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 4);
+}
+
 static void answer_ping_after(unsigned ms)
 {
     while (!peer->interactive.pinging)
@@ -249,6 +275,8 @@ int main(void)
         MODULE_TEST(test_a_silent_peer_is_down_until_its_next_byte),
         MODULE_TEST(test_a_far_peer_has_eight_round_trips_more_to_answer),
         MODULE_TEST(test_a_far_peer_has_eight_round_trips_more_for_a_new_link),
+        MODULE_TEST(test_a_late_hello_costs_no_second_handshake),
+        MODULE_TEST(test_first_dials_take_turns_but_silent_peers_block_nobody),
         MODULE_TEST(test_a_busy_peer_does_not_count_as_far),
         MODULE_TEST(test_a_stall_of_this_loop_is_no_silence_of_the_peer),
         MODULE_TEST(test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls),
