@@ -12,7 +12,8 @@ proto_lib = static_library('proto',
   include_directories: root, dependencies: [dep_msgpack, dep_openssl, dep_sodium],
   gnu_symbol_visibility: 'hidden')
 proto_dep = declare_dependency(link_with: proto_lib, include_directories: root)
-tls_lib = static_library('tls', 'io/tls_context.c', 'io/tls_stream.c',
+tls_lib = static_library('tls', 'io/tls_context.c', 'io/tls_judge.c', 'io/tls_names.c',
+  'io/tls_stream.c',
   include_directories: root, dependencies: dep_openssl, gnu_symbol_visibility: 'hidden')
 tls_dep = declare_dependency(link_with: tls_lib, dependencies: proto_dep)
 packed_json_lib = static_library('packed_json',
@@ -30,7 +31,7 @@ unit_tests += {
 unit_tests += {
   'proto/channel': proto_dep, 'proto/datagram_cipher': proto_dep, 'proto/key_ring': proto_dep,
   'proto/message': proto_dep, 'proto/msgpack': proto_dep, 'proto/noise': proto_dep,
-  'proto/rpc': proto_dep}
+  'proto/rpc': proto_dep, 'proto/tls_stream': [tls_dep, dep_openssl]}
 vectors_dep = declare_dependency(dependencies: proto_dep,
   compile_args: '-DVECTORS="@0@"'.format(meson.current_source_dir() / 'vectors'))
 unit_tests += {'proto/vectors': vectors_dep,

@@ -130,7 +130,7 @@ function check_system_include(path,    library) {
         return
     }
     if (path ~ /^(sys.mman|malloc)[.]h$/ && FILENAME == "proto/base/memory.c") return # where pages come from
-    if (path !~ pure && layer !~ /\/io$/) breach(path " outside the folders called io")
+    if (path !~ pure && layer !~ /\/io$/ && FILENAME !~ /^proto\/io\//) breach(path " outside the folders called io")
 }
 FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^deploy\/|^tests\/(cluster|bench)\// }
 !comment && /^[ \t]*#[ \t]*include/ {

@@ -135,10 +135,12 @@ enum event_kind {
 
 /* What the driver of a loop knows about TLS, if that is on. */
 struct tls_report {
-    uint64_t plain, encrypted;   /* client connections */
-    uint64_t memory_bytes;       /* that the encrypted ones may take */
-    uint64_t expires_ms;         /* of the certificate in use; Unix time */
-    char error[NODE_ERROR_SIZE]; /* why the certificate's files cannot be used; "": they can */
+    uint64_t plain, encrypted;     /* client connections */
+    uint64_t memory_bytes;         /* that the encrypted ones may take */
+    uint64_t expires_ms;           /* of the certificate in use, or of its chain; Unix time */
+    uint64_t lifetime_ms;          /* of the certificate that expires then */
+    char refusal[NODE_ERROR_SIZE]; /* why the node's clients cannot use it; "": they can */
+    char error[NODE_ERROR_SIZE];   /* why the certificate's files cannot be used; "": they can */
 };
 
 /* `now_ms` is monotonic and the only clock for timeouts; `wall_ms` (Unix time) is for lww

@@ -218,8 +218,10 @@ static void counters_text(const struct counters *c, struct buffer *text)
     counter(text, "shoal_batched_increments_total",
             "Increments of counters that shared the write of an earlier one.",
             c->increments_joined);
-    counter(text, "shoal_counter_folds_total",
+    counter(text, "shoal_share_folds_total",
             "Times a write moved a counter's old shares into its base.", c->counter_folds);
+    counter(text, "shoal_counter_folds_total", "shoal_share_folds_total, for older dashboards.",
+            c->counter_folds);
     counter(text, "shoal_hedges_total",
             "Further replicas asked because an answer to a read was late.", c->hedges);
     counter(text, "shoal_read_repairs_total",

@@ -163,6 +163,8 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
         why = "it is still reading its store";
     else if ((node->env.phase == NODE_JOINING || !node->cluster.layout) && !waiting[0])
         why = "it has not joined its cluster yet";
+    else if (node->env.tls.refusal[0])
+        why = node->env.tls.refusal;
     (void)snprintf(ret_why, NODE_ERROR_SIZE, "%s", why);
     return !*why;
 }

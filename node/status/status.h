@@ -22,7 +22,8 @@
  * - `uptime_ms`, `incarnation`, `store_id`: the last is a digest, which tells stores apart.
  * - `insecure`: the cluster has no key.
  * - `tls`: `mode`; `connections` and `plain_connections` of clients; `expires_ms` (Unix time) and
- *   `days_left` of the certificate in use, or 0; `error`: why its files cannot be used, or nil.
+ *   `days_left` of the chain in use, or 0; `overdue`: it should have been renewed; `error`: why its
+ *   files cannot be used, or nil; `refusal`: why TLS clients cannot use the node, or nil.
  * - `keys`, `bytes`: the objects that it holds as an owner, and the size of its live records.
  * - `purge`: `waiting` (deleted and expired keys, which "keys" leaves out), `waiting_ms` (an upper
  *   bound for the oldest, in this run), `waits_for` (a member or nil), `purged` (since the start),

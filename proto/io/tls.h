@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * TLS 1.3 and 1.2 for the client port, the admin port and libshoal. This folder is the only one
- * that knows OpenSSL's TLS. It has no sockets: the caller passes the bytes that arrived, and sends
- * those that are appended to `wire`.
+ * that knows OpenSSL's TLS. It does not read or write sockets: the caller passes the bytes that
+ * arrived, and sends those that are appended to `wire`.
  *
  * Any thread may use a context. A stream is used by one thread at a time. */
 #pragma once
@@ -11,6 +11,9 @@
 
 enum {
     TLS_ERROR_SIZE = 512,
+    TLS_WORDS_SIZE = 96,
+    TLS_NAME_SIZE = 256,
+    TLS_NAMES_MAX = 32,
     TLS_RECORD_SIZE = 16 << 10, /* the most content in one record */
 };
 
@@ -35,6 +38,11 @@ struct tls_files {
     const char *ca;
 };
 
+/* A digest that changes when one of the files does. It follows links, because certbot and
+ * Kubernetes replace those. `ret_odd` gets NULL, or a path that is no regular file, such as a pipe,
+ * whose reading could block. */
+uint64_t tls_files_stamp(const struct tls_files *files, bool server, const char **ret_odd);
+
 struct tls_context;
 
 /* Reads the files. NULL: `ret_error` has a sentence that names the file and the cause. */
@@ -44,15 +52,52 @@ struct tls_context *tls_context_new(const struct tls_files *files, bool server,
 struct tls_context *tls_context_keep(struct tls_context *context);
 void tls_context_drop(struct tls_context *context); /* may be NULL */
 
-/* The time in which the context's own certificate is valid, in Unix seconds. */
-struct tls_validity {
+/* The time in which one certificate is valid, in Unix seconds. It has expired at `until_s`. */
+struct tls_period {
     int64_t from_s, until_s;
+    char whose[TLS_WORDS_SIZE]; /* "the certificate", or "the authority 'NAME'" */
+    bool of_clients;            /* it is the last of the clients' authorities to expire */
 };
-struct tls_validity tls_context_validity(const struct tls_context *context);
-/* Whether that certificate is made out to this host name or IP address. */
+
+struct tls_verdict {
+    struct tls_period begins_last, ends_first; /* of the whole chain */
+    const char *fault;           /* why clients refuse it at any time; NULL: they do not */
+    char faulty[TLS_WORDS_SIZE]; /* which certificate has that fault, as in `whose` */
+};
+
+/* Checks a server's own certificate and its chain as a client does, but for names and trust. */
+struct tls_verdict tls_context_judge(const struct tls_context *context);
+/* Whether clients accept it at this time. If not, `ret_error` is a sentence. */
+bool tls_verdict_holds(const struct tls_verdict *verdict, const struct tls_files *files,
+                       int64_t now_s, char ret_error[static TLS_ERROR_SIZE]);
+
+struct tls_date {
+    char text[32];
+};
+struct tls_date tls_date_of(int64_t seconds);
+
+/* Whether the context's own certificate is made out to this host name or IP address. */
 bool tls_context_covers(const struct tls_context *context, const char *host);
 
 struct tls_stream;
+
+/* The names and addresses under which clients reach a server, as far as its certificate has had
+ * them. A renewal must keep them. All zeroes is empty; further ones are not noted. */
+struct tls_names {
+    unsigned count;
+    char at[TLS_NAMES_MAX][TLS_NAME_SIZE];
+};
+
+/* `context` is the one in use. The second is for a complete handshake on the socket `fd`: it adds
+ * the name that the client has asked for, or else the address that it has reached. */
+void tls_names_add(struct tls_names *names, const struct tls_context *context, const char *name);
+void tls_names_note(struct tls_names *names, const struct tls_context *context,
+                    const struct tls_stream *stream, int fd);
+/* Drops those that a certificate lacks which is taken nevertheless. */
+void tls_names_forget(struct tls_names *names, const struct tls_context *context);
+/* Whether the certificate has them all. If not, `ret_error` is a sentence. */
+bool tls_names_kept(const struct tls_names *names, const struct tls_context *renewed,
+                    const struct tls_files *files, char ret_error[static TLS_ERROR_SIZE]);
 
 /* Both return NULL if there is no memory. With `anonymous`, the handshake also succeeds for a
  * client that shows no certificate. A client accepts only a certificate for `host`, a name or an IP

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads certificates and keys, and chooses versions and ciphers. */
+#include "proto/base/hash.h"
 #include "proto/base/memory.h"
 #include "proto/base/text_file.h"
 #include "proto/io/tls_private.h"
@@ -11,8 +12,11 @@
 #include <openssl/x509v3.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
-enum { FILE_SIZE_MAX = 1 << 20, CLIENT_CHAIN_SIZE_MAX = 32 << 10, DAY_S = 86400 };
+enum { FILE_SIZE_MAX = 1 << 20, CLIENT_CHAIN_SIZE_MAX = 32 << 10 };
+
+#define IS_PKCS7 "is PKCS #7 (.p7b): convert it with 'openssl pkcs7 -print_certs'"
 
 typedef STACK_OF(X509) certificate_list;
 
@@ -47,6 +51,14 @@ static void close_bio(BIO **bio)
 static void free_list(certificate_list **list)
 {
     sk_X509_pop_free(*list, X509_free);
+}
+
+/* By the type of its content, because Windows labels such a bundle CERTIFICATE. */
+static bool is_pkcs7(struct bytes der)
+{
+    static const char signed_data[] = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02";
+
+    return memmem(der.data, MIN(der.size, (size_t)17), signed_data, sizeof(signed_data) - 1);
 }
 
 /* Editors add byte order marks, and pasting adds indentation. `cat` joins two files without a
@@ -100,9 +112,15 @@ static BIO *read_pem(const char *path, char *ret_error)
         refuse(ret_error, "%s is larger than 1 MiB", path);
     } else if (text_file_is_utf16(buffer_bytes(&text))) {
         refuse(ret_error, "%s " TEXT_FILE_UTF16, path);
+    } else if (is_pkcs7(buffer_bytes(&text))) {
+        refuse(ret_error, "%s " IS_PKCS7 " and '-inform DER'", path);
     } else if (text.size > 1 && text.data[0] == 0x30 && text.data[1] >= 0x80) {
         refuse(ret_error, "%s is binary (DER or PKCS #12): convert it to PEM", path);
     } else if ((clean = BIO_new(BIO_s_secmem()))) {
+        for (size_t i = 0; i + 1 < text.size; i++) {
+            if (text.data[i] == '\r' && text.data[i + 1] != '\n')
+                text.data[i] = '\n';
+        }
         copy_clean(buffer_bytes(&text), clean);
     } else {
         refuse(ret_error, "%s cannot be read: out of memory", path);
@@ -122,28 +140,49 @@ static int no_password(char *password, int size, int writing, void *ret_asked)
     return -1;
 }
 
+static bool holds_pkcs7(BIO *text)
+{
+    char *label, *header;
+    uint8_t *der;
+    bool found = false;
+    long size;
+
+    (void)BIO_reset(text);
+    while (!found && PEM_read_bio(text, &label, &header, &der, &size) == 1) {
+        found = is_pkcs7(bytes_of(der, (size_t)size));
+        OPENSSL_free(label);
+        OPENSSL_free(header);
+        OPENSSL_clear_free(der, (size_t)size);
+    }
+    return found;
+}
+
 static certificate_list *read_certificates(const char *path, char *ret_error)
 {
     CLEANUP(close_bio) BIO *text = read_pem(path, ret_error);
     CLEANUP(free_list) certificate_list *list = sk_X509_new_null();
-    bool asked = false;
+    bool asked = false, whole;
+    const char *reason;
     X509 *each;
 
     if (!text)
         return NULL;
+    BIO_set_flags(text, BIO_FLAGS_NONCLEAR_RST);
     while ((each = PEM_read_bio_X509_AUX(text, NULL, no_password, &asked))) {
         if (sk_X509_push(list, each) <= 0)
             X509_free(each);
     }
-    if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-        refuse(ret_error, "%s has a certificate that is damaged or cut off: %s", path,
-               tls_take_reason());
-        return NULL;
-    }
-    ERR_clear_error();
-    if (sk_X509_num(list) > 0)
+    whole = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+    reason = tls_take_reason();
+    if (whole && sk_X509_num(list) > 0)
         return TAKE(list);
-    refuse(ret_error, "%s holds no certificate (-----BEGIN CERTIFICATE-----)", path);
+    if (holds_pkcs7(text))
+        refuse(ret_error, "%s " IS_PKCS7, path);
+    else if (whole)
+        refuse(ret_error, "%s holds no certificate (-----BEGIN CERTIFICATE-----)", path);
+    else
+        refuse(ret_error, "%s has a certificate or key that is damaged or cut off: %s", path,
+               reason);
     return NULL;
 }
 
@@ -266,28 +305,28 @@ void tls_context_drop(struct tls_context *context)
     mem_free(context);
 }
 
-static int64_t unix_seconds(const ASN1_TIME *moment)
+uint64_t tls_files_stamp(const struct tls_files *files, bool server, const char **ret_odd)
 {
-    ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
-    int days = 0, seconds = 0;
+    const char *paths[] = {files->certificate, files->key, files->ca};
+    uint64_t facts[ARRAY_SIZE(paths)][4] = {0};
 
-    (void)ASN1_TIME_diff(&days, &seconds, epoch, moment);
-    ASN1_TIME_free(epoch);
-    return (int64_t)days * DAY_S + seconds;
-}
+    if (!server && !is_given(files->ca)) {
+        const char *chosen = secure_getenv(X509_get_default_cert_file_env());
 
-struct tls_validity tls_context_validity(const struct tls_context *context)
-{
-    const X509 *own = SSL_CTX_get0_certificate(context->ssl);
+        paths[2] = chosen ? chosen : X509_get_default_cert_file();
+    }
+    *ret_odd = NULL;
+    for (unsigned i = 0; i < ARRAY_SIZE(paths); i++) {
+        struct stat status;
 
-    return (struct tls_validity){unix_seconds(X509_get0_notBefore(own)),
-                                 unix_seconds(X509_get0_notAfter(own))};
-}
-
-bool tls_context_covers(const struct tls_context *context, const char *host)
-{
-    X509 *own = SSL_CTX_get0_certificate(context->ssl);
-
-    return X509_check_ip_asc(own, host, 0) == 1 ||
-           X509_check_host(own, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+        if (!is_given(paths[i]) || stat(paths[i], &status) < 0)
+            continue;
+        if (!S_ISREG(status.st_mode))
+            *ret_odd = paths[i];
+        facts[i][0] = status.st_ino;
+        facts[i][1] = (uint64_t)status.st_size;
+        facts[i][2] = (uint64_t)status.st_ctim.tv_sec;
+        facts[i][3] = (uint64_t)status.st_ctim.tv_nsec;
+    }
+    return digest64(bytes_of(facts, sizeof(facts)));
 }

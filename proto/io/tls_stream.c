@@ -143,20 +143,28 @@ void tls_free(struct tls_stream *stream)
 
 /* --- failures --- */
 
+bool tls_authority_is_unknown(long result)
+{
+    return result == X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT ||
+           result == X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN ||
+           result == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT ||
+           result == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY ||
+           result == X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE;
+}
+
 static const char *certificate_fault(long result)
 {
-    switch (result) {
-    case X509_V_ERR_CERT_HAS_EXPIRED:
-        return "has a certificate that has expired";
-    case X509_V_ERR_CERT_NOT_YET_VALID:
-        return "has a certificate that is not valid yet: compare the clocks";
-    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
-    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
-    case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+    if (tls_authority_is_unknown(result)) {
         return "has a certificate from an unknown authority: no CA file was given for it, or the "
                "chain is incomplete";
+    }
+    switch (result) {
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+        return "has a certificate that has expired, or whose authority has";
+    case X509_V_ERR_CERT_NOT_YET_VALID:
+        return "has a certificate that is not valid yet: compare the clocks";
+    case X509_V_ERR_INVALID_PURPOSE:
+        return "has a certificate for another purpose: check its extended key usage";
     default:
         return NULL;
     }
@@ -187,10 +195,11 @@ static const char *client_certificate_fault(int reason)
         return "refused our certificate: it is from an unknown authority";
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
         return "refused our certificate: it has expired";
-    case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
+        return "refused our certificate: it is for another purpose";
+    case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
-        return "refused our certificate: check its names, purpose and authority";
+        return "refused our certificate: check its dates, names and authority";
     default:
         return NULL;
     }
@@ -234,6 +243,14 @@ bool tls_bad_certificate(const struct tls_stream *stream)
 
 /* --- bytes --- */
 
+/* The thread's other users of OpenSSL may have left errors, which would pass for this stream's.
+ * Looking is much cheaper than clearing. */
+static void forget_errors(void)
+{
+    if (ERR_peek_error())
+        ERR_clear_error();
+}
+
 /* False: the stream has failed before. */
 static bool begin_call(struct tls_stream *stream, struct bytes arrived, struct buffer *wire)
 {
@@ -249,6 +266,7 @@ int tls_handshake(struct tls_stream *stream, struct bytes *arrived, struct buffe
 
     if (!begin_call(stream, *arrived, wire))
         return TLS_E_FAILED;
+    forget_errors();
     r = SSL_do_handshake(stream->ssl);
     *arrived = stream->arrived;
     if (r == 1)
@@ -266,6 +284,7 @@ int tls_open(struct tls_stream *stream, struct bytes arrived, struct buffer *con
         size_t size = 0;
 
         buffer_reserve(content, TLS_RECORD_SIZE);
+        forget_errors();
         if (SSL_read_ex(stream->ssl, content->data + content->size, TLS_RECORD_SIZE, &size) == 1)
             content->size += size;
         else if (SSL_get_error(stream->ssl, 0) == SSL_ERROR_ZERO_RETURN)
@@ -282,6 +301,7 @@ int tls_seal(struct tls_stream *stream, struct bytes content, struct buffer *wir
 
     if (!begin_call(stream, bytes_of(NULL, 0), wire))
         return TLS_E_FAILED;
+    forget_errors();
     return SSL_write_ex(stream->ssl, content.data, content.size, &size) == 1 ? 0 : fail(stream);
 }
 
@@ -292,6 +312,11 @@ void tls_close(struct tls_stream *stream, struct buffer *wire)
     stream->closed = true;
     if (SSL_shutdown(stream->ssl) < 0)
         ERR_clear_error();
+}
+
+const char *tls_asked_name(const struct tls_stream *stream)
+{
+    return SSL_get_servername(stream->ssl, TLSEXT_NAMETYPE_host_name);
 }
 
 bool tls_is_anonymous(const struct tls_stream *stream)

@@ -132,6 +132,8 @@ static void send_response(struct admin_connection *connection, enum http_status 
             add_line(&body, tls_refusal(connection));
         else if (!connection->tls && tls_begins(buffer_bytes(&connection->input)))
             add_line(&body, measure_found_tls);
+        else if (proxy_header_begins(buffer_bytes(&connection->input)))
+            add_line(&body, measure_found_proxy);
         else if (status == HTTP_FORBIDDEN)
             add_line(&body, "use an IP address, or add this host name to the setting admin_host");
     }
@@ -236,6 +238,15 @@ static void take_request(struct admin_connection *connection, struct bytes arriv
 
     buffer_append(&connection->input, arrived.data, arrived.size);
     r = http_parse(buffer_bytes(&connection->input), &connection->request, &status);
+    if (proxy_header_begins(buffer_bytes(&connection->input))) {
+        char address[ADDRESS_TEXT_SIZE];
+
+        address_text(&connection->address, address);
+        log_write(LOG_WARNING, "admin-refused code=proxy client=%s reason=\"%s\"", address,
+                  measure_found_proxy);
+        status = HTTP_BAD_REQUEST;
+        r = HTTP_E_REFUSED;
+    }
     if (r == HTTP_E_MORE)
         return;
     connection->asked = true;
@@ -254,6 +265,8 @@ static void take_records(struct admin_connection *connection, struct bytes arriv
     CLEANUP(buffer_fini) struct buffer content = {0};
     int r = connection->shaken ? 0 : tls_handshake(connection->tls, &arrived, &connection->output);
 
+    if (r == 0 && !connection->shaken)
+        certificates_reached(connection->admin->certificates, connection->tls, connection->fd);
     connection->shaken = r == 0;
     if (r == 0)
         r = tls_open(connection->tls, arrived, &content, &connection->output);

@@ -130,7 +130,8 @@ static void on_refused(struct connection *connection, const char *why)
                                                             .address = connection->address,
                                                             .bytes = bytes_of_string(why)});
     /* Text tells a TLS client more than the end of the connection does. */
-    if (why == measure_found_tls && !clients_of(connection)->tls.certificates)
+    if (why == measure_found_proxy ||
+        (why == measure_found_tls && !clients_of(connection)->tls.certificates))
         connection_send(connection, bytes_of_string(why));
     connection_close(connection);
 }

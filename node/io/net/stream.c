@@ -6,6 +6,14 @@
 #include "proto/wire/rpc_batch.h"
 
 const char measure_found_tls[] = "this is a TLS handshake, but TLS is off on this node";
+const char measure_found_proxy[] =
+    "this is the PROXY protocol, which nodes do not speak: switch it off in the load balancer";
+
+bool proxy_header_begins(struct bytes first)
+{
+    return first.size >= 6 &&
+           (memcmp(first.data, "PROXY ", 6) == 0 || memcmp(first.data, "\r\n\r\n\0\r", 6) == 0);
+}
 
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
 {
@@ -14,8 +22,10 @@ int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
                                          "nested too deeply: a request may have 8 levels"};
     const int r = rpc_request_size(bytes, ret_size, ret_why);
 
-    if (tls_begins(bytes) && ret_why) {
-        *ret_why = measure_found_tls;
+    /* Both begin with a byte that MessagePack reads as a small number. */
+    if (bytes.size > 0 && bytes.data[0] < 0x80 && ret_why &&
+        (tls_begins(bytes) || proxy_header_begins(bytes))) {
+        *ret_why = tls_begins(bytes) ? measure_found_tls : measure_found_proxy;
         return SCAN_E_REFUSED;
     }
     for (unsigned i = 0; r == SCAN_E_REFUSED && ret_why && i < ARRAY_SIZE(limits); i++) {

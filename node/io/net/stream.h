@@ -14,8 +14,11 @@ enum stream_limits {
 /* Where the first message in `bytes` ends, in the terms of message_size (proto/msgpack/write.h). */
 typedef int measure_function(struct bytes bytes, size_t *ret_size, const char **ret_why);
 
-/* The reason that measure_request gives for a TLS handshake. */
-extern const char measure_found_tls[];
+/* The reasons that measure_request gives for a TLS handshake, and for a load balancer's header. */
+extern const char measure_found_tls[], measure_found_proxy[];
+
+/* Whether the first bytes of a connection are a header of the PROXY protocol, version 1 or 2. */
+bool proxy_header_begins(struct bytes first);
 
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why); /* clients */
 int measure_frame(struct bytes bytes, size_t *ret_size, const char **ret_why);   /* links */

@@ -2,7 +2,10 @@
  *
  * The node's certificate, its key and the clients' authorities. The control's thread reads the
  * files: at the start, on a reload, and when one of them has changed. Unusable files leave the old
- * ones in use. Any thread may ask for the result. */
+ * ones in use. Any thread may ask for the result.
+ *
+ * Files are also unusable if clients would refuse them: for the dates or the purpose of the chain,
+ * or because a name is missing under which they have reached the certificate in use. */
 #pragma once
 
 #include "node/node.h"
@@ -20,8 +23,11 @@ struct certificates {
     ev_timer watch;
     pthread_mutex_t mutex; /* guards what follows */
     struct tls_context *context;
-    uint64_t expires_ms;
-    char error[NODE_ERROR_SIZE];
+    struct tls_verdict verdict;    /* on `context` */
+    char error[NODE_ERROR_SIZE];   /* of the files */
+    char refusal[NODE_ERROR_SIZE]; /* why clients refuse `context` now */
+    bool wanted;                   /* TLS is required, or a client has tried it */
+    struct tls_names names;
 };
 
 /* Reads the files. Not 0: `ret_error` is a sentence. certificates_fini is due either way. */
@@ -37,7 +43,10 @@ MUST_CHECK int certificates_reload(struct certificates *certificates,
 
 /* As tls_accept, with the newest certificate. */
 struct tls_stream *certificates_accept(struct certificates *certificates, bool anonymous);
-/* Fills in `expires_ms` and `error`. */
+/* As tls_names_note. */
+void certificates_reached(struct certificates *certificates, const struct tls_stream *stream,
+                          int fd);
+/* Fills in all but the connections and their memory. */
 void certificates_report(struct certificates *certificates, struct tls_report *report);
 void certificates_metrics_text(struct certificates *certificates, struct buffer *text);
 

@@ -190,6 +190,7 @@ static void establish(struct client_tls *tls, struct tls_client *client)
     struct handshake *handshake = TAKE(client->handshake);
 
     client->stream = TAKE(handshake->stream);
+    certificates_reached(tls->certificates, client->stream, client->connection.fd);
     client->connection.opening = false;
     become(tls, client, CLIENT_SURPLUS);
     if (tls->counts[CLIENT_TLS] >= tls->connections_max)

@@ -3,10 +3,12 @@
 import itertools
 import ssl
 import subprocess
+import time
 
 from harness.cluster import SLOW_S, Client
 
 NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-noenc', '-config', '/dev/null']
+DAY_S = 86400
 _numbers = itertools.count()
 
 
@@ -25,23 +27,45 @@ class Certificate:
         self.file, self.key = directory / f'{name}.pem', directory / f'{name}.key'
         self.settings = {'tls_certificate_file': self.file, 'tls_key_file': self.key}
 
+    def joined(self):
+        return self.file.read_bytes() + self.key.read_bytes()
+
+
+def replace(path, content):
+    """In one step, as issuers do."""
+    path.with_suffix('.new').write_bytes(content)
+    path.with_suffix('.new').chmod(0o600)
+    return path.with_suffix('.new').replace(path)
+
+
+def sign(made, signer, extensions, seconds):
+    """Valid from an hour ago until so many seconds from now, or between a pair of such times."""
+    times = (-3600, seconds) if isinstance(seconds, int) else seconds
+    begin, end = (time.strftime('%Y%m%d%H%M%SZ', time.gmtime(time.time() + each)) for each in times)
+    made.ends = time.time() + times[1]
+    index, config, request = (made.file.with_suffix(suffix) for suffix in ('.index', '.conf', '.request'))
+    index.touch()
+    config.write_text(f'[ca]\ndefault_ca=own\n[own]\ndatabase={index}\nnew_certs_dir={index.parent}\n'
+                      'rand_serial=yes\ndefault_md=sha256\npolicy=policy\nx509_extensions=added\n'
+                      f'[policy]\nCN=supplied\n[added]\n{extensions}\n')
+    openssl('req', '-new', *NEW_KEY, '-subj', f'/CN={made.file.stem}', '-keyout', made.key, '-out', request)
+    return openssl('ca', '-batch', '-notext', '-config', config, '-in', request, '-startdate', begin,
+                   '-enddate', end, '-keyfile', (signer or made).key,
+                   *(['-cert', signer.file] if signer else ['-selfsign']))
+
 
 class Authority(Certificate):
     """A root, or with `parent` an intermediate authority."""
 
-    def __init__(self, directory, parent=None):
+    def __init__(self, directory, parent=None, seconds=365 * DAY_S):
         super().__init__(directory)
         self.directory, self.parent = directory, parent
-        openssl('req', '-x509', *NEW_KEY, '-subj', f'/CN={self.file.stem}', '-keyout', self.key,
-                '-out', self.file, '-addext', 'basicConstraints=critical,CA:TRUE', '-days', 365,
-                *(['-CA', parent.file, '-CAkey', parent.key] if parent else []))
+        self.file.write_bytes(sign(self, parent, 'basicConstraints=critical,CA:TRUE', seconds))
 
-    def issue(self, names='IP:127.0.0.1,DNS:localhost', days=90):
+    def issue(self, names='IP:127.0.0.1,DNS:localhost', days=90, seconds=None, purpose=None):
         made = Certificate(self.directory)
-        request = openssl('req', '-new', *NEW_KEY, '-subj', f'/CN={made.file.stem}', '-keyout', made.key,
-                          '-addext', f'subjectAltName={names}')
-        signed = openssl('x509', '-req', '-CA', self.file, '-CAkey', self.key, '-days', days,
-                         '-copy_extensions', 'copy', stdin=request)
+        extensions = f'subjectAltName={names}' + (f'\nextendedKeyUsage={purpose}' if purpose else '')
+        signed = sign(made, self, extensions, seconds or (min(days, 0) * DAY_S - 3600, days * DAY_S))
         made.file.write_bytes(signed + (self.file.read_bytes() if self.parent else b''))
         return made
 

@@ -13,7 +13,7 @@ import subprocess
 import time
 import urllib.request
 
-from harness.certificates import Authority, connect, openssl, use_tls
+from harness.certificates import DAY_S, Authority, connect, openssl, replace, use_tls
 from harness.cluster import (SLOW_S, Client, Refused, Skipped, environment, free_block, free_port, refused,
                              run, shoal, shoald, slow, wait_until)
 
@@ -89,6 +89,19 @@ def test_go_and_prometheus_need_no_help(cluster):
     assert 89.9 < float(found[0]['value'][1]) <= 90, found
 
 
+def test_promtool_accepts_the_metrics_but_for_names_that_were_released(cluster):
+    if not shutil.which('promtool'):
+        raise Skipped('needs promtool')
+    authority = Authority(cluster.directory)
+    text = fetch(start(cluster, authority), '/metrics', authority.context())[1]
+    said = subprocess.run(['promtool', 'check', 'metrics'], input=text, text=True, capture_output=True,
+                          timeout=SLOW_S)
+    successors = {'shoal_tls_certificate_days_left': 'shoal_tls_certificate_remaining_seconds',
+                  'shoal_counter_folds_total': 'shoal_share_folds_total'}
+    assert {line.split()[0] for line in (said.stdout + said.stderr).splitlines()} == set(successors), said
+    assert all(f'\n{name} ' in text for name in successors.values())
+
+
 def test_clients_must_show_a_certificate_and_probes_need_none(cluster):
     authority = Authority(cluster.directory)
     own = authority.issue()
@@ -159,6 +172,76 @@ def test_a_renewed_certificate_is_taken_and_a_bad_one_is_not(cluster):
     assert node.status()['tls']['days_left'] == 29 and node.client is kept
 
 
+def test_a_renewal_is_judged_as_clients_will(cluster):
+    root = Authority(cluster.directory)
+    names = 'IP:127.0.0.1,DNS:db.test,DNS:unused.test'
+    live = replace(cluster.directory / 'live.pem', root.issue(names).joined())
+    node = start(cluster, root, tls_certificate_file=live, tls_key_file=None)
+    context = root.context()
+    with context.wrap_socket(socket.create_connection(('127.0.0.1', node.client_port), SLOW_S),
+                             server_hostname='db.test') as named:
+        named.sendall(PING)
+        assert named.recv(1)
+    ended, early, ending = (Authority(cluster.directory, root, seconds)
+                            for seconds in (-60, (3600, 7200), DAY_S))
+    no_authority = Authority(cluster.directory, root)
+    no_authority.file, no_authority.key = (leaf := root.issue()).file, leaf.key
+    for bad, words in ((ended.issue(names), f"the authority '{ended.file.stem}' in {live} expired at"),
+                       (early.issue(names), 'is not valid before'),
+                       (no_authority.issue(names), 'invalid CA certificate'),
+                       (root.issue(names, purpose='clientAuth'), 'serverAuth'),
+                       (root.issue('DNS:db.test'), 'lacks the name 127.0.0.1'),
+                       (root.issue('IP:127.0.0.1'), 'lacks the name db.test')):
+        replace(live, bad.joined())
+        refused('refused', words, node.call, 'reload')
+        with node.connect() as client:
+            client.call('ping')
+    assert fetch(node, '/readyz')[0] == 200
+
+    # An unused name may go, and a certificate beside the chain does not count.
+    replace(live, ending.issue('IP:127.0.0.1,DNS:db.test').joined() + ended.file.read_bytes())
+    node.call('reload')
+    shown = dict(line.split() for line in fetch(node, '/metrics', context)[1].splitlines()
+                 if line.startswith('shoal_tls_certificate'))
+    assert DAY_S - 3600 < int(shown['shoal_tls_certificate_remaining_seconds']) <= DAY_S, shown
+    assert abs(int(shown['shoal_tls_certificate_lifetime_seconds']) - DAY_S - 3600) <= 1, shown
+    assert wait_until('status has it', lambda: (tls := node.status()['tls'])['days_left'] <= 1 and tls)[
+        'overdue'] is False
+    replace(live, root.issue(names, seconds=(-DAY_S, 3600)).joined())
+    wait_until('one at the end of its life is overdue', lambda: node.status()['tls']['overdue'])
+
+
+def test_a_node_whose_certificate_has_expired_is_not_ready(cluster):
+    root = Authority(cluster.directory)
+    live = replace(cluster.directory / 'live.pem', Authority(cluster.directory, root, 3).issue().joined())
+    required, optional = nodes = [cluster.add(
+        mode, tls=mode, tls_certificate_file=live, listen_admin=f'127.0.0.1:{free_port()}').start()
+        for mode in ('required', 'optional')]
+    for node in nodes:
+        node.admin_port = int(node.settings['listen_admin'].rpartition(':')[2])
+    wait_until('it says why', lambda: 'expired at' in fetch(required, '/readyz')[1])
+    assert [fetch(required, path)[0] for path in ('/readyz', '/caught-up', '/healthz')] == [503, 503, 200]
+    wait_until('the other serves', lambda: optional.serves() and optional.status()['tls']['error'])
+    assert fetch(optional, '/readyz')[0] == 200
+    assert 'has expired' in shoal('status', '--node', optional.address, '--ca-file', root.file).stderr
+    wait_until('it knows that a TLS client cannot', lambda: fetch(optional, '/readyz')[0] == 503)
+    health = shoal('health', '--node', optional.address, '--timeout-ms', 20000)
+    assert health.returncode != 0 and 'expired at' in health.stdout, health
+    replace(live, root.issue('DNS:other.test').joined())  # better than an expired one
+    wait_until('both are ready', lambda: all(fetch(node, '/readyz')[0] == 200 for node in nodes))
+
+
+def test_the_proxy_protocol_is_named(cluster):
+    node = start(cluster, Authority(cluster.directory))
+    for header in b'PROXY TCP4 127.0.0.1 127.0.0.1 1 2\r\n', b'\r\n\r\n\0\r\nQUIT\n\x20\0\0\0':
+        for port in node.client_port, node.admin_port:
+            with socket.create_connection(('127.0.0.1', port), SLOW_S) as balancer:
+                balancer.sendall(header + b'\x16\x03\x01')
+                assert b'PROXY protocol' in balancer.recv(4096)
+    wait_until('it is logged', lambda: node.log().count('PROXY protocol') >= 2)
+    assert 'shoals://' not in node.log()
+
+
 def test_files_as_people_save_them_work_or_name_the_cause(cluster):
     authority = Authority(cluster.directory)
     issued = Authority(cluster.directory, authority).issue()
@@ -176,6 +259,7 @@ def test_files_as_people_save_them_work_or_name_the_cause(cluster):
             (key + chain[:-200], 'damaged or cut off'), (chain + locked, 'passphrase'),
             (chain + authority.key.read_bytes(), 'does not match'), (bytes(2 << 20), 'larger than 1 MiB'),
             ((chain + key).decode().encode('utf-16'), 'UTF-16'),
+            (openssl('crl2pkcs7', '-nocrl', '-certfile', issued.file) + key, 'PKCS #7'),
             (openssl('x509', '-outform', 'DER', stdin=chain), 'convert it to PEM')):
         path.write_bytes(text)
         done = check('--tls-certificate-file', path)

@@ -66,7 +66,7 @@ CASES = [
     (CHANGE % 'reason: "agree", for_ms: 61e3', 'Stuck', 'waits for b: do so'),
     ('status.epoch.changing = status.epoch.needs_force = true', 'Stuck', '--force'),
     ('Object.assign(status.epoch, {changing: true, held_ms: 1, goals: [{}]})', 'Stuck', 'shoal hold 0'),
-    ('status.tls.expires_ms = status.tls.days_left = 1; globalThis.location = {protocol: "https:"}',
+    ('status.tls.overdue = status.tls.days_left = 1; globalThis.location = {protocol: "https:"}',
      'Needs attention', '1 day left. Renew it, and check: shoal status --tls --node'),
 ]
 

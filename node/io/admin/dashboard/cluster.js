@@ -2,8 +2,7 @@
 // The verdict: what is wrong in the cluster, and the next command for each problem.
 
 const STILL_MS = 60_000; // work that makes no progress for so long is stuck
-const CERTIFICATE_DAYS = 14; // these five are as in deploy/alerts.yml
-const PURGE_BLOCKED_MS = 900_000;
+const PURGE_BLOCKED_MS = 900_000; // these four are as in deploy/alerts.yml
 const PURGE_STALLED_MS = 21_600_000;
 const LAG_MS = 60_000;
 const MEMORY_LEFT_MS = 86_400_000;
@@ -197,7 +196,7 @@ const warnings = (answer, self) => [
       command('zone NODE=ZONE', self)],
     [answer.status.tls.error, `This node cannot use its certificate files: ${answer.status.tls.error}. `
       + 'Correct them, and check:', command('status', self)],
-    [answer.status.tls.expires_ms && answer.status.tls.days_left < CERTIFICATE_DAYS,
+    [answer.status.tls.overdue,
       `This node's certificate has ${counted(answer.status.tls.days_left, 'day')} left. Renew it, and check:`,
       command('status', self)],
     [answer.status.insecure, 'The cluster has no key: anyone who reaches the node ports can join. '

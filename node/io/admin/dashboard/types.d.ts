@@ -35,7 +35,7 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
     id: unknown;
     tokens_error: string | null;
     layout: null | Numbers<'partitions' | 'version'> & Flags<'zones_shared'>;
-    tls: Numbers<'expires_ms' | 'days_left'> & { error: string | null };
+    tls: Numbers<'days_left'> & { error: string | null; overdue: boolean };
     epoch: Epoch | null;
     purge: Numbers<'waiting' | 'purged' | 'memory_left_ms'> & { waits_for: string | null };
     advice: (Texts<'about' | 'text' | 'command'> & Flags<'alarm'>)[];

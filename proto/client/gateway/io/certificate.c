@@ -1,44 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The gateway's certificate. Like a node's, it is read again when its files change. */
-#include "proto/base/hash.h"
 #include "proto/client/gateway/io/server.h"
 
-#include <sys/stat.h>
 #include <time.h>
 
-/* `ret_odd` gets a path that is no regular file, such as a pipe, whose reading could block. */
-static uint64_t look_at_files(const struct gateway_settings *settings, const char **ret_odd)
+static struct tls_files files_of(const struct gateway_settings *settings)
 {
-    const char *const paths[] = {settings->certificate_file, settings->key_file,
-                                 settings->client_ca_file};
-    uint64_t facts[ARRAY_SIZE(paths)][3] = {0};
-    struct stat status;
-
-    for (unsigned i = 0; i < ARRAY_SIZE(paths); i++) {
-        if (!paths[i] || stat(paths[i], &status) < 0)
-            continue;
-        if (!S_ISREG(status.st_mode))
-            *ret_odd = paths[i];
-        facts[i][0] = status.st_ino;
-        facts[i][1] = (uint64_t)status.st_size;
-        facts[i][2] = (uint64_t)status.st_ctim.tv_sec * 1000000000 + status.st_ctim.tv_nsec;
-    }
-    return digest64(bytes_of(facts, sizeof(facts)));
+    return (struct tls_files){settings->certificate_file, settings->key_file,
+                              settings->client_ca_file};
 }
 
 static struct tls_context *read_files(struct server *server, char error[static TLS_ERROR_SIZE])
 {
-    const struct gateway_settings *settings = &server->settings;
-    const struct tls_files files = {.certificate = settings->certificate_file,
-                                    .key = settings->key_file,
-                                    .ca = settings->client_ca_file};
+    const struct tls_files files = files_of(&server->settings);
     const int64_t now_s = time(NULL);
+    /* Once clients refuse the certificate in use, one that serves some of them is better. */
+    const bool expired = now_s >= (int64_t)server->gateway.certificate_until_s;
     struct tls_context *context;
-    struct tls_validity validity;
-    const char *odd = NULL;
+    struct tls_verdict verdict;
+    const char *odd;
+    bool holds;
 
-    server->read_as = server->seen_as = look_at_files(settings, &odd);
+    server->read_as = server->seen_as = tls_files_stamp(&files, true, &odd);
     if (odd) {
         (void)snprintf(error, TLS_ERROR_SIZE, "%s is not a regular file", odd);
         return NULL;
@@ -46,13 +30,15 @@ static struct tls_context *read_files(struct server *server, char error[static T
     context = tls_context_new(&files, true, error);
     if (!context)
         return NULL;
-    validity = tls_context_validity(context);
-    if (now_s >= validity.from_s && now_s <= validity.until_s)
+    verdict = tls_context_judge(context);
+    holds = tls_verdict_holds(&verdict, &files, now_s, error);
+    if (holds && (expired || tls_names_kept(&server->names, context, &files, error))) {
+        server->gateway.certificate_until_s = (uint64_t)verdict.ends_first.until_s;
+        tls_names_forget(&server->names, context);
         return context;
-    if (now_s < validity.from_s)
-        server->read_as = 0; /* it will become valid */
-    (void)snprintf(error, TLS_ERROR_SIZE, "the certificate in %s %s", files.certificate,
-                   now_s < validity.from_s ? "is not valid yet" : "has expired");
+    }
+    if (holds || now_s < verdict.begins_last.from_s)
+        server->read_as = 0; /* its time will come */
     tls_context_drop(context);
     return NULL;
 }
@@ -73,17 +59,17 @@ bool certificate_load(struct server *server)
         tool_complain("the certificate was read again");
     tls_context_drop(server->tls);
     server->tls = context;
-    server->gateway.certificate_until_s = (uint64_t)tls_context_validity(context).until_s;
     return true;
 }
 
 /* Certificate and key are replaced one after the other, so it waits until the files are at rest. */
 void certificate_watch(struct server *server)
 {
+    const struct tls_files files = files_of(&server->settings);
     const uint64_t before = server->seen_as;
     const char *odd;
 
-    server->seen_as = look_at_files(&server->settings, &odd);
+    server->seen_as = tls_files_stamp(&files, true, &odd);
     if (server->seen_as == before && server->seen_as != server->read_as)
         certificate_load(server);
 }

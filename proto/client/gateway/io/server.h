@@ -50,6 +50,7 @@ struct server {
 
     struct tls_context *tls;   /* NULL: plain text */
     uint64_t read_as, seen_as; /* digests of its files' inodes, sizes and times */
+    struct tls_names names;
 };
 
 static inline struct server *server_of(struct gateway *gateway)

@@ -39,6 +39,7 @@ static void give_up_tls(struct client_socket *socket)
 static void take_records(struct client_socket *socket, struct bytes arrived)
 {
     struct gateway_connection *connection = socket->connection;
+    struct server *server = server_of(connection->gateway);
     int r = 0;
 
     if (!socket->greeted && !tls_begins(arrived)) {
@@ -49,6 +50,8 @@ static void take_records(struct client_socket *socket, struct bytes arrived)
     socket->greeted = true;
     if (socket->shaking)
         r = tls_handshake(socket->tls, &arrived, &socket->wire);
+    if (socket->shaking && r == 0)
+        tls_names_note(&server->names, server->tls, socket->tls, socket->watcher.fd);
     socket->shaking = r != 0;
     if (r == 0)
         r = tls_open(socket->tls, arrived, &connection->input, &socket->wire);

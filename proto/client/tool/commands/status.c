@@ -37,7 +37,11 @@ static void print_tls(const json_t *tls)
            "days left\n",
            json_get_string(tls, "mode"), json_get_number(tls, "connections"),
            json_get_number(tls, "plain_connections"), json_get_number(tls, "days_left"));
-    if (json_get_string(tls, "error")[0])
+    if (json_get_string(tls, "refusal")[0])
+        printf("  ALARM          not ready, because TLS handshakes fail: %s\n",
+               json_get_string(tls, "refusal"));
+    if (json_get_string(tls, "error")[0] &&
+        !json_has_string(tls, "refusal", json_get_string(tls, "error")))
         printf("  ALARM          the certificate's files cannot be used: %s\n",
                json_get_string(tls, "error"));
 }
@@ -366,10 +370,11 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
 {
     json_auto_t *status = ask_status(tool, node);
     json_t *json = json_object(), *error = json_object_get(status, "error");
+    json_t *tls = json_object_get(status, "tls");
 
     *ret_serving = json_has_string(status, "state", "serving") &&
                    !json_get_string(status, "waiting_for")[0] &&
-                   !json_get_bool(status, "disk_failed");
+                   !json_get_bool(status, "disk_failed") && !json_get_string(tls, "refusal")[0];
     (void)json_object_set_new(json, "node", json_text(bytes_of_string(node)));
     if (error) {
         (void)json_object_set(json, "error", error);
@@ -378,6 +383,8 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
         (void)json_object_set(json, "state", json_object_get(status, "state"));
         (void)json_object_set(json, "waiting_for", json_object_get(status, "waiting_for"));
         (void)json_object_set(json, "disk_failed", json_object_get(status, "disk_failed"));
+        if (json_get_string(tls, "refusal")[0])
+            (void)json_object_set(json, "tls_refusal", json_object_get(tls, "refusal"));
     }
     return json;
 }
@@ -393,6 +400,8 @@ static void print_health(const json_t *health)
             printf(": %s", json_get_string(node, "waiting_for"));
         if (json_get_bool(node, "disk_failed"))
             printf(", but its disk failed");
+        if (json_get_string(node, "tls_refusal")[0])
+            printf(", but TLS handshakes fail: %s", json_get_string(node, "tls_refusal"));
         (void)fputc('\n', stdout);
     }
 }
