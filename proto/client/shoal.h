@@ -430,7 +430,7 @@ struct shoal_config {
     const char *token;
 };
 
-/* The files are PEM, and are read when the handle is opened. NULL or "" leaves a field unset. */
+/* The files are PEM. A new connection reads them again if they changed. NULL or "" is unset. */
 struct shoal_tls {
     const char *ca_file;          /* the nodes' authorities; unset: those of the system */
     const char *certificate_file; /* with its chain, for nodes that ask for a client certificate */

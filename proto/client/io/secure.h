@@ -10,8 +10,12 @@
 /* All zeroes is a handle without TLS. */
 struct secure {
     struct tls_context *context;
-    char *server_name;     /* NULL: each node's own */
-    struct buffer content; /* of the records that arrived last */
+    char *certificate_file, *key_file, *ca_file; /* absolute; NULL: none */
+    uint64_t read_as;                            /* the stamp of the files in `context` */
+    bool read_once;                              /* one of them is a pipe or the like */
+    char unusable[TLS_ERROR_SIZE];               /* why the changed files are not in use, or "" */
+    char *server_name;                           /* NULL: each node's own */
+    struct buffer content;                       /* of the records that arrived last */
 };
 
 /* All zeroes is a connection without TLS. */
@@ -19,6 +23,7 @@ struct secure_link {
     struct tls_stream *stream;
     bool shaking;       /* the handshake is under way */
     struct buffer wire; /* to be sent */
+    char *failure;      /* if it says more than the stream's */
 };
 
 /* SHOAL_E_TLS with a sentence, or 0. */
@@ -27,8 +32,8 @@ MUST_CHECK int secure_init(struct secure *secure, const struct shoal_tls *settin
 void secure_fini(struct secure *secure);
 
 /* Both return NULL, or a phrase that says why the connection must end. It lives as long as the
- * link. The first begins the handshake with the node at "host:port". The second fills
- * `secure->content`, also if it fails afterwards. */
+ * link. The first begins the handshake with the node at "host:port", with the files as they are
+ * now. The second fills `secure->content`, also if it fails afterwards. */
 const char *secure_begin(struct secure *secure, struct secure_link *link, const char *address);
 const char *secure_receive(struct secure *secure, struct secure_link *link, struct bytes arrived);
 enum rpc_reason secure_cause(const struct secure_link *link); /* of a link that has failed */

@@ -18,7 +18,7 @@ enum {
     ENDPOINT_PIPELINE_BYTES_MAX = 4 << 20, /* their bytes; servers stop at 8 MiB */
     ENDPOINT_BACKOFF_US_MIN = 100 * 1000,
     ENDPOINT_BACKOFF_US_MAX = 3200 * 1000,
-    ENDPOINT_REASON_SIZE = 160,
+    ENDPOINT_REASON_SIZE = 320,
     LINK_PLACE_BITS = 17,       /* of a link's id */
     ENDPOINT_ADDRESSES_MAX = 8, /* of one name; more are tried, but not waited for */
     ENDPOINT_ROUNDS = 2,        /* in vain, before a node is hopeless */

@@ -11,7 +11,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from harness.certificates import Authority, use_tls
+from harness.certificates import Authority, openssl, use_tls
 from harness.client_rules import CLIENTS
 from harness.cluster import SLOW_S, environment, run, shoal as tool, wait_until, wait_whole
 
@@ -117,6 +117,39 @@ def test_each_failure_names_its_cause(cluster):
     saved.write_bytes(b'\xef\xbb\xbf' + ca.read_bytes().replace(b'\n', b'\r\n').rstrip())
     expect('ok', mutual, {'SHOAL_CA_FILE': str(saved), 'SHOAL_CERTIFICATE_FILE': str(own.file),
                           'SHOAL_KEY_FILE': str(own.key)})
+
+
+def test_all_clients_take_the_same_files(cluster):
+    root = Authority(cluster.directory)
+    middle = Authority(cluster.directory, root)
+    own = middle.issue()
+    node = cluster.add('a', tls_client_ca_file=root.file, **middle.issue('DNS:db.test').settings).start()
+    wait_until('it serves', lambda: 'info serving' in node.log())
+    ca, chain, key = root.file.read_bytes(), own.file.read_bytes(), own.key.read_bytes()
+    bundle = openssl('crl2pkcs7', '-nocrl', '-certfile', root.file)
+
+    def given(words, authorities, certificate):
+        (cluster.directory / 'ca').write_bytes(authorities)
+        (cluster.directory / 'own').write_bytes(certificate)
+        expect(words, node.address, ca_file=cluster.directory / 'ca',
+               certificate_file=cluster.directory / 'own', server_name='db.test.')
+
+    given('ok', openssl('x509', '-addtrust', 'serverAuth', '-trustout', stdin=ca), chain.strip() + key)
+    given('ok', middle.file.read_bytes().replace(b'\n', b'\r'),
+          b'\xef\xbb\xbf' + (key + chain).replace(b'\n', b' \r\n  '))
+    given(' has a',  # a certificate that is refused
+          openssl('x509', '-addreject', 'serverAuth', '-trustout', stdin=ca), chain + key)
+    for words, authorities in (('PKCS #7', bundle), ('PKCS #7', bundle.replace(b'PKCS7', b'CERTIFICATE')),
+                               ('PKCS #7', openssl('pkcs7', '-outform', 'DER', stdin=bundle)),
+                               ('convert it to PEM', openssl('x509', '-outform', 'DER', stdin=ca)),
+                               ('damaged or cut off', ca + ca[:-100]), ('is empty', b'')):
+        given(words, authorities, chain + key)
+    for words, certificate in (
+            ('with a passphrase', chain + openssl('pkey', '-aes128', '-passout', 'pass:secret', stdin=key)),
+            (' key ', chain + key[:-60]), ('no complete private key', chain),
+            ('for another purpose', root.issue(purpose='serverAuth').joined()),
+            ('refused our certificate: it has expired', root.issue(days=-1).joined())):
+        given(words, ca, certificate)
 
 
 def test_nodes_from_the_layout_are_verified_under_their_own_names(cluster):

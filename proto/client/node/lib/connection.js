@@ -9,7 +9,6 @@ import { Gatherer } from './batches/gatherer.js';
 import { splitAddress } from './layout.js';
 import { Output, decode } from './msgpack.js';
 import { Slots } from './slots.js';
-import { tlsFailure } from './tls.js';
 
 /** @import { Cluster } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */
@@ -77,7 +76,7 @@ export class Connection {
     this.#socket = (tls ? tls.connect(address, node.name) : connect({ ...address, noDelay: true, onread }))
       .on('data', (chunk) => this.#receive(chunk))
       .on('error', (/** @type {NodeJS.ErrnoException} */ error) =>
-        this.close(tls ? tlsFailure(error, node.name) : `failed: ${error.code}`))
+        this.close(tls ? tls.failure(error, node.name) : `failed: ${error.code}`))
       .on('close', () => this.close('closed the connection'))
       .unref();
     this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();

@@ -1,27 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
 // TLS: reads a client's certificates, connects, and puts failures into words.
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { closeSync, openSync, readSync } from 'node:fs';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
+import { isAbsolute, sep } from 'node:path';
 import { checkServerIdentity, connect, createSecureContext } from 'node:tls';
 
 const FILE_BYTES_MAX = 1 << 20;
+const SIGNED_DATA = Buffer.from('06092a864886f70d010702', 'hex'); // the type of content that begins PKCS #7
+const IS_PKCS7 = "is PKCS #7 (.p7b): convert it with 'openssl pkcs7 -print_certs'";
+const TRUSTED_FOR_SERVERS = Buffer.from('300c300a06082b06010505070301', 'hex'); // as `openssl x509 -addtrust`
 const UNKNOWN_AUTHORITY =
   'has a certificate from an unknown authority: no CA file was given for it, or the chain is incomplete';
-/** @type {Record<string, string>} */
+const REFUSED = 'refused our certificate: check its dates, names and authority';
+/** By the code, without the prefixes that differ between versions. @type {Record<string, string>} */
 const FAULTS = {
-  CERT_HAS_EXPIRED: 'has a certificate that has expired',
+  CERT_HAS_EXPIRED: 'has a certificate that has expired, or whose authority has',
+  INVALID_PURPOSE: 'has a certificate for another purpose: check its extended key usage',
   CERT_NOT_YET_VALID: 'has a certificate that is not valid yet: compare the clocks',
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_AUTHORITY,
   SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_AUTHORITY,
   UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_AUTHORITY,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_AUTHORITY,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_AUTHORITY,
-  ERR_SSL_WRONG_VERSION_NUMBER: 'does not use TLS: it sent plain text',
-  ERR_SSL_PACKET_LENGTH_TOO_LONG: 'does not use TLS: it sent plain text',
-  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'requires a client certificate',
-  ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: 'refused our certificate: it is from an unknown authority',
-  ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: 'refused our certificate: it has expired',
+  WRONG_VERSION_NUMBER: 'does not use TLS: it sent plain text',
+  PACKET_LENGTH_TOO_LONG: 'does not use TLS: it sent plain text',
+  UNSUPPORTED_PROTOCOL: 'supports neither TLS 1.3 nor TLS 1.2',
+  PROTOCOL_VERSION: 'supports neither TLS 1.3 nor TLS 1.2',
+  CERTIFICATE_REQUIRED: 'requires a client certificate',
+  UNKNOWN_CA: 'refused our certificate: it is from an unknown authority',
+  CERTIFICATE_EXPIRED: 'refused our certificate: it has expired',
+  UNSUPPORTED_CERTIFICATE: 'refused our certificate: it is for another purpose',
+  BAD_CERTIFICATE: REFUSED,
+  CERTIFICATE_UNKNOWN: REFUSED,
 };
 
 /** @param {string} path */
@@ -38,43 +49,61 @@ function readFile(path) {
   } finally {
     if (file >= 0) closeSync(file);
   }
+  if (size === 0) throw new TypeError(`${path} is empty`);
   if (size > FILE_BYTES_MAX) throw new TypeError(`${path} is larger than 1 MiB`);
   if ([0xfeff, 0xfffe].includes(buffer.readUInt16BE())) {
     throw new TypeError(`${path} is saved as UTF-16: save it as UTF-8`);
   }
+  if (buffer.subarray(0, 17).includes(SIGNED_DATA)) throw new TypeError(`${path} ${IS_PKCS7} and '-inform DER'`);
+  if (buffer[0] === 0x30 && buffer[1] >= 0x80) {
+    throw new TypeError(`${path} is binary (DER or PKCS #12): convert it to PEM`);
+  }
   return buffer.toString('latin1', 0, size);
 }
 
-/** The blocks with this label, without what editors add. @param {string} path @param {string} label */
-function readPem(path, label) {
-  const form = new RegExp(`-----BEGIN [A-Z ]*${label}-----.*?(?:-----END [A-Z ]+-----|$)`, 'gs');
-  const blocks = readFile(path).match(form);
-  if (!blocks) {
-    throw new TypeError(`${path} holds no ${label.toLowerCase()} in PEM (-----BEGIN ${label}-----)`);
-  }
-  return blocks.map((block) => block.split('\n').map((line) => `${line.trim()}\n`).join(''));
+/** The blocks with this label, without what editors add. @param {string} text @param {string} label */
+function blocksOf(text, label) {
+  const form = new RegExp(`-----BEGIN [A-Z0-9 ]*${label}-----.*?(?:-----END [A-Z0-9 ]+-----|$)`, 'gs');
+  return (text.match(form) ?? []).map((block) => block.split(/\r\n?|\n/).map((line) => `${line.trim()}\n`).join(''));
 }
 
-/** @param {string} path */
-function readCertificates(path) {
-  return readPem(path, 'CERTIFICATE').map((block) => {
-    try {
-      return new X509Certificate(block);
-    } catch {
-      throw new TypeError(`${path} has a certificate that is damaged or cut off`);
-    }
-  });
+/** The blocks, which may have settings of trust. @param {string} path @param {string} text */
+function certificatesOf(path, text) {
+  const blocks = blocksOf(text, 'CERTIFICATE');
+  let fault = 'holds no certificate (-----BEGIN CERTIFICATE-----)';
+  try {
+    if (blocks.map((block) => new X509Certificate(block)).length > 0) return blocks;
+  } catch {
+    fault = 'has a certificate that is damaged or cut off';
+  }
+  // Windows labels PKCS #7 as CERTIFICATE, so the content decides.
+  for (const [, beginning] of text.matchAll(/-----BEGIN [A-Z0-9 ]+-----\s*([A-Za-z0-9+/]{24})/g)) {
+    if (Buffer.from(beginning, 'base64').includes(SIGNED_DATA)) fault = IS_PKCS7;
+  }
+  throw new TypeError(`${path} ${fault}`);
+}
+
+/** Node.js 18 trusts an intermediate authority without its root only if it is marked. @param {string} block */
+function trusted(block) {
+  const certificate = new X509Certificate(block);
+  if (block.startsWith('-----BEGIN TRUSTED') || certificate.checkIssued(certificate)) return block;
+  const text = Buffer.concat([certificate.raw, TRUSTED_FOR_SERVERS]).toString('base64').replace(/.{1,64}/g, '$&\n');
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${text}-----END TRUSTED CERTIFICATE-----\n`;
 }
 
 /** @param {string} certificateFile @param {string} keyFile */
 function readOwn(certificateFile, keyFile) {
-  const chain = readCertificates(certificateFile);
-  const [key] = readPem(keyFile, 'PRIVATE KEY');
+  const text = readFile(certificateFile);
+  const chain = certificatesOf(certificateFile, text).map((block) => new X509Certificate(block));
+  const [key = ''] = blocksOf(keyFile === certificateFile ? text : readFile(keyFile), 'PRIVATE KEY');
+  if (/[ ,]ENCRYPTED/.test(key)) {
+    throw new TypeError(`${keyFile} holds a key with a passphrase: remove that with 'openssl pkey'`);
+  }
   let parsed;
   try {
     parsed = createPrivateKey(key);
   } catch {
-    throw new TypeError(`${keyFile} holds a key that is damaged or has a passphrase`);
+    throw new TypeError(`${keyFile} holds no complete private key (-----BEGIN PRIVATE KEY-----)`);
   }
   if (!chain[0].checkPrivateKey(parsed)) {
     throw new TypeError(`the key in ${keyFile} does not match the certificate in ${certificateFile}`);
@@ -82,31 +111,84 @@ function readOwn(certificateFile, keyFile) {
   return { cert: chain.join(''), key };
 }
 
+/** @param {string[]} paths */
+function load([authorities, certificate, key]) {
+  if (key && !certificate) throw new TypeError(`the key ${key} is given without its certificate`);
+  return createSecureContext({
+    minVersion: 'TLSv1.2',
+    ...certificate ? readOwn(certificate, key || certificate) : {},
+    ca: authorities ? certificatesOf(authorities, readFile(authorities)).map(trusted) : undefined,
+  });
+}
+
+/**
+ * It changes when one of the files does. Undefined: one is a pipe or the like, which is read only once.
+ * @param {string[]} paths
+ */
+function stampOf(paths) {
+  const facts = paths.filter(Boolean).map((path) => {
+    try {
+      const status = statSync(path);
+      return status.isFile() && [status.ino, status.size, status.ctimeMs, status.mtimeMs];
+    } catch {
+      return [];
+    }
+  });
+  return facts.every(Boolean) ? JSON.stringify(facts) : undefined;
+}
+
+/** A phrase whose subject is the node. @param {NodeJS.ErrnoException} error @param {string} name */
+function phraseOf({ code = '', message }, name) {
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `has a certificate for another name than ${name}`;
+  if (message.includes('before secure TLS connection')) {
+    return 'broke off the TLS handshake: is TLS on there, and is it not overloaded?';
+  }
+  // An error of a write has OpenSSL's reason only in its message.
+  const reason = /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1];
+  const known = FAULTS[reason?.replace(/.* alert /, '').toUpperCase().replaceAll(' ', '_') ?? code];
+  if (known || reason) return known ?? `failed in TLS: ${reason}`;
+  return /^E[A-Z]+$|^ERR_|^$/.test(code) ? `failed: ${message}` : `has an unusable certificate: ${message}`;
+}
+
 export class Tls {
+  #paths;
+  #readAs;
   #context;
+  #unusable = ''; // why the changed files are not in use
   #serverName;
 
   /** A setting that is missing comes from its variable. @param {Record<string, any>} options */
   constructor(options) {
-    const [authorities, certificate, key, serverName] =
-      ['ca_file', 'certificate_file', 'key_file', 'server_name']
-        .map((name) => String(options[name] ?? process.env[`SHOAL_${name.toUpperCase()}`] ?? ''));
-    if (key && !certificate) throw new TypeError(`the key ${key} is given without its certificate`);
+    const [serverName, ...paths] = ['server_name', 'ca_file', 'certificate_file', 'key_file']
+      .map((name) => String(options[name] ?? process.env[`SHOAL_${name.toUpperCase()}`] ?? ''));
     this.#serverName = serverName;
-    this.#context = createSecureContext({
-      minVersion: 'TLSv1.2',
-      ca: authorities ? readCertificates(authorities).map(String) : undefined,
-      ...certificate ? readOwn(certificate, key || certificate) : {},
-    });
+    // The program may change its directory before the files are read again.
+    this.#paths = paths.map((path) => (!path || isAbsolute(path) ? path : process.cwd() + sep + path));
+    this.#readAs = stampOf(paths);
+    this.#context = load(paths);
   }
 
   /** The name that a node's certificate must have. @param {string} host */
   nameFor(host) {
-    return this.#serverName || host.replace(/%.*|\.$/, '');
+    return (this.#serverName || host).replace(/%.*|\.$/, '');
+  }
+
+  /** Unusable files may be halfway through a renewal, so the old ones stay in use. */
+  #renew() {
+    const stamp = stampOf(this.#paths);
+    this.#unusable = '';
+    if (!stamp || !this.#readAs || stamp === this.#readAs) return;
+    try {
+      this.#context = load(this.#paths);
+      this.#readAs = stamp;
+    } catch (error) {
+      this.#unusable = /** @type {Error} */ (error).message;
+    }
   }
 
   /** @param {{host: string, port: number}} address @param {string} name */
   connect(address, name) {
+    this.#renew();
     return connect({
       ...address,
       secureContext: this.#context,
@@ -115,14 +197,11 @@ export class Tls {
       checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
     }).setNoDelay(true);
   }
-}
 
-/** A phrase whose subject is the node. @param {NodeJS.ErrnoException} error @param {string} name */
-export function tlsFailure({ code = '', message }, name) {
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `has a certificate for another name than ${name}`;
-  if (message.includes('wrong version number')) return FAULTS.ERR_SSL_WRONG_VERSION_NUMBER;
-  if (message.includes('before secure TLS connection')) {
-    return 'broke off the TLS handshake: is TLS on there, and is it not overloaded?';
+  /** A phrase whose subject is the node. @param {NodeJS.ErrnoException} error @param {string} name */
+  failure(error, name) {
+    const phrase = phraseOf(error, name);
+    const stale = this.#unusable && phrase.includes('certificate');
+    return stale ? `${phrase}; our changed files cannot be used: ${this.#unusable}` : phrase;
   }
-  return FAULTS[code] ?? `failed: ${code || message}`;
 }

@@ -11,9 +11,9 @@ from ._errors import ShoalError
 from ._options import check_options, to_bytes
 from ._registers.request import RegisterRequest
 from ._request import Request
-from ._settings import (File, Tls, clean_token, default_nodes, default_token, parse_nodes, parse_regions,
-                        parse_url)
+from ._settings import File, clean_token, default_nodes, default_token, parse_nodes, parse_regions, parse_url
 from ._system import now
+from ._tls import Tls
 from ._turns import Lines, TaskTurn, ThreadTurn, Turn
 from ._types import Data, Hook, Report
 

@@ -17,7 +17,7 @@ from ._registers.callers import Callers
 from ._types import Answer
 
 if TYPE_CHECKING:
-    from ._settings import Tls
+    from ._tls import Tls
 
 log = logging.getLogger('shoal')
 log.addHandler(logging.NullHandler())

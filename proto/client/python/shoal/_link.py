@@ -8,7 +8,7 @@ import msgpack
 
 from ._cluster import Node
 from ._errors import MALFORMED, ShoalError, error_of
-from ._settings import Tls
+from ._tls import Tls, in_words
 from ._types import Answer
 
 Callback = Callable[[Answer | ShoalError], None]
@@ -24,14 +24,21 @@ _UNKNOWN_AUTHORITY = ('has a certificate from an unknown authority: no CA file w
                       'chain is incomplete')
 _CERTIFICATE_FAULTS = {  # by OpenSSL's X509_V_ERR_*
     9: 'has a certificate that is not valid yet: compare the clocks',
-    10: 'has a certificate that has expired',
+    10: 'has a certificate that has expired, or whose authority has',
+    26: 'has a certificate for another purpose: check its extended key usage',
     **dict.fromkeys((2, 18, 19, 20, 21), _UNKNOWN_AUTHORITY),
     **dict.fromkeys((62, 64), 'has a certificate for another name than {name}')}
 _PROTOCOL_FAULTS = {
-    'WRONG_VERSION_NUMBER': 'does not use TLS: it sent plain text',
+    **dict.fromkeys(('WRONG_VERSION_NUMBER', 'PACKET_LENGTH_TOO_LONG'),
+                    'does not use TLS: it sent plain text'),
+    **dict.fromkeys(('UNSUPPORTED_PROTOCOL', 'TLSV1_ALERT_PROTOCOL_VERSION'),
+                    'supports neither TLS 1.3 nor TLS 1.2'),
     'TLSV13_ALERT_CERTIFICATE_REQUIRED': 'requires a client certificate',
     'TLSV1_ALERT_UNKNOWN_CA': 'refused our certificate: it is from an unknown authority',
-    'SSLV3_ALERT_CERTIFICATE_EXPIRED': 'refused our certificate: it has expired'}
+    'SSLV3_ALERT_CERTIFICATE_EXPIRED': 'refused our certificate: it has expired',
+    'SSLV3_ALERT_UNSUPPORTED_CERTIFICATE': 'refused our certificate: it is for another purpose',
+    **dict.fromkeys(('SSLV3_ALERT_BAD_CERTIFICATE', 'SSLV3_ALERT_CERTIFICATE_UNKNOWN'),
+                    'refused our certificate: check its dates, names and authority')}
 
 
 class Link:
@@ -147,10 +154,11 @@ class Stream:
         self.wire = bytearray()
         self.shaking = True
         self.failure = ''
-        self._name = tls.server_name or host.partition('%')[0].removesuffix('.')
+        self._name = (tls.server_name or host).partition('%')[0].removesuffix('.')
+        context, self._unusable = tls.current()
         self._arrived, self._sealed = ssl.MemoryBIO(), ssl.MemoryBIO()
         try:
-            self._ssl = tls.context.wrap_bio(self._arrived, self._sealed, server_hostname=self._name)
+            self._ssl = context.wrap_bio(self._arrived, self._sealed, server_hostname=self._name)
         except ValueError:
             self.failure = 'has a name that no certificate can have'
         else:
@@ -190,8 +198,10 @@ class Stream:
 
     def _fail(self, error: ssl.SSLError) -> None:
         if not isinstance(error, ssl.SSLCertVerificationError):
-            self.failure = _PROTOCOL_FAULTS.get(error.reason, f'failed in TLS: {error.reason or error}')
+            self.failure = _PROTOCOL_FAULTS.get(error.reason, f'failed in TLS: {in_words(error)}')
         elif known := _CERTIFICATE_FAULTS.get(error.verify_code):
             self.failure = known.format(name=self._name)
         else:
             self.failure = f'has an unusable certificate: {error.verify_message}'
+        if self._unusable and 'certificate' in self.failure:
+            self.failure += f'; our changed files cannot be used: {self._unusable}'

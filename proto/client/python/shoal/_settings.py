@@ -3,9 +3,8 @@
 import codecs
 import os
 import re
-import ssl
 from collections.abc import Iterable
-from typing import Any, NoReturn
+from typing import Any
 from urllib.parse import parse_qsl, unquote
 
 from ._cluster import Regions, log
@@ -16,7 +15,6 @@ File = str | os.PathLike[str]
 _PORT = 7401
 _URL_SETTINGS = 'cluster_id', 'failover', 'region', 'timeout_ms'
 _REGIONS_MAX, _REGION_BYTES_MAX = 5, 31
-_FILE_BYTES_MAX = 1 << 20
 _TOKEN_FILE_BYTES_MAX = 1 << 16
 _URL = re.compile(r'shoals?://(?:([^/?#]*)@)?([^/?#@]+)/?(?:\?([^#@]*))?', re.IGNORECASE)
 _SCHEME = re.compile(r'^shoals?://', re.IGNORECASE)
@@ -117,64 +115,3 @@ def default_token(required: bool) -> str | None:
             raise ValueError(message) from None
         log.warning('%s', message)
         return None
-
-
-def _read_pem(path: str, label: str) -> str:
-    """The blocks of a file that have this label, without what editors add."""
-    try:
-        with open(path, 'rb') as file:
-            data = file.read(_FILE_BYTES_MAX + 1)
-    except OSError as error:
-        raise ValueError(f'{path} cannot be read: {error.strerror}') from None
-    if len(data) > _FILE_BYTES_MAX:
-        raise ValueError(f'{path} is larger than 1 MiB')
-    if data.startswith((b'\xff\xfe', b'\xfe\xff')):
-        raise ValueError(f'{path} is saved as UTF-16: save it as UTF-8')
-    blocks = re.findall(f'-----BEGIN [A-Z ]*{label}-----.*?(?:-----END [A-Z ]+-----|\\Z)',
-                        data.decode('ascii', 'ignore'), re.S)
-    if not blocks:
-        raise ValueError(f'{path} holds no {label.lower()} in PEM (-----BEGIN {label}-----)')
-    return ''.join(line.strip() + '\n' for block in blocks for line in block.splitlines())
-
-
-def _use_certificate(context: ssl.SSLContext, certificate: str, key: str) -> None:
-    def no_password() -> NoReturn:
-        raise ValueError(f"{key} holds a key with a passphrase: remove that with 'openssl pkey'")
-
-    _read_pem(certificate, 'CERTIFICATE')
-    _read_pem(key, 'PRIVATE KEY')
-    try:
-        context.load_cert_chain(certificate, key, no_password)
-    except ssl.SSLError as error:
-        if error.reason in ('KEY_VALUES_MISMATCH', 'NO_CERTIFICATE_ASSIGNED'):
-            raise ValueError(f'the key in {key} does not match the certificate in {certificate}') from None
-        raise ValueError(f'{certificate} or {key} is damaged, indented or unusable: {error}') from None
-
-
-class Tls:
-    """Reads the files, and raises ValueError if one cannot be used. A setting that is None comes from
-    its variable."""
-
-    def __init__(self, ca_file: File | None, certificate_file: File | None, key_file: File | None,
-                 server_name: str | None) -> None:
-        given = {'CA_FILE': ca_file, 'CERTIFICATE_FILE': certificate_file, 'KEY_FILE': key_file,
-                 'SERVER_NAME': server_name}
-        self._settings = tuple(os.environ.get(f'SHOAL_{name}', '') if value is None else os.fspath(value)
-                               for name, value in given.items())
-        authorities, certificate, key, self.server_name = self._settings
-        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        self.context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-        if not authorities:
-            self.context.load_default_certs()
-        else:
-            try:
-                self.context.load_verify_locations(cadata=_read_pem(authorities, 'CERTIFICATE'))
-            except ssl.SSLError:
-                raise ValueError(f'{authorities} has a certificate that is damaged or cut off') from None
-        if certificate:
-            _use_certificate(self.context, certificate, key or certificate)
-        elif key:
-            raise ValueError(f'the key {key} is given without its certificate')
-
-    def __reduce__(self) -> tuple[object, ...]:
-        return Tls, self._settings

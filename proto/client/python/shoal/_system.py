@@ -15,7 +15,7 @@ from ._cluster import Cluster, Host
 from ._engine import Engine
 from ._layout import split_address
 from ._link import Link, Stream
-from ._settings import Tls
+from ._tls import Tls
 
 _READ_BYTES = 1 << 16
 _NO_SIGPIPE = getattr(socket, 'MSG_NOSIGNAL', 0)

@@ -1,0 +1,151 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients that keep running use renewed certificates and authorities."""
+import contextlib
+import importlib
+import itertools
+import json
+import os
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from harness.certificates import Authority, replace, use_tls
+from harness.client_rules import CLIENTS
+from harness.cluster import SHOAL, SLOW_S, environment, run, wait_until, wait_whole
+
+sys.path.insert(0, str(CLIENTS / 'python'))
+shoal = importlib.import_module('shoal')
+
+LIFETIME_S = 15
+NODE_JS = '''
+import { Client } from %s;
+import { createInterface } from 'node:readline';
+const db = new Client(undefined, { caFile: 'ca.pem', certificateFile: 'own.pem', timeoutMs: 20000 });
+process.chdir('/');
+for await (const _ of createInterface({ input: process.stdin })) {
+  console.log(await db.put('b', `js${Math.random()}`, 'v').then(() => 'ok', (error) => error.message));
+}''' % json.dumps((CLIENTS / 'node/lib/client.js').resolve().as_uri())
+
+
+@contextlib.contextmanager
+def clients(directory, nodes):
+    """For libshoal, Python and Node.js, a function that writes once and returns 'ok' or the error.
+    They use ca.pem and own.pem, by names that are relative to the directory."""
+    addresses = ','.join(node.address for node in nodes)
+
+    def ask(process):
+        print('--requests 1 --mode insert --json --timeout-ms 20000', file=process.stdin, flush=True)
+        return process.stdout.readline().strip()
+
+    def with_libshoal():
+        errors = json.loads(ask(tool))['all']['errors']
+        return str(errors) if errors else 'ok'
+
+    def with_python():
+        try:
+            db.put('b', os.urandom(8), 'v')
+            return 'ok'
+        except shoal.ShoalError as error:
+            return str(error)
+
+    with contextlib.ExitStack() as stack:
+        tool, node_js = (stack.enter_context(subprocess.Popen(
+            command, cwd=directory, env={**environment(), 'SHOAL_NODES': addresses}, text=True,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE)) for command in (
+                [SHOAL, 'bench', '--runs', '--ca-file=ca.pem', '--certificate-file=own.pem'],
+                ['node', '--input-type=module', '-e', NODE_JS]))
+        stack.callback(node_js.kill)
+        with contextlib.chdir(directory):
+            db = stack.enter_context(
+                shoal.Client(addresses, ca_file='ca.pem', certificate_file='own.pem', timeout_ms=20000))
+        yield with_libshoal, with_python, lambda: ask(node_js)
+
+
+def shown(node):
+    with node.connect() as client:
+        return client.socket.getpeercert()['subject'][0][0][1]
+
+
+def test_no_request_fails_while_all_certificates_last_seconds(cluster):
+    """Each round replaces the authority by the steps of deploy/TLS.md, and restarts a node."""
+    ca, own, live = (cluster.directory / f'{name}.pem' for name in ('ca', 'own', 'live'))
+    nodes = cluster.add_group('abc', tls_certificate_file=live, tls_client_ca_file=ca)
+    over, said = threading.Event(), {}
+
+    def renew(*old):
+        new = Authority(cluster.directory, seconds=LIFETIME_S)
+        of_nodes, of_clients = (new.issue(seconds=LIFETIME_S, purpose=purpose)
+                                for purpose in ('serverAuth', 'clientAuth'))
+        replace(ca, b''.join(each.file.read_bytes() for each in (*old, new)))
+        replace(live, of_nodes.joined())
+        for node in nodes:
+            use_tls(node, new.context(of_clients))
+            if old:
+                wait_until('it has the new files', lambda n=node: shown(n) == of_nodes.file.stem)
+        replace(own, of_clients.joined())
+        return new
+
+    def load(write):
+        while not over.wait(0.02):
+            said.setdefault(write, []).append(write())
+
+    def wait_for_writes():
+        before = {write: len(said.get(write, ())) for write in writers}
+        wait_until('all clients write', lambda: all(len(said.get(it, ())) > before[it] + 2 for it in writers))
+
+    first = authority = renew()
+    for node in nodes:
+        node.start()
+    wait_whole(nodes)
+    with clients(cluster.directory, nodes) as writers, ThreadPoolExecutor(len(writers)) as pool:
+        loads = [pool.submit(load, write) for write in writers]
+        try:
+            late = 0  # rounds since the first certificates have expired
+            for node in itertools.cycle(nodes):
+                late += time.time() > first.ends + 1
+                authority = renew(authority)
+                node.stop()
+                node.start()
+                wait_whole(nodes)
+                wait_for_writes()
+                if late == len(nodes):
+                    break
+        finally:
+            over.set()
+        for each in loads:
+            each.result(SLOW_S)
+    assert {answer for answers in said.values() for answer in answers} == {'ok'}, [
+        set(answers) for answers in said.values()]
+
+
+def test_clients_keep_their_files_while_the_changed_ones_are_unusable(cluster):
+    authority, other = Authority(cluster.directory), Authority(cluster.directory)
+    issued, renewed = authority.issue(), other.issue()
+    replace(cluster.directory / 'ca.pem', authority.file.read_bytes())
+    own = replace(cluster.directory / 'own.pem', issued.joined())
+    node = cluster.add('a', tls_client_ca_file=authority.file, **issued.settings)
+    wait_until('it serves', use_tls(node.start(), authority.context(issued)).serves)
+
+    def restart(trusted, shown_by_us):
+        node.stop()
+        node.settings['tls_client_ca_file'] = trusted.file
+        wait_until('it serves', use_tls(node.start(), authority.context(shown_by_us)).serves)
+
+    with clients(cluster.directory, [node]) as writers:
+        assert [write() for write in writers] == ['ok'] * 3
+        replace(own, renewed.file.read_bytes() + issued.key.read_bytes())
+        restart(authority, issued)
+        for write in writers:
+            wait_until('it uses the old files', lambda w=write: w() == 'ok')
+        restart(other, renewed)
+        for write in writers[1:]:  # bench prints only the codes of errors
+            wait_until('it says why', lambda w=write: 'changed files cannot be used: the key in' in w())
+        replace(own, renewed.joined())
+        for write in writers:
+            wait_until('it uses the new files', lambda w=write: w() == 'ok')
+
+
+if __name__ == '__main__':
+    run(globals())
