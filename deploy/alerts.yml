@@ -17,6 +17,13 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} nodes do not answer: keys with two owners among them have one copy"
+      # Service discovery drops the targets of pods that are gone, so no `up` is 0 then.
+      - alert: ShoalAllGone
+        expr: absent(up{job="shoal"} == 1)
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Prometheus reaches no node: all are down, or the job shoal has no targets"
       - alert: ShoalNotReady
         expr: shoal_node_ready == 0
         for: 5m
@@ -172,18 +179,32 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ: lww and expiry need right clocks on most members"
+      # Issuers renew when a third of the lifetime is left, or earlier. Older nodes tell only the days.
       - alert: ShoalCertificateExpires
-        expr: shoal_tls_certificate_days_left < 14
-        for: 1h
+        expr: shoal_tls_certificate_days_left < 14 unless shoal_tls_certificate_remaining_seconds >= shoal_tls_certificate_lifetime_seconds / 4
+        for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'the certificate of {{ $labels.instance }} has {{ printf "%.0f" $value }} days left: renew it'
+          summary: 'the certificate of {{ $labels.instance }} has {{ printf "%.1f" $value }} days left: renew it'
       - alert: ShoalCertificateExpiresNow
-        expr: shoal_tls_certificate_days_left < 1
+        expr: shoal_tls_certificate_remaining_seconds < 86400 < shoal_tls_certificate_lifetime_seconds / 10 or (shoal_tls_certificate_days_left * 86400 < 7200 unless shoal_tls_certificate_lifetime_seconds)
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} has less than a day left: then clients refuse this node"
+          summary: "the certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left: then clients refuse this node"
+      # A client that is refused tries again every few seconds; a port scan does not last.
+      - alert: ShoalHandshakesFail
+        expr: rate(shoal_tls_handshake_failures_total[5m]) > 0.05
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "TLS handshakes keep failing at {{ $labels.instance }}: `client-refused` in its log says why"
+      - alert: ShoalNoHandshakeSucceeds
+        expr: rate(shoal_tls_handshake_failures_total[5m]) > 0.05 and max_over_time(shoal_tls_connections[5m]) == 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has no TLS client, and handshakes fail: `client-refused` in its log says why"
       - alert: ShoalCertificateUnusable
         expr: shoal_tls_certificate_unusable == 1
         for: 5m

@@ -29,6 +29,19 @@ def of(metric, more='', **instances):
     return {f'{metric}{{instance="{name}"{more}}}': values for name, values in instances.items()}
 
 
+def certificates(**instances):
+    """Each has its lifetime, and the seconds that are left in each minute."""
+    series = {}
+    for name, (lifetime, left) in instances.items():
+        for metric, values in (('lifetime_seconds', [lifetime] * len(left)), ('remaining_seconds', left),
+                               ('days_left', [each / DAY for each in left])):
+            series |= of(f'shoal_tls_certificate_{metric}', **{name: ' '.join(map(str, values))})
+    return series
+
+
+DAY = 86400
+PUNCTUAL = {'y': (DAY, [DAY // 3] * 20), 'z': (600, [600, 480, 360, 240, 200] * 4)}
+FAILING = of('shoal_tls_handshake_failures_total', a='0+60x30', y='0+1x30', z='0 500x30')
 PEER, JOB = ',peer="b"', ',job="shoal"'
 EU, US = ',region="eu"', ',region="us"'
 STALLED = 'a has data to move and makes no progress; `shoal status` says why'
@@ -39,6 +52,28 @@ CASES = [
     case('ShoalNodesDown', 'page', 7, {},
          '2 nodes do not answer: keys with two owners among them have one copy',
          of('up', JOB, a=NO, b='1x4 0x9', z=YES)),
+    case('ShoalAllGone', 'page', 7, {},
+         'Prometheus reaches no node: all are down, or the job shoal has no targets',
+         {**of('up', JOB, a='1x4 stale', b=NO), **of('up', ',job="other"', z=YES)}),
+    case('ShoalCertificateExpires', 'ticket', 6, A, 'the certificate of a has 13.0 days left: renew it',
+         certificates(a=(90 * DAY, [14 * DAY] + [13 * DAY] * 9), **PUNCTUAL)),
+    case('ShoalCertificateExpires', 'ticket', 6, A, 'the certificate of a has 0.2 days left: renew it',
+         certificates(a=(DAY, [DAY // 3] + [DAY // 5] * 9), **PUNCTUAL)),
+    case('ShoalCertificateExpiresNow', 'page', 2, A,
+         'the certificate of a has 12h 0m 0s left: then clients refuse this node',
+         certificates(a=(90 * DAY, [DAY] + [DAY // 2] * 9), **PUNCTUAL)),
+    case('ShoalCertificateExpiresNow', 'page', 2, A,
+         'the certificate of a has 0s left: then clients refuse this node',
+         certificates(a=(600, [100] + [0] * 9), **PUNCTUAL)),
+    case('ShoalCertificateExpiresNow', 'page', 2, A,
+         'the certificate of a has 1h 30m 0s left: then clients refuse this node',
+         of('shoal_tls_certificate_days_left', a='0.5 0.0625x9', z='0.5x9')),
+    case('ShoalHandshakesFail', 'ticket', 11, A,
+         'TLS handshakes keep failing at a: `client-refused` in its log says why', FAILING),
+    case('ShoalNoHandshakeSucceeds', 'page', 11, A,
+         'a has no TLS client, and handshakes fail: `client-refused` in its log says why',
+         {**FAILING, **of('shoal_tls_handshake_failures_total', x='0+60x30'),
+          **of('shoal_tls_connections', a=NO, x=YES, y=NO, z=NO)}),
     case('ShoalNotReady', 'ticket', 5, A, 'a takes no requests; its /readyz says why',
          of('shoal_node_ready', a=NO, z='0x3 1x9')),
     case('ShoalEpochWaits', 'ticket', 16, {'member': 'c'},
