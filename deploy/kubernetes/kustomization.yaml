@@ -28,3 +28,6 @@ resources:
   - statefulset.yaml
   - services.yaml
   - disruption-budget.yaml
+  - one-at-a-time.yaml
+  # - network-policy.yaml
+  # - pod-monitor.yaml

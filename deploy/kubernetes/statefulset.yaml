@@ -55,8 +55,8 @@ spec:
             - {name: SHOAL_LISTEN_NODE, value: "[$(POD_IP)]:7501"}
             # Clients learn this from the layout. A name outlasts restarts.
             - {name: SHOAL_ADVERTISE_CLIENT, value: "$(SHOAL_NAME).shoal-nodes.$(POD_NAMESPACE).svc:7401"}
-            # For the tool, in `kubectl exec`.
-            - {name: SHOAL_TOKEN_FILE, value: /etc/shoal/secret/ops.token}
+            # For the tool, in `kubectl exec -i`. No pod holds a token.
+            - {name: SHOAL_TOKEN_FILE, value: /dev/stdin}
           ports:
             - {name: client, containerPort: 7401}
             - {name: node, containerPort: 7501}
@@ -98,6 +98,7 @@ spec:
         - name: secret
           secret:
             secretName: shoal
+            items: [{key: cluster.key, path: cluster.key}, {key: clients, path: clients}]
             defaultMode: 0440  # a node refuses a key that everybody can read
   volumeClaimTemplates:
     - metadata:

@@ -37,7 +37,7 @@ STEP_S = 240
 SLOW_REPAIR = 'repair_bytes_per_second = 256 KiB\n'
 MISSED_KEYS, MISSED_VALUE = 1000, b'v' * 1500
 KUBECTL = '''#!/bin/sh
-if [ "$3" = exec ]; then pod=$4; shift 5; exec docker exec {network}-"$pod" "$@"; fi
+if [ "$3" = exec ]; then pod=$5; shift 6; exec docker exec -i {network}-"$pod" "$@"; fi
 exec {kubectl} --warnings-as-errors "$@"
 '''
 
@@ -186,7 +186,8 @@ def test_clients_need_a_token_and_learn_names_that_resolve(site):
     addresses = sorted(owner['address'] for owner in member.call('locate', 'bucket', 'key')['owners'])
     assert addresses == [f'{name}.shoal-nodes.shoal.svc:7401' for name in FIRST], addresses
     for address in 'shoal.shoal.svc:7401', *addresses:
-        site.shell(f'kubectl -n shoal exec shoal-0 -- shoal put bucket key value --w all --node {address}')
+        site.shell('kubectl -n shoal exec -i shoal-0 -- shoal put bucket key value --w all '
+                   f'--node {address} <app.token')
 
 
 def test_a_rolling_update_under_load_waits_until_each_node_has_caught_up(site):
@@ -210,7 +211,7 @@ def test_a_rolling_update_under_load_waits_until_each_node_has_caught_up(site):
     with site.writing(), site.runner.hooks(write_what_it_misses, check_the_others):
         site.follow('Updates')
     assert stopped == FIRST[::-1], stopped
-    site.shell('kubectl -n shoal exec shoal-0 -- shoal drop missed')
+    site.shell('kubectl -n shoal exec -i shoal-0 -- shoal drop missed <ops.token')
 
 
 def test_only_one_pod_is_evicted_at_a_time(site):

@@ -80,6 +80,7 @@ cluster_tests = {
   'store': 'a store survives odd places and limits',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
   'tls': 'nodes serve TLS within limits',
+  'tls_renewal': 'certificates and authorities are renewed under load',
   'tls_clients': 'all clients verify certificates',
   'tool': 'the tool can be scripted',
   'tool_counts': 'the tool counts what is in the cluster',
@@ -120,6 +121,8 @@ endforeach
 # tests/run builds the last release beside other suites, and runs this afterwards.
 test('the last release works beside this one', find_program('run'), args: 'upgrade', suite: 'upgrade',
   depends: [shoald, shoal, libshoal], timeout: 120, workdir: meson.current_source_dir(), env: cluster_env)
+test('an update in Kubernetes waits for pods that are away', find_program('run'), args: 'manifests',
+  suite: 'manifests', timeout: 240, workdir: meson.current_source_dir(), env: cluster_env)
 foreach file, claim : soak_tests
   test(claim, find_program('run'), args: file, suite: 'soak',
     depends: [shoald, shoal, faults], is_parallel: false, timeout: 120, workdir: meson.current_source_dir(),

@@ -18,6 +18,7 @@ from harness.engine import Missing, run
 PROGRAMS = 'etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl', 'openssl'
 CONTROLLERS = ('statefulset,disruption,endpointslice,garbagecollector,serviceaccount,'
                'persistentvolume-binder,pvc-protection')
+CONTROLLER = 'system:serviceaccount:kube-system:statefulset-controller'  # as policies know it
 ZONE = 'topology.kubernetes.io/zone'
 START_S = 180
 
@@ -44,7 +45,7 @@ class ControlPlane:
     def __init__(self, directory, programs):
         self.directory, self.programs = directory, programs
         self.port = free_port()
-        self.token = secrets.token_hex(16)
+        self.token, self.controller_token = secrets.token_hex(16), secrets.token_hex(16)
         self.kubeconfig = directory / 'kubeconfig'
         self.certificate = directory / 'apiserver.crt'
         self.variables = {'HOME': str(directory), 'KUBECONFIG': str(self.kubeconfig)}
@@ -53,7 +54,7 @@ class ControlPlane:
     def __enter__(self):
         try:
             self._start_api_server()
-            common = f'--kubeconfig={self.kubeconfig}', '--secure-port=0', '--leader-elect=false'
+            common = f'--kubeconfig={self.directory}/controllers', '--secure-port=0', '--leader-elect=false'
             self._start('kube-controller-manager', *common, f'--controllers={CONTROLLERS}',
                         f'--flex-volume-plugin-dir={self.directory}/plugins')
             self._start('kube-scheduler', *common)
@@ -85,13 +86,15 @@ class ControlPlane:
         directory, key = self.directory, self.directory / 'accounts.key'
         etcd, peers = (f'http://127.0.0.1:{free_port()}' for _ in range(2))
         run(self.programs['openssl'], 'genrsa', '-out', key, 2048)
-        (directory / 'tokens').write_text(f'{self.token},test,test,system:masters\n')
-        self.kubeconfig.write_text(json.dumps({
-            'apiVersion': 'v1', 'kind': 'Config', 'current-context': 'test',
-            'contexts': [{'name': 'test', 'context': {'cluster': 'test', 'user': 'test'}}],
-            'users': [{'name': 'test', 'user': {'token': self.token}}],
-            'clusters': [{'name': 'test', 'cluster': {'server': f'https://127.0.0.1:{self.port}',
-                                                      'certificate-authority': str(self.certificate)}}]}))
+        (directory / 'tokens').write_text(f'{self.token},test,test,system:masters\n'
+                                          f'{self.controller_token},{CONTROLLER},controller,system:masters\n')
+        for path, token in (self.kubeconfig, self.token), (directory / 'controllers', self.controller_token):
+            path.write_text(json.dumps({
+                'apiVersion': 'v1', 'kind': 'Config', 'current-context': 'test',
+                'contexts': [{'name': 'test', 'context': {'cluster': 'test', 'user': 'test'}}],
+                'users': [{'name': 'test', 'user': {'token': token}}],
+                'clusters': [{'name': 'test', 'cluster': {'server': f'https://127.0.0.1:{self.port}',
+                                                          'certificate-authority': str(self.certificate)}}]}))
         self._start('etcd', f'--data-dir={directory}/etcd', '--unsafe-no-fsync',
                     f'--listen-client-urls={etcd}', f'--advertise-client-urls={etcd}',
                     f'--listen-peer-urls={peers}', f'--initial-advertise-peer-urls={peers}',
@@ -106,13 +109,13 @@ class ControlPlane:
                     '--feature-gates=PodTopologyLabelsAdmission=true')
         self._wait('the API server is ready', '/readyz')
 
-    def call(self, method, path, body=None):
+    def call(self, method, path, body=None, token=None):
         context = ssl.create_default_context(cafile=os.fspath(self.certificate))
         connection = http.client.HTTPSConnection('127.0.0.1', self.port, timeout=60, context=context)
         kind = 'application/merge-patch+json' if method == 'PATCH' else 'application/json'
         try:
             connection.request(method, path, body and json.dumps(body),
-                               {'Authorization': f'Bearer {self.token}', 'Content-Type': kind})
+                               {'Authorization': f'Bearer {token or self.token}', 'Content-Type': kind})
             answer = connection.getresponse()
             text = answer.read().decode()
         finally:

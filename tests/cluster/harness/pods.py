@@ -137,7 +137,7 @@ class Pod(threading.Thread):
         group = self.spec['securityContext']['fsGroup']
         if source := volume.get('secret'):
             data = get('GET', f'{api}/secrets/{source["secretName"]}')['data']
-            files = {name: base64.b64decode(text) for name, text in data.items()}
+            files = {item['path']: base64.b64decode(data[item['key']]) for item in source['items']}
         elif source := volume.get('configMap'):
             data = get('GET', f'{api}/configmaps/{source["name"]}')['data']
             files = {name: text.encode() for name, text in data.items()}

@@ -44,7 +44,10 @@ static int read_all(int fd, struct buffer *content)
 int secret_file_load(const char *path, struct buffer *content,
                      char ret_error[static SECRET_FILE_ERROR_SIZE])
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    /* The name cannot be opened if the input is a socket or another user's pipe, as in a container.
+     */
+    int fd = strcmp(path, "/dev/stdin") == 0 ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+                                             : open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     struct stat status;
     int r;
 

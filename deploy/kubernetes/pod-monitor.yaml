@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Optional: lets the Prometheus Operator scrape the nodes. Add the labels by which your Prometheus
+# selects its monitors.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: shoal
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: shoal}
+  jobLabel: app.kubernetes.io/name  # deploy/alerts.yml expects job="shoal"
+  podMetricsEndpoints:
+    - port: admin
+      interval: 15s
+      # A pod keeps its name, but not its address.
+      relabelings:
+        - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
+      # With TLS:
+      # scheme: https
+      # tlsConfig:
+      #   serverName: shoal.shoal.svc
+      #   ca: {secret: {name: shoal-tls, key: ca.crt}}
