@@ -9,11 +9,12 @@ import subprocess
 import sys
 import threading
 import time
+import types
 from concurrent.futures import ThreadPoolExecutor
 
-from harness.certificates import Authority, replace, use_tls
+from harness.certificates import Authority, connect, replace, use_tls
 from harness.client_rules import CLIENTS
-from harness.cluster import SHOAL, SLOW_S, environment, run, wait_until, wait_whole
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, wait_until, wait_whole
 
 sys.path.insert(0, str(CLIENTS / 'python'))
 shoal = importlib.import_module('shoal')
@@ -145,6 +146,29 @@ def test_clients_keep_their_files_while_the_changed_ones_are_unusable(cluster):
         replace(own, renewed.joined())
         for write in writers:
             wait_until('it uses the new files', lambda w=write: w() == 'ok')
+
+
+def test_the_gateway_judges_a_renewal_as_a_node_does(cluster):
+    root = Authority(cluster.directory)
+    first, last = root.issue(), root.issue('IP:127.0.0.1')
+    live, log = replace(cluster.directory / 'live.pem', first.joined()), cluster.directory / 'gateway.log'
+    node, port = cluster.start('a')[0], free_port()
+    served = types.SimpleNamespace(connect=lambda: connect(port, root.context()))
+    with log.open('w') as errors, subprocess.Popen(
+            [SHOAL, 'gateway', '--node', node.address, f'--redis=127.0.0.1:{port}',
+             f'--serve-certificate-file={live}'], env=environment(), stdout=errors, stderr=errors) as gateway:
+        try:
+            wait_until('it serves', lambda: shown(served))
+            for bad, words in ((Authority(cluster.directory, root, -60).issue(), 'expired at'),
+                               (root.issue('DNS:localhost'), 'lacks the name 127.0.0.1')):
+                replace(live, bad.joined())
+                wait_until('it says why', lambda w=words: w in log.read_text())
+                assert shown(served) == first.file.stem
+            replace(live, last.joined())
+            wait_until('it takes a good one', lambda: shown(served) == last.file.stem)
+        finally:
+            gateway.terminate()
+    assert gateway.returncode == 0, log.read_text()
 
 
 if __name__ == '__main__':
