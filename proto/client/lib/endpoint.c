@@ -207,6 +207,11 @@ bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index)
            !endpoint_open(endpoints, index);
 }
 
+static bool tells_more(const struct endpoint *a, const struct endpoint *b)
+{
+    return a->unauthorized != b->unauthorized ? a->unauthorized : a->failed_us > b->failed_us;
+}
+
 uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_index)
 {
     uint64_t since_us = UINT64_MAX;
@@ -220,7 +225,7 @@ uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_in
         if (!endpoint_hopeless(endpoints, i))
             return 0;
         since_us = MIN(since_us, endpoint->failed_us);
-        if (*ret_index < 0 || endpoint->failed_us > endpoints->at[*ret_index].failed_us)
+        if (*ret_index < 0 || tells_more(endpoint, &endpoints->at[*ret_index]))
             *ret_index = (int)i;
     }
     return *ret_index < 0 ? 0 : since_us;

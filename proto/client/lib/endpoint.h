@@ -140,7 +140,7 @@ bool endpoint_open(const struct endpoints *endpoints, unsigned index);
 /* Whether it failed again and again, at each of its addresses. */
 bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index);
 /* The time since which every node was tried in vain; 0: there is still hope. `ret_index` is the one
- * that failed last. */
+ * that failed last, or one that has refused the token. */
 uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_index);
 /* A node of another cluster, if most nodes are such; else NULL. */
 const struct endpoint *endpoints_stranger(const struct endpoints *endpoints);
