@@ -36,6 +36,8 @@ cluster_tests = {
   'full_link': 'a link that was full recovers',
   'grow': 'members change under load',
   'guards': 'mistakes do not widen access',
+  'gateway': 'the gateway keeps to tokens and limits',
+  'http': 'HTTP answers as the OpenAPI file says',
   'hostile': 'what no client sends does no harm',
   'last_copy': 'a damaged last copy is never silently missing',
   'client_types': 'counters, sets and maps work in Python and Node.js',

@@ -69,7 +69,8 @@ static struct gateway_caller *caller_new(struct gateway *gateway, struct bytes t
     if (token.size > 0)
         memcpy(text, token.data, token.size);
     caller = mem_alloc(sizeof(*caller));
-    caller->proven = token.size == 0;
+    caller->has_token = token.size > 0;
+    caller->proven = !caller->has_token;
     caller->opened_us = gateway->now_us;
     if (!gateway->driver->open(gateway, caller, token.size ? text : NULL)) {
         mem_free(caller);
@@ -123,11 +124,16 @@ enum gateway_login gateway_login(struct gateway_connection *connection, struct b
     return join(connection, token) ? GATEWAY_LOGIN_OK : GATEWAY_LOGIN_FULL;
 }
 
+bool callers_lack_token(const struct gateway_connection *connection)
+{
+    return connection->gateway->guarded && connection->caller && !connection->caller->has_token;
+}
+
 struct shoal *gateway_handle(struct gateway_connection *connection)
 {
     if (connection->gateway->needs_guard && !connection->gateway->guarded)
         return NULL;
     if (!connection->caller && !join(connection, bytes_of(NULL, 0)))
         return NULL;
-    return connection->caller->shoal;
+    return callers_lack_token(connection) ? NULL : connection->caller->shoal;
 }

@@ -6,7 +6,7 @@
 #include "proto/client/gateway/driver.h"
 #include "proto/client/lib/reply.h"
 
-enum { REFUSED_RETRY_MS = 100 };
+enum { REFUSED_UNGUARDED = -1, REFUSED_NO_TOKEN = -2 }; /* beside libshoal's outcomes */
 
 static void end_call(struct gateway_call *call, struct shoal_reply *reply)
 {
@@ -74,10 +74,16 @@ void gateway_pause(struct gateway_call *call, uint32_t ms)
 
 void gateway_submitted(struct gateway_call *call, int outcome)
 {
-    if (outcome)
-        add_pause(call, 0, outcome);
-    else
+    const struct gateway_connection *connection = call->connection;
+
+    if (outcome == 0)
         call->connection->calls++;
+    else if (connection->gateway->needs_guard && !connection->gateway->guarded)
+        add_pause(call, 0, REFUSED_UNGUARDED);
+    else if (callers_lack_token(connection))
+        add_pause(call, 0, REFUSED_NO_TOKEN);
+    else
+        add_pause(call, 0, outcome < 0 || !connection->caller ? SHOAL_E_FULL : outcome);
 }
 
 void gateway_hold(struct gateway_connection *connection)
@@ -95,23 +101,26 @@ void gateway_release(struct gateway_connection *connection, bool served)
 
 static void refuse(struct gateway_call *call)
 {
-    const struct gateway *gateway = call->connection->gateway;
-    const int outcome = call->outcome;
-    const bool barred = gateway->needs_guard && !gateway->guarded;
-    const bool busy = outcome < 0 || outcome == SHOAL_E_FULL || !call->connection->caller;
-    const char *code = outcome == SHOAL_E_SIZE ? "too_large" : "bad_request";
-    const char *message = shoal_outcome_text(outcome);
+    static const struct {
+        int outcome, retry_after_ms;
+        const char *code, *message;
+    } rows[] = {
+        {REFUSED_UNGUARDED, 100, "not_ready", "no node has told yet that it asks for tokens"},
+        {REFUSED_NO_TOKEN, -1, "unauthorized", "this cluster serves only clients with a token"},
+        {SHOAL_E_FULL, 100, "overloaded", "the gateway has too many requests in progress"},
+        {SHOAL_E_SIZE, -1, "too_large", NULL},
+        {0, -1, "bad_request", NULL},
+    };
     struct shoal_reply reply;
+    unsigned i = 0;
 
-    if (barred || busy) {
-        code = barred ? "not_ready" : "overloaded";
-        message = barred ? "no node has told the gateway yet that it asks for tokens"
-                         : "the gateway has too many requests in progress";
-    }
+    while (rows[i].outcome && rows[i].outcome != call->outcome)
+        i++;
     reply_init(&reply, SHOAL_PING);
-    reply_fail(&reply, code, REASON_NONE, "", message);
+    reply_fail(&reply, rows[i].code, REASON_NONE, "",
+               rows[i].message ? rows[i].message : shoal_outcome_text(call->outcome));
     reply.may_apply = 0;
-    reply.retry_after_ms = barred || busy ? REFUSED_RETRY_MS : -1;
+    reply.retry_after_ms = rows[i].retry_after_ms;
     end_call(call, &reply);
 }
 

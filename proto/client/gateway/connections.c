@@ -18,8 +18,6 @@ enum {
     STOP_US = 20 * SECOND_US,
 };
 
-#pragma weak http_protocol
-
 const struct gateway_protocol *gateway_protocol(enum gateway_protocol_id id)
 {
     return id == GATEWAY_HTTP ? &http_protocol : &redis_protocol;

@@ -14,6 +14,7 @@ struct gateway_caller {
     struct shoal *shoal;
     void *watcher; /* the driver's */
     unsigned connections;
+    bool has_token;
     bool proven; /* a node has served it, or it has no token */
     uint64_t opened_us, used_us;
 };
@@ -35,7 +36,7 @@ void gateway_fini(struct gateway *gateway);
 /* NULL: there are too many connections. */
 struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_protocol_id id,
                                           void *socket);
-const struct gateway_protocol *gateway_protocol(enum gateway_protocol_id id); /* NULL: not built */
+const struct gateway_protocol *gateway_protocol(enum gateway_protocol_id id);
 
 /* These report that bytes were read or written; `size` may be 0. */
 void gateway_received(struct gateway_connection *connection, size_t size);
@@ -54,6 +55,7 @@ bool gateway_has_stopped(const struct gateway *gateway);
 
 /* Between the core's files. */
 void calls_end_pauses(struct gateway *gateway);
+bool callers_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
 void callers_leave(struct gateway_connection *connection);
 void callers_sweep(struct gateway *gateway, bool all);
 void connection_note_served(struct gateway_connection *connection);

@@ -65,6 +65,7 @@ struct gateway_counters {
 struct gateway {
     const struct gateway_settings *settings;
     uint64_t now_us; /* shoal_now_us at the start of this turn */
+    char date[32];   /* the time, as HTTP writes it */
     struct prng prng;
     bool stopping;
     bool nodes_answer;            /* one has answered lately */
@@ -135,7 +136,8 @@ struct shoal *gateway_handle(struct gateway_connection *connection);
 
 /* Begins a call with any of libshoal's submit functions, such as shoal_register_batch_submit. All
  * requests of a turn leave together. If libshoal refuses one, `done` gets a failure with
- * `may_apply` 0 and the code `overloaded`, `not_ready`, `too_large` or `bad_request`. */
+ * `may_apply` 0 and the code `overloaded`, `not_ready`, `unauthorized`, `too_large` or
+ * `bad_request`. */
 #define GATEWAY_SUBMIT(call, submit, request)                                                      \
     ((request)->tag = (uintptr_t)(call),                                                           \
      gateway_submitted((call), submit(gateway_handle((call)->connection), (request), NULL)))

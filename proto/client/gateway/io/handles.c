@@ -5,7 +5,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/gateway/io/server.h"
 
-enum { PROBE_TIMEOUT_MS = 2000, PROBE_PAUSE_US = 2000 * 1000 };
+enum { PROBE_PAUSE_US = 2000 * 1000 };
 
 static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
 {
@@ -81,6 +81,7 @@ static void take_probe(struct server *server, struct shoal *shoal)
             server->probe.open++;
         else if (strcmp(reply.code, "unauthorized") == 0 && !*shoal_reason_of(&reply))
             server->probe.guarded++;
+        server->gateway.nodes_answer |= server->probe.open + server->probe.guarded > 0;
         (void)snprintf(server->probe.failure, sizeof(server->probe.failure), "warning: %s: %s",
                        reply.code, reply.message);
         shoal_reply_fini(&reply);
@@ -136,9 +137,7 @@ bool probes_open(struct server *server)
 
 void probes_send(struct server *server)
 {
-    const struct shoal_request ping = {
-        .method = SHOAL_PING,
-        .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = PROBE_TIMEOUT_MS}};
+    const struct shoal_request ping = {.method = SHOAL_PING};
     struct handle *handle;
 
     if (server->probe.waiting || server->gateway.now_us < server->probe.next_us ||

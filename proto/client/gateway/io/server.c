@@ -11,6 +11,7 @@
 #include <netdb.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <time.h>
 #include <unistd.h>
 
 #define HTTP_DEFAULT "127.0.0.1:7480"
@@ -89,8 +90,6 @@ static bool listen_on(struct server *server, const char *text, enum gateway_prot
 
     if (!text)
         return true;
-    if (!gateway_protocol(protocol))
-        return !tool_complain("--%s is not built yet", name);
     if (!endpoint_address_valid(text))
         return !tool_complain("--%s takes HOST:PORT or [IPv6]:PORT, not '%s'", name, text);
     socket_split(text, host, &port);
@@ -139,6 +138,15 @@ static void on_signal(struct ev_loop *loop, ev_signal *watcher, int events)
         certificate_load(server);
 }
 
+static void set_date(struct gateway *gateway)
+{
+    const time_t now = time(NULL);
+    struct tm parts;
+
+    if (gmtime_r(&now, &parts))
+        (void)strftime(gateway->date, sizeof(gateway->date), "%a, %d %b %Y %H:%M:%S GMT", &parts);
+}
+
 static void on_sweep(struct ev_loop *loop, ev_timer *watcher, int events)
 {
     struct server *server = ev_userdata(loop);
@@ -147,6 +155,7 @@ static void on_sweep(struct ev_loop *loop, ev_timer *watcher, int events)
     (void)events;
     for (unsigned i = 0; i < server->listener_count; i++)
         ev_io_start(loop, &server->listeners[i].watcher);
+    set_date(&server->gateway);
     gateway_sweep(&server->gateway);
     probes_send(server);
     if (server->tls)
@@ -208,6 +217,7 @@ static void run(struct server *server)
     ev_timer_init(&server->sweep, on_sweep, 0, sweep_s);
     ev_timer_start(server->loop, &server->sweep);
     server->gateway.now_us = shoal_now_us();
+    set_date(&server->gateway);
     ev_run(server->loop, 0);
 }
 
@@ -223,7 +233,7 @@ static void fit_descriptors(struct gateway_settings *settings)
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
         return;
     limit.rlim_cur = MIN(limit.rlim_max, (rlim_t)1 << 20);
-    if (setrlimit(RLIMIT_NOFILE, &limit) < 0)
+    if (setrlimit(RLIMIT_NOFILE, &limit) < 0 && getrlimit(RLIMIT_NOFILE, &limit) < 0)
         return;
     room = limit.rlim_cur - MIN(limit.rlim_cur / 4, (rlim_t)SPARE_DESCRIPTORS);
     if (room < (given ? settings->connections_max : CONNECTIONS_DEFAULT / 2))

@@ -1,0 +1,476 @@
+# SPDX-License-Identifier: Apache-2.0
+openapi: 3.0.3
+info:
+  title: Shoal gateway
+  version: "1"
+  license: {name: Apache-2.0}
+  description: >-
+    The HTTP interface of `shoal gateway`. README.md beside this file has examples. Every GET can also be
+    sent as HEAD. A parameter, condition or JSON member that an operation does not name is refused.
+servers:
+  - url: http://127.0.0.1:7480
+security: [{}, {token: []}]
+
+paths:
+  /v1/keys/{bucket}/{key}:
+    parameters: &named
+      - $ref: "#/components/parameters/bucket"
+      - $ref: "#/components/parameters/key"
+    get:
+      operationId: getKey
+      summary: Reads a key. A counter is shown as digits, and a set or map as MessagePack.
+      parameters: &reads
+        - &base64 {$ref: "#/components/parameters/base64"}
+        - &timeout {$ref: "#/components/parameters/timeout_ms"}
+        - &n {$ref: "#/components/parameters/n"}
+        - &r {$ref: "#/components/parameters/r"}
+        - &pr {$ref: "#/components/parameters/pr"}
+        - &sloppy {$ref: "#/components/parameters/sloppy"}
+        - &lww {$ref: "#/components/parameters/lww"}
+        - &notfound {$ref: "#/components/parameters/notfound_ok"}
+        - &explain {$ref: "#/components/parameters/explain"}
+        - &context {$ref: "#/components/parameters/context"}
+      responses:
+        "200":
+          description: The only value.
+          headers: &contextHeaders
+            Shoal-Context: &contextHeader {$ref: "#/components/headers/Context"}
+            Shoal-Explain: &explainHeader {$ref: "#/components/headers/Explain"}
+          content: &bytes {application/octet-stream: {schema: {type: string, format: binary}}}
+        "300":
+          description: Siblings. Merge them, and put the result with the context.
+          headers: *contextHeaders
+          content: &state {application/json: {schema: {$ref: "#/components/schemas/State"}}}
+        "404":
+          description: The key has no value.
+          headers: *contextHeaders
+          content: &error {application/json: {schema: {$ref: "#/components/schemas/Failure"}}}
+        default: &failure {$ref: "#/components/responses/Failure"}
+    put:
+      operationId: putKey
+      summary: Stores a value. It replaces what the context covers, or without a context all values.
+      parameters: [*base64, *timeout, *n, *r, *pr, *sloppy, *lww, *explain, *context,
+                   &w {$ref: "#/components/parameters/w"}, &pw {$ref: "#/components/parameters/pw"},
+                   &dw {$ref: "#/components/parameters/dw"}, &ttl {$ref: "#/components/parameters/ttl_ms"},
+                   &returnBody {$ref: "#/components/parameters/return_body"},
+                   &overwrite {$ref: "#/components/parameters/overwrite"},
+                   &force {$ref: "#/components/parameters/force"},
+                   &once {$ref: "#/components/parameters/idempotencyKey"}]
+      requestBody: &value {required: true, content: *bytes}
+      responses: &written
+        "200":
+          description: Done, with `return_body`.
+          headers: &writtenHeaders
+            Shoal-Context: *contextHeader
+            Shoal-Explain: *explainHeader
+            Shoal-Siblings: {description: The number of values now., required: true, schema: {type: integer}}
+          content: *state
+        "204": {description: Done., headers: *writtenHeaders}
+        default: *failure
+    delete:
+      operationId: deleteKey
+      summary: Deletes a key of any type, or with a context only what that covers.
+      parameters: [*base64, *timeout, *n, *r, *pr, *sloppy, *lww, *explain, *context, *w, *pw, *dw, *returnBody, *once]
+      responses: *written
+
+  /v1/registers/{bucket}/{key}:
+    parameters: *named
+    get:
+      operationId: getRegister
+      summary: Reads a register.
+      parameters: [*base64, *timeout, &ifMatch {$ref: "#/components/parameters/ifMatch"},
+                   &ifNoneMatch {$ref: "#/components/parameters/ifNoneMatch"}]
+      responses:
+        "200":
+          description: The value.
+          headers: &registerHeaders
+            ETag: &etag {$ref: "#/components/headers/ETag"}
+            Shoal-Expires-Ms: {description: "Unix time, if it expires.", schema: {type: integer, format: int64}}
+          content: *bytes
+        "304": {description: It has an ETag of `If-None-Match`., headers: *registerHeaders}
+        "404": &absent {description: The register has no value., content: *error}
+        "412": &unmet
+          description: The condition does not hold, and nothing was changed.
+          headers: *registerHeaders
+          content: *error
+        default: *failure
+    put:
+      operationId: putRegister
+      summary: Stores a value. Without `ttl_ms` it never expires.
+      parameters: [*base64, *timeout, *ifMatch, *ifNoneMatch, *once, *ttl, *force]
+      requestBody: *value
+      responses:
+        "204": &stored {description: Done., headers: {ETag: *etag}}
+        "412": *unmet
+        default: *failure
+    delete:
+      operationId: deleteRegister
+      summary: Removes the value.
+      parameters: [*base64, *timeout, *ifMatch, *ifNoneMatch, *once]
+      responses:
+        "204": {description: Done.}
+        "412": *unmet
+        default: *failure
+    post:
+      operationId: addToRegister
+      summary: Adds to a value of decimal digits. An absent one counts as 0, and only then gets `ttl_ms`.
+      parameters: [*base64, *timeout, *ifMatch, *ifNoneMatch, *once, *ttl]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [add]
+              additionalProperties: false
+              properties:
+                add: &amount {$ref: "#/components/schemas/Amount"}
+                min: *amount
+                max: *amount
+      responses:
+        "200": {description: The sum is in `count`., headers: {ETag: *etag}, content: *state}
+        "409": {description: The sum would pass `min` or `max`., headers: {ETag: *etag}, content: *error}
+        "412": *unmet
+        default: *failure
+    patch:
+      operationId: touchRegister
+      summary: Sets only the expiry.
+      parameters: [*base64, *timeout, *ifMatch, *ifNoneMatch, *once,
+                   {name: ttl_ms, in: query, required: true, schema: &time {type: integer, format: int64, minimum: 0}}]
+      responses:
+        "204": *stored
+        "404": *absent
+        "412": *unmet
+        default: *failure
+
+  /v1/counters/{bucket}/{key}:
+    parameters: *named
+    get:
+      operationId: getCounter
+      summary: Reads a counter into `count`. An absent one is 0.
+      parameters: *reads
+      responses: &stateAnswers
+        "200": {description: Done., headers: {Shoal-Explain: *explainHeader}, content: *state}
+        default: *failure
+    post:
+      operationId: changeCounter
+      summary: Adds to a counter, and returns `count`. An increment cannot be repeated safely.
+      parameters: &changes [*base64, *timeout, *n, *r, *pr, *sloppy, *explain, *context, *w, *pw, *dw, *ttl, *force, *once,
+                            {$ref: "#/components/parameters/key_ttl_ms"}, {$ref: "#/components/parameters/expires_ms"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [add], additionalProperties: false, properties: {add: *amount}}
+      responses: *stateAnswers
+
+  /v1/sets/{bucket}/{key}:
+    parameters: *named
+    get:
+      operationId: getSet
+      summary: Reads a set into `elements`. An absent one is empty.
+      parameters: *reads
+      responses: *stateAnswers
+    post:
+      operationId: changeSet
+      summary: Removes and then adds elements, atomically, and returns `size`.
+      parameters: *changes
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                add: &texts {type: array, items: &text {$ref: "#/components/schemas/Bytes"}}
+                remove: *texts
+                context: {type: string}
+      responses: *stateAnswers
+
+  /v1/maps/{bucket}/{key}:
+    parameters: *named
+    get:
+      operationId: getMap
+      summary: Reads a map into `fields`. An absent one is empty.
+      parameters: *reads
+      responses: *stateAnswers
+    post:
+      operationId: changeMap
+      summary: Changes fields atomically, the removes first. Returns `size`, and in `fields` the counters that it added to.
+      parameters: *changes
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                set:
+                  type: array
+                  items: {type: object, required: [name, value], properties: {name: *text, value: *text}}
+                add:
+                  type: array
+                  items: {type: object, required: [name, amount], properties: {name: *text, amount: *amount}}
+                remove: *texts
+                context: {type: string}
+      responses: *stateAnswers
+
+  /v1/locks/{bucket}/{key}:
+    parameters: *named
+    post:
+      operationId: acquireLock
+      summary: Acquires a lock. It is the register of this name, as in the libraries.
+      parameters:
+        - *base64
+        - *timeout
+        - *once
+        - &lockTtl {name: ttl_ms, in: query, schema: {type: integer, minimum: 100, maximum: 86400000, default: 10000}}
+        - {name: wait_ms, in: query, schema: {type: integer, minimum: 0, maximum: 60000, default: 0}}
+        - {name: holder, in: query, description: Begins the register's value., schema: {type: string, maxLength: 255}}
+      responses:
+        "200": &held
+          description: The lock is held.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Lock"}}}
+        "409": {description: "`locked`: another holder had it until the wait was over.", content: *error}
+        default: *failure
+    patch:
+      operationId: renewLock
+      summary: Renews a lock for `ttl_ms` from now.
+      parameters: [*base64, *timeout, &lease {name: lease, in: query, required: true, schema: {type: string}}, *lockTtl]
+      responses:
+        "200": *held
+        "409": &lost {description: "`lost`: the lease has expired, or was released.", content: *error}
+        default: *failure
+    delete:
+      operationId: releaseLock
+      summary: Releases a lock. It never removes another holder's.
+      parameters: [*base64, *timeout, *lease]
+      responses:
+        "204": {description: Done.}
+        "409": *lost
+        default: *failure
+
+  /v1/wait/{bucket}/{key}:
+    parameters: *named
+    get:
+      operationId: waitForChange
+      summary: Answers when the key's version differs, or after `wait_ms`, with its state, `version` and `changed`.
+      parameters: [*base64, *timeout, *n, *r, *pr, *sloppy, *lww, *notfound,
+                   &registers {$ref: "#/components/parameters/registers"},
+                   {name: version, in: query, description: Of the last answer; 0 stands for absent., schema: *time},
+                   {name: wait_ms, in: query, schema: {type: integer, minimum: 0, maximum: 60000, default: 30000}}]
+      responses: *stateAnswers
+
+  /v1/list/{bucket}:
+    parameters: &inBucket
+      - $ref: "#/components/parameters/bucket"
+    get:
+      operationId: listKeys
+      summary: Returns a page of keys, in no useful order.
+      parameters: [*base64, *timeout, *r, *returnBody, *registers,
+                   &prefix {name: prefix, in: query, schema: {type: string}},
+                   &cursor {name: cursor, in: query, description: Of the previous page., schema: {type: string}}]
+      responses: &pages
+        "200":
+          description: A page. It may be empty although more follow.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Page"}}}
+        default: *failure
+
+  /v1/scan/{bucket}:
+    parameters: *inBucket
+    get:
+      operationId: scanKeys
+      summary: Returns a page of keys in byte order, with `after` < key < `before`.
+      parameters: [*base64, *timeout, *r, *returnBody, *prefix, *cursor,
+                   {name: after, in: query, schema: {type: string}}, {name: before, in: query, schema: {type: string}},
+                   {name: reverse, in: query, schema: {type: boolean}},
+                   {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}]
+      responses: *pages
+
+  /v1/batch/{bucket}:
+    parameters: *inBucket
+    post:
+      operationId: batch
+      summary: Gets, puts or deletes many keys or registers. Nothing is atomic, and each key may be written once.
+      parameters: [*base64, *timeout, *n, *r, *pr, *w, *pw, *dw, *sloppy, *lww, *notfound, *overwrite, *ttl, *registers, *once]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              minProperties: 1
+              maxProperties: 1
+              additionalProperties: false
+              properties:
+                get: &items {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Item"}}
+                put: *items
+                delete: *items
+      responses:
+        "200":
+          description: All items are done.
+          content: &results {application/json: {schema: {$ref: "#/components/schemas/Results"}}}
+        "207": {description: Some results have an `error`., content: *results}
+        default: *failure
+
+  /healthz:
+    get:
+      operationId: health
+      summary: Answers while the process runs.
+      responses: &plain
+        "200": {description: Done., content: {text/plain: {schema: {type: string}}}}
+        default: *failure
+  /readyz:
+    get:
+      operationId: readiness
+      summary: Fails with 503 while no node answers, or the gateway stops.
+      responses: *plain
+  /metrics:
+    get:
+      operationId: metrics
+      summary: Returns the metrics, for Prometheus.
+      responses: *plain
+
+components:
+  securitySchemes:
+    token: {type: http, scheme: bearer, description: "A token of the nodes, if they ask for one."}
+
+  parameters:
+    bucket: {name: bucket, in: path, required: true, description: 1 to 255 bytes., schema: {type: string}}
+    key: {name: key, in: path, required: true, description: "1 to 1,024 bytes.", schema: {type: string}}
+    base64:
+      name: base64
+      in: query
+      description: The bucket, the key, `prefix`, `after` and `before` are in base64url.
+      schema: {type: boolean}
+    timeout_ms: {name: timeout_ms, in: query, schema: {type: integer, minimum: 1, maximum: 60000, default: 5000}}
+    "n": {name: "n", in: query, description: The base of the quorums., schema: {type: integer, minimum: 1}}
+    r: {name: r, in: query, description: Replies to wait for., schema: &quorum {$ref: "#/components/schemas/Quorum"}}
+    w: {name: w, in: query, description: Acknowledgements to wait for., schema: *quorum}
+    pr: {name: pr, in: query, description: Replies that must come from owners., schema: *quorum}
+    pw: {name: pw, in: query, description: Acknowledgements that must come from owners., schema: *quorum}
+    dw: {name: dw, in: query, description: Copies that must be synced to disk., schema: *quorum}
+    sloppy: {name: sloppy, in: query, description: Other nodes may stand in for owners., schema: {type: boolean}}
+    lww: {name: lww, in: query, description: The last write wins., schema: {type: boolean}}
+    notfound_ok: {name: notfound_ok, in: query, description: Any node may say "not found"., schema: {type: boolean}}
+    explain: {name: explain, in: query, description: List the nodes that were asked., schema: {type: boolean}}
+    return_body: {name: return_body, in: query, description: Return the values., schema: {type: boolean}}
+    overwrite: {name: overwrite, in: query, description: "If false, a put adds a sibling.", schema: {type: boolean}}
+    force: {name: force, in: query, description: Pass the limits on sizes. Needs `admin`., schema: {type: boolean}}
+    registers: {name: registers, in: query, description: Work on registers., schema: {type: boolean}}
+    ttl_ms: {name: ttl_ms, in: query, description: What is written expires after this time., schema: *time}
+    key_ttl_ms: {name: key_ttl_ms, in: query, description: The key expires so long after its last change., schema: *time}
+    expires_ms: {name: expires_ms, in: query, description: Unix time in place of `ttl_ms`., schema: *time}
+    context:
+      name: Shoal-Context
+      in: header
+      description: From a read of this key. A write replaces what that read showed, and a read shows nothing older.
+      schema: {type: string}
+    idempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: A new UUID of version 7. With it, the write can be repeated for a minute at any gateway.
+      schema: {type: string}
+    ifMatch: {name: If-Match, in: header, description: "ETags, or `*` for any value.", schema: {type: string}}
+    ifNoneMatch: {name: If-None-Match, in: header, description: "ETags, or `*` for absent.", schema: {type: string}}
+
+  headers:
+    Context:
+      description: For the next write. A put omits it if the key has values that its client has not seen.
+      schema: {type: string}
+    Explain: {description: "With `explain`, a line for each node.", schema: {type: string}}
+    ETag: {description: The register's version in double quotes., schema: {type: string, pattern: '^"[1-9][0-9]*"$'}}
+
+  responses:
+    Failure:
+      description: >-
+        400: the request is wrong. 401: the token is missing or unknown. 403: the token does not allow it, or a web
+        page has sent it. 404, 405, 415, 421, 431, 505: HTTP's own faults. 409: the key's state does not allow it.
+        413: too large. 501: a node is too old. 502: a node's answer is not understood. 503: not available now.
+        504: no answer in time. 507: the cluster is full.
+      headers:
+        Retry-After: {description: "Seconds; with 503, 504 and 507.", schema: {type: integer}}
+        Shoal-Explain: *explainHeader
+      content: *error
+
+  schemas:
+    Bytes:
+      description: A string if the bytes are UTF-8. Requests may use either form.
+      oneOf:
+        - {type: string}
+        - {type: object, required: [base64], additionalProperties: false, properties: {base64: {type: string}}}
+    Count: {description: A signed number of 64 bits., type: string, pattern: "^-?[0-9]+$"}
+    Amount:
+      oneOf: [{type: integer, format: int64}, &count {$ref: "#/components/schemas/Count"}]
+    Quorum:
+      description: A number, `one`, `quorum` or `all`. `r` and `w` also take `global_quorum` and `each_quorum`.
+      type: string
+    Field:
+      description: It has either a value or a count.
+      type: object
+      required: [name]
+      additionalProperties: false
+      properties: {name: *text, value: *text, count: *count, expires_ms: *time}
+    State:
+      description: What is known of a key or register. Members that do not apply are left out.
+      type: object
+      additionalProperties: false
+      properties:
+        key: *text
+        values: *texts
+        siblings: {type: integer}
+        context: {type: string}
+        count: *count
+        elements: *texts
+        fields: {type: array, items: {$ref: "#/components/schemas/Field"}}
+        size: {type: integer}
+        value: *text
+        version: *time
+        expires_ms: *time
+        changed: {type: boolean}
+        error: {$ref: "#/components/schemas/Failure"}
+    Page:
+      type: object
+      required: [entries]
+      additionalProperties: false
+      properties:
+        entries: &states {type: array, items: {$ref: "#/components/schemas/State"}}
+        cursor: {type: string, description: The last page has none.}
+    Item:
+      type: object
+      required: [key]
+      additionalProperties: false
+      properties:
+        key: *text
+        value: *text
+        context: {type: string}
+        version: {type: integer, format: int64, description: The register must have it; 0 stands for absent.}
+    Results:
+      type: object
+      required: [results]
+      additionalProperties: false
+      properties: {results: *states}
+    Lock:
+      type: object
+      required: [lease, fencing_token, valid_ms]
+      additionalProperties: false
+      properties:
+        lease: {type: string, description: Names this holder when it renews or releases the lock.}
+        fencing_token: {type: integer, format: int64, description: Higher than that of every earlier holder.}
+        valid_ms: {type: integer, description: "The lock is held at least so long, from when the answer left."}
+    Failure:
+      type: object
+      required: [code, message, may_apply]
+      additionalProperties: false
+      properties:
+        code:
+          type: string
+          description: One of Shoal's codes, or `not_found`, `locked`, `lost`, `browser`, `unknown_host`, `unknown_path`.
+        message: {type: string}
+        may_apply: {type: boolean, description: The write may have taken effect.}
+        reason: {type: string}
+        retry_after_ms: *time
+        version: *time
+        idempotency_key: {type: string, description: Repeat the write with it.}
