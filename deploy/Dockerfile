@@ -27,7 +27,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash"; \
     ln -s dash /image/bin/sh && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/usr/lib/ssl/cert.pem && \
     : >/image/usr/lib/ssl/openssl.cnf && \
-    cp --parents /usr/share/doc/ca-certificates/copyright /image && \
+    cp --parents /usr/share/doc/ca-certificates/copyright /usr/share/doc/node-llhttp/copyright /image && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
     for file in /bin/dash $(realpath $libraries); do \
         package=$(dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1) && \

@@ -15,6 +15,7 @@
 #
 #   SHOAL_PORT_1 to SHOAL_PORT_7                 the client ports, instead of 7401 to 7407
 #   SHOAL_PORT_WEST1 to SHOAL_PORT_WEST3         those of the profile `regions`, instead of 7411 to 7413
+#   SHOAL_PORT_HTTP, SHOAL_PORT_REDIS            those of the profile `gateway`, instead of 7480 and 7479
 #   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (SECURITY.md)
 #   SHOAL_TLS=required                           clients use TLS, with the profile `tls` (TLS.md)
 #
@@ -126,6 +127,27 @@ services:
       SHOAL_TOKEN_FILE: /etc/shoal/compose-keys.token
     volumes: ["key:/etc/shoal"]
     entrypoint: [shoal, key]
+
+  # The gateway, for clients of this machine: docker compose up -d gateway
+  # It cannot follow the layout, whose addresses are the host's. With SHOAL_TLS=required it serves TLS too.
+  gateway:
+    <<: *node
+    profiles: [gateway]
+    stop_grace_period: 25s
+    healthcheck: {disable: true}
+    environment:
+      <<: *tls
+      SHOAL_NODES: "node1:${SHOAL_PORT_1:-7401},node2:${SHOAL_PORT_2:-7402},node3:${SHOAL_PORT_3:-7403},\
+        node4:${SHOAL_PORT_4:-7404},node5:${SHOAL_PORT_5:-7405},node6:${SHOAL_PORT_6:-7406}"
+    command:
+      - sh
+      - -c
+      - >-
+        [ "$$SHOAL_TLS" != required ] || set -- --serve-certificate-file /etc/shoal/node.pem;
+        exec shoal gateway --no-route --insecure --hosts gateway --http 0.0.0.0:7480
+        --redis 0.0.0.0:7479 "$$@"
+    ports: ["127.0.0.1:${SHOAL_PORT_HTTP:-7480}:7480", "127.0.0.1:${SHOAL_PORT_REDIS:-7479}:7479"]
+    volumes: ["key:/etc/shoal:ro"]
 
   node1:
     <<: *node

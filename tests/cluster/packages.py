@@ -108,6 +108,15 @@ def the_examples_run_while_a_node_is_down(shell, root):
         [ "$(python3 cart.py)" = "[b'bread milk tea']" ]''')
 
 
+def the_gateway_runs_as_a_service(shell, _):
+    shell('''[ $(systemctl is-active shoal-gateway) = inactive ]
+        echo 'GATEWAY_FLAGS=--http 127.0.0.1:7481' >/etc/default/shoal-gateway
+        systemctl enable --now shoal-gateway''')
+    get = '''python3 -c "import urllib.request as u; print(u.urlopen('%s').read())" || true'''
+    wait_until('it serves', lambda: 'red' in shell(get % 'http://127.0.0.1:7481/v1/keys/fruit/apple'))
+    shell('systemctl stop shoal-gateway; [ $(systemctl is-active shoal-gateway) = inactive ]')
+
+
 def an_upgrade_keeps_the_node_running(shell, _):
     shell('''before=$(systemctl show --property MainPID shoald)
         dpkg --install shoal-server.deb
@@ -126,7 +135,8 @@ def a_purge_stops_the_node_and_keeps_its_data(shell, _):
 
 def main():
     steps = (installing_starts_nothing, three_nodes_form_a_cluster, the_examples_run_while_a_node_is_down,
-             an_upgrade_keeps_the_node_running, a_purge_stops_the_node_and_keeps_its_data)
+             the_gateway_runs_as_a_service, an_upgrade_keeps_the_node_running,
+             a_purge_stops_the_node_and_keeps_its_data)
     run(ROOT / 'deploy/install-packages', 'container')
     if len(sys.argv) == 1:
         run(ROOT / 'deploy/package', timeout=3600)

@@ -2,6 +2,7 @@
 """deploy/cluster grows, shrinks and cuts regions. A copy of it runs here, whose build steps do nothing."""
 import os
 import pathlib
+import re
 import shutil
 import socket
 import subprocess
@@ -50,7 +51,9 @@ def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
         assert f'SHOAL_NODES=127.0.0.1:{port + 2}\n' in script('remove 1 --force')
         assert 'node1 started' in script('add')
         script('down')
-        script('up')
+        assert is_free(port + 80)
+        line, = re.findall(r'curl .*', script('up'))
+        subprocess.run([*line.replace('fruit/apple', 'b/k').replace('red', 'v').split(), '-f'], check=True)
         with Client(port + 1) as client:
             assert client.call('status')['keys'] == 1 and client.call('get', 'b', 'k')['values'] == [b'v']
     finally:
