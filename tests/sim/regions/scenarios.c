@@ -51,10 +51,11 @@ const struct scenario scenarios_regions[] = {
     /* A has only a damaged copy, and answers with B's. */
     {"regions_copy_from_elsewhere", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "each; A put; wait 500; A damage_key; local; wait 500; A get;"},
-    /* All members answer A, but no comparison with B ends. */
+    /* All members answer A, but no comparison with B ends. A question without an answer holds its
+     * epoch, so the epochs pass during the cut. */
     {"regions_registers_held_audit", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
-     .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; heal; "
-               "A try_horizon; A cut B; A try_get_with_context; let_go; heal;"},
+     .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; "
+               "A try_horizon; heal; wait 5000; A cut B; A try_get_with_context; let_go; heal;"},
     /* A gets its horizon while B lacks the last write, and then takes B's record. A passes on
      * what it fetches, so B has no room at that time. */
     {"regions_registers_held_horizon", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,

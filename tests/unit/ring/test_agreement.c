@@ -259,12 +259,33 @@ static void test_a_minority_goes_on_only_by_force(void **state)
     w.side = 1 << A;
     want(&w, A, removal);
     want(&w, A, change_of(CHANGE_REMOVE, C, C));
+    talk(&w, 5);
     assert_int_equal(w.nodes[A].epoch->number, 1);
     assert_true(w.nodes[A].needs_force);
     removal.forced = true;
     want(&w, A, removal);
     talk(&w, 5);
     assert_true(is_settled(&w, A));
+}
+
+/* The new half has no data yet, so only the count of members forbids its removal. */
+static void test_half_of_the_members_go_on_only_by_force(void **state)
+{
+    CLEANUP(world_fini) struct world w;
+
+    (void)state;
+    world_init(&w, 3, 6);
+    w.dead = 1 << D | 1 << E | 1 << F;
+    for (unsigned i = D; i <= F; i++)
+        want(&w, A, change_of(CHANGE_ADD, i, i));
+    talk(&w, 5);
+    assert_int_equal(w.nodes[A].epoch->number, 2);
+    assert_int_equal(w.nodes[A].epoch->from->member_count, 6);
+    for (unsigned i = D; i <= F; i++)
+        want(&w, A, change_of(CHANGE_REMOVE, i, i));
+    talk(&w, 5);
+    assert_int_equal(w.nodes[A].epoch->number, 2);
+    assert_true(w.nodes[A].needs_force);
 }
 
 static void keep(struct world *w, unsigned node, unsigned kept)
@@ -579,6 +600,7 @@ int main(int argc, char **argv)
         TEST(test_an_agreement_counts_only_for_its_own_epoch),
         TEST(test_of_two_members_that_remove_each_other_one_stays),
         TEST(test_a_minority_goes_on_only_by_force),
+        TEST(test_half_of_the_members_go_on_only_by_force),
         TEST(test_a_removal_can_be_taken_back_until_all_that_stay_want_it),
         TEST(test_a_restarted_member_agrees_once_all_have_answered),
         TEST(test_any_commands_without_force_keep_one_cluster),
