@@ -212,6 +212,7 @@ def test_the_tool_shows_its_token(cluster):
     assert shoal('put', BUCKET, 'key', 'v', '--token-file', app, *at).returncode == 0
     got = shoal('get', BUCKET, 'key', *at, variables={'SHOAL_TOKEN_FILE': str(app)})
     assert got.stdout.strip() == 'v', got
+    assert shoal('get', BUCKET, 'key', '--token-file=/dev/stdin', *at, stdin=app.read_text()).returncode == 0
     result = shoal('put', 'other', 'key', 'v', '--token-file', app, *at)
     assert result.returncode == ERROR and 'not for this bucket' in result.stderr, result
     assert shoal('health', '--token-file', tokens.file('reader'), *at).returncode == 0

@@ -137,6 +137,11 @@ def test_all_clients_take_the_same_files(cluster):
     given('ok', openssl('x509', '-addtrust', 'serverAuth', '-trustout', stdin=ca), chain.strip() + key)
     given('ok', middle.file.read_bytes().replace(b'\n', b'\r'),
           b'\xef\xbb\xbf' + (key + chain).replace(b'\n', b' \r\n  '))
+    with mock.patch.dict(os.__dict__):  # as on other systems than Linux
+        del os.memfd_create
+        for files in ({'certificate_file': cluster.directory / 'own'},
+                      {'certificate_file': own.file, 'key_file': own.key}):
+            assert with_python(node.address, {}, ca_file=root.file, server_name='db.test', **files) == 'ok'
     given(' has a',  # a certificate that is refused
           openssl('x509', '-addreject', 'serverAuth', '-trustout', stdin=ca), chain + key)
     for words, authorities in (('PKCS #7', bundle), ('PKCS #7', bundle.replace(b'PKCS7', b'CERTIFICATE')),

@@ -14,8 +14,8 @@ import time
 import urllib.request
 
 from harness.certificates import DAY_S, Authority, connect, openssl, replace, use_tls
-from harness.cluster import (SLOW_S, Client, Refused, Skipped, environment, free_block, free_port, refused,
-                             run, shoal, shoald, slow, wait_until)
+from harness.cluster import (SLOW_S, Client, Refused, Skipped, environment, free_block, free_port, patiently,
+                             refused, run, shoal, shoald, slow, wait_until)
 
 HERE = pathlib.Path(__file__).resolve().parent
 PING = b'\x94\x00\x07\xa4ping\x90'
@@ -200,7 +200,7 @@ def test_a_renewal_is_judged_as_clients_will(cluster):
 
     # An unused name may go, and a certificate beside the chain does not count.
     replace(live, ending.issue('IP:127.0.0.1,DNS:db.test').joined() + ended.file.read_bytes())
-    node.call('reload')
+    patiently(node.call, 'reload')
     shown = dict(line.split() for line in fetch(node, '/metrics', context)[1].splitlines()
                  if line.startswith('shoal_tls_certificate'))
     assert DAY_S - 3600 < int(shown['shoal_tls_certificate_remaining_seconds']) <= DAY_S, shown
@@ -209,6 +209,22 @@ def test_a_renewal_is_judged_as_clients_will(cluster):
         'overdue'] is False
     replace(live, root.issue(names, seconds=(-DAY_S, 3600)).joined())
     wait_until('one at the end of its life is overdue', lambda: node.status()['tls']['overdue'])
+
+
+def test_a_chain_ends_at_an_authority_of_the_system(cluster):
+    """Public chains go on to an old root, which clients ignore also after it has expired."""
+    root, old = Authority(cluster.directory), Authority(cluster.directory)
+    crossed = openssl('x509', '-CA', old.file, '-CAkey', old.key, '-days', -1, '-in', root.file)
+    live = replace(cluster.directory / 'live.pem', root.issue().joined() + crossed)
+    system = cluster.directory / 'system'
+    system.mkdir()
+    node = cluster.add('a', tls_certificate_file=live)
+    node.variables['SSL_CERT_DIR'] = str(system)
+    wait_until('it serves', use_tls(node.start(), root.context()).serves)
+    refused('refused', 'expired at', node.call, 'reload')
+    shutil.copy(root.file, system)
+    openssl('rehash', system)
+    patiently(node.call, 'reload')
 
 
 def test_a_node_whose_certificate_has_expired_is_not_ready(cluster):
