@@ -146,6 +146,12 @@ static void begin_page(struct node *node, struct client_call *call)
     listing_begin(&node->listing, call->client, call->request, call->event->waited_ms);
 }
 
+static void begin_changes(struct node *node, struct client_call *call)
+{
+    if (listing_allows_changes(&node->listing, call->client, call->request))
+        begin_page(node, call);
+}
+
 static void begin_repair(struct node *node, struct client_call *call)
 {
     if (node->cluster.is_out) {

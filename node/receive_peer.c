@@ -118,6 +118,16 @@ static void end_list(struct node *node, const struct arrival *end)
     listing_reply(&node->listing, &end->call, end->message);
 }
 
+static void serve_find_changes(struct node *node, uint64_t link, const struct message *request)
+{
+    listing_question(&node->listing, link, request);
+}
+
+static void end_find_changes(struct node *node, const struct arrival *end)
+{
+    listing_reply(&node->listing, &end->call, end->message);
+}
+
 static void serve_scan(struct node *node, uint64_t link, const struct message *request)
 {
     listing_question(&node->listing, link, request);

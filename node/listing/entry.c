@@ -20,36 +20,42 @@ static bool last_write_wins(const struct page_entry *entry, const struct node_co
     return true;
 }
 
-static void read_register(struct page_entry *entry, uint64_t wall_ms)
+static bool open_register(struct page_entry *entry, uint64_t wall_ms)
 {
     const struct register_view *state = &entry->state;
     struct register_record record;
-    const bool decoded = register_decode(entry->record.object, &record) &&
-                         register_view_of(record.state, &entry->state);
 
-    assert(decoded); /* the merge has checked it */
+    if (!register_decode(entry->record.object, &record) ||
+        !register_view_of(record.state, &entry->state))
+        return false;
     entry->shown_count =
         state->has_value && (state->expires_ms == 0 || state->expires_ms > wall_ms);
+    return true;
 }
 
-bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice)
+bool entry_open(struct page_entry *entry, const struct env *env)
 {
-    bool decoded;
-
-    if (!slice_next(slice, &entry->record))
+    if (entry->is_register)
+        return open_register(entry, env->wall_ms);
+    if (!object_decode(&entry->object, entry->record.object))
         return false;
-    if (entry->is_register) {
-        read_register(entry, env->wall_ms);
-        return true;
-    }
-    decoded = object_decode(&entry->object, entry->record.object);
-    assert(decoded); /* the merge has checked it */
     if (entry->shown_capacity <= entry->object.version_count) {
         entry->shown_capacity = entry->object.version_count + 1;
         entry->shown = mem_resize(entry->shown, entry->shown_capacity, sizeof(struct version *));
     }
     entry->shown_count = object_shown(&entry->object, env->wall_ms,
                                       last_write_wins(entry, &env->config), entry->shown);
+    return true;
+}
+
+bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice)
+{
+    bool opened;
+
+    if (!slice_next(slice, &entry->record))
+        return false;
+    opened = entry_open(entry, env);
+    assert(opened); /* the merge has checked it */
     return true;
 }
 
@@ -132,7 +138,7 @@ static void pack_values(const struct page_entry *entry, const struct items *item
 unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
                     struct buffer *buffer)
 {
-    const enum data_type type = entry->object.typed
+    const enum data_type type = !entry->is_register && entry->object.typed
                                     ? data_type_first(object_types(&entry->object, env->wall_ms))
                                     : DATA_PLAIN;
     const bool typed = type != DATA_PLAIN;
@@ -142,14 +148,16 @@ unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool 
     assert(entry->shown_count > 0 || entry->is_register);
     if (typed && values)
         items_of(&items, &entry->object, env->wall_ms);
-    pack_map(buffer,
-             2U + typed + (values || entry->is_register) + (items.count > 0) + (key_ttl_ms > 0));
+    pack_map(buffer, 2U + typed + (values || entry->is_register) + (items.count > 0) +
+                         2U * (key_ttl_ms > 0));
     pack_entry_bin(buffer, "bucket", entry->record.bucket);
     pack_entry_bin(buffer, "key", entry->record.key);
     if (typed)
         pack_entry_str(buffer, "type", data_type_name(type));
-    if (key_ttl_ms > 0)
+    if (key_ttl_ms > 0) {
         pack_entry_uint(buffer, "key_ttl_ms", key_ttl_ms);
+        pack_entry_uint(buffer, "key_expires_ms", typed_lifetime(&entry->object)->expires_ms);
+    }
     if (entry->is_register)
         pack_register(entry, values, buffer);
     else if (values)

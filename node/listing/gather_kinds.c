@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gathers of a slice, of a scan and of a probe. */
-#include "node/listing/gather.h"
+ * The gathers of a slice, a scan, a probe and `changes`. */
+#include "node/listing/changes.h"
 #include "proto/wire/rpc_options.h"
 
 void refuse_oversized(struct rpc_refusal *why, struct bytes key)
@@ -114,8 +114,23 @@ static const struct gather_kind slice_kind = {MESSAGE_LIST, MESSAGE_LISTED, CANN
                                               scan_cost,    narrow_scan,     open_part,
                                               NULL};
 
+static const struct gather_kind changes_kind = {.question = MESSAGE_FIND_CHANGES,
+                                                .answer = MESSAGE_CHANGES_FOUND,
+                                                .too_old = CANNOT("serve backups"),
+                                                .cost = slice_cost,
+                                                .open = changes_open,
+                                                .merge = changes_merge};
+
 struct gather_scope gather_scope_of(const struct listing *listing, const struct message *message)
 {
+    const unsigned shift = 64 - (unsigned)__builtin_ctz(listing->env->config.partitions);
+
+    if (message->kind == MESSAGE_FIND_CHANGES) {
+        const struct changes_query query = changes_query_of(message->payload);
+
+        return (struct gather_scope){&changes_kind, query.r,
+                                     (int)(bytes_load64(query.ranges.data) >> shift)};
+    }
     if (message->kind == MESSAGE_SCAN) {
         const struct scan_query query = scan_query_of(message->payload, bytes_of(NULL, 0));
 
@@ -123,7 +138,6 @@ struct gather_scope gather_scope_of(const struct listing *listing, const struct 
                                      GATHER_WHOLE_LOOP};
     }
     const struct slice_query query = slice_query_of(message->payload);
-    const unsigned shift = 64 - (unsigned)__builtin_ctz(listing->env->config.partitions);
 
     return (struct gather_scope){&slice_kind, query.r, (int)(query.first >> shift)};
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/listing/gather.h"
+#include "node/listing/changes.h"
 
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients)
 {
@@ -25,11 +25,14 @@ void listing_question(struct listing *listing, uint64_t link, const struct messa
 {
     const bool hop = message->flags & MESSAGE_HOP && link & LOCAL_LINK;
 
-    assert(message->kind == MESSAGE_LIST || message->kind == MESSAGE_SCAN);
+    assert(message->kind == MESSAGE_LIST || message->kind == MESSAGE_SCAN ||
+           message->kind == MESSAGE_FIND_CHANGES);
     if (hop)
         gather_begin(listing, link, message, gather_scope_of(listing, message));
     else if (message->kind == MESSAGE_SCAN)
         scan_read_begin(listing, link, message);
+    else if (message->kind == MESSAGE_FIND_CHANGES)
+        changes_read_begin(listing, link, message);
     else
         list_read_begin(listing, link, message);
 }

@@ -12,6 +12,8 @@
  * A listing goes through the ring, one partition at a time. A scan goes by keys, and so covers all
  * partitions at once.
  *
+ * The method `changes`, for backups, takes the same steps: see changes.h.
+ *
  * The steps always talk by messages, also within one loop. Nothing is kept between two pages. */
 #pragma once
 
@@ -35,6 +37,9 @@ struct listing {
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients);
 void listing_fini(struct listing *listing);
 
+/* False: the client's token does not reach a bucket of this `changes`, and the client was told. */
+MUST_CHECK bool listing_allows_changes(struct listing *listing, struct client *client,
+                                       const struct rpc_request *request);
 void listing_begin(struct listing *listing, struct client *client,
                    const struct rpc_request *request, uint64_t waited_ms);
 void listing_question(struct listing *listing, uint64_t link, const struct message *message);

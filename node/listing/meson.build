@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 listing_lib = static_library('listing',
+  'changes_merge.c',
+  'changes_page.c',
+  'changes_query.c',
+  'changes_read.c',
   'entry.c',
   'gather.c',
   'gather_kinds.c',
@@ -15,4 +19,4 @@ listing_lib = static_library('listing',
   'slice.c',
   dependencies: [replica_dep, clients_dep])
 listing_dep = declare_dependency(link_with: listing_lib, dependencies: [replica_dep, clients_dep])
-unit_tests += {'node/listing/merge': listing_dep}
+unit_tests += {'node/listing/changes': listing_dep, 'node/listing/merge': listing_dep}

@@ -5,6 +5,7 @@
  * is admitted and answered here too, but scan_page.c fills its page. */
 #include "node/listing/page.h"
 
+#include "node/listing/changes.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/read.h"
 #include "proto/wire/rpc_options.h"
@@ -54,6 +55,10 @@ static void pack_result(const struct listing *listing, const struct page *page,
                         struct buffer *answer)
 {
     rpc_answer_begin(answer, page->request.id);
+    if (page->changes) {
+        pack_raw(answer, buffer_bytes(&page->entries));
+        return;
+    }
     pack_map(answer, 3U + !page->scan + (page->request.method == RPC_DROP));
     pack_str(answer, "cursor");
     if (page->ended)
@@ -102,6 +107,7 @@ static void page_free(struct listing *listing, struct page *page)
         scan_page_free(listing, page);
     probe_free(page->probe);
     mem_free(page->deletes);
+    mem_free(page->changes);
     timers_cancel(&listing->pages, &page->timer);
     assert(listing->env->request_bytes >= page->entries.size);
     listing->env->request_bytes -= page->entries.size;
@@ -171,8 +177,7 @@ static struct call *hop_to(struct listing *listing, struct call_for what, unsign
     return call;
 }
 
-/* Asks this node's loop for the present partition. */
-static struct call *hop(struct listing *listing, struct call_for what, struct message *message)
+struct call *page_hop(struct listing *listing, struct call_for what, struct message *message)
 {
     const struct page *page = what.owner;
 
@@ -213,7 +218,7 @@ static void ask_slice(struct listing *listing, struct page *page)
     page->query.records_max = MIN(MAX(room, SLICE_RECORDS_MIN), SLICE_RECORDS_MAX);
     slice_query_encode(&page->query, &listing->env->scratch);
     message.payload = buffer_bytes(&listing->env->scratch);
-    page->call = hop(listing, (struct call_for){CALL_LIST_PAGE, page, 0}, &message);
+    page->call = page_hop(listing, (struct call_for){CALL_LIST_PAGE, page, 0}, &message);
     if (!page->call)
         page_finish(listing, page);
 }
@@ -255,7 +260,8 @@ static void begin_delete(struct listing *listing, struct page *page, const struc
     buffer_clear(&listing->env->scratch);
     entry_encode_delete(entry, listing->env, &page->request.options, &listing->env->scratch);
     message.payload = buffer_bytes(&listing->env->scratch);
-    page->deletes[index].call = hop(listing, (struct call_for){CALL_DROP, page, index}, &message);
+    page->deletes[index].call =
+        page_hop(listing, (struct call_for){CALL_DROP, page, index}, &message);
     page->deletes[index].live = entry->shown_count > 0;
     page->deletes[index].version = entry->state.version;
     page->deletes_waiting += page->deletes[index].call != NULL;
@@ -370,6 +376,10 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
         page_finish_late(listing, page);
         return;
     }
+    if (page->changes) {
+        changes_page_take(listing, page, reply);
+        return;
+    }
     if (reply->outcome == MESSAGE_DONE) {
         take_entries(listing, page, reply->payload);
     } else {
@@ -388,7 +398,7 @@ static uint64_t pages_max(const struct env *env, const struct page *page)
     const uint64_t fitting = MAX(env->limits.inflight / (2 * SLICE_BYTES), UINT64_C(2));
     const uint64_t max = page->request.method == RPC_SCAN ? SCAN_PAGES_MAX : PAGES_MAX;
 
-    return page->query.values ? MIN(fitting, max) : max;
+    return page->query.values || page->request.method == RPC_CHANGES ? MIN(fitting, max) : max;
 }
 
 /* An export takes `refused` for "there are no registers", so a node that only waits to learn of the
@@ -457,13 +467,15 @@ void listing_begin(struct listing *listing, struct client *client,
     struct page *page = mem_alloc(sizeof(*page) + request->bucket.size + options->prefix.size);
     uint8_t *names = page->names;
 
-    assert(request->method == RPC_LIST || request->bucket.size > 0);
+    assert(request->method == RPC_LIST || request->method == RPC_CHANGES ||
+           request->bucket.size > 0);
     client_owe_answer(client);
     page->client = client->id;
     page->begun_us = listing->env->now_us;
     page->request = *request;
-    page->request.bucket = page->request.options.prefix = page->request.options.cursor =
-        page->request.options.after = page->request.options.before = bytes_of(NULL, 0);
+    page->request.value = page->request.bucket = page->request.options.prefix =
+        page->request.options.cursor = page->request.options.after = page->request.options.before =
+            bytes_of(NULL, 0);
     if (token)
         page->token = *token;
     page->query = (struct slice_query){
@@ -486,6 +498,8 @@ void listing_begin(struct listing *listing, struct client *client,
         page->deletes = mem_resize(NULL, DELETES_MAX, sizeof(*page->deletes));
     if (request->method == RPC_SCAN)
         scan_page_begin(listing, page, options);
+    else if (request->method == RPC_CHANGES)
+        changes_page_begin(listing, page, request);
     else
         ask_slice(listing, page);
 }

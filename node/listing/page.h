@@ -31,11 +31,14 @@ struct page {
     } * deletes;
 
     bool slice_empty;
-    struct probe *probe;    /* NULL: the page has sent none */
-    struct scan_page *scan; /* of a scan, in place of `call` and the positions */
-    uint8_t names[];        /* for `query` */
+    struct probe *probe;          /* NULL: the page has sent none */
+    struct scan_page *scan;       /* of a scan, in place of `call` and the positions */
+    struct changes_page *changes; /* of `changes`, which makes one call */
+    uint8_t names[];              /* for `query` */
 };
 
+/* Asks this node's loop for the partition of `query.first`. NULL: page->failure says why not. */
+struct call *page_hop(struct listing *listing, struct call_for what, struct message *message);
 /* Sends the query to each loop of this node, with its number as the call's target. Returns how many
  * calls it has made; if some are missing, page->failure says why. */
 unsigned page_hop_to_all(struct listing *listing, struct call_for what,

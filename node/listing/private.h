@@ -32,6 +32,7 @@ struct owner_read {
     struct buffer names, slice;
     struct buffer partitions, last; /* of a scan's part */
     uint8_t trouble;                /* an enum message_outcome */
+    struct changes_work *changes;   /* of `changes`; one block of memory */
     unsigned waiting;
     struct owner_op {
         struct replica_op op;
@@ -67,6 +68,8 @@ struct page_entry {
     unsigned shown_capacity;
 };
 
+/* Decodes `record`. False: it is malformed. */
+MUST_CHECK bool entry_open(struct page_entry *entry, const struct env *env);
 /* Takes the next record of a merged slice. False: there is none. */
 MUST_CHECK bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice);
 /* Returns how many values and items it has packed. */

@@ -87,7 +87,12 @@ enum {
     /* The payloads are a query and a part of node/listing/scan_query.h. */                             \
     ROW(scan, INTERACTIVE, 1 << 8,                                                                 \
         (SCAN, 27, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
-        (SCANNED, 28, F(id) | F(outcome), F(payload)))
+        (SCANNED, 28, F(id) | F(outcome), F(payload)))                                             \
+    /* The payloads are a query and an answer of node/listing/changes.h. */                        \
+    ROW(find_changes, BULK_IF_UP, 1 << 9,                                                          \
+        (FIND_CHANGES, 29, F(id) | F(cluster_id) | F(payload),                                     \
+         F(epoch) | F(flags) | F(timeout_ms)),                                                     \
+        (CHANGES_FOUND, 30, F(id) | F(outcome), F(payload)))
 /* clang-format on */
 
 #define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),

@@ -28,13 +28,32 @@ unsigned store_key_tag(const struct store_key *key)
     return register_name_split(key->key, &bucket, &name) ? tag_of(bucket, true) : 0;
 }
 
+static_assert(1 + PLAIN_TAGS + REGISTER_TAGS <= 8 * sizeof(struct store_tags), "a bit for each");
+
+void store_tags_add(struct store_tags *tags, struct bytes bucket)
+{
+    for (unsigned registers = 0; registers < 2; registers++) {
+        const unsigned tag = tag_of(bucket, registers);
+
+        tags->bits[tag / 8] |= (uint8_t)(1U << tag % 8);
+    }
+}
+
 struct search {
+    const struct store_tags *tags;
     unsigned tag_min, tag_max;
     uint64_t last;
     struct tree_item *items;
     unsigned count, max;
     uint64_t visited;
 };
+
+static bool is_searched(const struct search *search, unsigned tag)
+{
+    if (search->tags)
+        return search->tags->bits[tag / 8] >> tag % 8 & 1;
+    return tag >= search->tag_min && tag <= search->tag_max;
+}
 
 /* A visit of the whole shard also clears the bits of entries that are gone or have got a tag. */
 static void search_shard(struct search *search, struct index_shard *shard, uint32_t first_slot)
@@ -51,8 +70,7 @@ static void search_shard(struct search *search, struct index_shard *shard, uint3
         if (entry->position > search->last || search->count == search->max)
             return;
         tags |= entry_tag_bits(entry);
-        if ((tag == 0 || (tag >= search->tag_min && tag <= search->tag_max)) &&
-            !(entry->flags & ENTRY_HINT))
+        if ((tag == 0 || is_searched(search, tag)) && !(entry->flags & ENTRY_HINT))
             search->items[search->count++] = store_tree_item(entry);
     }
     if (first_slot == 0)
@@ -63,7 +81,8 @@ unsigned store_select(struct store *store, struct store_selection *selection,
                       struct tree_item *ret_items, unsigned max)
 {
     const unsigned shift = 64 - INDEX_SHARD_BITS;
-    struct search search = {.tag_min = selection->registers ? PLAIN_TAGS + 1 : 1,
+    struct search search = {.tags = selection->tags,
+                            .tag_min = selection->registers ? PLAIN_TAGS + 1 : 1,
                             .tag_max = PLAIN_TAGS + (selection->registers ? REGISTER_TAGS : 0),
                             .last = selection->last,
                             .items = ret_items,

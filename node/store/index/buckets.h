@@ -16,9 +16,17 @@ struct store_key;
 /* 0: the key has no name. Checkpoints hold these numbers. */
 unsigned store_key_tag(const struct store_key *key);
 
+/* A set of tags. */
+struct store_tags {
+    uint8_t bits[256];
+};
+
+void store_tags_add(struct store_tags *tags, struct bytes bucket); /* its keys and registers */
+
 struct store_selection {
-    struct bytes bucket; /* empty: any */
-    bool registers;      /* in place of plain keys */
+    const struct store_tags *tags; /* if it is set, it replaces the next two */
+    struct bytes bucket;           /* empty: any */
+    bool registers;                /* in place of plain keys */
     uint64_t first, last;
     uint64_t visited; /* each call adds the slots of the index that it has looked at */
 };

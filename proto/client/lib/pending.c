@@ -296,7 +296,7 @@ static void copy_request(struct pending *pending, const struct shoal_request *fr
     request->value = copy_part(&at, from->value);
     if (from->options.context.size)
         request->options.context = copy_part(&at, from->options.context);
-    if (pending_is_page(pending)) {
+    if (pending_is_page(pending) && !takes(from, RPC_TAKES_PACKED)) {
         request->options.set |= RPC_OPTION_PREFIX | RPC_OPTION_CURSOR;
         request->options.prefix = request->key;
         request->options.cursor = request->value;

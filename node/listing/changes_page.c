@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One `changes` of a client. It is admitted and answered as a page, whose `entries` hold the whole
+ * result. */
+#include "node/listing/changes.h"
+#include "node/listing/page.h"
+#include "proto/base/memory.h"
+#include "proto/model/typed.h"
+#include "proto/wire/rpc_options.h"
+
+struct changes_page {
+    struct changes_query query; /* looks into `question` */
+    bool allows_large;
+    uint8_t question[];
+};
+
+/* --- the request --- */
+
+/* Reads [buckets, ranges, sums, large]. The query's names look into `names`. */
+static bool read_parameter(struct bytes packed, struct buffer *names,
+                           struct changes_query *ret_query, bool *ret_large)
+{
+    struct reader reader = {.rest = packed};
+    struct packed all, buckets, large;
+    struct bytes name;
+
+    if (!packed_next(&reader, &all) || all.type != PACKED_ARRAY || all.number != 4 ||
+        !packed_next(&reader, &buckets) || buckets.type != PACKED_ARRAY ||
+        buckets.number > CHANGES_BUCKETS_MAX)
+        return false;
+    for (uint64_t i = 0; i < buckets.number; i++) {
+        if (!packed_bytes(&reader, &name) || name.size == 0 || name.size > BUCKET_SIZE_MAX)
+            return false;
+        buffer_append_u8(names, (uint8_t)name.size);
+        buffer_append(names, name.data, name.size);
+    }
+    if (!packed_bytes(&reader, &ret_query->ranges) || !packed_bytes(&reader, &ret_query->sums) ||
+        !packed_next(&reader, &large) || large.type != PACKED_BOOL)
+        return false;
+    ret_query->names = buffer_bytes(names);
+    *ret_large = large.number;
+    return true;
+}
+
+bool listing_allows_changes(struct listing *listing, struct client *client,
+                            const struct rpc_request *request)
+{
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    struct changes_query query = {0};
+    struct rpc_request one = *request;
+    bool large;
+
+    if (!read_parameter(request->value, &names, &query, &large))
+        return true; /* it is refused as malformed */
+    for (struct reader reader = {.rest = query.names}; reader.rest.size > 0;) {
+        one.bucket = reader_bytes(&reader, reader_u8(&reader));
+        if (!clients_allow(listing->clients, client, &one))
+            return false;
+    }
+    return true;
+}
+
+static void ask_owners(struct listing *listing, struct page *page)
+{
+    struct message message = {.kind = MESSAGE_FIND_CHANGES};
+
+    changes_query_encode(&page->changes->query, &listing->env->scratch);
+    message.payload = buffer_bytes(&listing->env->scratch);
+    page->call = page_hop(listing, (struct call_for){CALL_LIST_PAGE, page, 0}, &message);
+    if (!page->call)
+        page_finish(listing, page);
+}
+
+void changes_page_begin(struct listing *listing, struct page *page,
+                        const struct rpc_request *request)
+{
+    const struct auth_token *token = &page->token;
+    struct changes_query query = {.r = request->options.r, .limited = token->prefix_count > 0};
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    bool large = false;
+    uint8_t *at;
+
+    if (!read_parameter(request->value, &names, &query, &large) ||
+        !changes_query_fits(&query, listing->env->config.partitions) ||
+        request->options.set & (RPC_OPTION_PREFIX | RPC_OPTION_CURSOR | RPC_OPTION_LIMIT)) {
+        (void)rpc_refuse(
+            &page->failure, RPC_BAD_REQUEST,
+            "changes takes [buckets, ranges, sums, large], with at most %d buckets and "
+            "1 to %d ascending ranges of one partition; its only options are `r` and "
+            "`timeout_ms`",
+            CHANGES_BUCKETS_MAX, CHANGES_RANGES_MAX);
+        page_finish(listing, page);
+        return;
+    }
+    query.prefixes = query.limited && names.size == 0;
+    for (unsigned i = 0; query.prefixes && i < token->prefix_count; i++)
+        buffer_append_text(&names, token->prefixes[i]);
+    page->changes =
+        mem_alloc(sizeof(*page->changes) + names.size + query.ranges.size + query.sums.size);
+    at = page->changes->question;
+    query.names = bytes_place(&at, buffer_bytes(&names));
+    query.ranges = bytes_place(&at, query.ranges);
+    query.sums = bytes_place(&at, query.sums);
+    page->changes->query = query;
+    page->changes->allows_large = large;
+    page->query.first = bytes_load64(query.ranges.data);
+    ask_owners(listing, page);
+}
+
+/* --- the answer --- */
+
+/* Whether the entry can change while the object does not, other than by losing what has expired. A
+ * bucket's `lww` hides siblings until that setting ends, and the value of a field hides a
+ * concurrent one until it expires. */
+static bool hides_values(const struct page_entry *entry, uint64_t wall_ms)
+{
+    const struct object *object = &entry->object;
+    CLEANUP(items_fini) struct items items = {0};
+    unsigned plain = 0, fields = 0;
+    bool by_setting = false, expires = false;
+
+    if (entry->is_register || object->version_count < 2)
+        return false;
+    for (const struct version *at = object->versions; at < object->versions + object->version_count;
+         at++) {
+        const bool visible =
+            !(at->flags & VERSION_DELETED) && (at->expires_ms == 0 || at->expires_ms > wall_ms);
+
+        by_setting |= !version_is_item(at) && !(at->flags & VERSION_LWW);
+        plain += visible && !version_is_item(at);
+        fields += visible && at->type == ITEM_VALUE;
+        expires |= at->type == ITEM_VALUE && at->expires_ms != 0;
+    }
+    for (unsigned i = 0; i < entry->shown_count; i++)
+        plain -= !version_is_item(entry->shown[i]);
+    if (expires)
+        items_of(&items, object, wall_ms);
+    for (unsigned i = 0; i < items.count; i++)
+        fields -= items.at[i].kind == ITEM_VALUE;
+    return (by_setting && plain > 0) || (expires && fields > 0);
+}
+
+/* A record's hash is that of the index only if that hash determines the entry. Otherwise it is one
+ * that no owner has, so that every backup reads the key again. */
+static struct changes_record record_of(const struct env *env, const struct changes_copy *copy,
+                                       struct page_entry *entry, struct buffer *packed)
+{
+    struct changes_record record = {.position = copy->position, .flags = copy->flags};
+    struct register_record state;
+
+    buffer_clear(packed);
+    entry->record =
+        (struct slice_record){copy->position, false, copy->bucket, copy->key, copy->object};
+    entry->is_register = register_is_record(copy->object);
+    if (entry->is_register && register_decode(copy->object, &state) && state.step == 0) {
+        record.hash = tree_hash(copy->position, copy->object); /* it has only a promise */
+        return record;
+    }
+    if (copy->flags & CHANGES_DAMAGED || !entry_open(entry, env)) {
+        record.flags = CHANGES_DAMAGED;
+        pack_map(packed, 3);
+        pack_entry_bin(packed, "bucket", copy->bucket);
+        pack_entry_bin(packed, "key", copy->key);
+        pack_entry_bool(packed, "damaged", true);
+    } else if (entry->shown_count > 0 || entry->is_register) {
+        (void)entry_pack(entry, env, true, packed);
+    }
+    record.entry = buffer_bytes(packed);
+    record.hash = record.flags || hides_values(entry, env->wall_ms)
+                      ? digest64(record.entry)
+                      : tree_hash(copy->position, copy->object);
+    return record;
+}
+
+/* Returns their number. */
+static unsigned make_records(const struct env *env, struct bytes copies, struct buffer *records)
+{
+    CLEANUP(entry_fini) struct page_entry entry = {0};
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+    struct reader reader = {.rest = copies};
+    unsigned count = 0;
+
+    for (struct changes_copy copy; changes_copy_next(&reader, &copy); count++) {
+        const struct changes_record record = record_of(env, &copy, &entry, &packed);
+
+        changes_record_append(records, &record);
+    }
+    return count;
+}
+
+static void pack_result(struct listing *listing, struct page *page, struct bytes answer)
+{
+    const struct changes_query *query = &page->changes->query;
+    struct env *env = listing->env;
+    struct buffer *result = &page->entries;
+    const size_t map = pack_map_begin(result);
+    CLEANUP(buffer_fini) struct buffer records = {0};
+    const unsigned count =
+        query->sums.size > 0 ? 0 : make_records(env, changes_body(answer), &records);
+    const unsigned own_pause_ms = budget_spend_locally(&env->budget, env->now_ms, count / 2, 0);
+
+    pack_entry_uint(result, "layout", listing->cluster->layout->digest);
+    pack_entry_uint(result, "pause_ms", MAX(bytes_load32(answer.data + 8), own_pause_ms));
+    if (query->prefixes)
+        pack_entry_bin(result, "prefixes", query->names);
+    if (query->sums.size > 0) {
+        pack_entry_bin(result, "differs", changes_body(answer));
+    } else if (records.size > CHANGES_LARGE_SIZE && !page->changes->allows_large) {
+        pack_entry_bool(result, "large", true);
+    } else {
+        pack_entry_uint(result, "last", slice_last(answer));
+        pack_entry_bin(result, "records", buffer_bytes(&records));
+    }
+    pack_map_end(result, map);
+    env->request_bytes += result->size;
+    page->slices++;
+}
+
+/* If damage at the first position has cost the quorum, the owners are asked for its names. */
+static bool asks_for_damage(struct changes_page *changes, const struct rpc_refusal *failure)
+{
+    struct changes_query *query = &changes->query;
+    uint8_t *range = changes->question + query->names.size;
+
+    if (failure->reason != REASON_DAMAGED || failure->error != RPC_UNAVAILABLE ||
+        query->names_damage || query->sums.size > 0)
+        return false;
+    query->names_damage = true;
+    query->ranges.size = CHANGES_RANGE_SIZE;
+    bytes_store64(range + 8, bytes_load64(range));
+    return true;
+}
+
+void changes_page_take(struct listing *listing, struct page *page, const struct message *reply)
+{
+    if (reply->outcome == MESSAGE_DONE) {
+        pack_result(listing, page, reply->payload);
+    } else {
+        assert(reply->payload.size == sizeof(page->failure));
+        memcpy(&page->failure, reply->payload.data, sizeof(page->failure));
+        if (asks_for_damage(page->changes, &page->failure)) {
+            ask_owners(listing, page);
+            return;
+        }
+    }
+    page_finish(listing, page);
+}
