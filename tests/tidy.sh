@@ -48,7 +48,7 @@ BEGIN {
     libraries["^llhttp[.]h$"] = "proto/client"
     libraries["^ini[.]h$"] = "node/io"
     libraries["^csv[.]h$"] = "proto/client/tool"
-    libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto"
+    libraries["^(msgpack|sodium|jansson|zstd)([.]h|/)"] = "proto"
     libraries["^openssl/"] = "proto"
 
     # The C library as far as it only computes. Only the folders called io may include more, and of

@@ -48,7 +48,12 @@ tool_lib = static_library('shoal_tool',
   'tool/formats/dialect.c', 'tool/formats/export_file.c', 'tool/formats/json_key.c',
   'tool/formats/json_values.c', 'tool/formats/lines.c', 'tool/formats/rows.c',
   'tool/formats/titles.c',
-  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
+  'tool/io/directory.c', 'tool/io/utc.c',
+  'tool/backup/diff.c', 'tool/backup/keep.c', 'tool/backup/numbers.c', 'tool/backup/reader.c',
+  'tool/backup/thin.c', 'tool/backup/files/dir.c', 'tool/backup/files/entry.c',
+  'tool/backup/files/layer.c', 'tool/backup/files/manifest.c', 'tool/backup/files/stream.c',
+  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack,
+    dep_zstd])
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
 subdir('gateway')
@@ -67,6 +72,8 @@ shoal = executable('shoal', commit_c,
   'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
   'tool/commands/types.c', 'tool/commands/types_view.c',
   'tool/reads/watch.c',
+  'tool/backup/asking.c', 'tool/backup/backup.c', 'tool/backup/backups.c', 'tool/backup/report.c',
+  'tool/backup/verify.c',
   dependencies: [tool_dep, gateway_io_dep], install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.
@@ -77,6 +84,7 @@ executable('shoal-demo',
   'tool/demo/storm.c',
   dependencies: [tool_dep, dep_msgpack])
 
+unit_tests += {'proto/client/backup_keep': tool_dep}
 unit_tests += {'proto/client/client_regions': client_dep}
 unit_tests += {
   'proto/client/client': client_dep, 'proto/client/client_cluster': client_dep,

@@ -15,6 +15,8 @@ cluster_tests = {
   'admin': 'the admin port tells what is',
   'alerts': 'each alert fires when it should',
   'auth': 'clients do what their tokens allow',
+  'backup': 'a backup has what an export has',
+  'backup_files': 'backups are checked, encrypted and thinned out',
   'batches': 'many keys go in one request',
   'build_scripts': 'a release build is configured right',
   'caught_up': 'a node says when it has caught up',
@@ -102,6 +104,7 @@ mistakes = executable('libshoal_mistakes', 'clients/libshoal_mistakes.c', link_w
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 many_registers = executable('libshoal_registers', 'clients/libshoal_registers.c', link_with: libshoal,
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
+print_keys = executable('print_keys', 'harness/print_keys.c', dependencies: tool_dep)
 # `tests/run --quick` runs these, and leaves out the suite `slow`.
 quick_tests = ['admin', 'auth', 'client_repeats', 'config', 'damage', 'founding', 'kill', 'limits',
   'listing', 'manual', 'members', 'protocol', 'purge', 'python_client', 'registers', 'released', 'requests',
@@ -116,7 +119,8 @@ cluster_env = {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS
 foreach file, claim : cluster_tests
   test(claim, find_program('run'), args: file,
     suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
-    depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes, many_registers],
+    depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes, many_registers,
+      print_keys],
     timeout: 120,
     workdir: meson.current_source_dir(), env: cluster_env)
 endforeach

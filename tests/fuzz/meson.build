@@ -2,6 +2,7 @@
 # One line for each fuzz_NAME.c: NAME and what it links. Seeds, if any, are in corpus/NAME/.
 fuzzers = {
   'auth': proto_dep,
+  'backup': tool_dep,
   'channel': proto_dep,
   'client': client_dep,
   'export': tool_dep,

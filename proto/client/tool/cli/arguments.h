@@ -24,6 +24,7 @@ enum exit_code {
     TOOL_NOT_FOUND = 1,
     TOOL_ERROR = 2,
     TOOL_SIBLINGS = 3,
+    TOOL_INCOMPLETE = 3, /* a backup lacks damaged keys */
     TOOL_CONFLICT = 4,
     /* `shoal lock` passes on its command's exit code, so its own are those that few programs use.
      */
@@ -73,6 +74,9 @@ struct arguments {
     const char *prefix; /* list, drop, export */
     bool count, registers;
     uint64_t retry_seconds;
+
+    const char *encryption_key_file, *keep; /* backups */
+    bool verify;
 
     const char *after, *before; /* scan */
     bool reverse;

@@ -177,6 +177,25 @@ COMMAND(GATEWAY, tool_gateway, ROUTES, "gateway", "", 0, 0,
     "The gateway keeps no state and has no token of its own: it passes on that of each\n"
     "client. Flags that begin with --serve are for its clients; the other TLS flags are\n"
     "for its connections to the nodes. SIGTERM stops it after the requests in progress.\n")
+COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
+    "r retry-seconds encryption-key-file", "saves all keys, or some buckets, in a directory",
+    "The first backup is full, and later ones store only what has changed. Each can\n"
+    "be restored alone. It is no snapshot: each key is as a quorum had it at some\n"
+    "moment of the run. It needs a read token, and yields to other requests.\n"
+    "To encrypt, make a key before the first backup, and keep a copy elsewhere:\n"
+    "  (umask 077; head -c 32 /dev/urandom | base64 >FILE)\n"
+    "Exit code 0: done; 2: error, and there is no new backup; 3: done, but without\n"
+    "the damaged keys that it has named.\n")
+COMMAND(BACKUPS, tool_backups, 0, "backups", "DIR", 1, 1, "verify keep plan encryption-key-file",
+    "lists, checks and thins out backups",
+    "Needs no cluster. --keep takes rules with commas between them, as in 12,2d,daily=30:\n"
+    "  12          the 12 newest backups\n"
+    "  2d          those at most 2 days older than the newest; also s, m, h and w\n"
+    "  daily=30    the last one of each of 30 days (UTC); also hourly, weekly, monthly\n"
+    "The rules count for each set of buckets by itself. The newest backup always stays,\n"
+    "and so does the newest without damaged keys. --plan only shows what would go.\n"
+    "With --verify, --keep removes nothing unless all files are intact.\n"
+    "Exit code 0: done; 2: error, or a file is damaged or missing.\n")
 COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "n r w pr pw dw no-sloppy lww notfound-ok overwrite sibling ttl-ms connections depth batch "
     "seconds requests rate keys value-size gets mode runs bucket", "measures gets and puts",

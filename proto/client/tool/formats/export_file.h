@@ -34,6 +34,7 @@ struct export_key {
     struct shoal_bytes bucket, key;
     uint64_t version;         /* of a register, which has one value or none; 0: a plain key */
     uint64_t key_ttl_ms;      /* of a counter, set or map; 0: none */
+    uint64_t key_expires_ms;  /* when that time is over; 0: it begins anew */
     bool unedited;            /* it has its checksum */
     struct key_limits source; /* of the cluster that exported it */
     enum shoal_type type;     /* set by import_items_arrange */

@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/tool/backup/thin.h"
+
+#include "proto/base/memory.h"
+#include "proto/client/tool/backup/files/layer.h"
+#include "proto/client/tool/backup/numbers.h"
+
+enum {
+    FREED_SHARE = 10, /* a merge is worth its writes if it frees a tenth */
+    NOT_WORTH = INT32_MAX,
+};
+
+struct thinning {
+    struct backup_dir *dir;
+    struct progress *progress;
+    struct manifest manifest;
+    struct number_table users;  /* by layer_key: how many backups name the layer */
+    struct number_table merged; /* by span_key: 1 + the index in `merges`, or NOT_WORTH */
+    struct buffer merges;       /* struct layer */
+};
+
+/* --- choosing --- */
+
+static uint64_t scope_key(const struct backup_scope *scope)
+{
+    return digest64(bytes_of(scope->buckets, scope->bucket_count * sizeof(*scope->buckets))) ^
+           digest64(bytes_of(scope->prefixes, scope->prefix_count * sizeof(*scope->prefixes))) * 3;
+}
+
+static bool has_all_files(struct backup_dir *dir, const struct manifest *manifest,
+                          struct number_table *found)
+{
+    for (const struct part *part = manifest->parts; part < manifest->parts + PARTS; part++) {
+        for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
+            if (!number_table_get(found, layer_key(at)) && !layer_is_there(dir, at))
+                return false;
+            number_table_set(found, layer_key(at), 1);
+        }
+    }
+    return true;
+}
+
+/* Each set of buckets is thinned by itself, so backups of one bucket never displace those of all.
+ */
+bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept)
+{
+    CLEANUP(mem_freep) struct manifest *manifest = mem_alloc(sizeof(*manifest));
+    CLEANUP(number_table_fini) struct number_table scopes = {0};
+    CLEANUP(number_table_fini) struct number_table found = {0};
+    CLEANUP(buffer_fini) struct buffer states = {0};
+
+    for (size_t i = dir->count; i-- > 0;) {
+        const struct backup_info *info = &manifest->info;
+        struct keep_state *state;
+        uint64_t scope;
+        bool had_whole;
+
+        if (!dir_load(dir, i, manifest))
+            return false;
+        scope = scope_key(&info->scope);
+        if (!number_table_get(&scopes, scope)) {
+            buffer_append(&states, &(struct keep_state){0}, sizeof(*state));
+            number_table_set(&scopes, scope, (uint32_t)scopes.count + 1);
+        }
+        state = (struct keep_state *)(void *)states.data + number_table_get(&scopes, scope) - 1;
+        had_whole = state->has_whole;
+        ret_kept[i] = keep_decide(rules, state, info->ended_ms, info->damaged == 0);
+        if (ret_kept[i] && !had_whole && !has_all_files(dir, manifest, &found))
+            return false;
+    }
+    return true;
+}
+
+/* --- removing --- */
+
+static bool is_used(const void *users, uint64_t key)
+{
+    return number_table_get(users, key) > 0;
+}
+
+static bool remove_unused(struct thinning *thinning, const bool *kept)
+{
+    struct backup_dir *dir = thinning->dir;
+    struct number_table *users = &thinning->users;
+    const struct part *parts = thinning->manifest.parts;
+
+    number_table_fini(users);
+    if (!dir_remove_manifests(dir, kept))
+        return false;
+    for (size_t i = 0; i < dir->count; i++) {
+        if (!dir_load(dir, i, &thinning->manifest))
+            return false;
+        for (const struct part *part = parts; part < parts + PARTS; part++)
+            for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++)
+                number_table_set(users, layer_key(at), number_table_get(users, layer_key(at)) + 1);
+    }
+    return dir_remove_layers(dir, is_used, users);
+}
+
+/* --- merging --- */
+
+/* From `first` on, the layers that the same backups use. */
+static struct layer_span span_at(const struct thinning *thinning, unsigned number, unsigned first)
+{
+    const struct part *part = &thinning->manifest.parts[number];
+    const uint32_t users = number_table_get(&thinning->users, layer_key(&part->layers[first]));
+    struct layer_span span = {number, 1, &part->layers[first]};
+
+    while (first + span.count < part->layer_count &&
+           number_table_get(&thinning->users, layer_key(&span.layers[span.count])) == users)
+        span.count++;
+    return span;
+}
+
+static uint64_t span_key(struct layer_span span, bool bottom)
+{
+    return digest64(bytes_of(span.layers, span.count * sizeof(*span.layers))) + bottom;
+}
+
+static bool merge_span(struct thinning *thinning, struct layer_span span, bool bottom)
+{
+    const uint64_t key = span_key(span, bottom), before = layers_weight(span);
+    struct layer layer;
+    uint64_t after;
+
+    if (span.count == 1 || number_table_get(&thinning->merged, key))
+        return true;
+    number_table_set(&thinning->merged, key, NOT_WORTH);
+    if (!layers_weigh(thinning->dir, span, bottom, &after))
+        return false;
+    if (after > before - before / FREED_SHARE)
+        return true;
+    if (!layers_merge(thinning->dir, span, bottom, &layer))
+        return false;
+    buffer_append(&thinning->merges, &layer, sizeof(layer));
+    number_table_set(&thinning->merged, key, (uint32_t)(thinning->merges.size / sizeof(layer)));
+    return true;
+}
+
+static bool merge_all(struct thinning *thinning)
+{
+    struct backup_dir *dir = thinning->dir;
+
+    for (size_t i = 0; i < dir->count; i++) {
+        if (!dir_load(dir, i, &thinning->manifest))
+            return false;
+        for (unsigned number = 0; number < PARTS; number++) {
+            for (unsigned first = 0; first < thinning->manifest.parts[number].layer_count;) {
+                const struct layer_span span = span_at(thinning, number, first);
+
+                if (!merge_span(thinning, span, first == 0))
+                    return false;
+                first += span.count;
+            }
+            progress_show(thinning->progress, i * PARTS + number, i, shoal_now_us());
+        }
+    }
+    return true;
+}
+
+/* False: no span of the part was merged. */
+static bool use_merges(struct thinning *thinning, unsigned number)
+{
+    const struct layer *merges = (const struct layer *)(void *)thinning->merges.data;
+    struct part *part = &thinning->manifest.parts[number];
+    struct part result = *part;
+    bool used = false;
+
+    for (unsigned first = 0; first < part->layer_count;) {
+        const struct layer_span span = span_at(thinning, number, first);
+        const uint32_t merge = number_table_get(&thinning->merged, span_key(span, first == 0));
+
+        if (merge != 0 && merge != NOT_WORTH) {
+            part_replace(&result, result.layer_count - (part->layer_count - first), span.count,
+                         &merges[merge - 1]);
+            used = true;
+        }
+        first += span.count;
+    }
+    *part = result;
+    return used;
+}
+
+static bool replace_manifests(struct thinning *thinning)
+{
+    for (size_t i = 0; i < thinning->dir->count; i++) {
+        bool used = false;
+
+        if (!dir_load(thinning->dir, i, &thinning->manifest))
+            return false;
+        for (unsigned number = 0; number < PARTS; number++)
+            used |= use_merges(thinning, number);
+        if (used && !dir_replace(thinning->dir, i, &thinning->manifest))
+            return false;
+    }
+    return true;
+}
+
+/* If the disk is full, the merges so far free space for the next round. */
+static bool merge_in_rounds(struct thinning *thinning)
+{
+    for (;;) {
+        const bool complete = merge_all(thinning);
+        bool replaced;
+
+        if (thinning->merges.size == 0)
+            return complete;
+        replaced = replace_manifests(thinning);
+        number_table_fini(&thinning->merged);
+        buffer_clear(&thinning->merges);
+        if (!replaced) {
+            char error[BACKUP_ERROR_SIZE];
+
+            memcpy(error, thinning->dir->error, sizeof(error));
+            return remove_unused(thinning, NULL) && dir_fail(thinning->dir, "%s", error);
+        }
+        if (!remove_unused(thinning, NULL))
+            return false;
+        if (complete)
+            return true;
+    }
+}
+
+bool thin_out(struct backup_dir *dir, const bool *kept, struct progress *progress)
+{
+    CLEANUP(mem_freep) struct thinning *thinning = mem_alloc(sizeof(*thinning));
+    bool good;
+
+    thinning->dir = dir;
+    thinning->progress = progress;
+    dir_remove_progress(dir);
+    good = remove_unused(thinning, kept);
+    progress->total = dir->count * PARTS;
+    good = good && merge_in_rounds(thinning);
+    number_table_fini(&thinning->users);
+    number_table_fini(&thinning->merged);
+    buffer_fini(&thinning->merges);
+    return good;
+}

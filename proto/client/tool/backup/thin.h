@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Thins out a directory of backups. It first removes manifests and the layers that no other one
+ * names, which needs no free space. Then it merges the layers that no remaining backup tells apart,
+ * which drops the values that only removed backups had. */
+#pragma once
+
+#include "proto/client/tool/backup/files/dir.h"
+#include "proto/client/tool/backup/keep.h"
+#include "proto/client/tool/cli/progress.h"
+
+/* Fills `ret_kept`, which has an element for each backup. It fails if the newest backup lacks a
+ * file, because a removed one might have been the last good one. */
+MUST_CHECK bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept);
+/* The directory was opened with BACKUP_THIN. */
+MUST_CHECK bool thin_out(struct backup_dir *dir, const bool *kept, struct progress *progress);

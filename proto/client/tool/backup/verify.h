@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads all files of all backups, each once, and decodes their keys as a restore would. */
+#pragma once
+
+#include "proto/client/tool/backup/files/dir.h"
+#include "proto/client/tool/cli/progress.h"
+
+/* Appends an object for each bad file to `problems`: `message`, and `backups`, the numbers that
+ * need the file, as pairs of first and last. False: see backup_dir_error. */
+MUST_CHECK bool verify_all(struct backup_dir *dir, struct progress *progress, json_t *problems);

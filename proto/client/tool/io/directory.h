@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Files and directories that must outlast a crash. Functions that return int give 0 or a negative
+ * errno. What they create is for its owner only. */
+#pragma once
+
+#include "proto/base/base.h"
+
+#include <stdio.h>
+
+/* Also makes the parents. It may exist already. */
+MUST_CHECK int directory_make(const char *path);
+MUST_CHECK int directory_sync(const char *path);
+/* `visit` may remove the file that it is given. */
+MUST_CHECK int directory_each(const char *path, void (*visit)(void *context, const char *name),
+                              void *context);
+
+/* NULL: see errno. Only regular files are opened, so that nothing blocks. */
+FILE *file_open(const char *path);
+FILE *file_create(const char *path);
+MUST_CHECK int file_sync_and_close(FILE *file); /* it is closed either way */
+MUST_CHECK int file_size(const char *path, uint64_t *ret_size);
+MUST_CHECK int file_move(const char *from, const char *to);
+int file_remove(const char *path); /* it need not exist */
+
+/* Both return a descriptor for file_unlock, or a negative errno. The end of the process unlocks,
+ * too. An exclusive lock creates the file, and fails with -EWOULDBLOCK; a shared one waits. */
+MUST_CHECK int file_lock_exclusive(const char *path);
+MUST_CHECK int file_lock_shared(const char *path);
+void file_unlock(int fd); /* it may be negative */

@@ -1,0 +1,174 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A backup has what an export has, and misses no change."""
+import itertools
+import os
+import random
+import struct
+import time
+
+from clients import test_auth
+from faults import test_last_copy
+from harness.backups import ALL, Backups, call_all, exported
+from harness.cluster import refused, run, shoal, slow, wait_until, wait_whole
+from operations.test_purge import FAST, wait_purged
+
+HOUR = {'ttl_ms': 3600_000, **ALL}
+
+
+def write_every_kind(node, names, value):
+    call_all(node, [request for name in names for request in [
+        ('put', 'plain', name, value, {'overwrite': True, **ALL}),
+        ('put', 'siblings', name, value, ALL), ('put', 'siblings', name, b'\xff\0', HOUR),
+        ('put', 'lww', name, value, {'lww': True, **ALL}),
+        ('change', 'counters', name, 'counter', {'add': -3}, HOUR),
+        ('change', 'sets', name, 'set', {'add': [value, '']}, {'key_ttl_ms': 3600_000, **ALL}),
+        ('change', 'maps', name, 'map', {'set': {value: name}, 'add': {'n': 1}}, ALL),
+        ('register_put', 'plain', name, value, {'ttl_ms': 3600_000})]])
+
+
+def test_every_kind_of_key_is_saved_and_later_only_changes(cluster):
+    a, b, _ = cluster.start(partitions=16, loops=2)
+    backups, names = Backups(cluster, b), [f'k{i}' for i in range(300)]
+    assert backups.take_exact()['keys'] == 0
+    write_every_kind(a, names, 'one')
+    full, before = backups.take_exact(), exported(a)
+    assert full['keys'] == full['changed'] == 7 * 300 and full['damaged'] == 0
+    written = backups.files()
+    write_every_kind(a, names[:3] + ['new'], 'two')
+    a.call('delete', 'plain', 'k5', ALL)
+    a.call('register_delete', 'plain', 'k6')
+    assert shoal('repair', '--wait', '--node', a.address).returncode == 0
+    later = backups.take_exact()
+    assert later['changed'] >= 7 * 4 + 2 and later['bytes_added'] < full['bytes_added'] / 2, (full, later)
+    still = backups.take_exact()
+    assert still['changed'] == 0 and still['bytes_added'] < 4000, still
+    assert backups.keys(full['number']) == before and written.items() <= backups.files().items()
+    assert backups.numbers('--verify') == [1, 2, 3, 4]
+
+    some = backups.take('sets', 'plain', 'sets')
+    assert backups.keys(5) == {**exported(a, 'sets'), **exported(a, 'plain')}
+    assert some['buckets'] == ['cGxhaW4=', 'c2V0cw=='] and backups.take('plain', 'sets')['changed'] == 0
+    assert backups.take()['changed'] == 0
+    assert backups.run('backups').stdout.splitlines()[5].endswith(' plain sets')
+    backups.refuses('1 to 255 bytes', 'backup', '')
+
+
+def test_deletes_are_found_after_their_purge_and_with_a_node_away(cluster):
+    nodes = a, b, c = cluster.start(partitions=16, **FAST)
+    backups = Backups(cluster, a)
+    call_all(a, [('put', 'b', f'k{i}', 'old', ALL) for i in range(2000)])
+    backups.take_exact()
+    call_all(a, [('delete', 'b', f'k{i}', ALL) for i in range(0, 2000, 7)])
+    wait_purged(nodes, 286)
+    assert backups.take_exact()['changed'] == 286
+    c.stop()
+    call_all(a, [('put', 'b', f'k{i}', 'new', {'overwrite': True}) for i in range(0, 2000, 11)])
+    assert backups.take_exact()['changed'] == 182
+    b.stop()
+    backups.refuses('r=2 is not met', 'backup', '--retry-seconds', 0)
+    assert backups.numbers() == [1, 2, 3]
+
+
+def test_what_time_or_a_setting_shows_later_is_saved(cluster):
+    a, = cluster.start('a', partitions=16, n_max=1, **{'[bucket hidden]\nlww': 'true'})
+    backups = Backups(cluster, a)
+    for value in 'one', 'two':
+        a.call('put', 'hidden', 'k', value, {'lww': False})
+    a.call('change', 'b', 'ends', 'set', {'add': ['x']}, {'key_ttl_ms': 1500})
+    ends = time.time() + 1.5
+    backups.take()
+    assert len(backups.keys(1)[b'hidden', b'k', False][3]) == 1 and backups.take()['changed'] == 0
+    a.stop()
+    del a.settings['[bucket hidden]\nlww']
+    wait_whole([a.start()])
+    wait_until('the set has expired', lambda: time.time() > ends)
+    backups.take_exact()
+    assert len(backups.keys(3)[b'hidden', b'k', False][3]) == 2
+    assert (b'b', b'ends', False) not in backups.keys(1)
+
+
+def tag(bucket):
+    crc = 0xffffffff
+    for byte in bucket.encode():
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+    return (crc ^ 0xffffffff) % 1792
+
+
+def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
+    (a,), tokens = test_auth.start(cluster, 'a')
+    twin = next(name for name in map('other{}'.format, itertools.count()) if tag(name) == tag('carts.a'))
+    a.call('put', twin, 'secret', 'v', {'w': 1})
+    partitions = a.call('layout')['partitions']
+    wholes = [struct.pack('<QQ', i * 2**64 // partitions, (i + 1) * 2**64 // partitions - 1)
+              for i in range(partitions)]
+    for name, seen in ('app', 0), ('reader', 1):
+        with tokens.connect(a, name) as client:
+            for buckets in ['carts.a'], []:
+                answers = [client.call('changes', [buckets, whole, bytes(8), False]) for whole in wholes]
+                assert sum(answer['differs'][0] for answer in answers) == seen
+                answers = [client.call('changes', [buckets, whole, b'', False]) for whole in wholes]
+                assert any(answer['records'] for answer in answers) == (name == 'reader' and not buckets)
+    call_all(a, [('put', bucket, f'k{i}', 'v') for i in range(500)
+                 for bucket in ('carts.a', 'sessions.b', twin)])
+    backups = Backups(cluster, a, '--token-file', tokens.file('app'))
+    assert backups.take_exact()['keys'] == 1000 and backups.take_exact()['changed'] == 0
+    a.call('delete', 'carts.a', 'k1')
+    a.call('delete', twin, 'k1')
+    assert backups.take_exact()['changed'] == 1
+    assert backups.run('backups').stdout.splitlines()[1].endswith(' carts.* sessions.*')
+    backups.refuses('is not for this bucket', 'backup', 'carts.a', twin)
+    assert backups.take('carts.a')['keys'] == 499
+    assert Backups(cluster, a, '--token-file', tokens.file('reader')).take_exact()['keys'] == 1499
+    for ranges, sums in (b'', b''), (wholes[0] + wholes[1], b''), (wholes[0], b'x'), (7, b''):
+        refused('bad_request', 'ascending ranges', a.call, 'changes', [[], ranges, sums, False])
+
+
+def test_a_damaged_key_is_named_and_the_rest_is_saved(cluster):
+    nodes = a, b, c = cluster.start(segment_bytes='1 MiB', partitions=16)
+    test_last_copy.fill(a)
+    whole = exported(a)
+    for node in nodes:
+        node.stop()
+    test_last_copy.harm_value(a, 'key-003')
+    for node in nodes:
+        test_last_copy.harm_value(node, 'key-007')
+        node.start()
+    wait_whole(nodes)
+    backups = Backups(cluster, b)
+    done = backups.run('backup')
+    assert done.returncode == 3 and done.stderr.count('not saved') == 1 and 'key-007' in done.stderr, done
+    assert backups.keys(1) == {**whole, (b'b', b'key-007', False): [0, 0, True, [], []]}
+    assert backups.take(code=3)['damaged_keys'] == [{'bucket': 'Yg==', 'key': 'a2V5LTAwNw=='}]
+    assert backups.take('other')['damaged'] == 0
+    assert shoal('put', 'b', 'key-007', 'anew', '--node', c.address).returncode == 0
+    assert shoal('repair', '--wait', '--node', a.address).returncode == 0
+    assert backups.take_exact()['damaged'] == 0
+
+
+@slow
+def test_large_keys_are_saved(cluster):
+    a, _, _ = cluster.start(partitions=16, value_bytes_max='8 MiB')
+    for i in range(6):
+        a.call('put', 'b', f'large{i}', os.urandom(random.choice([1 << 20, 5 << 20])), ALL)
+    a.call('put', 'b', 'largest', os.urandom(8 << 20), ALL)
+    call_all(a, [('put', 'b', f'k{i}', os.urandom(20_000), ALL) for i in range(500)])
+    backups = Backups(cluster, a)
+    assert backups.take_exact()['keys'] == 507 and backups.take()['changed'] == 0
+
+
+@slow
+def test_a_part_with_more_keys_than_a_window_misses_none(cluster):
+    a, = cluster.start('a', partitions=16, n_max=1)
+    backups, count = Backups(cluster, a), 280_000
+    for mode, requests in ('insert', count), ('mixed', 3000):
+        done = shoal('bench', '--node', a.address, f'--keys={count}', f'--requests={requests}', '--batch=100',
+                     '--depth=400', '--value-size=1', '--gets=0', f'--mode={mode}', timeout=100)
+        assert done.returncode == 0, done
+        taken = backups.take()
+        assert taken['keys'] == count and requests * 0.95 < taken['changed'] <= requests, taken
+
+
+if __name__ == '__main__':
+    run(globals())
