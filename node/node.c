@@ -336,14 +336,16 @@ uint64_t node_wake_ms(const struct node *node)
 
     wake_ms = MIN(wake_ms, listing_wake_ms(&node->listing));
     wake_ms = MIN(wake_ms, node->waiting.wake_ms);
+    if (sorted_wake_ms(&node->replica.sorted) > node->env.now_ms) /* else node_has_work */
+        wake_ms = MIN(wake_ms, sorted_wake_ms(&node->replica.sorted));
     return MIN(wake_ms, background_wake_ms(&node->background));
 }
 
 bool node_has_work(const struct node *node)
 {
-    return node->replica.store &&
-           (node->replica.large.count > 0 || sorted_has_work(&node->replica.sorted) ||
-            store_has_work(node->replica.store));
+    return node->replica.store && (node->replica.large.count > 0 ||
+                                   node->env.now_ms >= sorted_wake_ms(&node->replica.sorted) ||
+                                   store_has_work(node->replica.store));
 }
 
 bool node_refuses(const struct node *node)

@@ -185,6 +185,16 @@ static void end_compare(struct node *node, const struct arrival *end)
         lag_compared(end->peer, end->sent_us / 1000, end->message);
 }
 
+static void serve_indexes_get(struct node *node, uint64_t link, const struct message *request)
+{
+    sorted_serve_peer(&node->replica, link, request);
+}
+
+static void end_indexes_get(struct node *node, const struct arrival *end)
+{
+    sorted_peer_answered(&node->replica, end);
+}
+
 #define HANDLERS(name, link, feature, request, reply)                                              \
     [MESSAGE_KIND_OF request] = {serve_##name, end_##name},
 static const struct {
@@ -310,6 +320,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
             votes_told_older(&node->replica, arrival->message->name);
         trust_greeted(&node->replica, arrival->message);
         waiting_renew(&node->waiting);
+        sorted_ask_peers(&node->replica);
         layout_fetch_tick(node);
         break;
     case ARRIVAL_LINK_GONE:

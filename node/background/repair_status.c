@@ -159,6 +159,10 @@ static void take_report(struct background *background)
     reporting->was_behind = status.behind > 0;
     if (cluster->layout->members[cluster->self_member].weight == 0) /* no read asks this member */
         status.behind_since_ms = status.behind = status.recovering = 0;
+    /* A `repair` also waits for the sorted indexes that are in use. */
+    if (reporting->own.demanded_ms && status.partitions > 0 &&
+        sorted_is_behind(background->replica))
+        status.demanded = MAX(status.demanded, 1U);
     reporting->taken_ms = background->env->now_ms;
     reporting->outdated = false;
     reporting->own = (struct loop_report){

@@ -22,6 +22,7 @@ enum {
 struct node_bucket {
     char name[BUCKET_SIZE_MAX + 1];
     struct rpc_options options; /* `set` says which */
+    bool sorted, sorted_given;  /* the node keeps its sorted index, also without scans */
 };
 
 struct config_list {

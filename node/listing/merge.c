@@ -194,6 +194,17 @@ static struct bytes collect_parts(struct merge_parts parts, struct buffer *ret_r
     return last;
 }
 
+/* How many of the parts would have a record at this position. */
+static unsigned count_voters(struct merge_parts parts, uint64_t position)
+{
+    const unsigned partition = (unsigned)(position >> (64 - __builtin_ctz(parts.partitions)));
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < parts.count; i++)
+        count += partitions_have(parts.at[i].partitions, partition);
+    return count;
+}
+
 bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
                  struct slice_record *ret_oversized)
 {
@@ -211,6 +222,7 @@ bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
 
         for (; end < count && bytes_equal(record.key, all[end].key); end++)
             same &= bytes_equal(record.object, all[end].object);
+        record.differs |= end - at < count_voters(parts, record.position);
         if (!same)
             record.object = join_copies(&all[at], end - at, &scratch);
         if (at > 0 && (record.object.size == 0 || slice.size + record.object.size > SLICE_BYTES)) {

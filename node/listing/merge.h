@@ -23,6 +23,7 @@ struct merge_parts {
  * in `ret_oversized` are together too large for a slice. */
 MUST_CHECK bool merge_slices(struct merge_parts parts, struct buffer *ret_slice,
                              struct slice_record *ret_oversized);
-/* The same for the merged part of a scan, in the order of the scan. */
+/* The same for the merged part of a scan, in the order of the scan. There, a record `differs` if
+ * an owner has sent no copy of it. */
 MUST_CHECK bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
                             struct slice_record *ret_oversized);

@@ -2,7 +2,11 @@
  *
  * Fills the page of a `scan`. In each round, all loops of this node gather the next keys of their
  * partitions, and the range shrinks by the keys that the merged result covers. The cursor is the
- * last key that was covered. */
+ * last key that was covered.
+ *
+ * After a round that met deleted keys, the next one lets owners skip their tombstones. A key that
+ * only some owners have sent may then be deleted at the others. So that round ends before such a
+ * key, and the one after it has the tombstones again. */
 #include "node/listing/merge.h"
 #include "node/listing/page.h"
 #include "proto/base/memory.h"
@@ -10,6 +14,7 @@
 struct scan_page {
     struct buffer low, high; /* what is left of the range, as in struct scan_query */
     struct buffer cursor;
+    bool skips_deleted; /* in the present round */
     unsigned waiting;
     uint64_t charged; /* in env->request_bytes */
     struct call *calls[LOOPS_MAX];
@@ -96,6 +101,7 @@ static void begin_round(struct listing *listing, struct page *page)
                                      .r = page->query.r,
                                      .values = page->query.values,
                                      .reverse = page->request.options.reverse,
+                                     .skips_deleted = scan->skips_deleted,
                                      .bucket = page->query.bucket,
                                      .low = buffer_bytes(&scan->low),
                                      .high = buffer_bytes(&scan->high)};
@@ -118,25 +124,51 @@ void scan_page_begin(struct listing *listing, struct page *page, const struct rp
     begin_round(listing, page);
 }
 
+static bool is_tombstone(const struct page_entry *entry)
+{
+    struct object_outlook outlook;
+
+    return object_outlook(entry->record.object, &outlook) && outlook.deleted;
+}
+
+/* The next round begins with this key. The cursor stays before it. */
+static void stop_skipping(struct page *page, struct bytes key)
+{
+    struct scan_page *scan = page->scan;
+
+    scan->skips_deleted = false;
+    replace(page->request.options.reverse ? &scan->high : &scan->low, key);
+    if (page->request.options.reverse)
+        buffer_append_u8(&scan->high, 0);
+}
+
 static void take_entries(struct listing *listing, struct page *page, const struct scan_part *part)
 {
     CLEANUP(entry_fini) struct page_entry entry = {0};
     struct reader reader = slice_records(part->slice);
+    const bool skipped = page->scan->skips_deleted;
     struct bytes passed = {0};
+    bool doubted = false;
 
     while (entry_next(&entry, listing->env, &reader)) {
-        page->full = entry.shown_count > 0 && !page_has_room(page, &entry);
-        if (page->full)
+        doubted = skipped && entry.record.differs && !is_tombstone(&entry);
+        page->full = !doubted && entry.shown_count > 0 && !page_has_room(page, &entry);
+        if (doubted || page->full)
             break;
         if (entry.shown_count > 0)
             page_add_entry(listing, page, &entry);
+        else
+            page->scan->skips_deleted = true;
         passed = entry.record.key;
     }
-    if (!page->full)
+    if (!doubted && !page->full) {
         passed = part->last;
-    page->ended = !page->full && part->last.size == 0;
+        page->ended = part->last.size == 0;
+    }
     if (passed.size > 0)
         pass_key(page, passed);
+    if (doubted)
+        stop_skipping(page, entry.record.key);
 }
 
 /* False: page->failure says why the parts could not be merged. */

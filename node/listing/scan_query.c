@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/scan_query.h"
 
-enum { QUERY_VALUES = 1, QUERY_REVERSE = 2, QUERY_PROBES = 4, QUERY_REGISTERS = 8 };
+enum {
+    QUERY_VALUES = 1,
+    QUERY_REVERSE = 2,
+    QUERY_PROBES = 4,
+    QUERY_REGISTERS = 8,
+    QUERY_SKIPS = 16
+};
 
 static void append_sized(struct buffer *buffer, struct bytes bytes)
 {
@@ -48,7 +54,8 @@ void scan_query_encode(const struct scan_query *query, struct buffer *bytes)
     buffer_append_u32(bytes, (uint32_t)query->r);
     buffer_append_u8(
         bytes, (query->values ? QUERY_VALUES : 0) | (query->reverse ? QUERY_REVERSE : 0) |
-                   (query->probes ? QUERY_PROBES : 0) | (query->registers ? QUERY_REGISTERS : 0));
+                   (query->probes ? QUERY_PROBES : 0) | (query->registers ? QUERY_REGISTERS : 0) |
+                   (query->skips_deleted ? QUERY_SKIPS : 0));
     append_sized(bytes, query->bucket);
     append_sized(bytes, query->low);
     append_sized(bytes, query->high);
@@ -66,6 +73,7 @@ bool scan_query_decode(struct bytes bytes, struct scan_query *ret_query)
     flags = reader_u8(&reader);
     ret_query->values = flags & QUERY_VALUES;
     ret_query->reverse = flags & QUERY_REVERSE;
+    ret_query->skips_deleted = flags & QUERY_SKIPS;
     ret_query->probes = flags & QUERY_PROBES;
     ret_query->registers = flags & QUERY_REGISTERS;
     ret_query->bucket = read_sized(&reader);

@@ -87,6 +87,15 @@ static struct names_cursor first_place(const struct names *names, const struct s
     return query->high.size > 0 ? names_seek(names, query->high) : names_end(names);
 }
 
+/* False: the range has no further key. */
+static bool next_key(const struct names *names, struct names_cursor *cursor,
+                     const struct scan_query *query, struct bytes *ret_key)
+{
+    if (query->skips_deleted)
+        names_skip_deleted(names, cursor, query->reverse);
+    return names_step(names, cursor, query->reverse, ret_key) && scan_covers(query, *ret_key);
+}
+
 /* Begins the reads, which end in a later step, and sets the end of the part. */
 static void begin_ops(struct listing *listing, struct owner_read *read, struct sorted_index *index,
                       const struct scan_query *query)
@@ -96,13 +105,11 @@ static void begin_ops(struct listing *listing, struct owner_read *read, struct s
     const unsigned all = listing->env->config.partitions;
     const unsigned wanted = records_wanted(query, count, all);
     const uint64_t bytes_max = MIN(2 * (uint64_t)count, (uint64_t)all) * SLICE_BYTES / all;
-    struct names_cursor cursor = first_place(&index->names, query);
+    struct names_cursor cursor = first_place(&index->set.names, query);
     uint64_t bytes = 0;
     struct bytes name;
 
-    for (unsigned visited = 0;
-         count > 0 && names_step(&index->names, &cursor, query->reverse, &name) &&
-         scan_covers(query, name);
+    for (unsigned visited = 0; count > 0 && next_key(&index->set.names, &cursor, query, &name);
          visited++) {
         struct store_key key = sorted_key(replica, index, name);
         const bool asked = partitions_have(buffer_bytes(&read->partitions), key.partition);
@@ -150,7 +157,8 @@ static void send_without_index(struct listing *listing, uint64_t link, struct me
     const bool builds = index->state == SORTED_BUILDING;
     uint8_t number[sizeof(uint64_t)];
 
-    bytes_store64(number, builds ? sorted_percent(index) : index->needed_bytes);
+    bytes_store64(number, builds ? sorted_progress(listing->replica, index) * 100 >> 16
+                                 : index->needed_bytes);
     reply.outcome = builds ? MESSAGE_ABSENT : MESSAGE_MEMORY_FULL;
     reply.payload = bytes_of(number, sizeof(number));
     peers_send(listing->peers, link, &reply, (struct after){0});

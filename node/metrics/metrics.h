@@ -38,6 +38,7 @@ struct loop_status {
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
     uint64_t scrubs, scrub_pending_bytes;
     uint64_t sorted_indexes, sorted_bytes;
+    uint64_t sorted_behind; /* loops that cannot serve the scans in use yet */
     uint64_t plain_clients, tls_clients;
     uint64_t hints, hint_bytes;
     uint64_t purge_waiting, strip_waiting, unconfirmed, purged;

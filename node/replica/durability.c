@@ -56,6 +56,7 @@ static void store_has_opened(struct replica *replica)
                     status.unreadable);
     }
     replica->open = true;
+    sorted_opened(replica);
     effects_log(replica->env->effects, LOG_INFO,
                 "store-open loop=%u keys=%" PRIu64 " kept=%" PRIu64 " bytes=%" PRIu64,
                 replica->env->config.loop, status.keys, status.hints, status.live_bytes);
@@ -125,6 +126,7 @@ void replica_open(struct replica *replica, const struct note *note)
     options.purged_below = replica->files.purged_below;
     options.outdated_below = replica->files.outdated_below;
     options.log_end = replica->files.log_end;
+    options.sorted = &replica->sorted.sets;
     replica->store = store_new(&options, replica->env->config.segments,
                                replica->env->config.segment_count, replica->env->effects);
     replica->env->facts_changed = true;

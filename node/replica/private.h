@@ -58,12 +58,15 @@ void markers_check_partitions(struct replica *replica);
 void damaged_names_tick(struct replica *replica);
 void damaged_names_fini(struct damaged_names *names);
 
-/* sorted.c. Call the first before an own record is stored, and pass its result to the second
- * afterwards. NULL: no index needs the key. */
-struct sorted_index *sorted_lacking(const struct replica *replica, const struct store_key *key);
-void sorted_add(struct replica *replica, struct sorted_index *index, struct bytes key);
+/* sorted.c */
+void sorted_opened(struct replica *replica); /* the store */
 void sorted_tick(struct replica *replica);
-void sorted_save(struct replica *replica, struct buffer *saved); /* for store/state */
+void sorted_make_room(struct replica *replica);
+/* Appends the indexes that are in use, for store/state and for peers. */
+void sorted_list(const struct replica *replica, struct buffer *list);
+/* Adds those of such a list. `awaited`: the loop is behind until it has built them. */
+void sorted_adopt(struct replica *replica, struct bytes list, bool awaited);
+void sorted_save(struct replica *replica, struct buffer *saved);
 void sorted_load(struct replica *replica, struct bytes saved);
 void sorted_fini(struct replica *replica);
 

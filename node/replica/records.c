@@ -148,7 +148,7 @@ void replica_start(struct replica *replica, bool all)
 void replica_turn_begin(struct replica *replica)
 {
     store_turn_begin(replica->store, replica->env->now_ms, budget_is_loaded(&replica->env->budget));
-    if (sorted_has_work(&replica->sorted))
+    if (replica->env->now_ms >= sorted_wake_ms(&replica->sorted))
         sorted_step(replica);
     if (replica->crowded.count > 0 && (replica->disk_failed || !store_is_crowded(replica->store)))
         replica_list_move(&replica->large, &replica->crowded);

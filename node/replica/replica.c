@@ -26,7 +26,7 @@ uint64_t replica_memory(const struct replica *replica)
 {
     const struct env *env = replica->env;
     const struct store *store = replica->store;
-    const uint64_t used = (store ? store_memory(store) : 0) + replica->sorted.bytes +
+    const uint64_t used = (store ? store_memory(store) : 0) + sorted_memory(&replica->sorted) +
                           recent_memory(replica->recent) + env->request_bytes + env->peer_bytes +
                           env->tls.memory_bytes;
     const uint64_t lasting = replica_key_memory(replica) + env->tls.memory_bytes;

@@ -97,7 +97,8 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome);
 /* What stays in memory for the keys: the store's index, the hints, and the sorted indexes. */
 static inline uint64_t replica_key_memory(const struct replica *replica)
 {
-    return (replica->store ? store_key_memory(replica->store) : 0) + replica->sorted.bytes;
+    return (replica->store ? store_key_memory(replica->store) : 0) +
+           sorted_memory(&replica->sorted);
 }
 
 uint64_t replica_memory(const struct replica *replica); /* index, ids and buffers, about */

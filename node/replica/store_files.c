@@ -142,8 +142,10 @@ static int load_state(struct replica *replica, char *ret_error)
 
     assert(replica->env->store_id == 0);
     replica->env->store_id = replica->env->config.new_store_id;
-    if (!state.data && replica->env->config.segment_count == 0)
+    if (!state.data && replica->env->config.segment_count == 0) {
+        sorted_load(replica, bytes_of(NULL, 0));
         return 0;
+    }
     r = store_file_decode(state, &file);
     if (r != 0) {
         if (replica->env->config.loops > 1)

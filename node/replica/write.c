@@ -9,8 +9,6 @@ enum {
 int replica_write(struct replica *replica, const struct store_record *record)
 {
     const bool delivered = record->key.space == STORE_HINT && record->target_count == 0;
-    struct sorted_index *index =
-        replica->sorted.count > 0 ? sorted_lacking(replica, &record->key) : NULL;
     uint64_t write = 0;
     int r = delivered ? store_erase(replica->store, &record->key, &write)
                       : store_put(replica->store, record, &write);
@@ -20,8 +18,6 @@ int replica_write(struct replica *replica, const struct store_record *record)
         replica->appended = write;
     if (replica->subscriptions.count > 0)
         subscriptions_note_write(replica, record->key.position);
-    if (index && r == 0)
-        sorted_add(replica, index, record->key.key);
     if (record->key.bucket.size == 0 && r == 0) {
         replica->register_writes[record->key.position % REGISTER_WRITE_SLOTS] = replica->appended;
         replica_need_feature(replica, FEATURE_REGISTERS);
@@ -38,7 +34,6 @@ void replica_note_typed(struct replica *replica, const struct object *object)
 
 int replica_mark(struct replica *replica, const struct store_key *key)
 {
-    struct sorted_index *index = sorted_lacking(replica, key);
     uint64_t write = 0;
     int r = 0;
 
@@ -46,8 +41,6 @@ int replica_mark(struct replica *replica, const struct store_key *key)
         r = store_put_marker(replica->store, key, &write);
     if (r == 0 && write)
         replica->appended = write;
-    if (write && index)
-        sorted_add(replica, index, key->key);
     if (write && key->key.size == 0)
         sorted_note_nameless(replica, key->partition);
     if (r == 0 && store_key_is_register(key))

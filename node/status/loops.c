@@ -101,8 +101,9 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->hint_bytes = store.hint_bytes;
     status->space_limit = store_space_limit(node->replica.store);
     status->memory_bytes = replica_memory(&node->replica);
-    status->sorted_indexes = node->replica.sorted.count;
-    status->sorted_bytes = node->replica.sorted.bytes;
+    status->sorted_indexes = node->replica.sorted.sets.count;
+    status->sorted_bytes = sorted_memory(&node->replica.sorted);
+    status->sorted_behind = sorted_is_behind(&node->replica);
     status->doubted = trust_waiting(&node->replica, &doubt);
     status->doubt = doubt;
 }

@@ -202,6 +202,8 @@ const char *node_lacks(const struct node *node)
         return "it is a new member, and still copies its data; `shoal status --wait` follows that";
     if (own->report.of[REPORT_BEHIND] > 0 && own->compared_ms != UINT64_MAX)
         return "it is behind the other owners; `shoal repair --wait` follows that";
+    if (sorted_is_behind(&node->replica))
+        return "it still builds the sorted indexes of the buckets that clients scan";
     if (registers_vote_soon(node))
         return "it does not vote on registers yet; `shoal status` says why";
     return NULL;

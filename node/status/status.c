@@ -424,6 +424,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_store(&sum, buffer);
     damaged_keys_pack(node, &sum, client, buffer);
     pack_entry_text(buffer, "catching_up", sum.catching_up);
+    pack_entry_bool(buffer, "building_indexes", sum.sorted_behind > 0);
     pack_entry_uint(buffer, "register_partitions_waiting", sum.doubted);
     pack_entry_text(buffer, "registers_wait", trust_explain((enum doubt)sum.doubt));
     pack_entry_uint(buffer, "register_partitions_stopped", sum.copies.registers_stopped);

@@ -35,6 +35,7 @@
  * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or
  *   2 KiB for each loop. The admin port shows none.
  * - `catching_up`: nil, or why it refills its store.
+ * - `building_indexes`: it cannot serve the scans that are in use yet.
  * - `register_partitions_waiting`, `registers_wait`: how many of its partitions do not vote on
  *   registers yet; nil, or the cause and the remedy.
  * - `register_partitions_stopped`: partitions of the cluster whose registers have no majority.

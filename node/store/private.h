@@ -14,6 +14,7 @@
 #include "node/store/log/writer.h"
 #include "node/store/recovery/checkpoint.h"
 #include "node/store/recovery/scan.h"
+#include "node/store/sorted/store_sorted.h"
 #include "node/store/upkeep/compaction.h"
 #include "node/store/upkeep/mend.h"
 #include "node/store/upkeep/scrub.h"
@@ -45,6 +46,7 @@ struct store {
     struct store_compaction compaction;
     struct store_checkpoint checkpoint;
     struct store_scrub scrub;
+    struct store_sorted sorted;
     struct map pending; /* by tag */
     struct pending *free_pending;
     struct buffer read_buffer; /* what store_read showed last */

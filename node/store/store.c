@@ -46,6 +46,7 @@ struct store *store_new(const struct store_options *options, const struct store_
         .owner = store,
         .announced = true,
     };
+    store->sorted.sets = options->sorted ? options->sorted : &store->sorted.none;
     store_tree_reset(&store->tree, options->partitions);
     store_candidates_reset(&store->candidates);
     store_recovery_start(store, segments, segment_count, effects);
@@ -75,6 +76,7 @@ void store_free(struct store *store)
     store_compaction_fini(&store->compaction);
     buffer_fini(&store->checkpoint.object);
     store_scan_fini(&store->scrub.scan);
+    store_scan_fini(&store->sorted.scan);
     store_writer_fini(&store->writer);
     store_hints_fini(&store->hints);
     store_index_fini(&store->index);
@@ -365,6 +367,8 @@ bool store_step(struct store *store, const struct event *event, struct effects *
         store_recovery_step(store, event, effects);
     else if (event->kind == EVENT_DISK_READ && event->from == store->scrub.tag)
         store_scrub_read(store, event, effects);
+    else if (event->kind == EVENT_DISK_READ && event->from == store->sorted.tag)
+        store_sorted_read(store, event);
     else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TAG_OWN))
         store_compaction_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ)

@@ -109,8 +109,9 @@ struct store_options {
     bool machine_crashed; /* since the store was open last: of what was not synced any part may be
                              gone. Until the first write is synced, also at the next start */
     struct store_log_end log_end; /* from an earlier store_status: a shorter log has lost data */
-    uint64_t purged_below;   /* owners may have purged the keys of records below this sequence */
-    uint64_t outdated_below; /* records below it are from an old backup; UINT64_MAX: all are */
+    uint64_t purged_below;      /* owners may have purged the keys of records below this sequence */
+    uint64_t outdated_below;    /* records below it are from an old backup; UINT64_MAX: all are */
+    struct sorted_sets *sorted; /* borrowed; NULL: none */
     bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
 };
 

@@ -84,7 +84,7 @@ enum {
     ROW(compare, INTERACTIVE, 0,                                                                   \
         (COMPARE, 25, F(id) | F(cluster_id), F(loop) | F(epoch) | F(age_ms)),                      \
         (COMPARED, 26, F(id) | F(outcome), F(age_ms)))                                             \
-    /* The payloads are a query and a part of node/listing/scan_query.h. */                             \
+    /* The payloads are a query and a part of node/listing/scan_query.h. */                        \
     ROW(scan, INTERACTIVE, 1 << 8,                                                                 \
         (SCAN, 27, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
         (SCANNED, 28, F(id) | F(outcome), F(payload)))                                             \
@@ -92,7 +92,11 @@ enum {
     ROW(find_changes, BULK_IF_UP, 1 << 9,                                                          \
         (FIND_CHANGES, 29, F(id) | F(cluster_id) | F(payload),                                     \
          F(epoch) | F(flags) | F(timeout_ms)),                                                     \
-        (CHANGES_FOUND, 30, F(id) | F(outcome), F(payload)))
+        (CHANGES_FOUND, 30, F(id) | F(outcome), F(payload)))                                       \
+    /* The payload names the buckets for which the peer has a sorted index. */                     \
+    ROW(indexes_get, INTERACTIVE, 1 << 10,                                                         \
+        (INDEXES_GET, 31, F(id), 0),                                                               \
+        (INDEXES, 32, F(id), F(payload)))
 /* clang-format on */
 
 #define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),

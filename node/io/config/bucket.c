@@ -39,11 +39,9 @@ static const char *allowed_keys(char text[static LIST_SIZE])
     size_t size = 0;
 
     for (uint64_t left = rpc_options_per_bucket(); left; left &= left - 1) {
-        size += (size_t)snprintf(text + size, LIST_SIZE - size, "%s%s",
-                                 size == 0           ? ""
-                                 : left & (left - 1) ? ", "
-                                                     : " and ",
-                                 rpc_option_first(left)->name);
+        size +=
+            (size_t)snprintf(text + size, LIST_SIZE - size, "%s%s", rpc_option_first(left)->name,
+                             left & (left - 1) ? ", " : " and sorted");
         assert(size < LIST_SIZE);
     }
     return text;
@@ -109,6 +107,7 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
                       const struct source *source, char *errors)
 {
     const struct rpc_option_row *option = rpc_option_find(bytes_of_string(key));
+    const bool sorts = strcmp(key, "sorted") == 0;
     char name[CONFIG_SECTION_SIZE_MAX + 1], allowed[LIST_SIZE];
     const char *fault = section_bucket(section, name);
     CLEANUP(mem_freep) char *value = mem_string(text);
@@ -121,7 +120,7 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
         return config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
                               fault);
     }
-    if (!option || option->scope != RPC_PER_BUCKET) {
+    if (!sorts && (!option || option->scope != RPC_PER_BUCKET)) {
         return config_invalid(errors, "%s: unknown key '%s' in [%s]: %s are allowed there",
                               source->text, key, section, allowed_keys(allowed));
     }
@@ -130,15 +129,17 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
         return config_invalid(errors, "%s: [%s]: more than %d buckets", source->text, section,
                               NODE_BUCKETS_MAX);
     }
-    if (bucket->options.set & option->bit) {
+    if (sorts ? bucket->sorted_given : bucket->options.set & option->bit) {
         return config_invalid(errors, "%s: [%s] %s = %s: given before; once is allowed",
                               source->text, section, key, text);
     }
-    if (!parse_option(option, value, &bucket->options)) {
+    if (sorts ? !value_boolean(value, &bucket->sorted)
+              : !parse_option(option, value, &bucket->options)) {
         return config_invalid(errors, "%s: [%s] %s = %s: must be %s", source->text, section, key,
-                              text, allowed_values(option, allowed));
+                              text, sorts ? "true or false" : allowed_values(option, allowed));
     }
-    bucket->options.set |= option->bit;
+    bucket->sorted_given |= sorts;
+    bucket->options.set |= sorts ? 0 : option->bit;
     return 0;
 }
 
@@ -160,4 +161,6 @@ void config_print_bucket(const struct node_bucket *bucket, struct buffer *text)
         buffer_append(text, value, strlen(value));
         buffer_append(text, "\n", 1);
     }
+    if (bucket->sorted)
+        buffer_append(text, "sorted = true\n", strlen("sorted = true\n"));
 }

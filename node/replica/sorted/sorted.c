@@ -2,7 +2,6 @@
  *
  * Which buckets have a sorted index, and the memory of these. sorted_build.c fills them. */
 #include "node/replica/private.h"
-#include "node/store/index/buckets.h"
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
@@ -16,23 +15,9 @@ enum {
     TOO_LARGE_MS = 60000, /* then the bucket may have shrunk, and a scan builds it again */
 };
 
-static unsigned bucket_tag(struct bytes bucket)
-{
-    return store_key_tag(&(struct store_key){.bucket = bucket});
-}
-
-static struct sorted_index *find_index(const struct sorted_indexes *sorted, struct bytes bucket)
-{
-    struct sorted_index *index = map_get(&sorted->by_tag, bucket_tag(bucket));
-
-    while (index && !bytes_equal(index->bucket, bucket))
-        index = index->same_tag;
-    return index;
-}
-
 static uint64_t fixed_bytes(const struct replica *replica, const struct sorted_index *index)
 {
-    return sizeof(*index) + index->bucket.size + replica->env->config.partitions;
+    return sizeof(*index) + index->set.bucket.size + replica->env->config.partitions;
 }
 
 /* The last sixteenth of the keys' memory is left to new keys. Negative: indexes take too much. */
@@ -45,181 +30,242 @@ static int64_t spare_bytes(const struct replica *replica)
 
 static void empty_index(struct replica *replica, struct sorted_index *index)
 {
-    assert(replica->sorted.bytes >= names_memory(&index->names));
     sorted_abandon(replica, index);
-    replica->sorted.bytes -= names_memory(&index->names);
-    names_fini(&index->names);
+    sorted_set_clear(&replica->sorted.sets, &index->set);
     buffer_fini(&index->sweep_key);
     memset(index->complete, 0, replica->env->config.partitions);
-    index->in_pass = false;
-    index->retry_ms = index->pause_ms = 0;
+    index->in_pass = index->awaited = false;
+    index->retry_ms = index->pause_ms = index->selected = 0;
 }
 
 static void drop_index(struct replica *replica, unsigned number)
 {
     struct sorted_indexes *sorted = &replica->sorted;
-    struct sorted_index *index = sorted->at[number];
-    const unsigned tag = bucket_tag(index->bucket);
-    struct sorted_index *first = map_remove(&sorted->by_tag, tag), **at = &first;
+    struct sorted_index *index = sorted_at(sorted, number);
 
-    while (*at != index)
-        at = &(*at)->same_tag;
-    *at = index->same_tag;
-    if (first)
-        map_set(&sorted->by_tag, tag, first);
     empty_index(replica, index);
-    sorted->bytes -= fixed_bytes(replica, index);
-    sorted->at[number] = sorted->at[--sorted->count];
-    sorted->unsaved = true;
+    sorted_sets_remove(&sorted->sets, number);
+    sorted->fixed_bytes -= fixed_bytes(replica, index);
+    sorted->unsaved |= index->listed;
     mem_free(index->complete);
     mem_free(index);
 }
 
-/* The least recently used index; `count`: there is none. */
-static unsigned oldest_index(const struct sorted_indexes *sorted, bool with_keys)
+static void log_drop(struct replica *replica, const struct sorted_index *index, uint64_t bytes,
+                     const char *hint)
 {
-    unsigned oldest = sorted->count;
+    CLEANUP(buffer_fini) struct buffer bucket = {0};
 
-    for (unsigned i = 0; i < sorted->count; i++) {
-        if ((!with_keys || sorted->at[i]->names.count > 0) &&
-            (oldest == sorted->count ||
-             sorted->at[i]->used_wall_ms < sorted->at[oldest]->used_wall_ms))
-            oldest = i;
+    effects_escape(&bucket, index->set.bucket);
+    buffer_append_u8(&bucket, 0);
+    effects_log(replica->env->effects, LOG_WARNING,
+                "sorted-index-dropped bucket=\"%s\" bytes=%" PRIu64 " hint=\"%s\"",
+                (const char *)bucket.data, bytes, hint);
+}
+
+/* Those that the settings ask for go last. */
+static uint64_t last_use_ms(const struct sorted_index *index)
+{
+    return index->configured ? UINT64_MAX : index->used_wall_ms;
+}
+
+/* Counts the indexes with keys, or those without, and finds the least recently used of them. */
+static unsigned find_oldest(const struct sorted_indexes *sorted, bool with_keys,
+                            unsigned *ret_number)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
+        const struct sorted_index *index = sorted_at(sorted, i);
+
+        if ((index->set.names.count > 0) == with_keys &&
+            (count++ == 0 || last_use_ms(index) < last_use_ms(sorted_at(sorted, *ret_number))))
+            *ret_number = i;
     }
-    return oldest;
+    return count;
 }
 
-static void begin_build(struct replica *replica, struct sorted_index *index)
-{
-    assert(index->names.count == 0);
-    index->state = SORTED_BUILDING;
-    index->swept_erasures = replica->sorted.erasures;
-    sorted_begin_pass(replica, index);
-}
-
-static struct sorted_index *add_index(struct replica *replica, struct bytes bucket)
+/* Empty indexes have a limit of their own, so that scans of absent buckets displace no others. */
+static void limit_count(struct replica *replica, unsigned empty_max)
 {
     struct sorted_indexes *sorted = &replica->sorted;
-    struct sorted_index *index = mem_alloc(sizeof(*index) + bucket.size);
-    uint8_t *room = index->bucket_room;
+    unsigned oldest = 0;
 
-    if (sorted->count == SORTED_INDEXES_MAX)
-        drop_index(replica, oldest_index(sorted, false));
-    index->bucket = bytes_place(&room, bucket);
+    while (sorted->sets.count > empty_max && find_oldest(sorted, false, &oldest) > empty_max)
+        drop_index(replica, oldest);
+    while (sorted->sets.count > SORTED_INDEXES_MAX && replica->open &&
+           find_oldest(sorted, true, &oldest) > SORTED_INDEXES_MAX) {
+        const struct sorted_index *index = sorted_at(sorted, oldest);
+
+        log_drop(replica, index, names_memory(&index->set.names),
+                 "a loop keeps 1,024 indexes at most, so the bucket's next scan waits for a build");
+        drop_index(replica, oldest);
+    }
+}
+
+static void set_ready(struct replica *replica, struct sorted_index *index)
+{
+    memset(index->complete, true, replica->env->config.partitions);
+    index->set.whole = true;
+    index->state = SORTED_READY;
+    index->awaited = false;
+}
+
+/* The store may load the index while it opens, so the build waits for that. */
+static void begin_build(struct replica *replica, struct sorted_index *index)
+{
+    struct store_status status;
+
+    assert(index->set.names.count == 0);
+    index->set.off = false;
+    index->state = SORTED_BUILDING;
+    index->swept_erasures = replica->sorted.erasures;
+    if (!replica->open)
+        return;
+    store_status(replica->store, &status);
+    if (status.keys == 0)
+        set_ready(replica, index);
+    else
+        sorted_begin_pass(replica, index);
+}
+
+static struct sorted_index *index_of(struct replica *replica, struct bytes bucket)
+{
+    struct sorted_indexes *sorted = &replica->sorted;
+    struct sorted_set *set = sorted_sets_find(&sorted->sets, bucket);
+    struct sorted_index *index;
+    uint8_t *room;
+
+    if (set)
+        return CONTAINER_OF(set, struct sorted_index, set);
+    limit_count(replica, SORTED_INDEXES_MAX - 1);
+    index = mem_alloc(sizeof(*index) + bucket.size);
+    room = index->bucket_room;
+    index->set.bucket = bytes_place(&room, bucket);
     index->complete = mem_alloc(replica->env->config.partitions);
-    index->same_tag = map_get(&sorted->by_tag, bucket_tag(bucket));
-    map_set(&sorted->by_tag, bucket_tag(bucket), index);
-    sorted->at = mem_resize(sorted->at, sorted->count + 1, sizeof(struct sorted_index *));
-    sorted->at[sorted->count++] = index;
-    sorted->bytes += fixed_bytes(replica, index);
+    sorted_sets_add(&sorted->sets, &index->set);
+    sorted->fixed_bytes += fixed_bytes(replica, index);
     begin_build(replica, index);
     return index;
 }
 
+static bool would_fit(const struct replica *replica, const struct sorted_index *index)
+{
+    return index->state == SORTED_TOO_LARGE && spare_bytes(replica) > (int64_t)index->needed_bytes;
+}
+
 struct sorted_index *sorted_use(struct replica *replica, struct bytes bucket)
 {
-    struct sorted_index *index = find_index(&replica->sorted, bucket);
+    struct sorted_index *index = index_of(replica, bucket);
 
-    assert(replica->open && bucket.size > 0);
-    if (!index)
-        index = add_index(replica, bucket);
-    if (index->state == SORTED_TOO_LARGE && (spare_bytes(replica) > (int64_t)index->needed_bytes ||
-                                             replica->env->now_ms >= index->retry_ms))
+    assert(replica->open);
+    if (would_fit(replica, index) ||
+        (index->state == SORTED_TOO_LARGE && replica->env->now_ms >= index->retry_ms))
         begin_build(replica, index);
     index->used_wall_ms = replica->env->wall_ms;
-    replica->sorted.unsaved |= index->used_wall_ms >= index->saved_wall_ms + RESAVE_MS;
     return index;
 }
 
 bool sorted_is_idle(const struct replica *replica, const struct sorted_index *index)
 {
-    return replica->env->wall_ms >= index->used_wall_ms + IDLE_MS;
-}
-
-unsigned sorted_percent(const struct sorted_index *index)
-{
-    return index->state == SORTED_BUILDING ? (unsigned)((index->position >> 32) * 100 >> 32) : 100;
+    return !index->configured && replica->env->wall_ms >= index->used_wall_ms + IDLE_MS;
 }
 
 struct store_key sorted_key(const struct replica *replica, const struct sorted_index *index,
                             struct bytes key)
 {
     const struct layout *layout = replica->cluster->layout;
-    const uint64_t position = ring_position(layout->parameters.ring_seed, index->bucket, key);
+    const uint64_t position = ring_position(layout->parameters.ring_seed, index->set.bucket, key);
 
     return (struct store_key){.partition = layout_partition(layout, position),
                               .position = position,
-                              .bucket = index->bucket,
+                              .bucket = index->set.bucket,
                               .key = key};
 }
 
-/* Positions are uniform, so the part of the ring that was read tells the whole size. */
+/* The part that was built tells the whole size. */
 static void give_up(struct replica *replica, struct sorted_index *index)
 {
-    CLEANUP(buffer_fini) struct buffer bucket = {0};
+    const unsigned progress = sorted_progress(replica, index);
 
-    index->needed_bytes = names_memory(&index->names);
-    if (index->state == SORTED_BUILDING && index->position >> 48 > 0)
-        index->needed_bytes = (index->needed_bytes << 16) / (index->position >> 48);
+    index->needed_bytes = names_memory(&index->set.names);
+    if (progress > 0)
+        index->needed_bytes = (index->needed_bytes << 16) / progress;
     empty_index(replica, index);
+    index->set.off = true;
     index->state = SORTED_TOO_LARGE;
     index->retry_ms = replica->env->now_ms + TOO_LARGE_MS;
-    replica->sorted.unsaved = true;
-    effects_escape(&bucket, index->bucket);
-    buffer_append_u8(&bucket, 0);
-    effects_log(replica->env->effects, LOG_WARNING,
-                "sorted-index-dropped bucket=\"%s\" bytes=%" PRIu64
-                " hint=\"it does not fit into memory_max, so this node serves no scans of the "
-                "bucket\"",
-                (const char *)bucket.data, index->needed_bytes);
+    log_drop(replica, index, index->needed_bytes,
+             "it does not fit into memory_max, so this node serves no scans of the bucket");
 }
 
-struct sorted_index *sorted_lacking(const struct replica *replica, const struct store_key *key)
+/* NULL: no build has keys. */
+static struct sorted_index *largest_build(const struct sorted_indexes *sorted)
 {
-    struct sorted_index *index = key->space == STORE_OWN && key->bucket.size > 0
-                                     ? find_index(&replica->sorted, key->bucket)
-                                     : NULL;
+    struct sorted_index *largest = NULL;
 
-    /* The index has the key of a record that exists, or a pass will read it. */
-    return index && index->state != SORTED_TOO_LARGE && store_size(replica->store, key) == 0 ? index
-                                                                                             : NULL;
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
+        struct sorted_index *index = sorted_at(sorted, i);
+
+        if (index->state == SORTED_BUILDING &&
+            index->set.names.leaf_count > (largest ? largest->set.names.leaf_count : 0))
+            largest = index;
+    }
+    return largest;
 }
 
 /* A build displaces only idle indexes. Two large ones in use would evict each other in turn. */
-static void make_room_for(struct replica *replica, struct sorted_index *index)
+void sorted_make_room(struct replica *replica)
 {
-    while (index->state == SORTED_BUILDING && spare_bytes(replica) < 0) {
-        struct sorted_index *oldest = replica->sorted.at[oldest_index(&replica->sorted, true)];
+    struct sorted_indexes *sorted = &replica->sorted;
+    unsigned number = 0;
 
-        give_up(replica, sorted_is_idle(replica, oldest) ? oldest : index);
+    while (spare_bytes(replica) < 0 && find_oldest(sorted, true, &number) > 0) {
+        struct sorted_index *oldest = sorted_at(sorted, number), *build = largest_build(sorted);
+
+        give_up(replica, build && !sorted_is_idle(replica, oldest) ? build : oldest);
     }
-}
-
-void sorted_add(struct replica *replica, struct sorted_index *index, struct bytes key)
-{
-    const uint64_t before = names_memory(&index->names);
-
-    assert(index->state != SORTED_TOO_LARGE);
-    names_add(&index->names, key);
-    replica->sorted.bytes += names_memory(&index->names) - before;
-    make_room_for(replica, index);
 }
 
 struct names_cursor sorted_forget(struct replica *replica, struct sorted_index *index,
                                   struct bytes key)
 {
-    const uint64_t before = names_memory(&index->names);
-
-    names_remove(&index->names, key);
-    replica->sorted.bytes -= before - names_memory(&index->names);
-    return names_seek(&index->names, key);
+    sorted_set_forget(&replica->sorted.sets, &index->set, key);
+    return names_seek(&index->set.names, key);
 }
 
-/* A sweep begins when an eighth of the keys may be gone. */
-static void check_index(struct replica *replica, struct sorted_index *index)
+void sorted_opened(struct replica *replica)
+{
+    replica->sorted.sweep_ms = replica->env->now_ms + IDLE_MS;
+    for (unsigned i = 0; i < replica->sorted.sets.count; i++) {
+        struct sorted_index *index = sorted_at(&replica->sorted, i);
+
+        if (index->set.whole)
+            set_ready(replica, index);
+        else if (index->state == SORTED_BUILDING)
+            begin_build(replica, index);
+    }
+    sorted_make_room(replica);
+}
+
+/* A build that a scan has begun may be of an absent bucket, until it finds a key. */
+static bool is_in_use(const struct sorted_index *index)
+{
+    return index->set.names.count > 0 || index->awaited;
+}
+
+/* A sweep begins when an eighth of the keys may be gone, and once after a start. */
+static void check_index(struct replica *replica, struct sorted_index *index, bool sweeps)
 {
     struct sorted_indexes *sorted = &replica->sorted;
 
+    if (index->configured)
+        index->used_wall_ms = replica->env->wall_ms;
+    if (index->configured && would_fit(replica, index) && replica->env->now_ms >= index->retry_ms)
+        begin_build(replica, index);
+    sorted->unsaved |=
+        is_in_use(index) ? !index->listed || index->used_wall_ms >= index->saved_wall_ms + RESAVE_MS
+                         : index->listed && index->set.off;
     if (index->in_pass || index->sweep_key.size > 0) {
         sorted->busy = true; /* the work rests until the node serves */
         return;
@@ -228,7 +274,7 @@ static void check_index(struct replica *replica, struct sorted_index *index)
         return;
     if (index->retry_ms > 0 && replica->env->now_ms >= index->retry_ms) {
         sorted_begin_pass(replica, index);
-    } else if (sorted->erasures - index->swept_erasures > index->names.count / 8) {
+    } else if (sweeps || sorted->erasures - index->swept_erasures > index->set.names.count / 8) {
         index->swept_erasures = sorted->erasures;
         buffer_append_u8(&index->sweep_key, 0);
         sorted->busy = true;
@@ -239,19 +285,22 @@ void sorted_tick(struct replica *replica)
 {
     struct sorted_indexes *sorted = &replica->sorted;
     const struct env *env = replica->env;
+    const bool sweeps = sorted->sweep_ms > 0 && env->now_ms >= sorted->sweep_ms;
 
-    if (env->phase != NODE_SERVING || replica->disk_failed)
-        return;
-    while (spare_bytes(replica) < 0 && oldest_index(sorted, true) < sorted->count)
-        give_up(replica, sorted->at[oldest_index(sorted, true)]);
-    if (env->now_ms < sorted->check_ms)
+    sorted_make_room(replica);
+    sorted_ask_peers(replica);
+    if (env->phase != NODE_SERVING || replica->disk_failed || env->now_ms < sorted->check_ms)
         return;
     sorted->check_ms = env->now_ms + CHECK_MS;
-    for (unsigned i = sorted->count; i-- > 0;) {
-        if (env_passed_ms(env) >= sorted->at[i]->used_wall_ms + UNUSED_MS)
+    sorted->sweep_ms = sweeps ? 0 : sorted->sweep_ms;
+    limit_count(replica, SORTED_INDEXES_MAX);
+    for (unsigned i = sorted->sets.count; i-- > 0;) {
+        struct sorted_index *index = sorted_at(sorted, i);
+
+        if (!index->configured && env_passed_ms(env) >= index->used_wall_ms + UNUSED_MS)
             drop_index(replica, i);
         else
-            check_index(replica, sorted->at[i]);
+            check_index(replica, index, sweeps);
     }
     if (sorted->unsaved && env->now_ms >= sorted->save_ms) {
         sorted->save_ms = env->now_ms + SAVE_PAUSE_MS;
@@ -259,40 +308,76 @@ void sorted_tick(struct replica *replica)
     }
 }
 
-void sorted_save(struct replica *replica, struct buffer *saved)
+void sorted_list(const struct replica *replica, struct buffer *list)
 {
-    for (unsigned i = 0; i < replica->sorted.count; i++) {
-        struct sorted_index *index = replica->sorted.at[i];
+    for (unsigned i = 0; i < replica->sorted.sets.count; i++) {
+        const struct sorted_index *index = sorted_at(&replica->sorted, i);
 
-        index->saved_wall_ms = index->used_wall_ms;
-        if (index->state == SORTED_TOO_LARGE)
+        if (!is_in_use(index))
             continue;
-        buffer_append_u64(saved, index->used_wall_ms);
-        buffer_append_u8(saved, (uint8_t)index->bucket.size);
-        buffer_append(saved, index->bucket.data, index->bucket.size);
+        buffer_append_u64(list, index->used_wall_ms);
+        buffer_append_u8(list, (uint8_t)index->set.bucket.size);
+        buffer_append(list, index->set.bucket.data, index->set.bucket.size);
     }
-    replica->sorted.unsaved = false;
 }
 
-void sorted_load(struct replica *replica, struct bytes saved)
+void sorted_adopt(struct replica *replica, struct bytes list, bool awaited)
 {
-    for (struct reader reader = {.rest = saved}; reader.rest.size > 0;) {
+    const uint64_t latest_ms = replica->env->wall_ms ? replica->env->wall_ms : UINT64_MAX;
+    struct reader reader = {.rest = list};
+
+    for (unsigned i = 0; i < 2 * SORTED_INDEXES_MAX && reader.rest.size > 0; i++) {
         const uint64_t used_wall_ms = reader_u64(&reader);
         const struct bytes bucket = reader_bytes(&reader, reader_u8(&reader));
         struct sorted_index *index;
 
         if (reader.failed || bucket.size == 0)
             return;
-        index = add_index(replica, bucket);
-        index->used_wall_ms = index->saved_wall_ms = used_wall_ms;
+        index = index_of(replica, bucket);
+        index->used_wall_ms = MAX(index->used_wall_ms, MIN(used_wall_ms, latest_ms));
+        index->awaited |= awaited && index->state == SORTED_BUILDING;
     }
+}
+
+static void note_saved(struct sorted_indexes *sorted)
+{
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
+        struct sorted_index *index = sorted_at(sorted, i);
+
+        index->saved_wall_ms = index->used_wall_ms;
+        index->listed = is_in_use(index);
+    }
+    sorted->unsaved = false;
+}
+
+void sorted_save(struct replica *replica, struct buffer *saved)
+{
+    sorted_list(replica, saved);
+    note_saved(&replica->sorted);
+}
+
+void sorted_load(struct replica *replica, struct bytes saved)
+{
+    const struct node_config *config = &replica->env->config;
+
+    for (unsigned i = 0; i < config->bucket_count; i++) {
+        if (config->buckets[i].sorted) {
+            struct sorted_index *index =
+                index_of(replica, bytes_of_string(config->buckets[i].name));
+
+            index->configured = index->awaited = true;
+        }
+    }
+    sorted_adopt(replica, saved, true);
+    note_saved(&replica->sorted);
 }
 
 void sorted_fini(struct replica *replica)
 {
-    while (replica->sorted.count > 0)
+    while (replica->sorted.sets.count > 0)
         drop_index(replica, 0);
-    mem_free(replica->sorted.at);
+    sorted_sets_fini(&replica->sorted.sets);
     mem_free(replica->sorted.portion);
-    map_fini(&replica->sorted.by_tag);
+    map_fini(&replica->sorted.asked);
+    map_fini(&replica->sorted.answered);
 }

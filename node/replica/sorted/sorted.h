@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The sorted indexes of a loop: for each bucket that clients scan, the keys of its own records in
- * byte order, tombstones too. The first scan starts the build, which reads the bucket's records, a
- * few in each turn. From that start on, every write of a new key adds it.
+ * byte order, tombstones too. The store keeps the keys current and saves them
+ * (node/store/sorted/sets.h). This folder decides which buckets have an index (sorted.c,
+ * sorted_peers.c), and builds those that the store could not load (sorted_build.c).
  *
  * An index may have keys whose records are gone, because purges and moves erase records without
  * knowing their names. A scan removes those that it meets, and a sweep removes the others.
@@ -10,54 +11,70 @@
  * Indexes give way to keys: the node drops them before `memory_max` refuses a write. */
 #pragma once
 
-#include "node/base/map.h"
-#include "node/store/index/names.h"
+#include "node/store/sorted/sets.h"
 
-enum { SORTED_INDEXES_MAX = 1024 }; /* of a loop; a further one replaces the least recently used */
+/* A loop keeps so many indexes with keys, and as many without. */
+enum { SORTED_INDEXES_MAX = 1024 };
 
+struct arrival;
+struct message;
 struct replica;
 struct store_key;
 
 enum sorted_state { SORTED_BUILDING, SORTED_READY, SORTED_TOO_LARGE };
 
 struct sorted_index {
-    struct sorted_index *same_tag;
+    struct sorted_set set;
     enum sorted_state state;
-    struct names names;
+    bool configured;                      /* the bucket's settings ask for it */
+    bool awaited;                         /* it was in use before this loop began to build it */
+    bool listed;                          /* in store/state */
     uint64_t used_wall_ms, saved_wall_ms; /* the last scan; that time as store/state has it */
     uint64_t needed_bytes;                /* SORTED_TOO_LARGE: about */
     uint64_t retry_ms, pause_ms;          /* of the next pass or build; 0: none is planned */
 
-    /* A pass reads the partitions that are not complete. */
+    /* A pass over the ring reads the partitions that are not complete. */
     bool in_pass;
     bool flawed;       /* the present partition has a record whose name cannot be read */
     uint64_t position; /* the next to read */
-    bool *complete;    /* by partition: `names` has all its keys */
+    uint64_t selected; /* records, by this build */
+    bool *complete;    /* by partition: the set has all its keys */
 
     uint64_t swept_erasures; /* `erasures` when the last sweep began */
     struct buffer sweep_key; /* where the sweep goes on; empty: none is under way */
-    struct bytes bucket;
     uint8_t bucket_room[];
 };
 
 struct sorted_indexes {
-    struct sorted_index **at;
-    unsigned count;
-    unsigned turn;     /* the index that did the last step */
-    struct map by_tag; /* the first of a chain */
-    uint64_t bytes;
-    uint64_t erasures; /* of records, in any bucket */
-    uint64_t check_ms; /* of the next look at the timers of all indexes */
-    uint64_t save_ms;  /* store/state is not written before */
+    struct sorted_sets sets;
+    unsigned turn;        /* the index that did the last step */
+    uint64_t fixed_bytes; /* beside the keys */
+    uint64_t erasures;    /* of records, in any bucket */
+    uint64_t check_ms;    /* of the next look at the timers of all indexes */
+    uint64_t save_ms;     /* store/state is not written before */
+    uint64_t step_ms;     /* the budget allows the next step */
+    uint64_t sweep_ms;    /* when the indexes that the start has loaded are swept; 0: never */
     bool unsaved;
     bool busy;                      /* an index may have a pass or a sweep under way */
     struct sorted_portion *portion; /* the reads under way; NULL: none */
+    struct map asked, answered;     /* by peer_key: which peers have named their indexes */
+    bool informed;                  /* all that could be reached after the start have answered */
 };
+
+static inline struct sorted_index *sorted_at(const struct sorted_indexes *sorted, unsigned number)
+{
+    return CONTAINER_OF(sorted->sets.at[number], struct sorted_index, set);
+}
+
+static inline uint64_t sorted_memory(const struct sorted_indexes *sorted)
+{
+    return sorted->sets.bytes + sorted->fixed_bytes;
+}
 
 /* For a scan: the bucket's index, in any state. It is valid until the step ends. */
 struct sorted_index *sorted_use(struct replica *replica, struct bytes bucket);
-/* How much of the first pass is done. */
-unsigned sorted_percent(const struct sorted_index *index);
+/* How much of the build is done, in 65,536ths. */
+unsigned sorted_progress(const struct replica *replica, const struct sorted_index *index);
 /* The record of a key in the index, without its fingerprint. */
 struct store_key sorted_key(const struct replica *replica, const struct sorted_index *index,
                             struct bytes key);
@@ -65,8 +82,15 @@ struct store_key sorted_key(const struct replica *replica, const struct sorted_i
 struct names_cursor sorted_forget(struct replica *replica, struct sorted_index *index,
                                   struct bytes key);
 
-/* Whether the next turn should come without waiting. */
-static inline bool sorted_has_work(const struct sorted_indexes *sorted)
+/* When the next step of a build or a sweep is due. UINT64_MAX: none is. */
+static inline uint64_t sorted_wake_ms(const struct sorted_indexes *sorted)
 {
-    return sorted->busy && !sorted->portion;
+    return sorted->busy && !sorted->portion && !sorted->sets.reading ? sorted->step_ms : UINT64_MAX;
 }
+
+/* sorted_peers.c: the message `indexes`. */
+void sorted_ask_peers(struct replica *replica);
+void sorted_serve_peer(struct replica *replica, uint64_t link, const struct message *request);
+void sorted_peer_answered(struct replica *replica, const struct arrival *end);
+/* Whether the loop cannot serve the scans that are in use yet, or does not know them. */
+bool sorted_is_behind(const struct replica *replica);

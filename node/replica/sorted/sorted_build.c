@@ -1,18 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The background work on sorted indexes, one small step in each turn. The indexes take turns.
+ * The background work on sorted indexes, in small steps within the budget. The indexes take turns.
  *
- * A pass reads the names of a bucket's records, partition after partition. A record whose name
- * cannot be read leaves its partition incomplete: the partition does not vote in scans, and a later
- * pass tries it again. A sweep removes the keys whose records are gone. */
+ * A pass over the ring reads the names of a bucket's records, partition after partition. That order
+ * is random on disk. So if the bucket has many records, the store first reads its log in order, and
+ * the pass then reads only what that has missed.
+ *
+ * A record whose name cannot be read leaves its partition incomplete: the partition does not vote
+ * in scans, and a later pass tries it again. A sweep removes the keys whose records are gone. */
 #include "node/replica/private.h"
 #include "node/store/index/buckets.h"
 #include "proto/base/memory.h"
 
 enum {
     PORTION_RECORDS = 128,
-    PORTION_BYTES = 1 << 20,
-    STEP_SELECTIONS = 8, /* that find nothing to read */
+    RANDOM_READ_BYTES =
+        16 << 10,         /* reading so much in order takes as long as one record elsewhere */
+    RANDOM_READ_COST = 8, /* in records of the budget */
+    NAMES_PER_RECORD = 4, /* adding or checking so many costs as much as one of those */
+    SAMPLE_RECORDS = 4,   /* from which the size of a bucket is estimated, at least */
+    LOG_READ_BYTES_MIN = 8 << 10,
     SWEEP_KEYS = 256,
     PAUSE_MS_MIN = 250, /* between two passes; it doubles */
     PAUSE_MS_MAX = 60000,
@@ -48,8 +55,40 @@ static void plan_retry(const struct replica *replica, struct sorted_index *index
     index->retry_ms = replica->env->now_ms + index->pause_ms;
 }
 
+unsigned sorted_progress(const struct replica *replica, const struct sorted_index *index)
+{
+    const struct sorted_sets *sets = &replica->sorted.sets;
+
+    if (index->state != SORTED_BUILDING)
+        return 1 << 16;
+    if (index->set.pass == SORTED_PASS_RUNS)
+        return (unsigned)(MIN(sets->read_bytes, sets->total_bytes) * UINT16_MAX /
+                          (sets->total_bytes + 1));
+    return index->set.pass == SORTED_PASS_DONE ? UINT16_MAX : (unsigned)(index->position >> 48);
+}
+
+static void spend(struct replica *replica, unsigned records, uint64_t bytes)
+{
+    struct env *env = replica->env;
+
+    replica->sorted.step_ms =
+        env->now_ms + budget_spend_locally(&env->budget, env->now_ms, records, bytes);
+}
+
+static void end_pass(struct replica *replica, struct sorted_index *index)
+{
+    index->in_pass = index->awaited = false;
+    index->state = SORTED_READY;
+    index->set.pass = SORTED_PASS_NONE;
+    if (index->retry_ms > 0)
+        return;
+    index->pause_ms = 0;
+    index->set.whole = true;
+    store_sorted_built(replica->store, &index->set);
+}
+
 /* Goes on with this loop's next incomplete partition, or ends the pass. */
-static void seek_partition(const struct replica *replica, struct sorted_index *index, unsigned from)
+static void seek_partition(struct replica *replica, struct sorted_index *index, unsigned from)
 {
     const struct node_config *config = &replica->env->config;
 
@@ -60,10 +99,7 @@ static void seek_partition(const struct replica *replica, struct sorted_index *i
             return;
         }
     }
-    index->in_pass = false;
-    index->state = SORTED_READY;
-    if (index->retry_ms == 0)
-        index->pause_ms = 0;
+    end_pass(replica, index);
 }
 
 void sorted_begin_pass(struct replica *replica, struct sorted_index *index)
@@ -76,7 +112,7 @@ void sorted_begin_pass(struct replica *replica, struct sorted_index *index)
 }
 
 /* The records up to this position were read. */
-static void pass_over(const struct replica *replica, struct sorted_index *index, uint64_t last)
+static void pass_over(struct replica *replica, struct sorted_index *index, uint64_t last)
 {
     const unsigned partition = present_partition(replica, index);
 
@@ -104,10 +140,15 @@ static void take_name(void *owner, struct replica_op *op, int outcome,
     }
     if (portion->index && key.size == 0 && outcome != STORE_E_ABSENT)
         portion->index->flawed = true;
-    else if (portion->index && bytes_equal(bucket, portion->index->bucket))
-        sorted_add(replica, portion->index, key);
+    if (portion->index && key.size > 0 && bytes_equal(bucket, portion->index->set.bucket)) {
+        if (found)
+            store_sorted_take(replica->store, &portion->index->set, found);
+        else
+            sorted_set_put(&replica->sorted.sets, &portion->index->set, key, false);
+    }
     if (--portion->waiting > 0)
         return;
+    sorted_make_room(replica);
     if (portion->index)
         pass_over(replica, portion->index, portion->last);
     mem_free(TAKE(replica->sorted.portion));
@@ -118,13 +159,18 @@ static void begin_portion(struct replica *replica, struct sorted_index *index,
                           const struct tree_item *items, unsigned found, uint64_t last)
 {
     struct sorted_portion *portion;
+    const struct budget *budget = &replica->env->budget;
+    const unsigned count_max = budget_records(budget) / RANDOM_READ_COST;
+    uint64_t bytes = items[0].size;
     unsigned count = 1;
 
-    for (uint64_t bytes = items[0].size; count < MIN(found, (unsigned)PORTION_RECORDS); count++) {
-        bytes += items[count].size;
-        if (bytes > PORTION_BYTES && items[count].position > items[0].position)
+    for (; count < MIN(found, (unsigned)PORTION_RECORDS); bytes += items[count++].size) {
+        if ((count >= count_max || bytes + items[count].size > budget_bytes(budget)) &&
+            items[count].position > items[0].position)
             break;
     }
+    index->selected += count;
+    spend(replica, count * RANDOM_READ_COST, bytes);
     if (count < found)
         last = MAX(items[count].position, items[0].position + 1) - 1;
     portion = mem_alloc(sizeof(*portion) + count * sizeof(struct replica_op));
@@ -141,34 +187,67 @@ static void begin_portion(struct replica *replica, struct sorted_index *index,
     }
 }
 
-static void step_pass(struct replica *replica, struct sorted_index *index)
+/* Positions are uniform, so the records up to `last` tell how many lie behind it. */
+static bool prefers_log(const struct replica *replica, const struct sorted_index *index,
+                        unsigned found, uint64_t last)
+{
+    const uint64_t passed = (last >> 48) + 1;
+    const uint64_t expected = ((index->selected + found) << 16) / passed - index->selected;
+    struct store_status status;
+
+    store_status(replica->store, &status);
+    return index->state == SORTED_BUILDING && index->set.pass == SORTED_PASS_NONE &&
+           index->selected + found >= SAMPLE_RECORDS &&
+           expected > status.log_bytes / RANDOM_READ_BYTES;
+}
+
+static void step_ring(struct replica *replica, struct sorted_index *index)
 {
     struct tree_item items[PORTION_RECORDS + 1];
+    struct store_selection selection = {
+        .bucket = index->set.bucket,
+        .known = index->set.pass == SORTED_PASS_DONE ? &index->set.known : NULL};
+    unsigned found = 0;
 
-    for (unsigned i = 0; i < STEP_SELECTIONS && index->in_pass; i++) {
-        struct store_selection selection = {.bucket = index->bucket,
-                                            .first = index->position,
-                                            .last = partition_last(replica, index)};
-        const unsigned found = store_select(replica->store, &selection, items, ARRAY_SIZE(items));
-
-        if (found > 0) {
-            begin_portion(replica, index, items, found, selection.last);
-            return;
-        }
-        pass_over(replica, index, selection.last);
+    while (index->in_pass && found == 0 && selection.visited < BUDGET_SEARCH_WORK) {
+        selection.first = index->position;
+        selection.last = partition_last(replica, index);
+        found = store_select(replica->store, &selection, items, ARRAY_SIZE(items));
+        if (found == 0)
+            pass_over(replica, index, selection.last);
     }
+    spend(replica, (unsigned)(selection.visited / BUDGET_VISITED_PER_RECORD), 0);
+    if (found == 0)
+        return;
+    if (prefers_log(replica, index, found,
+                    found > PORTION_RECORDS ? items[found - 1].position : selection.last))
+        index->set.pass = SORTED_PASS_WANTED;
+    else
+        begin_portion(replica, index, items, found, selection.last);
+}
+
+/* The budget learns of a read's records one step later. */
+static void step_log(struct replica *replica)
+{
+    struct env *env = replica->env;
+    const uint64_t bytes = store_sorted_read_log(
+        replica->store, MAX(budget_bytes(&env->budget), (uint64_t)LOG_READ_BYTES_MIN),
+        env->effects);
+
+    spend(replica, replica->sorted.sets.records / NAMES_PER_RECORD, bytes);
 }
 
 static void step_sweep(struct replica *replica, struct sorted_index *index)
 {
     struct buffer *present = &index->sweep_key;
-    struct names_cursor cursor = names_seek(&index->names, buffer_bytes(present));
+    struct names_cursor cursor = names_seek(&index->set.names, buffer_bytes(present));
 
+    spend(replica, SWEEP_KEYS / NAMES_PER_RECORD, 0);
     for (unsigned i = 0; i < SWEEP_KEYS; i++) {
         struct store_key record;
         struct bytes key;
 
-        if (!names_step(&index->names, &cursor, false, &key)) {
+        if (!names_step(&index->set.names, &cursor, false, &key)) {
             buffer_fini(present);
             return;
         }
@@ -185,11 +264,11 @@ static struct sorted_index *next_index(struct replica *replica, bool idle)
 {
     struct sorted_indexes *sorted = &replica->sorted;
 
-    for (unsigned i = 0; i < sorted->count; i++) {
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
         struct sorted_index *index;
 
-        sorted->turn = (sorted->turn + 1) % sorted->count;
-        index = sorted->at[sorted->turn];
+        sorted->turn = (sorted->turn + 1) % sorted->sets.count;
+        index = sorted_at(sorted, sorted->turn);
         if ((index->in_pass || index->sweep_key.size > 0) && sorted_is_idle(replica, index) == idle)
             return index;
     }
@@ -198,24 +277,29 @@ static struct sorted_index *next_index(struct replica *replica, bool idle)
 
 void sorted_step(struct replica *replica)
 {
-    struct sorted_index *index = next_index(replica, false);
+    struct sorted_index *index;
 
-    assert(sorted_has_work(&replica->sorted));
+    sorted_make_room(replica);
+    index = next_index(replica, false);
     if (!index)
         index = next_index(replica, true);
-    if (!index || replica->env->phase != NODE_SERVING)
+    if (!index || replica->env->phase != NODE_SERVING || replica->disk_failed)
         replica->sorted.busy = false;
+    else if (index->set.pass == SORTED_PASS_WANTED || index->set.pass == SORTED_PASS_RUNS)
+        step_log(replica);
     else if (index->in_pass)
-        step_pass(replica, index);
+        step_ring(replica, index);
     else
         step_sweep(replica, index);
 }
 
 void sorted_note_nameless(struct replica *replica, unsigned partition)
 {
-    for (unsigned i = 0; i < replica->sorted.count; i++) {
-        struct sorted_index *index = replica->sorted.at[i];
+    for (unsigned i = 0; i < replica->sorted.sets.count; i++) {
+        struct sorted_index *index = sorted_at(&replica->sorted, i);
 
+        if (index->state == SORTED_TOO_LARGE)
+            continue;
         index->complete[partition] = false;
         index->flawed |= index->in_pass && present_partition(replica, index) == partition;
         plan_retry(replica, index);

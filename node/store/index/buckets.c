@@ -42,6 +42,7 @@ void store_tags_add(struct store_tags *tags, struct bytes bucket)
 struct search {
     const struct store_tags *tags;
     unsigned tag_min, tag_max;
+    const struct sorted_known *known;
     uint64_t last;
     struct tree_item *items;
     unsigned count, max;
@@ -53,6 +54,18 @@ static bool is_searched(const struct search *search, unsigned tag)
     if (search->tags)
         return search->tags->bits[tag / 8] >> tag % 8 & 1;
     return tag >= search->tag_min && tag <= search->tag_max;
+}
+
+static bool is_known(const struct sorted_known *known, const struct entry *entry)
+{
+    if (!known || entry->flags & ENTRY_UNREADABLE)
+        return false;
+    if (entry->sequence >= known->sequence)
+        return true;
+    if (entry->segment >= known->flawed_first && entry->segment <= known->flawed_last)
+        return false;
+    return entry->segment < known->segment ||
+           (entry->segment == known->segment && entry->offset < known->offset);
 }
 
 /* A visit of the whole shard also clears the bits of entries that are gone or have got a tag. */
@@ -70,7 +83,8 @@ static void search_shard(struct search *search, struct index_shard *shard, uint3
         if (entry->position > search->last || search->count == search->max)
             return;
         tags |= entry_tag_bits(entry);
-        if ((tag == 0 || is_searched(search, tag)) && !(entry->flags & ENTRY_HINT))
+        if ((tag == 0 || is_searched(search, tag)) && !(entry->flags & ENTRY_HINT) &&
+            !is_known(search->known, entry))
             search->items[search->count++] = store_tree_item(entry);
     }
     if (first_slot == 0)
@@ -84,6 +98,7 @@ unsigned store_select(struct store *store, struct store_selection *selection,
     struct search search = {.tags = selection->tags,
                             .tag_min = selection->registers ? PLAIN_TAGS + 1 : 1,
                             .tag_max = PLAIN_TAGS + (selection->registers ? REGISTER_TAGS : 0),
+                            .known = selection->known,
                             .last = selection->last,
                             .items = ret_items,
                             .max = max};

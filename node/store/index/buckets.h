@@ -10,6 +10,7 @@
 
 #include "repair/tree.h"
 
+struct sorted_known;
 struct store;
 struct store_key;
 
@@ -24,9 +25,10 @@ struct store_tags {
 void store_tags_add(struct store_tags *tags, struct bytes bucket); /* its keys and registers */
 
 struct store_selection {
-    const struct store_tags *tags; /* if it is set, it replaces the next two */
-    struct bytes bucket;           /* empty: any */
-    bool registers;                /* in place of plain keys */
+    const struct store_tags *tags;    /* if it is set, it replaces the next two */
+    struct bytes bucket;              /* empty: any */
+    bool registers;                   /* in place of plain keys */
+    const struct sorted_known *known; /* these are left out, unless they are damaged; NULL: none */
     uint64_t first, last;
     uint64_t visited; /* each call adds the slots of the index that it has looked at */
 };

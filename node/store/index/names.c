@@ -4,16 +4,18 @@
 #include "proto/base/memory.h"
 #include "proto/model/object.h"
 
-enum { LEAF_ROOM = 4080 };
+enum { LEAF_ROOM = 4080, SKIPPED_LEAVES_MAX = 256 };
 
 /* The slots grow from the front of the room, and the keys from its end. */
 struct names_leaf {
     uint16_t count;
     uint16_t keys_at; /* the lowest byte that a key has taken; removed keys leave holes */
     uint16_t live;    /* bytes of the slots and their keys */
+    uint16_t deleted; /* keys with that mark */
     union {
         struct slot {
-            uint16_t at, size;
+            uint16_t at;
+            uint16_t size : 15, deleted : 1;
         } slots[LEAF_ROOM / 4];
         uint8_t room[LEAF_ROOM];
     };
@@ -31,13 +33,14 @@ static bool leaf_has_room(const struct names_leaf *leaf, struct bytes key)
     return (leaf->count + 1U) * sizeof(struct slot) + key.size <= leaf->keys_at;
 }
 
-static void leaf_insert(struct names_leaf *leaf, unsigned slot, struct bytes key)
+static void leaf_insert(struct names_leaf *leaf, unsigned slot, struct bytes key, bool deleted)
 {
     assert(leaf_has_room(leaf, key) && slot <= leaf->count);
     memmove(leaf->slots + slot + 1, leaf->slots + slot, (leaf->count - slot) * sizeof(struct slot));
     leaf->keys_at = (uint16_t)(leaf->keys_at - key.size);
     memcpy(leaf->room + leaf->keys_at, key.data, key.size);
-    leaf->slots[slot] = (struct slot){leaf->keys_at, (uint16_t)key.size};
+    leaf->slots[slot] = (struct slot){leaf->keys_at, key.size & INT16_MAX, deleted};
+    leaf->deleted += deleted;
     leaf->live = (uint16_t)(leaf->live + key.size + sizeof(struct slot));
     leaf->count++;
 }
@@ -46,7 +49,7 @@ static void leaf_append(struct names_leaf *leaf, const struct names_leaf *from, 
                         unsigned end)
 {
     for (unsigned slot = first; slot < end; slot++)
-        leaf_insert(leaf, leaf->count, key_at(from, slot));
+        leaf_insert(leaf, leaf->count, key_at(from, slot), from->slots[slot].deleted);
 }
 
 /* Keeps its first keys, and closes the holes. */
@@ -54,7 +57,7 @@ static void leaf_compact(struct names_leaf *leaf, unsigned count)
 {
     const struct names_leaf before = *leaf;
 
-    leaf->count = leaf->live = 0;
+    leaf->count = leaf->live = leaf->deleted = 0;
     leaf->keys_at = LEAF_ROOM;
     leaf_append(leaf, &before, 0, count);
 }
@@ -119,20 +122,40 @@ static bool is_at(const struct names *names, struct names_cursor cursor, struct 
            bytes_equal(key_at(names->leaves[cursor.leaf], cursor.slot), key);
 }
 
-void names_add(struct names *names, struct bytes key)
+void names_add(struct names *names, struct bytes key, bool deleted)
 {
     struct names_cursor cursor = names_seek(names, key);
 
     assert(key.size > 0 && key.size <= KEY_SIZE_MAX);
-    if (is_at(names, cursor, key))
+    if (is_at(names, cursor, key)) {
+        struct names_leaf *leaf = names->leaves[cursor.leaf];
+
+        leaf->deleted = (uint16_t)(leaf->deleted - leaf->slots[cursor.slot].deleted + deleted);
+        leaf->slots[cursor.slot].deleted = deleted;
         return;
+    }
     if (names->leaf_count == 0)
         (void)add_leaf(names, 0);
     while (!leaf_has_room(names->leaves[cursor.leaf], key)) {
         make_room(names, cursor.leaf);
         cursor = names_seek(names, key);
     }
-    leaf_insert(names->leaves[cursor.leaf], cursor.slot, key);
+    leaf_insert(names->leaves[cursor.leaf], cursor.slot, key, deleted);
+    names->count++;
+}
+
+void names_append(struct names *names, struct bytes key, bool deleted)
+{
+    struct names_leaf *leaf = names->leaf_count > 0 ? names->leaves[names->leaf_count - 1] : NULL;
+
+    assert(key.size > 0 && key.size <= KEY_SIZE_MAX);
+    if (leaf && bytes_compare(key, key_at(leaf, leaf->count - 1U)) <= 0) {
+        names_add(names, key, deleted);
+        return;
+    }
+    if (!leaf || !leaf_has_room(leaf, key))
+        leaf = add_leaf(names, names->leaf_count);
+    leaf_insert(leaf, leaf->count, key, deleted);
     names->count++;
 }
 
@@ -158,6 +181,7 @@ void names_remove(struct names *names, struct bytes key)
         return;
     leaf = names->leaves[cursor.leaf];
     leaf->count--;
+    leaf->deleted -= leaf->slots[cursor.slot].deleted;
     leaf->live = (uint16_t)(leaf->live - key.size - sizeof(struct slot));
     memmove(leaf->slots + cursor.slot, leaf->slots + cursor.slot + 1,
             (leaf->count - cursor.slot) * sizeof(struct slot));
@@ -187,6 +211,31 @@ bool names_step(const struct names *names, struct names_cursor *cursor, bool rev
         return false;
     *ret_key = key_at(names->leaves[cursor->leaf], cursor->slot++);
     return true;
+}
+
+bool names_passed_deleted(const struct names *names, struct names_cursor cursor)
+{
+    assert(cursor.slot > 0);
+    return names->leaves[cursor.leaf]->slots[cursor.slot - 1].deleted;
+}
+
+void names_skip_deleted(const struct names *names, struct names_cursor *cursor, bool reverse)
+{
+    struct names_cursor next = *cursor;
+    struct bytes key;
+
+    for (unsigned skipped = 0;
+         skipped < SKIPPED_LEAVES_MAX && names_step(names, &next, reverse, &key);) {
+        const struct names_leaf *leaf = names->leaves[next.leaf];
+
+        if (!leaf->slots[reverse ? next.slot : next.slot - 1].deleted)
+            return;
+        if (leaf->deleted == leaf->count) {
+            next.slot = reverse ? 0 : leaf->count;
+            skipped++;
+        }
+        *cursor = next;
+    }
 }
 
 uint64_t names_memory(const struct names *names)

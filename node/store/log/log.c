@@ -237,7 +237,7 @@ int log_decode_header(struct log_place place, struct bytes bytes, struct log_rec
         return LOG_E_DAMAGED;
     kind = data[RECORD_KIND];
     space = data[RECORD_SPACE];
-    if (kind < LOG_PUT || kind > LOG_PURGE || space > STORE_HINT)
+    if (kind < LOG_PUT || kind > LOG_NAMES || space > STORE_HINT)
         return LOG_E_DAMAGED;
     record->kind = (enum log_kind)kind;
     record->sequence = load_integer(data + RECORD_SEQUENCE, 8);

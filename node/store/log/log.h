@@ -32,6 +32,7 @@ enum log_kind {
     LOG_CLOSE, /* the last: all else that the store knew */
     /* In the log again. */
     LOG_PURGE, /* (position u64, fingerprint u32) of each own key that it removes */
+    LOG_NAMES, /* of checkpoints: keys of a sorted index */
 };
 
 static inline bool log_is_removal(enum log_kind kind)

@@ -16,7 +16,8 @@ enum {
 uint64_t store_checkpoint_bytes(const struct store *store)
 {
     return store->index.count * CHECKPOINT_ENTRY_SIZE +
-           (uint64_t)store->hints.count * CHECKPOINT_HINT_SIZE + store->hints.name_bytes;
+           (uint64_t)store->hints.count * CHECKPOINT_HINT_SIZE + store->hints.name_bytes +
+           store->sorted.sets->bytes / 2;
 }
 
 /* How much log a start may have to read: four segments, or what takes as long as the checkpoint. */
@@ -65,7 +66,7 @@ bool store_checkpoint_due(const struct store *store)
     assert(store->checkpoint.base <= store->writer.appended);
     if (store->failed || store->failed_once || store->options.checkpoint_bytes == UINT64_MAX)
         return false;
-    if (store->checkpoint.outdated)
+    if (store->checkpoint.outdated || store_sorted_wants_round(store))
         return checkpoint_fits(store);
     if (store->compaction.first_passes > 0 && !store->stopping)
         return false;
@@ -184,6 +185,7 @@ static void begin_round(struct store *store)
     checkpoint->ahead = 0;
     checkpoint->begun = store->writer.appended;
     store_writer_end(&store->writer, &checkpoint->replay_segment, &checkpoint->replay_offset);
+    store_sorted_begin_round(store);
 }
 
 static void cut_slice(struct store *store, struct effects *effects)
@@ -196,6 +198,10 @@ static void cut_slice(struct store *store, struct effects *effects)
     assert(store->compaction.state == COMPACTION_IDLE);
     store_writer_end(&store->writer, &checkpoint->cover_segment, &checkpoint->cover_offset);
     buffer_clear(object);
+    if (checkpoint->shard == 0 && store_sorted_cut(store, object, slice_bytes(store))) {
+        append_record(store, LOG_NAMES);
+        return;
+    }
     buffer_append_u64(object, checkpoint->cover_segment);
     buffer_append_u64(object, checkpoint->cover_offset);
     buffer_append_u32(object, checkpoint->shard);

@@ -33,11 +33,12 @@ void store_load_reject(struct store *store, struct store_load *load)
     store_tree_reset(&store->tree, store->options.partitions);
     store_candidates_reset(&store->candidates);
     store_hints_fini(&store->hints);
+    store_sorted_reset(store, false);
     mem_free(load->segments);
     load->segments = NULL;
     load->segment_count = 0;
     load->shards = 0;
-    load->entries = 0;
+    load->entries = load->names_bytes = 0;
     load->replay_segment = load->replay_offset = 0;
     load->flags = 0;
     load->rooted = load->closed = load->found = load->failed = false;
@@ -138,7 +139,8 @@ static void take_shard(struct store *store, struct store_load *load, struct read
         reader->failed = true;
         return;
     }
-    store_index_reserve(&store->index, shard, count, load->end / CHECKPOINT_ENTRY_SIZE);
+    store_index_reserve(&store->index, shard, count,
+                        (load->end - load->names_bytes) / CHECKPOINT_ENTRY_SIZE);
     for (uint32_t i = 0; i < count && !reader->failed; i++) {
         struct entry entry = decode_entry(entries.data + (size_t)i * CHECKPOINT_ENTRY_SIZE);
 
@@ -179,6 +181,12 @@ static void take_slice(struct store *store, struct store_load *load, struct byte
     while (reader.rest.size > 0 && !reader.failed)
         take_shard(store, load, &reader);
     load->failed |= reader.failed;
+}
+
+static void take_names(struct store *store, struct store_load *load, struct bytes object)
+{
+    load->names_bytes += object.size;
+    load->failed |= !store_sorted_load(store, object);
 }
 
 /* --- The record that closes it --- */
@@ -264,6 +272,7 @@ static void load_root(struct store *store, struct store_load *load)
     load->failed = reader.failed || load->end > current_checkpoint(load)->size;
     store_scan_start(&load->scan, store->options.store_id, load->file, load->end, SCAN_READ_SIZE);
     store_scan_skip(&load->scan, CHECKPOINT_ROOT_SIZE);
+    store_sorted_reset(store, true);
 }
 
 /* False: more must be read. */
@@ -285,6 +294,8 @@ static bool scan(struct store *store, struct store_load *load)
             take_slice(store, load, item.record.record.object);
         else if (item.kind == SCAN_RECORD && item.record.kind == LOG_CLOSE)
             take_close(load, item.record.record.object);
+        else if (item.kind == SCAN_RECORD && item.record.kind == LOG_NAMES)
+            take_names(store, load, item.record.record.object);
         else
             load->failed |= item.kind == SCAN_RECORD;
     }

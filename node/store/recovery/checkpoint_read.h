@@ -28,7 +28,7 @@ struct store_load {              /* all zeroes: nothing to read */
     uint64_t newest; /* of all files */
     struct store_scan scan;
     unsigned shards; /* loaded */
-    uint64_t entries;
+    uint64_t entries, names_bytes;
     uint64_t replay_segment, replay_offset; /* where reading the log has to begin */
     uint64_t cover_segment, cover_offset;   /* the log was synced up to here */
     uint64_t next_sequence, next_chunk, next_segment, corrupt_bytes;

@@ -120,8 +120,8 @@ static void take_key(struct store *store, const struct scan_item *item)
     store->recovery->files[store->recovery->file].last_record = item->offset;
     if (store_load_covers(&store->recovery->load, record->record.key.position,
                           store->recovery->scan.segment, item->offset))
-        return;
-    if (!entry || entry->sequence <= record->sequence)
+        store_sorted_replay(store, record);
+    else if (!entry || entry->sequence <= record->sequence)
         store_state_set(store, record, store->recovery->scan.segment, item->offset);
 }
 
@@ -470,6 +470,7 @@ void store_recovery_start(struct store *store, const struct store_segment *segme
     if (segment_count)
         qsort(files, segment_count, sizeof(*files), compare_segments);
     store->recovery = recovery;
+    store_sorted_reset(store, false);
     sort_out_files(recovery, files, segment_count);
     believe_synced(recovery, store->options.log_end.segment, store->options.log_end.offset);
     recovery->segment_max = MAX(recovery->segment_max, recovery->synced_segment);

@@ -374,6 +374,7 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     judge_tails(store);
     drop_erased(store);
     judge_entries(store);
+    store_sorted_opened(store, store->lost_keys || store->corrupt_bytes > 0);
     judge_checkpoints(store, effects);
     store->lost_keys |= store->refused;
     store->mending |= store->lost_keys || store->corrupt_bytes > 0;

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """/caught-up on the admin port, which a rolling update waits for. `repair_bytes_per_second` makes
 catching up slow enough to be seen."""
-from harness.cluster import free_port, run, wait_until, wait_whole
+import re
+
+from harness.cluster import free_port, run, shoal, wait_until, wait_whole
 from operations.test_admin import ask, started
 
 KEYS = 200
@@ -74,6 +76,31 @@ def test_a_node_with_the_only_copies_has_nothing_to_wait_for(cluster):
     wait_whole([a.start()])
     wait_caught_up(a)
     assert a.status()['catching_up']
+
+
+def test_a_node_has_caught_up_when_it_has_the_sorted_indexes_in_use(cluster):
+    a, b, c = started(cluster)
+    for bucket in 'scanned', 'declared':
+        for at in range(0, 10_000, 500):
+            a.call('put_many', bucket, [[f'{at + i:0100}', 'v'] for i in range(500)], {'w': 3})
+    a.call('scan', 'scanned', {'limit': 1, 'r': 3, 'timeout_ms': 25_000})
+
+    def assert_has(buckets, *command):
+        done = shoal('--node', c.address, *command)
+        assert done.returncode == 0, done.stdout + done.stderr
+        size = re.search(r'^shoal_sorted_index_bytes (.*)', ask(c, '/metrics')[1], re.M)[1]
+        assert int(size) >= buckets * 1_000_000
+
+    c.stop()
+    c.settings['[bucket declared]\nsorted'] = 'true'
+    c.start()
+    assert_has(2, 'health', '--seconds', 25)
+    del c.settings['[bucket declared]\nsorted']
+    c.kill()
+    c.wipe()
+    c.start()
+    wait_whole([a, b, c])
+    assert_has(1, 'repair', '--wait')
 
 
 if __name__ == '__main__':

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/checkers/scans.h"
 
+#include "node/machine.h"
+#include "node/store/private.h"
 #include "proto/client/shoal_scan.h"
 #include "tests/sim/checkers/parts.h"
 
@@ -132,5 +134,43 @@ void checker_scanned(struct checker *checker, const struct op *scan,
             (page.cursor_size == 0 ||
              !precedes(&request->options, bytes_of(page.cursor, page.cursor_size), name)))
             check_key(checker, read, key, &seen[key]);
+    }
+}
+
+static const char *index_fault(const struct replica *replica, const struct sorted_index *index,
+                               struct bytes name)
+{
+    const struct store_key key = sorted_key(replica, index, name);
+    const struct entry *entry = store_state_find(replica->store, &key);
+    struct names_cursor cursor = names_seek(&index->set.names, name);
+    struct bytes found;
+
+    if (!entry || !index->complete[key.partition])
+        return NULL;
+    if (!names_step(&index->set.names, &cursor, false, &found) || !bytes_equal(found, name))
+        return "lacks";
+    if (names_passed_deleted(&index->set.names, cursor) &&
+        !(entry->flags & (ENTRY_DELETED | ENTRY_UNREADABLE)))
+        return "hides";
+    return NULL;
+}
+
+void checker_sorted_indexes(struct checker *checker, const struct node *node)
+{
+    const struct sorted_indexes *sorted = &node->replica.sorted;
+
+    for (unsigned i = 0; i < sorted->sets.count && node->cluster.layout; i++) {
+        const struct sorted_index *index = sorted_at(sorted, i);
+
+        for (unsigned key = 0; key < LEDGER_KEYS && index->state == SORTED_READY; key++) {
+            const char *fault = bytes_equal(ledger_bucket(key), index->set.bucket)
+                                    ? index_fault(&node->replica, index, ledger_key_bytes(key))
+                                    : NULL;
+
+            if (fault) {
+                checker_broken(checker, 8, (int)key, "the sorted index of %s %s a key of its store",
+                               node->env.config.name, fault);
+            }
+        }
     }
 }

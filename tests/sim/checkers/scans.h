@@ -11,3 +11,9 @@
 /* `scan` is a get in the ledger, of some key of the bucket. */
 void checker_scanned(struct checker *checker, const struct op *scan,
                      const struct rpc_request *request, const struct shoal_reply *reply);
+
+struct node;
+
+/* Other owners often hide an error of one index from the scans. So this holds each index that is
+ * ready against the loop's store: it has every key, and marks only tombstones as deleted. */
+void checker_sorted_indexes(struct checker *checker, const struct node *node);

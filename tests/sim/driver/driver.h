@@ -176,7 +176,7 @@ struct driver_hooks {
 struct driver_config {
     unsigned nodes, partitions, n_max, zones;
     unsigned nodes_max; /* DRIVER_FEW_NODES or DRIVER_NODES */
-    uint64_t segment_bytes, hint_bytes_max;
+    uint64_t segment_bytes, hint_bytes_max, checkpoint_bytes;
     uint32_t epoch_ms;            /* as in struct node_config */
     uint32_t turn_us_max;         /* how long a turn may collect events */
     uint32_t mail_us_max;         /* and a note may be on its way */

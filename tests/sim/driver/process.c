@@ -86,6 +86,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .repair_bytes_per_second = driver->config.repair_bytes_per_s,
         .wan_rate = driver->config.wan_rate / machine->loops,
         .store = {.segment_bytes = driver->config.segment_bytes,
+                  .checkpoint_bytes = driver->config.checkpoint_bytes,
                   .hint_bytes_max = driver->config.hint_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
     };

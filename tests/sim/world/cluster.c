@@ -2,6 +2,7 @@
 #include "tests/sim/world/cluster.h"
 
 #include "proto/base/memory.h"
+#include "tests/sim/checkers/scans.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -25,6 +26,14 @@ static bool on_frame(void *context, unsigned from, unsigned to, network_stream s
     if (from != to && waiters_lose(&cluster->waiters, content))
         return false;
     return from == to || !registers_delay(cluster, from, to, stream, content);
+}
+
+static void on_step(void *context, const struct driver_part *part)
+{
+    struct sim_cluster *cluster = context;
+
+    cluster_on_step(context, part);
+    checker_sorted_indexes(&cluster->checker, part->node);
 }
 
 static void on_stored(void *context, unsigned machine, const struct store_record *record,
@@ -159,6 +168,9 @@ static void draw_driver(struct sim_cluster *cluster, struct driver_config *confi
         .insecure = !cluster->options.scripted && prng_chance(&cluster->prng, 200000),
     };
     draw_loops(cluster, config);
+    /* Crashes then often come while a checkpoint saves the sorted indexes, or soon after. */
+    if (cluster->options.scans || (!cluster->options.scripted && cluster->options.seed % 8 == 3))
+        config->checkpoint_bytes = 4096;
     config->n_max = (unsigned)pick(&cluster->prng, copies, ARRAY_SIZE(copies));
     if (cluster->options.n_max > 0)
         config->n_max = cluster->options.n_max;
@@ -261,7 +273,7 @@ static void hook_up(struct sim_cluster *cluster)
                                                   .frame = on_frame,
                                                   .stored = on_stored,
                                                   .purge = cluster_on_purge,
-                                                  .stepped = cluster_on_step,
+                                                  .stepped = on_step,
                                                   .appended = cluster_on_appended,
                                                   .erasing = membership_on_erasing,
                                                   .controlled = membership_on_step,

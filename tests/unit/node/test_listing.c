@@ -266,7 +266,8 @@ static bool lose_applies(void *context, unsigned from, unsigned to, const struct
 /* Machine 0 has read its slice and waits for the other owner's, when a client writes. */
 static void test_a_drop_keeps_a_write_that_it_has_not_seen_even_with_lww(void **state)
 {
-    static const struct node_bucket bucket = {"b", {.set = RPC_OPTION_LWW, .lww = true}};
+    static const struct node_bucket bucket = {.name = "b",
+                                              .options = {.set = RPC_OPTION_LWW, .lww = true}};
     struct walk walk = {.method = RPC_DROP};
     struct fixture *f = *state;
     uint32_t drop;

@@ -115,8 +115,8 @@ COMMAND(LOCATE, tool_locate, 0, "locate", "BUCKET KEY", 2, 2, "registers",
     "shows which nodes own a key", "")
 COMMAND(HEALTH, tool_health, 0, "health", "", 0, 0, "seconds",
     "asks each node named whether it serves",
-    "Exit code 0: all of them do, and have reached another member since they\n"
-    "started; 2: not all.\n")
+    "Exit code 0: all of them do, have reached another member since they\n"
+    "started, and have the sorted indexes that scans use; 2: not all.\n")
 COMMAND(TOP, tool_top, 0, "top", "", 0, 0, "", "shows the busiest keys and the slowest clients",
     "The numbers are estimates from samples of the last ten seconds on all members\n"
     "of one region.\n"

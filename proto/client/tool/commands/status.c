@@ -63,6 +63,8 @@ static void print_alarms(const json_t *status, const json_t *layout)
     }
     if (catching_up[0])
         printf("  catching up    %s\n", catching_up);
+    else if (json_get_bool(status, "building_indexes"))
+        puts("  catching up    it builds sorted indexes for scans");
     if (json_get_number(status, "register_partitions_waiting")) {
         printf("  registers      %lld partitions do not vote yet: %s\n",
                json_get_number(status, "register_partitions_waiting"),
@@ -374,7 +376,8 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
 
     *ret_serving = json_has_string(status, "state", "serving") &&
                    !json_get_string(status, "waiting_for")[0] &&
-                   !json_get_bool(status, "disk_failed") && !json_get_string(tls, "refusal")[0];
+                   !json_get_bool(status, "disk_failed") && !json_get_string(tls, "refusal")[0] &&
+                   !json_get_bool(status, "building_indexes");
     (void)json_object_set_new(json, "node", json_text(bytes_of_string(node)));
     if (error) {
         (void)json_object_set(json, "error", error);
@@ -385,6 +388,8 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
         (void)json_object_set(json, "disk_failed", json_object_get(status, "disk_failed"));
         if (json_get_string(tls, "refusal")[0])
             (void)json_object_set(json, "tls_refusal", json_object_get(tls, "refusal"));
+        (void)json_object_set_new(json, "building_indexes",
+                                  json_boolean(json_get_bool(status, "building_indexes")));
     }
     return json;
 }
@@ -400,6 +405,8 @@ static void print_health(const json_t *health)
             printf(": %s", json_get_string(node, "waiting_for"));
         if (json_get_bool(node, "disk_failed"))
             printf(", but its disk failed");
+        else if (json_get_bool(node, "building_indexes"))
+            printf(", but still builds sorted indexes for scans");
         if (json_get_string(node, "tls_refusal")[0])
             printf(", but TLS handshakes fail: %s", json_get_string(node, "tls_refusal"));
         (void)fputc('\n', stdout);

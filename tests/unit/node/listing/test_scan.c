@@ -132,7 +132,7 @@ static void test_the_index_follows_writes(void **state)
 {
     struct fixture *f = filled(state, 3);
 
-    assert_int_equal(replica_of(f, 0)->sorted.bytes, 0);
+    assert_int_equal(sorted_memory(&replica_of(f, 0)->sorted), 0);
     assert_string_equal(scan(f, 0), "abcdefgh");
     write_keys(f, 1, "zA", "v");
     write_keys(f, 2, "bcdef", NULL);
@@ -280,14 +280,14 @@ static void test_a_restarted_node_builds_the_index_unasked_and_drops_it_after_a_
     kill_node(f, 0);
     start_node(f, 0);
     sorted = &replica_of(f, 0)->sorted;
-    assert_int_equal(sorted->count, 1);
-    assert_int_equal(sorted->at[0]->state, SORTED_READY);
-    assert_int_equal(sorted->at[0]->names.count, 8);
-    sorted->at[0]->used_wall_ms = node_rig_wall_ms(&f->rig) - 24 * UINT64_C(3600000) + 2000;
+    assert_int_equal(sorted->sets.count, 1);
+    assert_int_equal(sorted_at(sorted, 0)->state, SORTED_READY);
+    assert_int_equal(sorted_at(sorted, 0)->set.names.count, 8);
+    sorted_at(sorted, 0)->used_wall_ms = node_rig_wall_ms(&f->rig) - 24 * UINT64_C(3600000) + 2000;
     node_rig_run(&f->rig, 1000);
-    assert_int_equal(sorted->count, 1);
+    assert_int_equal(sorted->sets.count, 1);
     node_rig_run(&f->rig, 2000);
-    assert_int_equal(sorted->count + sorted->bytes, 0);
+    assert_int_equal(sorted->sets.count + sorted_memory(sorted), 0);
 }
 
 static void test_purged_keys_leave_the_index_without_a_scan(void **state)
@@ -302,7 +302,7 @@ static void test_purged_keys_leave_the_index_without_a_scan(void **state)
                      ARRAY_SIZE(items));
     assert_int_equal(replica_erase(replica, items, ARRAY_SIZE(items)), 0);
     node_rig_run(&f->rig, 1000);
-    assert_int_equal(replica->sorted.at[0]->names.count, 2);
+    assert_int_equal(sorted_at(&replica->sorted, 0)->set.names.count, 2);
 }
 
 /* Of a small `memory_max`, keys may take two fifths. */
@@ -336,7 +336,7 @@ static void test_a_build_displaces_only_an_idle_index(void **state)
     struct sorted_index *other = sorted_use(replica, text("other"));
 
     kill_node(f, 2);
-    sorted_add(replica, other, text("key"));
+    sorted_set_put(&replica->sorted.sets, &other->set, text("key"), false);
     leave_room_for_indexes(f, 1, 7000);
     assert_scan_fails(f, "memory_full", "for a sorted index");
     assert_int_equal(other->state, SORTED_READY);
@@ -359,6 +359,134 @@ static void test_an_index_in_use_is_built_before_idle_ones(void **state)
     assert_int_equal(idle->position, 0);
     node_rig_run(&f->rig, 1000);
     assert_int_equal(idle->state, SORTED_READY);
+}
+
+/* Each round of a scan sends one question to another owner. */
+static unsigned rounds_of(struct fixture *f, bool reverse, const char *expected)
+{
+    const unsigned before = f->rig.frames[MESSAGE_SCAN];
+
+    assert_string_equal(scan_with(f, 0, (struct rpc_options){.limit = 2, .reverse = reverse}),
+                        expected);
+    return f->rig.frames[MESSAGE_SCAN] - before;
+}
+
+static void write_run(struct fixture *f, const char *value)
+{
+    for (unsigned i = 0; i < 600; i++) {
+        const char key[] = {'m', (char)('A' + i / 25), (char)('A' + i % 25), 0};
+
+        assert_string_equal(await(f, value ? node_rig_put(&f->rig, 0, key, text(value), &f->options)
+                                           : node_rig_delete(&f->rig, 0, key, &f->options)),
+                            "");
+    }
+}
+
+static void test_a_run_of_tombstones_costs_one_round(void **state)
+{
+    struct fixture *f = *state;
+
+    form_without_exchange(f, 3, 3);
+    kill_node(f, 2);
+    write_keys(f, 0, "z", "v");
+    assert_string_equal(scan(f, 0), "z");
+    write_run(f, "v");
+    write_run(f, NULL);
+    assert_int_equal(rounds_of(f, false, "z"), 2);
+    write_keys(f, 0, "z", NULL);
+    write_keys(f, 0, "a", "v");
+    assert_int_equal(rounds_of(f, true, "a"), 2);
+    write_keys(f, 0, "z", "again");
+    assert_int_equal(rounds_of(f, false, "az"), 2);
+}
+
+/* Machine 2 has values whose tombstones the others skip, and lacks a key between them. */
+static void test_a_skipped_tombstone_still_hides_a_stale_value(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    write_keys(f, 0, "ijklmnopqrstuvwxyz", "v");
+    write_keys(f, 0, "abcdefwxyz", NULL);
+    kill_node(f, 2);
+    write_keys(f, 0, "ghijklnoprstuv", NULL);
+    write_keys(f, 0, "d", "again");
+    start_node(f, 2);
+    for (unsigned limit = 1; limit < 4; limit++) {
+        assert_string_equal(scan_with(f, 2, (struct rpc_options){.limit = limit}), "dmq");
+        assert_string_equal(scan_with(f, 2, (struct rpc_options){.limit = limit, .reverse = true}),
+                            "qmd");
+    }
+}
+
+static void test_absent_buckets_displace_no_index(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    struct replica *replica = replica_of(f, 0);
+
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    node_rig_run(&f->rig, 10);
+    for (unsigned i = 0; i < 3 * SORTED_INDEXES_MAX; i++)
+        (void)sorted_use(replica, bytes_of(&i, sizeof(i)));
+    assert_int_equal(replica->sorted.sets.count, SORTED_INDEXES_MAX + 1);
+    assert_int_equal(sorted_use(replica, text("b"))->state, SORTED_READY);
+}
+
+static void test_a_refilled_node_gets_the_indexes_of_its_peers(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    write_keys(f, 0, "abc", "v");
+    assert_string_equal(scan(f, 0), "abc");
+    kill_node(f, 1);
+    disk_wipe(&f->rig.machines[1].disk);
+    f->rig.machines[1].wipes++;
+    start_node(f, 1);
+    assert_int_equal(sorted_at(&replica_of(f, 1)->sorted, 0)->set.names.count, 3);
+    assert_null(node_lacks(f->rig.machines[1].node));
+}
+
+static void test_only_an_index_that_was_in_use_makes_a_node_behind(void **state)
+{
+    struct fixture *f = *state;
+    const struct sorted_index *index;
+    struct background *background;
+
+    form(f, 3, 3);
+    background = &f->rig.machines[0].node->background;
+    write_keys(f, 0, "abc", "v");
+    node_rig_run(&f->rig, 1000);
+    f->rig.machines[0].reads_stall = true;
+    index = sorted_use(replica_of(f, 0), text("b"));
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(index->state, SORTED_BUILDING);
+    assert_null(node_lacks(f->rig.machines[0].node));
+    sorted_adopt(replica_of(f, 0), bytes_of("\0\0\0\0\0\0\0\0\1b", 10), true);
+    assert_non_null(strstr(node_lacks(f->rig.machines[0].node), "sorted indexes"));
+    repair_status_demand_all(background, false);
+    node_rig_run(&f->rig, 3000);
+    assert_int_equal(repair_status_of_loop(background).of[REPORT_UNCOMPARED], 1);
+    f->rig.machines[0].reads_stall = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 1000);
+    assert_null(node_lacks(f->rig.machines[0].node));
+    assert_int_equal(repair_status_of_loop(background).of[REPORT_UNCOMPARED], 0);
+}
+
+static void test_a_setting_keeps_an_index_without_scans(void **state)
+{
+    static const struct node_bucket bucket = {.name = "b", .sorted = true};
+    struct fixture *f = filled(state, 3);
+    struct sorted_index *index;
+
+    kill_node(f, 0);
+    f->rig.machines[0].bucket = &bucket;
+    start_node(f, 0);
+    index = sorted_at(&replica_of(f, 0)->sorted, 0);
+    index->used_wall_ms = 0;
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(replica_of(f, 0)->sorted.sets.count, 1);
+    assert_int_equal(index->set.names.count, 8);
 }
 
 static void test_scans_are_whole_while_owners_change(void **state)
@@ -410,6 +538,16 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_build_displaces_only_an_idle_index, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_index_in_use_is_built_before_idle_ones, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_run_of_tombstones_costs_one_round, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_skipped_tombstone_still_hides_a_stale_value, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_absent_buckets_displace_no_index, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_refilled_node_gets_the_indexes_of_its_peers, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_only_an_index_that_was_in_use_makes_a_node_behind,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_setting_keeps_an_index_without_scans, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_scans_are_whole_while_owners_change, setup, teardown),
     };

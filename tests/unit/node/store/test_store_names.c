@@ -56,7 +56,10 @@ static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state
             bytes -= has[number] * (key.size + 4);
             has[number] = prng_chance(&prng, adds_per_million[round]);
             bytes += has[number] * (key.size + 4);
-            (has[number] ? names_add : names_remove)(&names, key);
+            if (has[number])
+                names_add(&names, key, false);
+            else
+                names_remove(&names, key);
         }
         assert_steps(&names, has, 0, false);
         assert_steps(&names, has, KEYS, true);
@@ -67,10 +70,43 @@ static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state
     names_fini(&names);
 }
 
+static void assert_next_live(const struct names *names, bool reverse, unsigned number)
+{
+    struct names_cursor cursor = reverse ? names_end(names) : (struct names_cursor){0};
+    uint8_t room[KEY_SIZE_MAX];
+    struct bytes key;
+
+    names_skip_deleted(names, &cursor, reverse);
+    assert_true(names_step(names, &cursor, reverse, &key));
+    assert_true(bytes_equal(key, key_of(number, room)));
+}
+
+static void test_a_run_of_deleted_keys_is_skipped_up_to_a_live_one(void **state)
+{
+    struct names names = {0};
+    uint8_t room[KEY_SIZE_MAX];
+
+    (void)state;
+    for (unsigned number = 0; number < KEYS; number += 2)
+        names_append(&names, key_of(number, room), number != 3000);
+    for (unsigned number = 1; number < KEYS; number += 2) /* this splits the leaves */
+        names_append(&names, key_of(number, room), true);
+    for (unsigned number = 0; number < 3000; number += 7) {
+        names_add(&names, key_of(number, room), false);
+        assert_next_live(&names, false, number);
+        assert_next_live(&names, true, 3000);
+        names_add(&names, key_of(number, room), true);
+        names_remove(&names, key_of(number + 1, room));
+    }
+    assert_next_live(&names, false, 3000);
+    names_fini(&names);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_keys_stay_in_order_while_the_set_grows_and_shrinks),
+        cmocka_unit_test(test_a_run_of_deleted_keys_is_skipped_up_to_a_live_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

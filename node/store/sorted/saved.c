@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The sets in a checkpoint. A round writes the whole sets before the entries of the index, while
+ * writes go on. A start then corrects them with every record that it replays, so a set is as
+ * current as the index. Damage in that part of the log may hide a change, and empties all sets. */
+#include "node/store/private.h"
+#include "proto/base/varint.h"
+
+enum {
+    UNSAVED_KEYS_MAX = 16384, /* a start reads so many names in some tenths of a second */
+    ENTRIES_PER_KEY = 8192,   /* a build visits so many in the time in which it reads a name */
+};
+
+void store_sorted_built(struct store *store, const struct sorted_set *set)
+{
+    if (set->names.count > 0)
+        store->sorted.unsaved += set->names.count + store->index.count / ENTRIES_PER_KEY;
+}
+
+bool store_sorted_wants_round(const struct store *store)
+{
+    return store->sorted.unsaved >= (store->stopping ? 1 : UNSAVED_KEYS_MAX);
+}
+
+void store_sorted_begin_round(struct store *store)
+{
+    const struct sorted_sets *sets = store->sorted.sets;
+
+    store->sorted.unsaved = 0;
+    for (unsigned i = 0; i < sets->count; i++) {
+        sets->at[i]->to_save = sets->at[i]->whole;
+        buffer_fini(&sets->at[i]->saved_key);
+    }
+}
+
+static void append_key(struct buffer *object, struct bytes former, struct bytes key, bool deleted)
+{
+    size_t shared = 0;
+
+    while (shared < MIN(former.size, key.size) && former.data[shared] == key.data[shared])
+        shared++;
+    buffer_append_varint(object, shared);
+    buffer_append_varint(object, (key.size - shared) << 1 | deleted);
+    buffer_append(object, key.data + shared, key.size - shared);
+}
+
+static void cut_set(struct sorted_set *set, struct buffer *object, uint64_t size)
+{
+    struct names_cursor cursor = names_seek(&set->names, buffer_bytes(&set->saved_key));
+    struct bytes former = {0}, key;
+
+    buffer_append_u8(object, false); /* whether it is the set's last record */
+    buffer_append_u8(object, (uint8_t)set->bucket.size);
+    buffer_append(object, set->bucket.data, set->bucket.size);
+    for (; names_step(&set->names, &cursor, false, &key); former = key) {
+        if (former.size > 0 && object->size >= size) {
+            buffer_clear(&set->saved_key);
+            buffer_append(&set->saved_key, key.data, key.size);
+            return;
+        }
+        append_key(object, former, key, names_passed_deleted(&set->names, cursor));
+    }
+    object->data[0] = true;
+    set->to_save = false;
+    buffer_fini(&set->saved_key);
+}
+
+bool store_sorted_cut(struct store *store, struct buffer *object, uint64_t size)
+{
+    const struct sorted_sets *sets = store->sorted.sets;
+
+    assert(object->size == 0);
+    for (unsigned i = 0; i < sets->count; i++) {
+        if (sets->at[i]->to_save) {
+            cut_set(sets->at[i], object, size);
+            return true;
+        }
+    }
+    return false;
+}
+
+void store_sorted_reset(struct store *store, bool from_checkpoint)
+{
+    struct sorted_sets *sets = store->sorted.sets;
+
+    for (unsigned i = 0; i < sets->count; i++) {
+        struct sorted_set *set = sets->at[i];
+
+        sorted_set_clear(sets, set);
+        set->to_load = !set->off && from_checkpoint;
+        set->whole = !set->off && !from_checkpoint;
+    }
+}
+
+static bool load_keys(struct names *names, struct reader *reader)
+{
+    uint8_t key[KEY_SIZE_MAX];
+    size_t size = 0;
+
+    while (reader->rest.size > 0) {
+        const uint64_t shared = reader_varint(reader), word = reader_varint(reader);
+        const struct bytes rest = reader_bytes(reader, word >> 1);
+
+        if (reader->failed || shared > size || rest.size == 0 || shared + rest.size > sizeof(key))
+            return false;
+        memcpy(key + shared, rest.data, rest.size);
+        size = shared + rest.size;
+        names_append(names, bytes_of(key, size), word & 1);
+    }
+    return !reader->failed;
+}
+
+bool store_sorted_load(struct store *store, struct bytes object)
+{
+    struct sorted_sets *sets = store->sorted.sets;
+    struct reader reader = {.rest = object};
+    const bool last = reader_u8(&reader);
+    struct sorted_set *set = sorted_sets_find(sets, reader_bytes(&reader, reader_u8(&reader)));
+    bool valid;
+
+    if (!set || !set->to_load)
+        return !reader.failed;
+    sets->bytes -= names_memory(&set->names);
+    valid = load_keys(&set->names, &reader);
+    sets->bytes += names_memory(&set->names);
+    set->to_load = !last;
+    set->whole = last;
+    return valid;
+}
+
+void store_sorted_replay(struct store *store, const struct log_record *record)
+{
+    const struct entry *entry = store_state_find(store, &record->record.key);
+
+    if (entry && entry->sequence == record->sequence &&
+        !(entry->flags & (ENTRY_ERASED | ENTRY_HINT)))
+        store_sorted_follow(store, &record->record, NULL, entry);
+}
+
+void store_sorted_opened(struct store *store, bool damaged)
+{
+    struct sorted_sets *sets = store->sorted.sets;
+
+    for (unsigned i = 0; i < sets->count; i++)
+        if (damaged || !sets->at[i]->whole)
+            sorted_set_clear(sets, sets->at[i]);
+}

@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/recovery/recovery.h"
+#include "proto/base/memory.h"
+
+static unsigned bucket_tag(struct bytes bucket)
+{
+    return store_key_tag(&(struct store_key){.bucket = bucket});
+}
+
+static struct sorted_set *find_set(const struct sorted_sets *sets, unsigned tag,
+                                   struct bytes bucket)
+{
+    struct sorted_set *set = map_get(&sets->by_tag, tag);
+
+    while (set && !bytes_equal(set->bucket, bucket))
+        set = set->same_tag;
+    return set;
+}
+
+struct sorted_set *sorted_sets_find(const struct sorted_sets *sets, struct bytes bucket)
+{
+    return bucket.size > 0 ? find_set(sets, bucket_tag(bucket), bucket) : NULL;
+}
+
+void sorted_sets_add(struct sorted_sets *sets, struct sorted_set *set)
+{
+    assert(set->bucket.size > 0 && !sorted_sets_find(sets, set->bucket));
+    set->same_tag = map_get(&sets->by_tag, bucket_tag(set->bucket));
+    map_set(&sets->by_tag, bucket_tag(set->bucket), set);
+    sets->at = mem_resize(sets->at, sets->count + 1, sizeof(struct sorted_set *));
+    sets->at[sets->count++] = set;
+}
+
+void sorted_sets_remove(struct sorted_sets *sets, unsigned number)
+{
+    struct sorted_set *set = sets->at[number];
+    struct sorted_set *first = map_remove(&sets->by_tag, bucket_tag(set->bucket)), **at = &first;
+
+    while (*at != set)
+        at = &(*at)->same_tag;
+    *at = set->same_tag;
+    if (first)
+        map_set(&sets->by_tag, bucket_tag(set->bucket), first);
+    sorted_set_clear(sets, set);
+    sets->at[number] = sets->at[--sets->count];
+}
+
+void sorted_sets_fini(struct sorted_sets *sets)
+{
+    assert(sets->count == 0 && sets->bytes == 0);
+    mem_free(sets->at);
+    map_fini(&sets->by_tag);
+}
+
+void sorted_set_clear(struct sorted_sets *sets, struct sorted_set *set)
+{
+    assert(sets->bytes >= names_memory(&set->names));
+    sets->bytes -= names_memory(&set->names);
+    names_fini(&set->names);
+    buffer_fini(&set->saved_key);
+    *set = (struct sorted_set){.same_tag = set->same_tag, .bucket = set->bucket, .off = set->off};
+}
+
+void sorted_set_put(struct sorted_sets *sets, struct sorted_set *set, struct bytes key,
+                    bool deleted)
+{
+    assert(!set->off);
+    sets->bytes -= names_memory(&set->names);
+    names_add(&set->names, key, deleted);
+    sets->bytes += names_memory(&set->names);
+}
+
+void sorted_set_forget(struct sorted_sets *sets, struct sorted_set *set, struct bytes key)
+{
+    sets->bytes -= names_memory(&set->names);
+    names_remove(&set->names, key);
+    sets->bytes += names_memory(&set->names);
+}
+
+/* A key whose lifetime has ended has ENTRY_DELETED too, but may lose that flag again. */
+void store_sorted_put(struct store *store, struct sorted_set *set,
+                      const struct store_record *record, const struct entry *entry)
+{
+    struct object_outlook outlook;
+
+    sorted_set_put(store->sorted.sets, set, record->key.key,
+                   (entry->flags & (ENTRY_DELETED | ENTRY_UNREADABLE)) == ENTRY_DELETED &&
+                       object_outlook(record->object, &outlook) && outlook.deleted);
+}
+
+void store_sorted_take(struct store *store, struct sorted_set *set,
+                       const struct store_record *record)
+{
+    const struct entry *entry = store_state_find(store, &record->key);
+
+    if (entry && entry->sequence == record->sequence && !(entry->flags & ENTRY_ERASED))
+        store_sorted_put(store, set, record, entry);
+}
+
+/* A checkpoint has the sets first. So they may lack an entry that was written during its round, and
+ * compaction may have removed that record from the log that is replayed. */
+static bool is_newer_than_sets(const struct store *store, const struct entry *entry)
+{
+    const struct store_load *load = store->recovery ? &store->recovery->load : NULL;
+
+    return load && load->found &&
+           (entry->segment > load->replay_segment ||
+            (entry->segment == load->replay_segment && entry->offset >= load->replay_offset));
+}
+
+void store_sorted_follow(struct store *store, const struct store_record *record,
+                         const struct entry *before, const struct entry *after)
+{
+    struct sorted_sets *sets = store->sorted.sets;
+    struct sorted_set *set;
+
+    if (record->key.key.size == 0) { /* a marker that may stand for a key of any bucket */
+        for (unsigned i = 0; i < sets->count; i++)
+            sets->at[i]->whole = sets->at[i]->to_save = false;
+        return;
+    }
+    set = entry_tag(after) ? find_set(sets, entry_tag(after), record->key.bucket) : NULL;
+    if (!set || set->off || (store->recovery && !set->whole))
+        return;
+    if (!before || !set->whole || before->flags & (ENTRY_ERASED | ENTRY_UNREADABLE) ||
+        (before->flags ^ after->flags) & ENTRY_DELETED || is_newer_than_sets(store, before))
+        store_sorted_put(store, set, record, after);
+}
