@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 gateway_sources = files('callers.c', 'calls.c', 'connections.c', 'metrics.c')
 gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
-  'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c')
+  'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
 
 gateway_sources += files('http/answer.c', 'http/batch.c', 'http/json.c', 'http/keys.c', 'http/locks.c',
   'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/routes.c')

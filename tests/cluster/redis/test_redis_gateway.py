@@ -40,7 +40,7 @@ def test_native_clients_see_the_same_registers(cluster):
 
 
 def test_writes_keep_an_expiry_and_a_wrong_clock_changes_none(cluster):
-    (node,), _ = start(cluster, names='a')
+    (node,), plain = start(cluster, names='a')
     gateway = add_gateway(cluster, [node])
     Faults(gateway).clock_s = -3600
     redis, at_ms = gateway.start().connect(), int(time.time() + 1000) * 1000
@@ -52,10 +52,14 @@ def test_writes_keep_an_expiry_and_a_wrong_clock_changes_none(cluster):
     assert -1000 < first_ms - at_ms < 30000 and 900 < redis('ttl', 'k') <= 1030
     assert redis.pipeline('incr k', 'multi', 'incr k', 'expire k 5 nx', 'exec')[-1] == [3, 0]
     assert expiry_ms() == first_ms
-    # Without a fixed point to aim at, almost no write would bring the expiry forward again.
-    seen = [(redis('append', 'k', 'x'), expiry_ms())[1] for _ in range(200)]
-    assert abs(seen[-1] - first_ms) < 30000 and min(seen) > first_ms - 100
-    assert sum(each % 32 in range(6, 20) for each in seen) > 120, seen
+    # A put aims at a fixed point in its expiry's cell of 32 ms, so that delays do not add up.
+    redis = plain.connect()
+    for phase in range(0, 32, 2):
+        assert redis('pexpireat', 'k', at_ms + phase) == 1
+        point_ms, begun = expiry_ms() // 32 * 32 + 8, time.monotonic()
+        assert redis('append', 'k', 'x') > 1
+        took_ms = (time.monotonic() - begun) * 1000
+        assert -3 <= expiry_ms() - point_ms <= took_ms + 3
     assert redis('pexpire', 'k', 50) == 1
     wait_until('the key has expired', lambda: redis('exists', 'k') == 0)
 

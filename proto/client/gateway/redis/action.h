@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What Redis's commands do to one key. An action is a pure function of the key's state, so it can
- * be applied again after a conflict. commands.c makes actions, and keys.c carries them out. */
+ * be applied again after a conflict. commands.c makes actions, and turn.c carries them out. */
 #pragma once
 
 #include "proto/base/bytes.h"

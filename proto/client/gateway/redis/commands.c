@@ -20,9 +20,9 @@ bool redis_add_steps(struct redis_command *command, const struct redis_action *a
             return false;
         }
     }
-    command->steps = mem_alloc(count * sizeof(*command->steps));
+    command->steps = count == 1 ? &command->only_step : mem_alloc(count * sizeof(*command->steps));
     command->step_count = count;
-    redis_hold_bytes(command, count * sizeof(*command->steps));
+    redis_hold_bytes(command, (count - 1) * sizeof(*command->steps));
     for (unsigned i = 0; i < count; i++) {
         struct redis_step *step = &command->steps[i];
 

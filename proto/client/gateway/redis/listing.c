@@ -105,6 +105,15 @@ void redis_listing_end(struct redis_session *session)
     mem_free(TAKE(session->listing));
 }
 
+/* A drop whose node was lost fails only after a whole timeout. */
+static void renew_deadline(struct redis_session *session)
+{
+    const uint64_t timeouts = session->listing->job == JOB_FLUSH ? 2 : 1;
+
+    session->listing->deadline_us =
+        session->connection->gateway->now_us + timeouts * REDIS_TIMEOUT_US;
+}
+
 static void ask(struct redis_session *session)
 {
     const struct redis_listing *listing = session->listing;
@@ -204,7 +213,7 @@ static bool take_reply(struct redis_command *command, const struct shoal_reply *
                    REDIS_ANSWER_SIZE_MAX >> 20);
     else if (session->connection->gone && listing->job != JOB_FLUSH)
         redis_fail(command, "unreachable", "the client is gone");
-    listing->deadline_us = session->connection->gateway->now_us + 2 * (uint64_t)REDIS_TIMEOUT_US;
+    renew_deadline(session);
     return command->answer.size == 0;
 }
 
@@ -242,8 +251,8 @@ static void begin(struct redis_command *command, struct redis_listing listing)
         resp_error(&command->answer, "ERR a pattern may have at most %d bytes", PATTERN_SIZE_MAX);
         return;
     }
-    listing.deadline_us = session->connection->gateway->now_us + 2 * (uint64_t)REDIS_TIMEOUT_US;
     session->listing = mem_copy(&listing, sizeof(listing));
+    renew_deadline(session);
     session->call.done = call_done;
     redis_wait(command);
     ask(session);

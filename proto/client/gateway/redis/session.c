@@ -59,7 +59,8 @@ static void free_one(struct redis_command *command)
     }
     command->session->connection->held -= command->size + command->answer_size;
     buffer_fini(&command->answer);
-    mem_free(command->steps);
+    if (command->steps != &command->only_step)
+        mem_free(command->steps);
     mem_free(command);
 }
 
@@ -96,19 +97,23 @@ void redis_continue(struct redis_command *command)
 /* --- answers --- */
 
 /* Clients repeat whole pipelines after TRYAGAIN, LOADING and the like, so those are not used. */
+const char *redis_error_code(const char *code, bool has_token)
+{
+    if (strcmp(code, "unauthorized") == 0)
+        return has_token ? "NOPERM" : "NOAUTH";
+    if (strcmp(code, "too_large") == 0 || strcmp(code, "bad_request") == 0)
+        return "ERR";
+    return strcmp(code, "disk_full") == 0 || strcmp(code, "memory_full") == 0 ? "OOM"
+                                                                              : "UNAVAILABLE";
+}
+
 void redis_fail(struct redis_command *command, const char *code, const char *message)
 {
-    const char *word = "UNAVAILABLE";
+    const char *word = redis_error_code(code, command->session->token.size > 0);
 
     if (command->answer.size > 0)
         return;
-    if (strcmp(code, "unauthorized") == 0)
-        word = command->session->token.size > 0 ? "NOPERM" : "NOAUTH";
-    else if (strcmp(code, "too_large") == 0 || strcmp(code, "bad_request") == 0)
-        word = "ERR";
-    else if (strcmp(code, "disk_full") == 0 || strcmp(code, "memory_full") == 0)
-        word = "OOM";
-    command->cluster_failed = word[0] == 'U' || word[0] == 'O';
+    command->cluster_failed = strcmp(word, "UNAVAILABLE") == 0 || strcmp(word, "OOM") == 0;
     resp_error(&command->answer, "%s %s", word,
                strcmp(word, "NOAUTH") == 0 ? "Authentication required." : message);
 }

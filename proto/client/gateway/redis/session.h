@@ -7,7 +7,8 @@
  *     session.c       begins commands, and answers them in order
  *     commands.c      the table of commands; turns arguments into steps
  *     action.c        what a step does to its key
- *     keys.c          queues the steps of each key, and turns them into requests to its register
+ *     keys.c          queues the steps of each key
+ *     turn.c          carries out the queued steps with requests to the key's register
  *     transaction.c   WATCH, MULTI and EXEC
  *     connect.c       what clients send to connect
  *     listing.c       SCAN, KEYS, DBSIZE and FLUSHDB */
@@ -76,7 +77,7 @@ struct redis_command {
     bool aborted;                 /* EXEC: the watched key has changed */
     struct redis_commands queued; /* EXEC */
     unsigned step_count;
-    struct redis_step *steps;
+    struct redis_step *steps, only_step; /* most commands need no array */
     unsigned count;
     struct bytes arguments[]; /* the name is first */
 };
@@ -95,7 +96,7 @@ struct redis_session {
     struct redis_command *next;     /* parsed, and not begun */
     size_t load;                    /* `commands` and their steps */
     size_t typical_size;            /* of its recent answers */
-    uint64_t passed_in; /* the last search of keys.c that passed over one of its steps */
+    uint64_t passed_in; /* the last search of turn.c that passed over one of its steps */
     bool blocked, closing;
 
     uint64_t id;
@@ -120,7 +121,8 @@ void redis_hold_bytes(struct redis_command *command, size_t size);
 /* The command is answered when each redis_wait has had its redis_continue. */
 void redis_wait(struct redis_command *command);
 void redis_continue(struct redis_command *command);
-/* Makes this failure the answer. `code` is one of libshoal's. */
+/* `code` is one of libshoal's. redis_fail makes the failure the answer, unless there is one. */
+const char *redis_error_code(const char *code, bool has_token);
 void redis_fail(struct redis_command *command, const char *code, const char *message);
 struct bytes redis_bucket(const struct redis_session *session,
                           char room[static SHOAL_BUCKET_SIZE_MAX + 1]);

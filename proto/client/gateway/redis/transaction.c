@@ -71,7 +71,7 @@ void redis_transaction_add(struct redis_command *command, struct buffer *answer)
 {
     struct redis_session *session = command->session;
     const bool is_stranger = session->token.size == 0 && session->connection->gateway->guarded;
-    const size_t size = command->size + (command->count / 2 + 1) * sizeof(struct redis_step);
+    const size_t size = command->size + command->count * sizeof(struct redis_step);
 
     if (is_stranger || session->queued_size + size > TRANSACTION_SIZE_MAX) {
         resp_error(answer, is_stranger ? "NOAUTH Authentication required."
