@@ -8,6 +8,7 @@
 #include "node/listing/changes.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/read.h"
+#include "proto/wire/list_cursor.h"
 #include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
@@ -19,23 +20,21 @@ enum {
     PAGE_SLICES_MAX = 64,
     PAGE_BYTES = 1 << 20,
     PAGE_VALUES = 4096, /* clients refuse answers with too many parts */
-    CURSOR_SIZE = 16,
     RETRY_MS = 200,
 };
 
-/* --- cursors: a ring position, and a checksum that binds it to the cluster and the query --- */
+/* --- cursors --- */
 
 static uint64_t cursor_check(const struct listing *listing, const struct slice_query *query)
 {
-    return tree_mix(query->first, ring_position(listing->cluster->layout->parameters.ring_seed,
-                                                query->bucket, query->prefix) +
-                                      query->registers);
+    return list_cursor_check(listing->cluster->layout->parameters.ring_seed, query->first,
+                             query->bucket, query->prefix, query->registers);
 }
 
 static bool cursor_open(const struct listing *listing, struct bytes cursor,
                         struct slice_query *query)
 {
-    if (cursor.size != CURSOR_SIZE)
+    if (cursor.size != LIST_CURSOR_SIZE)
         return cursor.size == 0;
     query->first = bytes_load64(cursor.data);
     return bytes_load64(cursor.data + 8) == cursor_check(listing, query);
@@ -44,7 +43,7 @@ static bool cursor_open(const struct listing *listing, struct bytes cursor,
 static void cursor_pack(const struct listing *listing, const struct slice_query *query,
                         struct buffer *answer)
 {
-    pack_bin_head(answer, CURSOR_SIZE);
+    pack_bin_head(answer, LIST_CURSOR_SIZE);
     buffer_append_u64(answer, query->first);
     buffer_append_u64(answer, cursor_check(listing, query));
 }
