@@ -12,6 +12,8 @@ fuzzers = {
   'noise': proto_dep,
   'object': proto_dep,
   'range': listing_dep,
+  'redis': [gateway_dep, declare_dependency(link_args: '-Wl,--wrap=shoal_next,--wrap=shoal_submit,' +
+    '--wrap=shoal_register_submit,--wrap=shoal_unix_ms')],
   'rows': tool_dep,
   'rpc': proto_dep,
   'scan': proto_dep,

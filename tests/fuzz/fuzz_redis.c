@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The gateway's Redis port, on registers in memory. A client gets the same answers whether its
+ * bytes arrive at once, so that commands share turns, or one by one. Then two clients send them
+ * while requests fail, and no memory may stay behind. The linker replaces libshoal's requests. */
+#include "proto/base/memory.h"
+#include "proto/client/gateway/driver.h"
+#include "proto/client/lib/reply.h"
+#include "proto/model/register_state.h"
+#include "proto/msgpack/write.h"
+
+#include <stdlib.h>
+
+enum { REGISTERS_MAX = 64, REPLIES_MAX = 4096, INPUT_SIZE_MAX = 2048 };
+#define NOW_MS UINT64_C(1800000000000)
+
+struct stored {
+    struct buffer name, value;
+    struct register_state state;
+};
+
+static struct {
+    struct stored registers[REGISTERS_MAX];
+    struct shoal_reply replies[REPLIES_MAX];
+    unsigned first, last; /* of `replies` */
+    uint64_t ids;
+    bool fails;
+    bool incomparable; /* the answers may depend on which commands share a turn */
+    struct prng prng;
+} world;
+
+static void must(bool holds)
+{
+    if (!holds)
+        abort();
+}
+
+static int answer(uint64_t tag, enum shoal_method method, const char *code, struct bytes result)
+{
+    struct shoal_reply *reply = &world.replies[world.last++ % REPLIES_MAX];
+
+    must(world.last - world.first <= REPLIES_MAX);
+    reply_init(reply, method);
+    if (code)
+        reply_fail(reply, code, REASON_NONE, "", "planted");
+    else
+        (void)reply_fill(reply, &(struct rpc_response){.result = result}, false, "");
+    reply->may_apply = code && strcmp(code, "timeout") == 0;
+    reply->tag = tag;
+    return 0;
+}
+
+static struct stored *find(const struct shoal_register_request *request)
+{
+    CLEANUP(buffer_fini) struct buffer name = {0};
+
+    buffer_append_u8(&name, (uint8_t)request->bucket.size);
+    buffer_append(&name, request->bucket.data, request->bucket.size);
+    buffer_append(&name, request->key.data, request->key.size);
+    for (struct stored *at = world.registers; at < world.registers + REGISTERS_MAX; at++) {
+        if (at->name.size == 0)
+            buffer_append(&at->name, name.data, name.size);
+        if (bytes_equal(buffer_bytes(&at->name), buffer_bytes(&name)))
+            return at;
+    }
+    return NULL;
+}
+
+static struct register_outcome apply(struct stored *stored,
+                                     const struct shoal_register_request *request)
+{
+    const struct shoal_register_options *options = &request->options;
+    struct register_request change = {
+        .action = (enum register_action)(request->method - SHOAL_REGISTER_GET),
+        .condition =
+            (enum register_condition[]){REGISTER_ALWAYS, REGISTER_IF_MATCH, REGISTER_IF_EXISTS,
+                                        REGISTER_IF_MATCH}[options->condition],
+        .match = options->version,
+        .value = bytes_of(request->value.data, request->value.size),
+        .ttl_ms = options->ttl_ms,
+        .amount = request->amount,
+        .min = options->has_min ? options->min : INT64_MIN,
+        .max = options->has_max ? options->max : INT64_MAX};
+    struct register_outcome outcome;
+    struct buffer copy = {0};
+
+    bytes_store_big64(change.id.bytes, (NOW_MS << 16) + ++world.ids);
+    outcome =
+        register_state_apply(&stored->state, &change, &(struct register_rules){.wall_ms = NOW_MS});
+    buffer_append(&copy, stored->state.value.data, stored->state.value.size);
+    buffer_fini(&stored->value);
+    stored->value = copy;
+    stored->state.value = buffer_bytes(&copy);
+    return outcome;
+}
+
+/* NOLINTBEGIN(*-reserved-identifier,readability-identifier-naming,cert-dcl*): the linker's names.
+ */
+uint64_t __wrap_shoal_unix_ms(const struct shoal *shoal);
+bool __wrap_shoal_next(struct shoal *shoal, struct shoal_reply *ret_reply);
+int __wrap_shoal_submit(struct shoal *shoal, const struct shoal_request *request,
+                        const uint64_t *id);
+int __wrap_shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
+                                 const uint64_t *id);
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+uint64_t __wrap_shoal_unix_ms(const struct shoal *shoal)
+{
+    (void)shoal;
+    return NOW_MS;
+}
+
+bool __wrap_shoal_next(struct shoal *shoal, struct shoal_reply *ret_reply)
+{
+    (void)shoal;
+    if (world.first == world.last)
+        return false;
+    *ret_reply = world.replies[world.first++ % REPLIES_MAX];
+    return true;
+}
+
+/* Every token is good, and every listing has one key. */
+int __wrap_shoal_submit(struct shoal *shoal, const struct shoal_request *request,
+                        const uint64_t *id)
+{
+    CLEANUP(buffer_fini) struct buffer result = {0};
+
+    (void)shoal;
+    (void)id;
+    pack_map(&result, 3);
+    pack_str(&result, "cursor");
+    pack_nil(&result);
+    pack_entry_uint(&result, "done_ppm", 1000000);
+    pack_entry_array(&result, "entries", 1);
+    pack_map(&result, 2);
+    pack_str(&result, "bucket");
+    pack_bin(&result, bytes_of_string("redis"));
+    pack_str(&result, "key");
+    pack_bin(&result, bytes_of_string("a-b]c"));
+    return answer(request->tag, request->method, NULL, buffer_bytes(&result));
+}
+
+int __wrap_shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
+                                 const uint64_t *id)
+{
+    static const char *const faults[] = {"timeout", "overloaded", "too_large", "unavailable"};
+    const uint64_t fault = world.fails ? prng_next(&world.prng) % 24 : UINT64_MAX;
+    CLEANUP(buffer_fini) struct buffer result = {0};
+    struct stored *stored = find(request);
+    struct register_outcome outcome;
+
+    (void)shoal;
+    (void)id;
+    must(request->options.ttl_ms <= TTL_MS_MAX && request->options.timeout_ms > 0);
+    world.incomparable |=
+        !stored || (request->method == SHOAL_REGISTER_PUT && stored->state.expires_ms);
+    if (!stored || fault < ARRAY_SIZE(faults))
+        return answer(request->tag, request->method, stored ? faults[fault] : "memory_full",
+                      bytes_of(NULL, 0));
+    stored->state.version += fault < 12; /* another writer */
+    outcome = apply(stored, request);
+    if (outcome.verdict != REGISTER_DONE) {
+        return answer(request->tag, request->method,
+                      outcome.verdict <= REGISTER_OUT_OF_BOUNDS ? "conflict" : "bad_request",
+                      bytes_of(NULL, 0));
+    }
+    pack_map(&result, 3);
+    pack_entry_uint(&result, "version", outcome.version);
+    pack_entry_uint(&result, "expires_ms", stored->state.expires_ms);
+    pack_str(&result, "value");
+    if (request->method == SHOAL_REGISTER_ADD)
+        pack_int(&result, outcome.sum);
+    else if (stored->state.has_value)
+        pack_bin(&result, stored->state.value);
+    else
+        pack_nil(&result);
+    return answer(request->tag, request->method, NULL, buffer_bytes(&result));
+}
+/* NOLINTEND(*-reserved-identifier,readability-identifier-naming,cert-dcl*) */
+
+static bool open_caller(struct gateway *gateway, struct gateway_caller *caller, const char *token)
+{
+    (void)gateway;
+    (void)token;
+    caller->shoal = NULL;
+    return true;
+}
+
+static void close_caller(struct gateway *gateway, struct gateway_caller *caller)
+{
+    (void)gateway;
+    (void)caller;
+}
+
+static bool flush(struct gateway_connection *connection)
+{
+    buffer_append(connection->socket, connection->output.data, connection->output.size);
+    buffer_clear(&connection->output);
+    return true;
+}
+
+static void hang_up(struct gateway_connection *connection)
+{
+    (void)connection;
+}
+
+static void settle(struct gateway *gateway)
+{
+    struct gateway_caller caller = {0};
+
+    while (world.first != world.last || gateway_wake_us(gateway) != UINT64_MAX) {
+        gateway->now_us += 100 * 1000;
+        gateway_take_replies(&caller);
+        gateway_run(gateway);
+    }
+}
+
+static void feed(struct gateway_connection *connection, struct bytes bytes)
+{
+    buffer_append(&connection->input, bytes.data, bytes.size);
+    gateway_received(connection, bytes.size);
+}
+
+/* Returns whether the answers can be compared. */
+static bool serve(struct bytes input, size_t piece, bool fails, struct buffer *answers)
+{
+    static const struct gateway_driver driver = {open_caller, close_caller, flush, hang_up};
+    const struct gateway_settings settings = {
+        .redis_bucket = "redis", .redis_non_atomic = input.size % 2, .connections_max = 2};
+    struct gateway_connection *client;
+    struct gateway gateway;
+
+    world.fails = fails;
+    world.incomparable = false;
+    world.prng = (struct prng){input.size};
+    gateway_init(&gateway, &settings, &driver);
+    client = gateway_accept(&gateway, GATEWAY_REDIS, answers);
+    if (fails) {
+        struct gateway_connection *leaves = gateway_accept(&gateway, GATEWAY_REDIS, answers);
+
+        feed(leaves, input);
+        gateway_run(&gateway);
+        gateway_hang_up(leaves);
+    }
+    for (size_t at = 0; at < input.size; at += piece) {
+        feed(client, bytes_of(input.data + at, MIN(piece, input.size - at)));
+        settle(&gateway);
+    }
+    must(client->calls == 0 && !(client->progress & GATEWAY_WORKING));
+    gateway_fini(&gateway);
+    must(gateway.memory == 0 && !gateway.redis);
+    for (struct stored *at = world.registers; at < world.registers + REGISTERS_MAX; at++) {
+        buffer_fini(&at->name);
+        buffer_fini(&at->value);
+        register_state_fini(&at->state);
+        *at = (struct stored){0};
+    }
+    return !world.incomparable;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    CLEANUP(buffer_fini) struct buffer whole = {0};
+    CLEANUP(buffer_fini) struct buffer single = {0};
+    const struct bytes input = bytes_of(data, MIN(size, (size_t)INPUT_SIZE_MAX));
+    bool comparable;
+
+    if (size == 0)
+        return 0;
+    comparable = serve(input, input.size, false, &whole);
+    comparable &= serve(input, 1, false, &single);
+    must(!comparable || bytes_equal(buffer_bytes(&whole), buffer_bytes(&single)));
+    (void)serve(input, input.size, true, &whole);
+    return 0;
+}
