@@ -127,12 +127,12 @@ def agree(words, ours, theirs, queued):
     return name == 'keys' and sorted(ours) == sorted(theirs) or name == 'hello' and len(ours) == len(theirs)
 
 
-def test_random_commands_get_the_answers_of_the_original(cluster):
+def compare(cluster, rounds):
     original = start_original(cluster)
     gateway, reference = start(cluster, names='a')[1].connect(), original.connect()
     seed = int(os.environ.get('REDIS_SEED', 1))
     source, history, queued, kinds = Commands(seed, original.is_valkey), [], [], set()
-    for _ in range(int(os.environ.get('REDIS_ROUNDS', 500))):
+    for _ in range(int(os.environ.get('REDIS_ROUNDS', rounds))):
         commands = [words for words in source.pipeline() if words]
         gateway.send(*commands)
         reference.send(*commands)
@@ -144,6 +144,10 @@ def test_random_commands_get_the_answers_of_the_original(cluster):
             queued = [*queued, words] if ours == 'QUEUED' else [] if words[0] == 'multi' else queued
             kinds.add((words[0], type(ours)))
     assert len(kinds) > 80, kinds
+
+
+def test_random_commands_get_the_answers_of_the_original(cluster):
+    compare(cluster, 500)
 
 
 if __name__ == '__main__':
