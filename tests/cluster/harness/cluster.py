@@ -291,11 +291,17 @@ class Node:
     def running(self):
         return self.process is not None and self.process.poll() is None
 
-    def _end(self, number):
-        self.drop_client()
+    def ask_to_end(self, number):
+        """Only a paused process gets SIGCONT: during LeakSanitizer's check it would hang the process."""
+        paused = self.running() and '\nState:\tT' in pathlib.Path(f'/proc/{self.pid}/status').read_text()
         self.fate = number
         self.process.send_signal(number)
-        self.process.send_signal(signal.SIGCONT)
+        if paused:
+            self.resume()
+
+    def _end(self, number):
+        self.drop_client()
+        self.ask_to_end(number)
         return self.process.wait(SLOW_S)
 
     def kill(self):
@@ -428,9 +434,7 @@ class Cluster:
                 if node.fate is None:
                     faults.append(f'{node.name} ended by itself ({node.process.returncode})')
                 continue
-            node.process.send_signal(signal.SIGTERM)
-            node.process.send_signal(signal.SIGCONT)
-            node.fate = signal.SIGTERM
+            node.ask_to_end(signal.SIGTERM)
         for node in self.nodes:
             faults += self._end_one(node)
         return faults
