@@ -72,11 +72,12 @@ static void replace(struct buffer *buffer, struct bytes bytes)
 static bool check_name(struct redis_command *command, struct bytes name)
 {
     for (size_t i = 0; i < name.size && command->answer.size == 0; i++) {
-        if (name.data[i] < '!' || name.data[i] > '~')
+        if (name.data[i] < '!' || name.data[i] > '~') {
             resp_error(&command->answer,
                        "ERR Client names cannot contain spaces, newlines or special characters.");
-        else if (i == NAME_SIZE_MAX)
+        } else if (i == NAME_SIZE_MAX) {
             resp_error(&command->answer, "ERR a client's name may have %d bytes", NAME_SIZE_MAX);
+        }
     }
     return command->answer.size == 0;
 }

@@ -7,16 +7,20 @@
  * the nodes. An urgent key does not wait for them. */
 enum { TURNS_MAX = 1024 };
 
+static void move_to_chain(struct redis_key *key, struct redis_chain *chain)
+{
+    LIST_REMOVE(key, in_table);
+    LIST_INSERT_HEAD(chain, key, in_table);
+}
+
 static void resize(struct redis_keys *keys, size_t chain_count)
 {
     struct redis_chain *chains = mem_alloc(chain_count * sizeof(*chains));
     struct redis_key *key;
 
     for (size_t i = 0; i < keys->chain_count; i++) {
-        while ((key = LIST_FIRST(&keys->chains[i]))) {
-            LIST_REMOVE(key, in_table);
-            LIST_INSERT_HEAD(&chains[key->hash & (chain_count - 1)], key, in_table);
-        }
+        while ((key = LIST_FIRST(&keys->chains[i])))
+            move_to_chain(key, &chains[key->hash & (chain_count - 1)]);
     }
     mem_free(keys->chains);
     keys->chains = chains;

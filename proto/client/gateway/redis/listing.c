@@ -46,7 +46,7 @@ static bool class_matches(struct reader *pattern, uint8_t byte)
         else if (first == ']')
             break;
         else if (pattern->rest.size >= 2 && pattern->rest.data[0] == '-')
-            last = reader_bytes(pattern, 2).data[1];
+            last = (uint8_t)(reader_u16(pattern) >> 8);
         found |= byte >= MIN(first, last) && byte <= MAX(first, last);
     }
     return found != negated;
@@ -209,8 +209,7 @@ static bool take_reply(struct redis_command *command, const struct shoal_reply *
               (listing->found >= listing->wanted || listing->pages == SCAN_PAGES_MAX)))
         write_result(command);
     else if (listing->keys.size > REDIS_ANSWER_SIZE_MAX)
-        resp_error(&command->answer, "ERR the answer would exceed %d MiB; use SCAN",
-                   REDIS_ANSWER_SIZE_MAX >> 20);
+        redis_fail(command, "too_large", "the answer would exceed 64 MiB; use SCAN");
     else if (session->connection->gone && listing->job != JOB_FLUSH)
         redis_fail(command, "unreachable", "the client is gone");
     renew_deadline(session);

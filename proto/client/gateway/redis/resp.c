@@ -11,7 +11,9 @@ enum { HEAD_SIZE_MAX = 1 + RESP_DIGITS_SIZE + 2, ERROR_SIZE = 768 };
 bool resp_is(struct bytes argument, const char *lower_case_word)
 {
     for (size_t i = 0; i < argument.size; i++) {
-        if (lower_case_word[i] == '\0' || tolower(argument.data[i]) != lower_case_word[i])
+        const int byte = argument.data[i], lower = byte >= 'A' && byte <= 'Z' ? byte + 32 : byte;
+
+        if (lower_case_word[i] == '\0' || lower != lower_case_word[i])
             return false;
     }
     return lower_case_word[argument.size] == '\0';

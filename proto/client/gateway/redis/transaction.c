@@ -152,7 +152,6 @@ static void run(struct redis_command *exec)
     enum redis_plan plan;
     const char *problem;
 
-    TAILQ_CONCAT(&exec->queued, &session->queued, link);
     TAILQ_FOREACH(command, &exec->queued, link)
     command->spec->begin(command);
     problem = check_steps(exec, &plan);
@@ -174,12 +173,14 @@ static void run(struct redis_command *exec)
     }
 }
 
+/* NOLINTNEXTLINE(readability-function-size): TAILQ_CONCAT nests deeply. */
 void redis_exec(struct redis_command *command)
 {
     if (!command->session->in_multi) {
         resp_error(&command->answer, "ERR EXEC without MULTI");
         return;
     }
+    TAILQ_CONCAT(&command->queued, &command->session->queued, link);
     if (command->session->multi_failed)
         resp_error(&command->answer, "EXECABORT Transaction discarded because of previous errors.");
     else

@@ -288,7 +288,8 @@ static void write_state(struct redis_turn *turn, enum shoal_condition condition)
         .method = SHOAL_REGISTER_PUT,
         .options = {.condition = condition, .version = turn->version, .ttl_ms = ttl_of(state)}};
 
-    if (!state->exists) {
+    /* The second case: the point on the grid has passed. */
+    if (!state->exists || (state->value_set && state->expires_ms && !request.options.ttl_ms)) {
         request.method = SHOAL_REGISTER_DELETE;
     } else if (!state->value_set && !state->expiry_set) {
         request.method = SHOAL_REGISTER_ADD; /* which keeps the expiry exactly */
@@ -296,8 +297,6 @@ static void write_state(struct redis_turn *turn, enum shoal_condition condition)
         request.options.ttl_ms = 0;
     } else if (!state->value_set && !state->has_added) {
         request.method = SHOAL_REGISTER_TOUCH;
-    } else if (state->expires_ms != 0 && request.options.ttl_ms == 0) {
-        request.method = SHOAL_REGISTER_DELETE; /* the point on the grid has passed */
     } else {
         request.value = shoal_view(state->value.data, state->value.size);
     }
