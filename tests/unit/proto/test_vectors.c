@@ -83,7 +83,7 @@ static void check_message(struct bytes bytes, struct seen *seen, struct buffer *
 
     assert_true(message_decode(bytes, &message));
     message_encode(&message, again);
-    seen->messages |= 1U << message.kind;
+    seen->messages |= UINT64_C(1) << message.kind;
 }
 
 static void check_object(struct bytes bytes, struct seen *seen, struct buffer *again)
@@ -153,7 +153,7 @@ static void test_vectors_come_back_byte_by_byte(void **state)
     assert_int_equal(closedir(directory), 0);
     /* None of a kind may be missing. */
     assert_int_equal(seen.methods, (UINT64_C(1) << (RPC_METHOD_LAST + 1)) - 2);
-    assert_int_equal(seen.messages, (1U << MESSAGE_KIND_END) - 2);
+    assert_int_equal(seen.messages, (UINT64_C(1) << MESSAGE_KIND_END) - 2);
     assert_true(seen.answers && seen.errors && seen.notifications && seen.objects);
     assert_true(seen.contexts && seen.files >= 45);
 }
