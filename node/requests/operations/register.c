@@ -153,20 +153,15 @@ enum request_next register_answer(struct requests *requests, struct request *req
 static const char *why_missing(const struct requests *requests, const struct request *request,
                                unsigned owner, bool silent)
 {
-    static const char *const words[MESSAGE_OUTCOME_END] = {
-        [MESSAGE_ABSENT] = "must first compare its data with all other owners (see its status)",
-        [MESSAGE_UNREADABLE] = "cannot read its copy",
-        [MESSAGE_OVERLOADED] = "is overloaded",
-        [MESSAGE_DISK_FULL] = "has a full disk",
-        [MESSAGE_DISK_FAILED] = "has a failed disk",
-        [MESSAGE_MEMORY_FULL] = "has no memory for new keys"};
     const unsigned refusal = request->forwarding.refusals[owner];
 
     if (request_target_down(requests, request, owner) &&
         place_member(&request->place, owner)->id != requests->env->config.node_id)
         return "cannot be reached";
-    if (refusal < MESSAGE_OUTCOME_END && words[refusal])
-        return words[refusal];
+    if (refusal == MESSAGE_ABSENT)
+        return "must first compare its data with all other owners (see its status)";
+    if (refusal != MESSAGE_DONE && refusal != MESSAGE_STALE && refusal != MESSAGE_NOT_READY)
+        return message_outcome_text(refusal);
     return silent ? "has not answered" : NULL;
 }
 

@@ -295,28 +295,17 @@ static void stop_waiting_for(struct relays *relays, unsigned region)
     relays->open &= ~(1U << region);
 }
 
-static const char *refusal_text(uint32_t outcome)
-{
-    static const char *const words[MESSAGE_OUTCOME_END] = {
-        [MESSAGE_OVERLOADED] = "its owners are overloaded",
-        [MESSAGE_DISK_FULL] = "its owners have full disks",
-        [MESSAGE_DISK_FAILED] = "its owners have failed disks",
-        [MESSAGE_MEMORY_FULL] = "its owners have no memory for new keys",
-        [MESSAGE_UNREADABLE] = "its owners cannot read their copies"};
-
-    return outcome < MESSAGE_OUTCOME_END && words[outcome] ? words[outcome]
-                                                           : "its owners are not ready";
-}
-
 static void note_refusal(struct relay *relay, const struct message *reply)
 {
     struct rpc_response response;
-    struct bytes text = bytes_of_string(refusal_text(reply->outcome));
 
-    if (rpc_response_decode(reply->payload, &response) == 0 && response.failed)
-        text = response.message;
-    (void)snprintf(relay->refusal, sizeof(relay->refusal), "%.*s", (int)text.size,
-                   (const char *)text.data);
+    if (rpc_response_decode(reply->payload, &response) == 0 && response.failed) {
+        (void)snprintf(relay->refusal, sizeof(relay->refusal), "%.*s", (int)response.message.size,
+                       (const char *)response.message.data);
+    } else {
+        (void)snprintf(relay->refusal, sizeof(relay->refusal), "its owner %s",
+                       message_outcome_text(reply->outcome));
+    }
 }
 
 static bool result_of(const struct message *reply, struct relay_result *ret_result)
