@@ -128,8 +128,7 @@ static uint64_t first_position(const struct changes_query *query)
     return bytes_load64(query->ranges.data);
 }
 
-static enum message_outcome vote_for(const struct listing *listing,
-                                     const struct changes_query *query)
+static enum message_outcome vote_for(struct listing *listing, const struct changes_query *query)
 {
     const struct layout *layout = listing->cluster->layout;
 

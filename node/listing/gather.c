@@ -10,6 +10,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 enum { POLL_MS_MIN = 2, TROUBLE_SIZE = 96 };
 
@@ -33,12 +34,8 @@ struct ask {
     enum message_outcome outcome; /* the same, if the owner has said it */
 };
 
-struct tally {
-    uint8_t tried; /* a bit for each owner */
-    uint8_t votes;
-    uint8_t expected; /* the votes, and the open calls that are not late */
-    uint8_t possible; /* the votes, and all open calls */
-};
+/* Which asks count toward `r`, beside those that have brought a vote. */
+enum counting { COUNT_VOTES, COUNT_EXPECTED /* open, and not late */, COUNT_POSSIBLE /* open */ };
 
 struct gather {
     struct timer timer;
@@ -47,18 +44,60 @@ struct gather {
     struct epoch *epoch; /* held, so that it cannot end before this work does */
     const struct layout *layout;
     unsigned region, needed, first_member;
-    unsigned first, step, count; /* the partitions: first, first + step, and so on */
-    unsigned short_of_votes;     /* of these */
     const struct gather_kind *kind;
     struct buffer question;
     struct ask *asks;
     unsigned ask_count;
-    struct tally tallies[]; /* for these partitions */
+    size_t size; /* of a set of partitions */
+    /* Such sets: the partitions to leave out; those that lack an answer; a scratch set; and for
+     * each number below `needed`, those that have more answers. */
+    uint8_t sets[];
 };
 
-static unsigned partition_at(const struct gather *gather, unsigned number)
+enum { SET_OTHERS, SET_LACKING, SET_SCRATCH, SET_COUNTS };
+
+static uint8_t *set_at(struct gather *gather, unsigned number)
 {
-    return gather->first + number * gather->step;
+    return gather->sets + number * gather->size;
+}
+
+static void count_answer(struct gather *gather, struct bytes partitions)
+{
+    for (unsigned level = gather->needed; level-- > 0;) {
+        uint8_t *more = set_at(gather, SET_COUNTS + level);
+        const uint8_t *fewer = level > 0 ? more - gather->size : partitions.data;
+
+        for (size_t i = 0; i < partitions.size; i++)
+            more[i] |= fewer[i] & partitions.data[i];
+    }
+}
+
+/* The partitions whose count is below `r`. */
+static struct bytes lacking_now(struct gather *gather)
+{
+    const uint8_t *others = set_at(gather, SET_OTHERS);
+    const uint8_t *enough = set_at(gather, SET_COUNTS + gather->needed - 1);
+    uint8_t *lacking = set_at(gather, SET_LACKING);
+
+    for (size_t i = 0, size = gather->size; i < size; i++)
+        lacking[i] = (uint8_t) ~(others[i] | enough[i]);
+    return bytes_of(lacking, gather->size);
+}
+
+/* Counts anew. Returns the first partition that is short of `r`; UINT32_MAX: none is. */
+static unsigned first_lacking(struct gather *gather, enum counting counting)
+{
+    memset(set_at(gather, SET_COUNTS), 0, gather->needed * gather->size);
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        const struct ask *ask = &gather->asks[i];
+
+        if (ask->state == ASK_ENDED)
+            count_answer(gather, ask->part.partitions);
+        else if (counting == COUNT_POSSIBLE ||
+                 (counting == COUNT_EXPECTED && ask->state <= ASK_SENT))
+            count_answer(gather, buffer_bytes(&ask->partitions));
+    }
+    return partitions_next(lacking_now(gather), 0);
 }
 
 /* By id: the members' indexes may have changed since the gather began. NULL: it is not known. */
@@ -93,54 +132,74 @@ static struct ask *unsent_ask(struct gather *gather, unsigned member, const stru
     return ask;
 }
 
-/* Adds the partition to the asks of its best untried owners, as far as it needs them. */
-static void choose_owners(const struct listing *listing, struct gather *gather, unsigned number)
+/* The member's partitions that lack an answer, and that it was not asked about. */
+static struct bytes untried(struct listing *listing, struct gather *gather, unsigned member)
 {
-    const struct layout *layout = gather->layout;
-    const unsigned partition = partition_at(gather, number);
-    const uint16_t *row = layout_region_owners(layout, gather->region, partition);
-    const unsigned owner_count = layout->regions[gather->region].owner_count;
-    struct tally *tally = &gather->tallies[number];
-    const struct peer *peers[LAYOUT_OWNERS_MAX];
-    uint64_t costs[LAYOUT_OWNERS_MAX];
+    const struct bytes owned = ownership_of_member(listing, gather->layout, gather->region, member);
+    const uint8_t *lacking = set_at(gather, SET_LACKING);
+    uint8_t *left = set_at(gather, SET_SCRATCH);
 
-    for (unsigned i = 0; i < owner_count; i++) {
-        peers[i] = peer_of_member(listing, gather, row[i], partition);
-        costs[i] = can_ask(gather, peers[i]) ? gather->kind->cost(listing, peers[i]) : UINT32_MAX;
-        costs[i] = costs[i] << 16 | (uint16_t)(row[i] - gather->first_member);
-    }
-    while (tally->expected < gather->needed) {
-        int best = -1;
+    for (size_t i = 0; i < owned.size; i++)
+        left[i] = owned.data[i] & lacking[i];
+    for (unsigned number = 0; number < gather->ask_count; number++) {
+        const struct ask *ask = &gather->asks[number];
 
-        for (unsigned i = 0; i < owner_count; i++)
-            if (!(tally->tried >> i & 1) && (best < 0 || costs[i] < costs[best]))
-                best = (int)i;
-        if (best < 0)
-            return;
-        partitions_add(&unsent_ask(gather, row[best], peers[best])->partitions, partition);
-        tally->tried |= (uint8_t)(1U << best);
-        tally->expected++;
-        tally->possible++;
+        for (size_t i = 0; ask->member == member && i < owned.size; i++)
+            left[i] &= (uint8_t)~ask->partitions.data[i];
     }
+    return bytes_of(left, owned.size);
 }
 
-/* Moves an ask on to a later state. With ASK_ENDED, `votes` are the partitions that it has given.
- */
-static void settle_ask(struct gather *gather, struct ask *ask, enum ask_state state,
-                       struct bytes votes)
+/* A member with other loops than this node's gets a question for each loop. */
+static void add_asks(const struct listing *listing, struct gather *gather, unsigned member,
+                     struct bytes partitions)
 {
-    const bool was_expected = ask->state <= ASK_SENT;
+    const struct peer *peer =
+        peer_of_member(listing, gather, member, partitions_next(partitions, 0));
 
-    assert(ask->state != ASK_ENDED && state > ASK_SENT);
-    ask->state = state;
-    PARTITIONS_FOR_EACH (p, buffer_bytes(&ask->partitions)) {
-        struct tally *tally = &gather->tallies[(p - gather->first) / gather->step];
-        const bool voted = partitions_have(votes, p);
+    if (peer && (peer->local || listing->env->config.loops % peer->loops == 0)) {
+        memcpy(unsent_ask(gather, member, peer)->partitions.data, partitions.data, partitions.size);
+        return;
+    }
+    PARTITIONS_FOR_EACH (p, partitions)
+        partitions_add(
+            &unsent_ask(gather, member, peer_of_member(listing, gather, member, p))->partitions, p);
+}
 
-        tally->expected = (uint8_t)(tally->expected - was_expected + voted);
-        tally->possible = (uint8_t)(tally->possible - (state == ASK_ENDED) + voted);
-        if (voted && ++tally->votes == gather->needed)
-            gather->short_of_votes--;
+static int compare_ranks(const void *left, const void *right)
+{
+    const uint64_t *a = left, *b = right;
+
+    return (*a > *b) - (*a < *b);
+}
+
+/* Adds the lacking partitions to the asks of their best untried owners, as far as they need them.
+ */
+static void choose_owners(struct listing *listing, struct gather *gather)
+{
+    uint64_t ranks[LAYOUT_MEMBERS_MAX];
+    unsigned count = 0;
+
+    for (unsigned member = 0; member < gather->layout->member_count; member++) {
+        const unsigned partition = partitions_next(untried(listing, gather, member), 0);
+        const struct peer *peer;
+        uint64_t cost;
+
+        if (partition == UINT32_MAX)
+            continue;
+        peer = peer_of_member(listing, gather, member, partition);
+        cost = can_ask(gather, peer) ? gather->kind->cost(listing, peer) : UINT32_MAX;
+        ranks[count++] = cost << 32 | (member - gather->first_member) << 16 | member;
+    }
+    qsort(ranks, count, sizeof(*ranks), compare_ranks);
+    for (unsigned i = 0; i < count; i++) {
+        const struct bytes partitions = untried(listing, gather, (uint16_t)ranks[i]);
+
+        if (partitions_next(partitions, 0) == UINT32_MAX)
+            continue;
+        add_asks(listing, gather, (uint16_t)ranks[i], partitions);
+        count_answer(gather, partitions);
+        (void)lacking_now(gather);
     }
 }
 
@@ -149,10 +208,10 @@ static void note_trouble(struct ask *ask, const char *trouble)
     (void)snprintf(ask->trouble, sizeof(ask->trouble), "%s", trouble);
 }
 
-static void refuse_ask(struct gather *gather, struct ask *ask, const char *trouble)
+static void refuse_ask(struct ask *ask, const char *trouble)
 {
     note_trouble(ask, trouble);
-    settle_ask(gather, ask, ASK_ENDED, bytes_of(NULL, 0));
+    ask->state = ASK_ENDED;
 }
 
 /* False: it has ended at once. */
@@ -166,7 +225,7 @@ static bool send_ask(struct listing *listing, struct gather *gather, unsigned nu
                               .payload = buffer_bytes(&gather->question)};
 
     if (!can_ask(gather, peer)) {
-        refuse_ask(gather, ask, peer_usable(peer) ? gather->kind->too_old : "is down");
+        refuse_ask(ask, peer_usable(peer) ? gather->kind->too_old : "is down");
         return false;
     }
     if (gather->kind->narrow) {
@@ -177,7 +236,7 @@ static bool send_ask(struct listing *listing, struct gather *gather, unsigned nu
     ask->call = peers_call(listing->peers, peer, (struct call_for){CALL_GATHER, gather, number},
                            &message, (struct after){0});
     if (!ask->call)
-        refuse_ask(gather, ask, "is overloaded");
+        refuse_ask(ask, "is overloaded");
     else if (ask->state == ASK_UNSENT)
         ask->state = ASK_SENT;
     return ask->call != NULL;
@@ -185,13 +244,11 @@ static bool send_ask(struct listing *listing, struct gather *gather, unsigned nu
 
 static void ask_owners(struct listing *listing, struct gather *gather)
 {
-    for (bool again = true; again;) {
+    for (bool again = true; again && first_lacking(gather, COUNT_EXPECTED) != UINT32_MAX;) {
         const unsigned first = gather->ask_count;
 
         again = false;
-        for (unsigned i = 0; i < gather->count; i++)
-            if (gather->tallies[i].expected < gather->needed)
-                choose_owners(listing, gather, i);
+        choose_owners(listing, gather);
         for (unsigned i = first; i < gather->ask_count; i++)
             again |= !send_ask(listing, gather, i);
     }
@@ -292,7 +349,7 @@ static uint64_t next_wake_ms(const struct listing *listing, const struct gather 
 /* A probe only saves time, so it asks no further owners and waits for no late ones. */
 static void advance_probe(struct listing *listing, struct gather *gather)
 {
-    CLEANUP(buffer_fini) struct buffer empty = {0};
+    uint8_t *empty = set_at(gather, SET_COUNTS + gather->needed - 1);
 
     if (gather->ask_count == 0)
         ask_owners(listing, gather);
@@ -302,34 +359,43 @@ static void advance_probe(struct listing *listing, struct gather *gather)
             return;
         }
     }
-    partitions_init(&empty, listing->env->config.partitions);
-    for (unsigned i = 0; i < gather->count; i++)
-        if (gather->tallies[i].votes >= gather->needed)
-            partitions_add(&empty, partition_at(gather, i));
-    finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&empty));
+    (void)first_lacking(gather, COUNT_VOTES);
+    finish_gather(listing, gather, MESSAGE_DONE, bytes_of(empty, gather->size));
 }
 
 static void advance_gather(struct listing *listing, struct gather *gather)
 {
     const bool late = listing->env->now_ms >= gather->deadline_ms;
+    unsigned failed;
 
     if (!gather->kind->merge) {
         advance_probe(listing, gather);
         return;
     }
-    if (gather->short_of_votes == 0) {
+    if (first_lacking(gather, COUNT_VOTES) == UINT32_MAX) {
         send_merged(listing, gather);
         return;
     }
     if (!late)
         ask_owners(listing, gather);
-    for (unsigned i = 0; i < gather->count; i++) {
-        if ((late ? gather->tallies[i].votes : gather->tallies[i].possible) < gather->needed) {
-            fail_quorum(listing, gather, partition_at(gather, i), late);
-            return;
-        }
-    }
-    timers_set(&listing->gathers, &gather->timer, next_wake_ms(listing, gather));
+    failed = first_lacking(gather, late ? COUNT_VOTES : COUNT_POSSIBLE);
+    if (failed != UINT32_MAX)
+        fail_quorum(listing, gather, failed, late);
+    else
+        timers_set(&listing->gathers, &gather->timer, next_wake_ms(listing, gather));
+}
+
+static void leave_out_others(const struct node_config *config, struct gather *gather, int partition)
+{
+    const bool whole = partition == GATHER_WHOLE_LOOP;
+    uint8_t *others = set_at(gather, SET_OTHERS);
+
+    if (whole && config->loops == 1)
+        return;
+    memset(others, UINT8_MAX, gather->size);
+    for (unsigned p = whole ? config->loop : (unsigned)partition; p < config->partitions;
+         p += whole ? config->loops : config->partitions)
+        others[p / 8] &= (uint8_t) ~(1U << p % 8);
 }
 
 void gather_begin(struct listing *listing, uint64_t link, const struct message *message,
@@ -338,10 +404,8 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     struct env *env = listing->env;
     const struct node_config *config = &env->config;
     const struct layout *layout = listing->cluster->layout;
-    const bool whole = scope.partition == GATHER_WHOLE_LOOP;
-    const unsigned count =
-        whole ? (config->partitions - config->loop + config->loops - 1) / config->loops : 1;
-    struct gather *gather = mem_alloc(sizeof(*gather) + count * sizeof(struct tally));
+    const size_t size = config->partitions / 8;
+    struct gather *gather = mem_alloc(sizeof(*gather) + (SET_COUNTS + LAYOUT_OWNERS_MAX) * size);
     unsigned owner_count;
 
     *gather = (struct gather){.link = link,
@@ -349,10 +413,7 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
                               .deadline_ms = env->now_ms + message->timeout_ms,
                               .hedge_ms = env->now_ms + HEDGE_MS,
                               .poll_ms = POLL_MS_MIN,
-                              .first = whole ? config->loop : (unsigned)scope.partition,
-                              .step = config->loops,
-                              .count = count,
-                              .short_of_votes = count,
+                              .size = size,
                               .kind = scope.kind};
     if (env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
         fail_gather(listing, gather,
@@ -368,6 +429,7 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     gather->needed = MIN((unsigned)rpc_quorum_of(scope.r, owner_count), owner_count);
     assert(gather->needed > 0);
     gather->first_member = (unsigned)prng_below(&env->prng, layout->member_count);
+    leave_out_others(config, gather, scope.partition);
     advance_gather(listing, gather);
 }
 
@@ -381,14 +443,14 @@ static void take_part(struct listing *listing, struct gather *gather, struct ask
     listing->env->request_bytes += payload.size;
     if (!gather->kind->open(buffer_bytes(&gather->question), buffer_bytes(&ask->partitions),
                             buffer_bytes(&ask->answer), &part)) {
-        refuse_ask(gather, ask, "sent a malformed answer");
+        refuse_ask(ask, "sent a malformed answer");
         return;
     }
     ask->part = part;
     ask->outcome = part.trouble;
     if (part.trouble != MESSAGE_DONE)
         note_trouble(ask, message_outcome_text(part.trouble));
-    settle_ask(gather, ask, ASK_ENDED, part.partitions);
+    ask->state = ASK_ENDED;
 }
 
 void gather_reply(struct listing *listing, const struct call_for *call, const struct message *reply)
@@ -401,20 +463,20 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
     ask->call = NULL;
     ask->outcome = reply ? reply->outcome : MESSAGE_NOT_READY;
     if (!reply) {
-        refuse_ask(gather, ask, "is down");
+        refuse_ask(ask, "is down");
     } else if (reply->outcome == MESSAGE_DONE) {
         take_part(listing, gather, ask, reply->payload);
     } else if (reply->outcome == MESSAGE_ABSENT && reply->kind == MESSAGE_SCANNED) {
         (void)snprintf(ask->trouble, sizeof(ask->trouble),
                        "is building the bucket's sorted index (%" PRIu64 " %% done)", number);
-        settle_ask(gather, ask, ASK_BUILDING, bytes_of(NULL, 0));
+        ask->state = ASK_BUILDING;
     } else if (reply->outcome == MESSAGE_MEMORY_FULL) {
         (void)snprintf(ask->trouble, sizeof(ask->trouble),
                        "has no room in memory_max for a sorted index of %" PRIu64 " KiB",
                        number / 1024 + 1);
-        settle_ask(gather, ask, ASK_ENDED, bytes_of(NULL, 0));
+        ask->state = ASK_ENDED;
     } else {
-        refuse_ask(gather, ask, message_outcome_text(reply->outcome));
+        refuse_ask(ask, message_outcome_text(reply->outcome));
     }
     advance_gather(listing, gather);
 }
@@ -430,7 +492,7 @@ static void wake_gather(struct listing *listing, struct gather *gather)
         struct ask *ask = &gather->asks[i];
 
         if (ask->state == ASK_SENT && hedges)
-            settle_ask(gather, ask, ASK_LATE, bytes_of(NULL, 0));
+            ask->state = ASK_LATE;
         else if (ask->state == ASK_BUILDING && !ask->call)
             (void)send_ask(listing, gather, i);
     }

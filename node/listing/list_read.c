@@ -4,7 +4,7 @@
 #include "node/listing/private.h"
 #include "node/store/index/buckets.h"
 
-static enum message_outcome check_position(const struct listing *listing, uint64_t position)
+static enum message_outcome check_position(struct listing *listing, uint64_t position)
 {
     const struct layout *layout = listing->cluster->layout;
 

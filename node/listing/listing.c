@@ -18,6 +18,8 @@ void listing_fini(struct listing *listing)
     gathers_fini(listing);
     owner_reads_fini(listing, &listing->list_reads);
     owner_reads_fini(listing, &listing->scan_reads);
+    buffer_fini(&listing->ownership.members);
+    buffer_fini(&listing->ownership.held);
     object_fini(&listing->object);
 }
 

@@ -21,6 +21,12 @@
 #include "node/clients/clients.h"
 #include "node/replica/replica.h"
 
+struct ownership {
+    uint64_t layout, epoch; /* the digests for which the sets were made */
+    unsigned region;
+    struct buffer members, held;
+};
+
 struct listing {
     struct env *env;
     const struct cluster *cluster;
@@ -31,6 +37,7 @@ struct listing {
     struct timers pages, gathers; /* each one has a timer as long as it exists */
     unsigned scan_pages;          /* of `pages` */
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
+    struct ownership ownership;
     struct object object; /* memory that each step uses anew */
 };
 

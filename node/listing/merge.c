@@ -137,12 +137,10 @@ bool merge_part_fits(const struct scan_query *query, const struct scan_part *par
     struct slice_record record;
 
     if (part->partitions.size != query->partitions.size ||
+        !partitions_within(part->partitions, query->partitions) ||
         (part->last.size > 0 && !scan_covers(query, part->last)) ||
         !merge_slice_fits(&(struct slice_query){0}, part->slice))
         return false;
-    for (size_t i = 0; i < part->partitions.size; i++)
-        if (part->partitions.data[i] & ~query->partitions.data[i])
-            return false;
     while (slice_next(&reader, &record))
         if (!bytes_equal(record.bucket, query->bucket) || !scan_covers(query, record.key))
             return false;

@@ -5,23 +5,6 @@
 #include "proto/base/memory.h"
 #include "proto/model/typed.h"
 
-/* A slice also says that all other keys are absent, so its partition must vote. */
-enum message_outcome listing_vote(const struct listing *listing, unsigned partition)
-{
-    const struct cluster *cluster = listing->cluster;
-    struct store_key key = {.space = STORE_OWN, .partition = partition};
-
-    if (listing->env->phase != NODE_SERVING || cluster->self_member < 0)
-        return MESSAGE_NOT_READY;
-    if (listing->replica->disk_failed)
-        return MESSAGE_DISK_FAILED;
-    if (other_loop_for(listing->peers, key.partition) ||
-        !(layout_owns(cluster->epoch->from, key.partition, (unsigned)cluster->self_member) ||
-          layout_owns(cluster->epoch->to, key.partition, (unsigned)cluster->self_member)))
-        return MESSAGE_STALE;
-    return replica_votes(listing->replica, &key) ? MESSAGE_DONE : MESSAGE_ABSENT;
-}
-
 /* Replaces `bytes` with a view into the scratch buffer. False: they are no object. Items keep their
  * names and counters, which decide whether the key exists and what a drop removes. */
 static bool strip_values(struct listing *listing, struct bytes *bytes)

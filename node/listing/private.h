@@ -21,6 +21,15 @@ void scan_page_take(struct listing *listing, const struct call_for *call,
 /* `key` is empty if the client may not see it. */
 void refuse_oversized(struct rpc_refusal *why, struct bytes key);
 
+/* ownership.c. The sets are valid until the next call. */
+struct bytes ownership_of_member(struct listing *listing, const struct layout *layout,
+                                 unsigned region, unsigned member);
+struct bytes ownership_held(struct listing *listing); /* by this node, before or after a change */
+/* MESSAGE_DONE: this loop has the partition, and its answer counts. */
+enum message_outcome listing_vote(struct listing *listing, unsigned partition);
+/* The same for many partitions. False: ask for each one. */
+bool listing_votes_in_all(struct listing *listing, struct bytes partitions);
+
 /* owner_read.c: an owner's work on one slice or part. */
 struct owner_read {
     TAILQ_ENTRY(owner_read) in_queue;
@@ -40,8 +49,6 @@ struct owner_read {
     } ops[];
 };
 
-/* MESSAGE_DONE: this loop has the partition, and its answer counts. */
-enum message_outcome listing_vote(const struct listing *listing, unsigned partition);
 struct owner_read *owner_read_new(struct listing *listing, struct owner_reads *queue, uint64_t link,
                                   const struct message *message, unsigned records_max);
 /* Reads the record with the key's position and fingerprint. `op.run` is called in a later step. */

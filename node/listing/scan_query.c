@@ -29,6 +29,25 @@ void partitions_init(struct buffer *partitions, unsigned count)
     partitions->size = count / 8;
 }
 
+unsigned partitions_count(struct bytes partitions)
+{
+    unsigned count = 0;
+
+    for (size_t i = 0; i < partitions.size; i++)
+        count += (unsigned)__builtin_popcount(partitions.data[i]);
+    return count;
+}
+
+bool partitions_within(struct bytes some, struct bytes all)
+{
+    unsigned others = 0;
+
+    assert(some.size == all.size);
+    for (size_t i = 0; i < some.size; i++)
+        others |= some.data[i] & ~all.data[i];
+    return others == 0;
+}
+
 unsigned partitions_next(struct bytes partitions, unsigned from)
 {
     for (; from / 8 < partitions.size; from = (from | 7) + 1) {

@@ -41,6 +41,8 @@ static inline void partitions_add(struct buffer *partitions, unsigned partition)
 /* Makes an empty set for a ring of so many partitions. */
 void partitions_init(struct buffer *partitions, unsigned count);
 
+unsigned partitions_count(struct bytes partitions);
+bool partitions_within(struct bytes some, struct bytes all); /* both have the same size */
 /* The first of the partitions from this one on. UINT32_MAX: there is none. */
 unsigned partitions_next(struct bytes partitions, unsigned from);
 /* NOLINTBEGIN(bugprone-macro-parentheses): it declares `p` */

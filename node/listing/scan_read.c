@@ -9,7 +9,8 @@
 
 enum {
     KEYS_VISITED_MAX = 4096, /* for one part, with those of other partitions */
-    PROBE_SLOTS = 1 << 18,   /* of the index; then a probe leaves out the other partitions */
+    PREFETCHED_MAX = 32,
+    PROBE_SLOTS = 1 << 18, /* of the index; then a probe leaves out the other partitions */
 };
 
 static void leave_out(struct owner_read *read, unsigned partition, enum message_outcome why)
@@ -18,23 +19,21 @@ static void leave_out(struct owner_read *read, unsigned partition, enum message_
     read->trouble = (uint8_t)why;
 }
 
-/* `index` NULL: it was looked at before. Returns how many partitions are left. */
-static unsigned check_partitions(const struct listing *listing, struct owner_read *read,
-                                 const struct sorted_index *index)
+/* `index` NULL: it was looked at before. */
+static void check_partitions(struct listing *listing, struct owner_read *read,
+                             const struct sorted_index *index)
 {
-    unsigned count = 0;
-
+    if ((!index || index->set.whole) &&
+        listing_votes_in_all(listing, buffer_bytes(&read->partitions)))
+        return;
     PARTITIONS_FOR_EACH (p, buffer_bytes(&read->partitions)) {
         enum message_outcome outcome = listing_vote(listing, p);
 
         if (outcome == MESSAGE_DONE && index && !index->complete[p])
             outcome = MESSAGE_UNREADABLE;
-        if (outcome == MESSAGE_DONE)
-            count++;
-        else
+        if (outcome != MESSAGE_DONE)
             leave_out(read, p, outcome);
     }
-    return count;
 }
 
 /* Partitions may have lost their votes, or moved, while the disk was reading. */
@@ -42,7 +41,7 @@ static void read_end(struct listing *listing, struct owner_read *read)
 {
     CLEANUP(buffer_fini) struct buffer part = {0};
 
-    (void)check_partitions(listing, read, NULL);
+    check_partitions(listing, read, NULL);
     scan_part_encode(&(struct scan_part){buffer_bytes(&read->partitions), read->trouble,
                                          buffer_bytes(&read->last), buffer_bytes(&read->slice)},
                      &part);
@@ -96,12 +95,22 @@ static bool next_key(const struct names *names, struct names_cursor *cursor,
     return names_step(names, cursor, query->reverse, ret_key) && scan_covers(query, *ret_key);
 }
 
+/* The entries of the store's index are rarely in the processor's cache. They come faster together.
+ */
+static void prefetch(const struct replica *replica, const struct sorted_index *index,
+                     struct names_cursor cursor, const struct scan_query *query, unsigned count)
+{
+    for (struct bytes name; count > 0 && next_key(&index->set.names, &cursor, query, &name);
+         count--)
+        store_prefetch(replica->store, sorted_key(replica, index, name).position, false);
+}
+
 /* Begins the reads, which end in a later step, and sets the end of the part. */
 static void begin_ops(struct listing *listing, struct owner_read *read, struct sorted_index *index,
                       const struct scan_query *query)
 {
     struct replica *replica = listing->replica;
-    const unsigned count = check_partitions(listing, read, index);
+    const unsigned count = partitions_count(buffer_bytes(&read->partitions));
     const unsigned all = listing->env->config.partitions;
     const unsigned wanted = records_wanted(query, count, all);
     const uint64_t bytes_max = MIN(2 * (uint64_t)count, (uint64_t)all) * SLICE_BYTES / all;
@@ -109,6 +118,7 @@ static void begin_ops(struct listing *listing, struct owner_read *read, struct s
     uint64_t bytes = 0;
     struct bytes name;
 
+    prefetch(replica, index, cursor, query, MIN(wanted, (unsigned)PREFETCHED_MAX));
     for (unsigned visited = 0; count > 0 && next_key(&index->set.names, &cursor, query, &name);
          visited++) {
         struct store_key key = sorted_key(replica, index, name);
@@ -225,6 +235,7 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
     read = owner_read_new(listing, &listing->scan_reads, link, message, query.records_max);
     read->query.values = query.values;
     buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
+    check_partitions(listing, read, index);
     begin_ops(listing, read, index, &query);
     if (read->waiting == 0)
         read_end(listing, read);
