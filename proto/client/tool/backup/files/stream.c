@@ -200,7 +200,7 @@ static bool get(struct stream *stream, uint8_t *ret_data, size_t size)
 
 void stream_read_begin(struct stream *stream)
 {
-    uint8_t header[HEADER_SIZE];
+    uint8_t header[HEADER_SIZE] = {0};
     struct reader reader = {.rest = bytes_of(header + 8, sizeof(header) - 8)};
     unsigned version, kind;
     uint64_t key_id;
