@@ -169,6 +169,8 @@ static void answer_hello(struct node *node, struct client_call *call)
 
 static void answer_ping(struct node *node, struct client_call *call)
 {
+    if (call->request->options.backup_done)
+        node->env.backup_done_ms = node->env.now_ms;
     pack_map(result_of(call), call->request->options.clock ? 2 : 0);
     if (call->request->options.clock)
         status_pack_clocks(node, &call->answer);

@@ -71,6 +71,9 @@ void metrics_add(struct metrics *sum, const struct metrics *part)
 {
     add_words(&sum->counters, &part->counters, sizeof(sum->counters));
     sum->purge_waiting_ms = MAX(sum->purge_waiting_ms, part->purge_waiting_ms);
+    if (sum->backup_age_ms == 0 ||
+        (part->backup_age_ms && part->backup_age_ms < sum->backup_age_ms))
+        sum->backup_age_ms = part->backup_age_ms;
     loop_status_add(&sum->load, &part->load);
     repair_report_add(&sum->repair, &part->repair);
     sum->ready = sum->ready && part->ready;
@@ -271,6 +274,11 @@ static void purge_text(const struct metrics *m, struct buffer *text)
     gauge(text, "shoal_purge_waiting_seconds",
           "An upper bound of how long the oldest has waited; at most this node's uptime.",
           m->purge_waiting_ms / 1000);
+    if (m->backup_age_ms > 0) {
+        gauge(text, "shoal_backup_age_seconds",
+              "Age of the last good backup that was reported to this node since its start.",
+              m->backup_age_ms / 1000);
+    }
     gauge(text, "shoal_purge_memory_left_seconds",
           "While purging waits for a member: time until new keys reach memory_max; 0: no estimate.",
           (m->load.memory_left_ms + 999) / 1000);

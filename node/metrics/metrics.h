@@ -83,6 +83,7 @@ struct metrics {
     struct loop_status load;
     struct repair_report repair;
     uint64_t purge_waiting_ms;
+    uint64_t backup_age_ms; /* 0: no backup was reported since the start */
     /* of the node as a whole, not of its parts */
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */

@@ -78,7 +78,8 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
     if (is_full(requests, charge))
         return refuse_full(requests, ret_why);
     if (request->value.size > requests->env->config.value_bytes_max &&
-        (!request->options.force || request->value.size > FORCED_VALUE_SIZE_MAX)) {
+        (!(request->options.force || request->options.whole) ||
+         request->value.size > FORCED_VALUE_SIZE_MAX)) {
         (void)snprintf(ret_why->room, sizeof(ret_why->room),
                        "the value has %zu bytes, but value_bytes_max is %" PRIu64,
                        request->value.size, requests->env->config.value_bytes_max);
@@ -103,7 +104,7 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
 
     if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    operation_of(request->method)
+    operation_of(request)
         ->place(requests->cluster, requests->cluster->epoch, request->bucket, request->key, &place);
     return other_loop_for(requests->peers, place.partition);
 }

@@ -48,7 +48,7 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
         request = mem_alloc(sizeof(*request));
     }
     request->answer.id = decoded->id;
-    request->operation = operation_of(decoded->method);
+    request->operation = operation_of(decoded);
     request->method = decoded->method;
     request->writes = writes;
     request->options = decoded->options;

@@ -80,8 +80,9 @@ struct request_writing {
     bool waits_written, waits_synced; /* it is in requests->unwritten, or ->unsynced */
     bool was_applied;                 /* by another attempt: spread what was read, change nothing */
     bool found_damage;                /* the own copy is damaged, or is a damage marker */
-    bool replaces_damage; /* no owner has a readable copy, so the write starts the key anew */
-    bool reads_for_owner; /* this node only reads; then it forwards the write */
+    bool replaces_damage;  /* no owner has a readable copy, so the write starts the key anew */
+    bool replaces_content; /* a put with `whole` has found other values or items */
+    bool reads_for_owner;  /* this node only reads; then it forwards the write */
 };
 
 struct request_proposing {

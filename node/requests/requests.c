@@ -167,7 +167,8 @@ static bool lacks_links(const struct requests *requests, const struct request *r
 
 static bool stores_time(const struct request *request)
 {
-    return request->writes && (request->options.ttl_ms || request->options.lww);
+    return request->writes &&
+           (request->options.ttl_ms || request->options.lww || request->options.whole);
 }
 
 /* A node serves before it has connected to its peers. A request that needs them waits, for up to a
@@ -186,7 +187,8 @@ static bool needs_first_links(const struct requests *requests, const struct requ
         return true;
     if (request->writes)
         needed = MAX(request->w, MAX(request->pw, request->dw));
-    if (request->options.overwrite || !request->writes || !request_repeatable(request))
+    if (request->options.overwrite || request->options.whole || !request->writes ||
+        !request_repeatable(request))
         needed = MAX(needed, MAX(request->r, request->pr));
     return lacks_links(requests, request, (1U << request->place.list.owner_count) - 1, needed) ||
            (request->writes && lacks_links(requests, request, request->place.other_owners, needed));
@@ -422,6 +424,7 @@ void requests_fini(struct requests *requests)
     object_fini(&requests->changed);
     editor_fini(&requests->editor);
     editor_fini(&requests->tidier);
+    editor_fini(&requests->spare_editor);
     context_fini(&requests->shown);
     context_fini(&requests->replaced);
 }

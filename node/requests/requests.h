@@ -66,6 +66,7 @@ struct requests {
     struct object changed;          /* what a request makes of a record */
     struct editor editor;           /* for counters, sets and maps */
     struct editor tidier;           /* removes their dead parts, before `editor` works */
+    struct editor spare_editor;     /* for a write that edits twice */
     struct context shown, replaced; /* by an answer; by an `lww` write */
 };
 

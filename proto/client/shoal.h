@@ -261,6 +261,10 @@ enum shoal_option {
     /* change: in place of SHOAL_OPTION_TTL_MS. The whole key expires `ttl_ms` after its last
      * change; with 0 it no longer does. */
     SHOAL_OPTION_KEY_TTL_MS = 1 << 18,
+    /* These have no member, and serve backup tools (CLIENT_PROTOCOL.md). put: the value holds all
+     * parts of the key. ping: a backup has just succeeded. */
+    SHOAL_OPTION_WHOLE = 1 << 19,
+    SHOAL_OPTION_BACKUP_DONE = 1 << 20,
     /* For changes of members; the bit alone turns them on. */
     SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
     SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: pass size limits */

@@ -29,6 +29,7 @@ struct edit {
     const struct edit_rules *rules;
     unsigned dropped;
     unsigned items_left; /* elements and values that are still to be added */
+    uint64_t replaced;   /* a hash of what an earlier edit of this write has removed */
 };
 
 /* --- changes --- */
@@ -204,7 +205,7 @@ static bool change_items(struct edit *edit, const struct item_change *change, st
 {
     const struct edit_rules *rules = edit->rules;
     struct version fresh = {.type = change->adds, .expires_ms = rules->expires_ms};
-    uint64_t replaced = 0, stamp = rules->stamp;
+    uint64_t replaced = edit->replaced, stamp = rules->stamp;
     bool other_kind = false;
     size_t start;
 
@@ -261,8 +262,10 @@ static struct counter_value change_counter(struct edit *edit, const struct item_
     if (!adds && !resets)
         return counter_value(counter);
     if (adds) {
+        const uint64_t own = twin_of(rules->actor, TWIN_COUNTERS).run;
+
         counter_add(counter, (struct share){.epoch = rules->epoch,
-                                            .actor = twin_of(rules->actor, TWIN_COUNTERS).run,
+                                            .actor = rules->share_actor ? rules->share_actor : own,
                                             .count = rules->increments,
                                             .total = (uint64_t)change->amount});
     }
@@ -346,12 +349,11 @@ static bool keeps_items(const struct version *versions, size_t count, bool store
 
 /* The new version comes first, because the item with the request's name must have the last dot. A
  * key that the edit leaves empty gets none, so that it becomes a tombstone. */
-static void replace_lifetime(struct edit *edit)
+static void replace_lifetime(struct edit *edit, uint64_t end_ms)
 {
     struct object *object = edit->object;
     struct buffer *fresh = &edit->editor->fresh;
-    struct version version = {.type = ITEM_LIFETIME,
-                              .expires_ms = edit->rules->wall_ms + edit->rules->lifetime_ms};
+    struct version version = {.type = ITEM_LIFETIME, .expires_ms = end_ms};
 
     for (unsigned i = 0; i < object->version_count; i++) {
         if (object->versions[i].type == ITEM_LIFETIME)
@@ -448,6 +450,15 @@ static void finish(struct edit *edit)
     editor->minted_counter = counters > 0;
 }
 
+static void begin(struct editor *editor)
+{
+    buffer_clear(&editor->fresh);
+    buffer_clear(&editor->values);
+    editor->named = NULL;
+    editor->unsure = false;
+    editor->folds = editor->unfolded = 0;
+}
+
 const struct item_change *edit_change(struct editor *editor, struct object *object,
                                       enum data_type type, const struct edit_rules *rules)
 {
@@ -456,11 +467,7 @@ const struct item_change *edit_change(struct editor *editor, struct object *obje
     const struct hits all = find_hits(&edit, type);
     struct hits hits = {all.at, all.at};
 
-    buffer_clear(&editor->fresh);
-    buffer_clear(&editor->values);
-    editor->named = NULL;
-    editor->unsure = false;
-    editor->folds = editor->unfolded = 0;
+    begin(editor);
     for (unsigned i = 0; i < changes->count; i++)
         edit.items_left += changes->at[i].adds && !kind_is_counter(changes->at[i].adds);
     for (unsigned i = 0; i < changes->count; i++) {
@@ -470,9 +477,63 @@ const struct item_change *edit_change(struct editor *editor, struct object *obje
             return &changes->at[i];
     }
     if (rules->sets_lifetime)
-        replace_lifetime(&edit);
+        replace_lifetime(&edit, rules->wall_ms + rules->lifetime_ms);
     finish(&edit);
     return NULL;
+}
+
+/* The versions of this item's counter, among all hits. */
+static struct hits hits_of(const struct editor *editor, struct hits all, const struct item *item)
+{
+    const struct item_changes *changes = &editor->changes;
+    const unsigned count = (unsigned)(all.end - all.at);
+    const struct hit wanted = {
+        .change = LOWER_BOUND(i, changes->count, name_order(changes->at[i].name, item->name) < 0),
+        .kind = (uint8_t)item->kind,
+        .expires_ms = item->expires_ms};
+
+    return (struct hits){all.at + LOWER_BOUND(i, count, hit_order(&all.at[i], &wanted) < 0),
+                         all.at + LOWER_BOUND(i, count, hit_order(&all.at[i], &wanted) <= 0)};
+}
+
+/* A count goes to a share whose actor depends only on the amount. So if two coordinators add it
+ * without knowing of each other, their shares are equal, and it counts once. */
+void edit_add(struct editor *editor, struct object *object, const struct items *items,
+              const struct item *lifetime, const struct edit_rules *rules)
+{
+    struct edit_rules own = *rules;
+    struct edit edit = {.editor = editor, .object = object, .rules = &own};
+    struct hits all;
+
+    editor->changes.count = 0;
+    for (const struct item *item = items->at; item < items->at + items->count; item++) {
+        item_changes_add(&editor->changes, (struct item_change){.name = item->name});
+        edit.items_left += !kind_is_counter(item->kind);
+    }
+    (void)item_changes_settle(&editor->changes);
+    for (unsigned i = 0; i < object->clock.count; i++) {
+        const struct dot *dot = &object->clock.at[i];
+
+        edit.replaced += prng_next(&(struct prng){dot->actor.run ^ dot->counter});
+    }
+    all = find_hits(&edit, DATA_NONE);
+    begin(editor);
+    for (const struct item *item = items->at; item < items->at + items->count; item++) {
+        const struct item_change change = {item->name, item->value, item->count,
+                                           (uint8_t)item->kind, false};
+        struct version fresh = {.type = change.adds, .expires_ms = item->expires_ms};
+
+        own.expires_ms = own.window_ms = item->expires_ms;
+        own.share_actor = prng_next(&(struct prng){(uint64_t)item->count}) | 1;
+        if (kind_is_counter(item->kind))
+            (void)change_counter(&edit, &change, &fresh, hits_of(editor, all, item));
+        else
+            (void)change_items(&edit, &change, (struct hits){all.at, all.at});
+    }
+    own.lifetime_ms = (uint64_t)lifetime->count;
+    replace_lifetime(&edit,
+                     lifetime->expires_ms ? lifetime->expires_ms : own.wall_ms + own.lifetime_ms);
+    finish(&edit);
 }
 
 void edit_delete(struct editor *editor, struct object *object, const struct edit_rules *rules)

@@ -36,6 +36,7 @@ struct edit_rules {
     uint64_t window_ms;         /* the expiry of increments */
     bool sets_lifetime;         /* the edit replaces the key's lifetime ... */
     uint64_t lifetime_ms;       /* ... with this one; 0: with none */
+    uint64_t share_actor;       /* of increments; 0: the twin of `actor` */
     uint64_t epoch;
     uint64_t complete; /* the object has every write up to this epoch; 0: not known */
 };
@@ -60,5 +61,10 @@ void editor_fini(struct editor *editor);
  * other kind; the object must then be discarded. */
 const struct item_change *edit_change(struct editor *editor, struct object *object,
                                       enum data_type type, const struct edit_rules *rules);
+/* Adds items that each have their own expiry, to an object that shows none. They are sorted and
+ * distinct, as from items_of. `lifetime` has the key's duration in `count` (0: none), and its end
+ * (0: it begins now). */
+void edit_add(struct editor *editor, struct object *object, const struct items *items,
+              const struct item *lifetime, const struct edit_rules *rules);
 /* Removes all that `rules->seen` saw, of all three types. */
 void edit_delete(struct editor *editor, struct object *object, const struct edit_rules *rules);

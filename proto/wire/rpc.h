@@ -105,6 +105,9 @@ enum rpc_error rpc_error_of(struct bytes text);
     X(LACKS_FEATURE, "lacks_feature")                                                              \
     X(NODE_NOT_FOUND, "node_not_found")                                                            \
     X(NODE_RUNNING, "node_running")                                                                \
+    X(ABSENT, "absent")                                                                            \
+    X(EQUAL, "equal")                                                                              \
+    X(DIFFERS, "differs")                                                                          \
     X(TLS, "tls")                                                                                  \
     X(CERTIFICATE, "certificate") /* only libshoal gives this and those below */                   \
     X(OTHER_CLUSTER, "other_cluster")                                                              \

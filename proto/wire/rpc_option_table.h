@@ -80,7 +80,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(AFTER_US, after_us, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_PLAIN_WRITES)             \
     /* See rpc_with_string_error. */                                                               \
     X(STRING_ERRORS, string_errors, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(HELLO))                \
-    X(PLAN, plan, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED)                                     \
+    X(PLAN, plan, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED | RPC_FOR(PUT))                      \
     X(FORCE, force, BOOL, false, 0, 1, PER_REQUEST,                                                \
       RPC_PLANNED | RPC_FOR(PUT) | RPC_FOR(CHANGE) | RPC_FOR(REGISTER_PUT))                        \
     X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST,                                                  \
@@ -109,7 +109,10 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(BEFORE, before, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_FOR(SCAN))                     \
     X(REVERSE, reverse, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(SCAN))                            \
     /* The whole key expires so long after its last change. With 0 it no longer does. */           \
-    X(KEY_TTL_MS, key_ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET, RPC_FOR(CHANGE))
+    X(KEY_TTL_MS, key_ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET, RPC_FOR(CHANGE))                 \
+    /* The value holds all parts of the key: see rpc_whole.h. */                                   \
+    X(WHOLE, whole, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PUT))                                  \
+    X(BACKUP_DONE, backup_done, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))
 /* clang-format on */
 
 enum {

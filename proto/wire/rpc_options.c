@@ -336,7 +336,7 @@ static int decode_option(struct reader *reader, enum rpc_method method, struct r
  * has no context. */
 static bool skips_read(const struct rpc_options *options, enum rpc_method method)
 {
-    return (method == RPC_PUT && !options->overwrite) ||
+    return (method == RPC_PUT && !options->overwrite && !options->whole) ||
            (method == RPC_DELETE && options->context.data);
 }
 
@@ -389,6 +389,17 @@ static int check_typed(const struct rpc_options *options, struct rpc_refusal *re
     return check_counts(options, ret_refusal);
 }
 
+static int check_whole(const struct rpc_options *options, struct rpc_refusal *ret_refusal)
+{
+    if (!options->whole)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "a put takes 'plan' only with 'whole'");
+    if (options->set & (RPC_OPTION_CONTEXT | RPC_OPTION_LWW | RPC_OPTION_TTL_MS)) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "option 'whole' excludes 'context', 'lww' and 'ttl_ms'");
+    }
+    return check_counts(options, ret_refusal);
+}
+
 static int check_combination(const struct rpc_options *options, enum rpc_method method,
                              struct rpc_refusal *ret_refusal)
 {
@@ -421,6 +432,8 @@ static int check_combination(const struct rpc_options *options, enum rpc_method 
                           method == RPC_PUT ? "put without 'overwrite'"
                                             : "delete with a 'context'");
     }
+    if (options->whole || (options->plan && method == RPC_PUT))
+        return check_whole(options, ret_refusal);
     if (options->set & (RPC_OPTION_TYPED | RPC_OPTION_EXPIRES_MS))
         return check_typed(options, ret_refusal);
     return rpc_method_is(method, RPC_ON_REGISTER) ? check_conditions(options, ret_refusal)

@@ -3,6 +3,7 @@
  * What clients send, and what nodes answer. What was accepted must come back the same after it was
  * encoded again: nothing is lost or made up when a request is handed on. */
 #include "proto/wire/rpc_batch.h"
+#include "proto/wire/rpc_whole.h"
 
 #include <stdlib.h>
 
@@ -93,6 +94,20 @@ static void check_results(struct bytes result, struct bytes bytes)
     }
 }
 
+static void check_whole(struct bytes bytes)
+{
+    CLEANUP(whole_key_fini) struct whole_key key = {0};
+
+    if (rpc_whole_decode(bytes, UINT32_MAX, &key))
+        return;
+    for (unsigned i = 0; i < key.values.count; i++)
+        check_view(key.values.at[i].value, bytes);
+    for (unsigned i = 0; i < key.items.count; i++) {
+        must(key.items.at[i].kind >= ITEM_COUNTER && key.items.at[i].kind <= ITEM_MAP_COUNTER);
+        check_view(key.items.at[i].name, bytes);
+    }
+}
+
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -111,6 +126,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_batch(&request);
     if (r == RPC_E_REFUSED)
         check_refusal(&refusal);
+    check_whole(bytes);
 
     r = rpc_response_decode(bytes, &response);
     must(r == 0 || r == RPC_E_GARBAGE);

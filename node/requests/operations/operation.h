@@ -117,12 +117,13 @@ static inline bool operation_always(const struct request *request)
 
 #define OPERATION_DECLARE(method, name) extern const struct operation name;
 OPERATIONS(OPERATION_DECLARE)
+extern const struct operation put_whole_operation;
 
-static inline const struct operation *operation_of(enum rpc_method method)
+static inline const struct operation *operation_of(const struct rpc_request *request)
 {
 #define OPERATION_ROW(method, name) [method] = &(name),
     static const struct operation *const table[RPC_METHOD_END] = {OPERATIONS(OPERATION_ROW)};
 
-    assert(table[method]);
-    return table[method];
+    assert(table[request->method]);
+    return request->options.whole ? &put_whole_operation : table[request->method];
 }

@@ -34,7 +34,7 @@ enum request_next typed_check_limits(struct requests *requests, struct request *
 {
     const struct typed_usage after = typed_usage(object, requests->env->wall_ms);
     const unsigned items_max = typed_items_max(requests);
-    const char *type = data_type_name(request->change.type);
+    const char *type = request->change.type ? data_type_name(request->change.type) : "key";
 
     if (after.items > items_max && after.items > before.items) {
         return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,

@@ -34,7 +34,7 @@ void typed_after_read(struct request *request)
     }
 }
 
-static void join_read(struct requests *requests, struct request *request, struct object *object)
+void typed_join_read(struct requests *requests, struct request *request, struct object *object)
 {
     replica_find_news(requests->replica, &request->writing.op.key, object,
                       &request->read_quorum.merged);
@@ -51,7 +51,7 @@ enum request_next typed_cover(struct requests *requests, struct request *request
         return REQUEST_WRITES;
     if (!request->reading.started)
         return REQUEST_READS;
-    join_read(requests, request, change->object);
+    typed_join_read(requests, request, change->object);
     /* After a read that succeeded, the rest was purged. */
     if (read->outcome == READ_OK || context_covered(&request->context, change->object))
         return REQUEST_WRITES;
@@ -90,7 +90,7 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
         return REQUEST_WRITES;
     if (!request->reading.started)
         return REQUEST_READS;
-    join_read(requests, request, change->object);
+    typed_join_read(requests, request, change->object);
     if (lost && request->change.counts && request->pw > 0 && !read_another_owner(request)) {
         return request_fail(requests, request, RPC_UNAVAILABLE,
                             &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
@@ -184,6 +184,16 @@ static void tidy(struct requests *requests, const struct request *request,
     delete_dead(requests, change, *rules, &all);
 }
 
+uint8_t typed_item_flags(const struct request *request)
+{
+    if (!change_is_named(request))
+        return 0;
+    /* Once a hint is delivered, only its object still shows that the request was applied. */
+    if (request->options.retry || request->writing.op.key.space == STORE_HINT)
+        return VERSION_NAMED | VERSION_RETRY;
+    return VERSION_NAMED;
+}
+
 void typed_begin(struct requests *requests, struct request *request, struct object_change *change,
                  struct edit_rules *ret_rules)
 {
@@ -205,12 +215,7 @@ void typed_begin(struct requests *requests, struct request *request, struct obje
     if (!request->change.adds)
         return;
     ret_rules->stamp = lww_stamp_of_us(requests->env->wall_us);
-    if (!change_is_named(request))
-        return;
-    ret_rules->flags = VERSION_NAMED;
-    /* Once a hint is delivered, only its object still shows that the request was applied. */
-    if (request->options.retry || request->writing.op.key.space == STORE_HINT)
-        ret_rules->flags |= VERSION_RETRY;
+    ret_rules->flags = typed_item_flags(request);
 }
 
 enum request_next typed_end(struct requests *requests, struct request *request,

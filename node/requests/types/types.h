@@ -10,6 +10,9 @@
 void typed_plan_read(struct requests *requests, struct request *request,
                      struct read_options *options);
 void typed_after_read(struct request *request);
+/* Merges all that the request has read into the coordinator's copy. */
+void typed_join_read(struct requests *requests, struct request *request, struct object *object);
+uint8_t typed_item_flags(const struct request *request); /* for struct edit_rules */
 /* Makes the object cover the request's context. The result is as for `apply`. */
 enum request_next typed_cover(struct requests *requests, struct request *request,
                               struct object_change *change);

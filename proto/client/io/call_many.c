@@ -56,7 +56,7 @@ static bool replaces_all(const struct shoal_request *request)
 {
     const struct shoal_options *options = &request->options;
 
-    return request->method == SHOAL_PUT &&
+    return request->method == SHOAL_PUT && !(options->set & SHOAL_OPTION_PLAN) &&
            (options->lww || ((options->set & SHOAL_OPTION_OVERWRITE) && options->overwrite &&
                              options->context.size == 0));
 }

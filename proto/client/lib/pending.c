@@ -275,6 +275,8 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
     options->registers = from->set & SHOAL_OPTION_REGISTERS;
     options->deleted = from->set & SHOAL_OPTION_DELETED;
     options->typed = from->set & SHOAL_OPTION_TYPED;
+    options->whole = from->set & SHOAL_OPTION_WHOLE;
+    options->backup_done = from->set & SHOAL_OPTION_BACKUP_DONE;
     options->ttl_ms = from->ttl_ms;
     if (from->set & SHOAL_OPTION_TIMEOUT_MS)
         options->timeout_ms = from->timeout_ms;

@@ -23,7 +23,7 @@ static bool needs_read(const struct rpc_request *request, const struct link *lin
     const struct rpc_options *options = &request->options;
     const bool overwrites = (options->set & RPC_OPTION_OVERWRITE) && options->overwrite;
 
-    if (options->context.data ||
+    if (options->context.data || options->whole ||
         !(overwrites || request->method == RPC_DELETE || request->change.removes))
         return false;
     if (request->method != RPC_CHANGE &&

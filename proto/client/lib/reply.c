@@ -264,6 +264,8 @@ static enum rpc_reason reason_of_words(const struct rpc_response *response)
         {RPC_INCOMPLETE, REASON_DAMAGED, "a damaged record"},
         {RPC_UNAVAILABLE, REASON_DAMAGED, "damaged keys"},
         {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'typed' is "},
+        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'whole' is "},
+        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'plan' has no meaning for put"},
         {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'registers' is "},
         {RPC_REFUSED, REASON_LACKS_FEATURE, "work once all members have them"},
         {RPC_REFUSED, REASON_NODE_NOT_FOUND, "no new node called"},
