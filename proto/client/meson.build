@@ -45,6 +45,7 @@ tool_lib = static_library('shoal_tool',
   'tool/cli/arguments.c', 'tool/cli/help.c', 'tool/cli/histogram.c', 'tool/cli/json.c',
   'tool/cli/progress.c', 'tool/cli/tally.c',
   'tool/commands/key_limits.c', 'tool/commands/key_set.c',
+  'tool/io/moment.c', 'tool/io/temporary.c', 'tool/restore/positions.c',
   'tool/formats/dialect.c', 'tool/formats/export_file.c', 'tool/formats/json_key.c',
   'tool/formats/json_values.c', 'tool/formats/lines.c', 'tool/formats/rows.c',
   'tool/formats/titles.c',
@@ -64,8 +65,8 @@ shoal = executable('shoal', commit_c,
   'tool/commands/lock.c', 'tool/commands/register.c',
   'tool/commands/bench.c', 'tool/members/change.c', 'tool/members/change_view.c',
   'tool/members/change_wait.c', 'tool/commands/cluster_key.c', 'tool/commands/get_put.c',
-  'tool/commands/import.c', 'tool/commands/import_items.c',
-  'tool/commands/import_report.c', 'tool/commands/import_types.c',
+  'tool/import/import.c', 'tool/import/items.c', 'tool/import/jobs.c', 'tool/import/registers.c',
+  'tool/import/report.c', 'tool/import/types.c', 'tool/import/values.c', 'tool/import/whole.c',
   'tool/members/region_view.c',
   'tool/reads/hints.c', 'tool/reads/scan.c',
   'tool/commands/list.c', 'tool/commands/load.c',
@@ -74,6 +75,7 @@ shoal = executable('shoal', commit_c,
   'tool/reads/watch.c',
   'tool/backup/asking.c', 'tool/backup/backup.c', 'tool/backup/backups.c', 'tool/backup/report.c',
   'tool/backup/verify.c',
+  'tool/restore/announce.c', 'tool/restore/restore.c', 'tool/restore/sweep.c',
   dependencies: [tool_dep, gateway_io_dep], install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.
@@ -81,10 +83,11 @@ executable('shoal-demo',
   'tool/io/process.c',
   'tool/demo/cart.c', 'tool/demo/claims.c',
   'tool/demo/demo.c', 'tool/demo/records.c', 'tool/demo/replicas.c', 'tool/demo/status.c',
-  'tool/demo/storm.c',
+  'tool/demo/restoring.c', 'tool/demo/storm.c',
   dependencies: [tool_dep, dep_msgpack])
 
 unit_tests += {'proto/client/backup_keep': tool_dep}
+unit_tests += {'proto/client/restore': tool_dep}
 unit_tests += {'proto/client/client_regions': client_dep}
 unit_tests += {
   'proto/client/client': client_dep, 'proto/client/client_cluster': client_dep,

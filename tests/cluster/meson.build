@@ -17,6 +17,7 @@ cluster_tests = {
   'auth': 'clients do what their tokens allow',
   'backup': 'a backup has what an export has',
   'backup_files': 'backups are checked, encrypted and thinned out',
+  'backup_history': 'backups under faults restore what was there',
   'batches': 'many keys go in one request',
   'build_scripts': 'a release build is configured right',
   'caught_up': 'a node says when it has caught up',
@@ -56,6 +57,7 @@ cluster_tests = {
   'node_client': 'the Node.js client keeps the rules',
   'node_registers': 'registers, locks and sessions work in Node.js',
   'members': 'copies, strays and differing members are noticed',
+  'restore_tool': 'a restore adds, replaces and deletes what it should',
   'restores': 'old and lost data directories rejoin',
   'pace': 'operators steer background work',
   'pause': 'a node that hangs is routed around',
@@ -95,6 +97,7 @@ cluster_tests = {
   'waiting': 'a wait ends with the change',
   'wan': 'the packet relay delays, limits, loses and cuts',
   'watch': 'the libraries and the tool follow a key',
+  'whole_keys': 'a put stores all parts of a key, or none',
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.

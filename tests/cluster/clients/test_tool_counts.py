@@ -174,6 +174,7 @@ def test_only_an_admin_may_pass_the_limits(cluster):
 def test_an_import_leaves_no_refused_key_in_part(cluster):
     node, = cluster.start('a', partitions=16, siblings_max=3)
     proxy = Proxy(node, splits=True)
+    proxy.unknown = ['whole']  # so each value needs a put
     values = [{'value': value} for value in 'xyz']
     node.call('put', 'b', 'old', 'other')
     assert imported(node, export_of(('old', *values)), code=2) == {'refused': 1}

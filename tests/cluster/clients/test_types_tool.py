@@ -158,6 +158,7 @@ class IsOlder:
 def test_the_tool_copes_with_lost_answers_and_older_nodes(cluster):
     node, = with_types(cluster.start('a', partitions=16))
     proxy = Proxy(node, splits=True)
+    proxy.unknown = ['whole']
     proxy.faults = LosesAnswers(proxy, [False, True, True])
     windows = [{'count': 0, 'expires_ms': LATER}, {'count': 2, 'expires_ms': LATER + 1}, {'count': 4}]
     assert imported(proxy, file_of(n=['counter', *windows]), '--no-route') == {'stored': 1}

@@ -60,6 +60,7 @@ class Proxy:
         self.splits = splits  # each key of a batch is heard, and gets its fault, as a single request
         self.requests = []  # (method, params)
         self.faults = {}  # by method: WITHHOLD, an error, or bytes to send back
+        self.unknown = ()  # options that are refused, as by an older node
         self.hidden = ()  # keys that are removed from results
         self.edit = None  # a function that may change each result
         self.unlisted = ()  # methods that are removed from the answer to hello
@@ -91,7 +92,10 @@ class Proxy:
                 self.requests.append((method, params))
                 if method.endswith('_many'):
                     batches[msgid] = [each[0] if isinstance(each, list) else each for each in params[1]]
-                fault = self.faults.get(method)
+                unknown = [name for name in self.unknown if params and isinstance(params[-1], dict) and
+                           name in params[-1]]
+                fault = ['bad_request', f"option '{unknown[0]}' is unknown", {'may_apply': False}] \
+                    if unknown else self.faults.get(method)
                 if fault is WITHHOLD:
                     break
                 if isinstance(fault, bytes):

@@ -9,6 +9,7 @@
 #include "proto/client/tool/backup/run.h"
 #include "proto/client/tool/io/interrupt.h"
 #include "proto/client/tool/io/wait.h"
+#include "proto/client/tool/restore/announce.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -310,6 +311,8 @@ enum exit_code tool_backup(struct tool *tool)
     interrupt_defer();
     if (take_backup(run)) {
         report_success(run);
+        if (run->manifest.info.damaged == 0)
+            backup_announce(tool);
         code = run->manifest.info.damaged > 0 ? TOOL_INCOMPLETE : TOOL_OK;
     } else {
         report_failure(run);

@@ -13,24 +13,21 @@ struct backup_reader {
     struct shoal_bytes rest;
 };
 
+size_t backup_index(const struct backup_dir *dir, uint64_t number)
+{
+    const size_t index = LOWER_BOUND(i, (unsigned)dir->count, dir->files[i].number < number);
+
+    return index < dir->count && dir->files[index].number == number ? index : dir->count;
+}
+
 struct backup_reader *backup_reader_new(struct backup_dir *dir, const struct backup_info *info)
 {
     CLEANUP(mem_freep) struct backup_reader *reader = mem_alloc(sizeof(*reader));
-    const unsigned index =
-        LOWER_BOUND(i, (unsigned)dir->count, dir->files[i].number < info->number);
+    const size_t index = backup_index(dir, info->number);
 
-    assert(index < dir->count && dir->files[index].number == info->number);
+    assert(index < dir->count);
     reader->dir = dir;
-    if (!dir_load(dir, index, &reader->manifest))
-        return NULL;
-    for (unsigned i = 0; i < PARTS; i++) {
-        const struct part *part = &reader->manifest.parts[i];
-
-        for (unsigned layer = 0; layer < part->layer_count; layer++)
-            if (!layer_is_there(dir, &part->layers[layer]))
-                return NULL;
-    }
-    return TAKE(reader);
+    return dir_load(dir, index, &reader->manifest) ? TAKE(reader) : NULL;
 }
 
 /* Loads the entries of the next position, which may have none. False: the end, or a failure. */
@@ -76,6 +73,13 @@ bool backup_read(struct backup_reader *reader, struct backup_record *ret_record)
     ret_record->key->line = ++reader->count;
     ret_record->key->source = reader->manifest.info.limits;
     return true;
+}
+
+void backup_skip_damage(struct backup_reader *reader)
+{
+    stack_close(&reader->stack);
+    reader->stack.failed = false;
+    reader->rest.size = 0;
 }
 
 void backup_reader_free(struct backup_reader *reader)

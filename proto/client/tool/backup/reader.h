@@ -75,6 +75,8 @@ const char *backup_dir_error(const struct backup_dir *dir);
 
 /* The finished backups, oldest first. */
 size_t backup_count(const struct backup_dir *dir);
+size_t backup_index(const struct backup_dir *dir,
+                    uint64_t number); /* backup_count: there is none */
 MUST_CHECK bool backup_info(struct backup_dir *dir, size_t index, struct backup_info *ret_info);
 /* The newest backup that had ended by `at_ms` (UINT64_MAX: any) and that covers the bucket (empty:
  * any). It also fails if a newer one cannot be read, because that might be the wanted one. */
@@ -85,10 +87,11 @@ bool backup_covers(const struct backup_info *info, struct shoal_bytes bucket);
 uint64_t backup_position(const struct backup_info *info, struct shoal_bytes bucket,
                          struct shoal_bytes key, bool is_register);
 
-/* NULL: backup_dir_error says why, for example that a file of the backup is missing. Several
- * readers may be open at once. */
+/* NULL: backup_dir_error says why. Several readers may be open at once. */
 struct backup_reader *backup_reader_new(struct backup_dir *dir, const struct backup_info *info);
 /* False: the end, or backup_dir_error. Every key has passed its checksum before it is given out.
  * The position, as a share of 2^64, says how much is done. */
 MUST_CHECK bool backup_read(struct backup_reader *reader, struct backup_record *ret_record);
+/* After an error: the next read goes on with the next part of the ring, which has other files. */
+void backup_skip_damage(struct backup_reader *reader);
 void backup_reader_free(struct backup_reader *reader); /* it may be NULL */

@@ -345,7 +345,6 @@ static void set_defaults(struct arguments *arguments)
                                     .keys = 100000,
                                     .value_size = 100,
                                     .get_percent = 50,
-                                    .bucket = "bench",
                                     .mode = "mixed"};
     arguments->options.sloppy = true;
 }

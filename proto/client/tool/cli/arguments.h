@@ -77,6 +77,8 @@ struct arguments {
 
     const char *encryption_key_file, *keep; /* backups */
     bool verify;
+    const char *at, *as; /* restore */
+    bool exact;
 
     const char *after, *before; /* scan */
     bool reverse;

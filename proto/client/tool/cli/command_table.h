@@ -196,6 +196,16 @@ COMMAND(BACKUPS, tool_backups, 0, "backups", "DIR", 1, 1, "verify keep plan encr
     "and so does the newest without damaged keys. --plan only shows what would go.\n"
     "With --verify, --keep removes nothing unless all files are intact.\n"
     "Exit code 0: done; 2: error, or a file is damaged or missing.\n")
+COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
+    "at bucket prefix as exact plan r w pw dw force retry-seconds encryption-key-file",
+    "stores the keys of a backup",
+    "Adds only the keys that are absent. --exact makes the chosen keys as they were,\n"
+    "also locks that are held; it spares buckets of which the backup has no key.\n"
+    "It is safe to repeat, and to interrupt. --plan only counts. --at takes a time\n"
+    "(2026-03-01T12:00Z; without a zone, local time), an age (90m, 2h, 3d), or the\n"
+    "number of a backup. It needs a write token, also for --plan.\n"
+    "Exit code 0: done; 2: error, or keys were refused; 3: done, but the backup lacks\n"
+    "the damaged keys that were named.\n")
 COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "n r w pr pw dw no-sloppy lww notfound-ok overwrite sibling ttl-ms connections depth batch "
     "seconds requests rate keys value-size gets mode runs bucket", "measures gets and puts",

@@ -143,6 +143,11 @@ const struct flag help_flags[] = {
     {"prefix", FLAG_TEXT, ARGUMENT(prefix), 0, 0, 0, "TEXT", "only keys that begin with this"},
     {"registers", FLAG_ON, ARGUMENT(registers), SHOAL_OPTION_REGISTERS, 0, 0, NULL,
      "work on registers, not on plain keys"},
+    {"at", FLAG_TEXT, ARGUMENT(at), 0, 0, 0, "TIME",
+     "the last backup that had ended by then (the newest)"},
+    {"as", FLAG_TEXT, ARGUMENT(as), 0, 0, 0, "BUCKET", "store the keys of --bucket in this one"},
+    {"exact", FLAG_ON, ARGUMENT(exact), 0, 0, 0, NULL,
+     "also replace changed keys, and delete newer ones"},
     {"after", FLAG_TEXT, ARGUMENT(after), 0, 0, 0, "KEY", "only keys above this"},
     {"before", FLAG_TEXT, ARGUMENT(before), 0, 0, 0, "KEY", "only keys below this"},
     {"reverse", FLAG_ON, ARGUMENT(reverse), 0, 0, 0, NULL, "the highest key first"},
@@ -169,7 +174,7 @@ const struct flag help_flags[] = {
     {"pace", FLAG_TEXT, ARGUMENT(pace), 0, 0, 0, "PACE",
      "gentle, normal or fast: the share of time for background work"},
     {"watch", FLAG_ON, ARGUMENT(watch), 0, 0, 0, NULL, "show it again every second"},
-    {"plan", FLAG_ON, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL, "only show what would move"},
+    {"plan", FLAG_ON, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL, "only show what would change"},
     {"force", FLAG_ON, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
      "accept the risk or pass the limit that the refusal named"},
     {"lost", FLAG_ON, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
@@ -189,7 +194,8 @@ const struct flag help_flags[] = {
     {"mode", FLAG_TEXT, ARGUMENT(mode), 0, 0, 0, "MODE", "one of the modes above (mixed)"},
     {"runs", FLAG_ON, ARGUMENT(runs), 0, 0, 0, NULL,
      "a run for each line of standard input, which has the run's flags"},
-    {"bucket", FLAG_TEXT, ARGUMENT(bucket), 0, 0, 0, "BUCKET", "where the keys are (bench)"},
+    {"bucket", FLAG_TEXT, ARGUMENT(bucket), 0, 0, 0, "BUCKET",
+     "bench: where the keys are (bench); restore: only this bucket"},
 };
 const unsigned help_flag_count = ARRAY_SIZE(help_flags);
 

@@ -201,7 +201,8 @@ static void take_register_reply(struct bench *bench, const struct shoal_reply *r
 static int submit(struct bench *bench)
 {
     const struct arguments *arguments = bench->arguments;
-    struct shoal_request request = {.bucket = shoal_text(arguments->bucket),
+    struct shoal_request request = {.bucket =
+                                        shoal_text(arguments->bucket ? arguments->bucket : "bench"),
                                     .options = arguments->options};
     char key[KEY_TEXT_SIZE];
     int r;

@@ -35,13 +35,24 @@ static bool grow(struct key_set *set)
     return true;
 }
 
-bool key_set_add(struct key_set *set, struct shoal_bytes bucket, struct shoal_bytes key)
+static uint64_t hash_of(struct shoal_bytes bucket, struct shoal_bytes key)
 {
     static const uint8_t seed[HASH_KEY_SIZE];
-    uint64_t hash =
+    const uint64_t hash =
         ring_position(seed, bytes_of(bucket.data, bucket.size), bytes_of(key.data, key.size));
 
-    hash += hash == 0;
+    return hash + (hash == 0);
+}
+
+bool key_set_has(const struct key_set *set, struct shoal_bytes bucket, struct shoal_bytes key)
+{
+    return set->capacity > 0 && *slot_of(set, hash_of(bucket, key)) != 0;
+}
+
+bool key_set_add(struct key_set *set, struct shoal_bytes bucket, struct shoal_bytes key)
+{
+    const uint64_t hash = hash_of(bucket, key);
+
     if (set->capacity > 0 && *slot_of(set, hash) == hash)
         return false;
     if (set->count == set->capacity / 4 * 3 && (set->overflowed || !grow(set))) {

@@ -145,7 +145,10 @@ static bool run(struct demo *demo)
     if (!demo_fill_cart(demo) || !demo_verify_replicas(demo))
         return false;
     step(8, "Does the cart have the changes of all three zones?");
-    return demo_verify_cart(demo);
+    if (!demo_verify_cart(demo))
+        return false;
+    step(9, "A bucket is dropped by mistake, and restored from a backup");
+    return demo_restore(demo);
 }
 
 static void print_tally(const char *name, const struct tally *tally)
@@ -176,6 +179,7 @@ static void report(struct demo *demo, bool complete)
     print_tally("verify at r=all", &demo->verify_all);
     print_tally("verify at quorum", &demo->verify_quorum);
     print_tally("each replica alone", &demo->verify_alone);
+    print_tally("after the restore", &demo->verify_restored);
     if (demo->killed_us) {
         printf("  two nodes were away for %.1f s; from %.1f s after the kill until their "
                "restart,\n  no request failed or took more than %.1f s\n",
@@ -209,13 +213,17 @@ int main(int argc, char **argv)
     struct demo *demo;
     bool complete, good;
 
-    if (argc != 4) {
-        (void)fputs("usage: shoal-demo SCRIPT PORT FILE; deploy/cluster demo runs it\n", stderr);
+    if (argc != 6) {
+        (void)fputs(
+            "usage: shoal-demo SCRIPT PORT FILE TOOL BACKUPS; deploy/cluster demo runs it\n",
+            stderr);
         return 2;
     }
     demo = mem_alloc(sizeof(*demo));
     (void)setvbuf(stdout, NULL, _IOLBF, 0); /* in step with the progress on standard error */
     demo->script = argv[1];
+    demo->tool = argv[4];
+    demo->backups = argv[5];
     demo->port = (unsigned)strtoul(argv[2], NULL, 10);
     demo->prng.state = 1;
     complete = read_records(demo, argv[3]) && open_handles(demo) && run(demo);

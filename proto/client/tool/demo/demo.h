@@ -3,7 +3,8 @@
  * shoal-demo: what `deploy/cluster demo` runs against its six nodes. Loads a file, reads it back,
  * kills two nodes under load, starts them again, and checks that everything that was acknowledged
  * is there, and that registers gave exact results. Then it wipes a node, and checks each replica
- * alone; each also changes a cart, which the nodes merge. Not installed. */
+ * alone; each also changes a cart, which the nodes merge. Last, it drops a bucket and restores it
+ * from a backup. Not installed. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -12,6 +13,8 @@
 #include "proto/client/shoal_register.h"
 #include "proto/client/shoal_types.h"
 #include "proto/client/tool/cli/tally.h"
+
+#define DEMO_BUCKET "unicode" /* of the records */
 
 enum {
     DEMO_NODES = 6,
@@ -58,9 +61,10 @@ enum demo_rule {
 };
 
 struct demo {
-    const char *script; /* deploy/cluster */
-    unsigned port;      /* node N answers clients at port + N */
-    struct shoal *all;  /* the six nodes in turn */
+    const char *script;         /* deploy/cluster */
+    const char *tool, *backups; /* the program shoal, and a directory for it */
+    unsigned port;              /* node N answers clients at port + N */
+    struct shoal *all;          /* the six nodes in turn */
     struct shoal *routed;
     struct shoal *one[DEMO_NODES];
     char addresses[DEMO_NODES][32];
@@ -76,7 +80,7 @@ struct demo {
     uint64_t broken[DEMO_RULES];
     uint64_t breaches; /* their sum */
 
-    struct tally load, read, gets, puts, verify_all, verify_quorum, verify_alone;
+    struct tally load, read, gets, puts, verify_all, verify_quorum, verify_alone, verify_restored;
     uint64_t refilled_us, refilled_keys; /* of the wiped node, from its start */
     uint64_t killed_us, slow_us;         /* the kill; the last slow or failed request after it */
     uint64_t down_us;                    /* how long the two were down */
@@ -106,7 +110,11 @@ bool demo_fill_cart(struct demo *demo);
 bool demo_change_cart(struct demo *demo, unsigned zone);
 bool demo_verify_cart(struct demo *demo);
 
-/* replicas.c */
+/* restoring.c */
+bool demo_restore(struct demo *demo);
+
+/* replicas.c. The first runs a program, which bounds its own waits. False: that has failed. */
+bool demo_run(struct demo *demo, const char *const *arguments);
 bool demo_wipe(struct demo *demo);
 bool demo_verify_replicas(struct demo *demo);
 

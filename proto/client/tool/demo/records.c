@@ -38,7 +38,7 @@ static void submit(struct pass *pass, uint32_t item)
     if (item < demo->record_count) {
         const struct demo_record *record = &demo->records[item];
 
-        request.bucket = (struct shoal_bytes){"unicode", 7};
+        request.bucket = shoal_text(DEMO_BUCKET);
         request.key = (struct shoal_bytes){record->key.data, record->key.size};
         if (pass->method == SHOAL_PUT)
             request.value = (struct shoal_bytes){record->value.data, record->value.size};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The demo's last act: a node loses its store and refills it; then each replica is read alone. */
+ * In the demo, a node loses its store and refills it; then each replica is read alone. */
 #include "proto/client/tool/demo/demo.h"
 #include "proto/client/tool/io/process.h"
 
@@ -9,11 +9,9 @@
 
 enum { PAUSE_MS = 10 };
 
-/* Runs the script to its end; it bounds its own waits. `node` counts from 0. */
-static bool order(struct demo *demo, const char *verb, unsigned node)
+bool demo_run(struct demo *demo, const char *const *arguments)
 {
-    const char number[] = {(char)('1' + node), '\0'};
-    const int id = process_start((const char *[]){demo->script, verb, number, NULL});
+    const int id = process_start(arguments);
     int code = -1;
 
     while (id >= 0 && !process_ended(id, &code)) {
@@ -21,8 +19,16 @@ static bool order(struct demo *demo, const char *verb, unsigned node)
             break;
     }
     if (code)
-        demo_broken(demo, DEMO_STUCK, "%s %s %s failed", demo->script, verb, number);
+        demo_broken(demo, DEMO_STUCK, "%s %s %s failed", arguments[0], arguments[1], arguments[2]);
     return code == 0;
+}
+
+/* `node` counts from 0. */
+static bool order(struct demo *demo, const char *verb, unsigned node)
+{
+    const char number[] = {(char)('1' + node), '\0'};
+
+    return demo_run(demo, (const char *[]){demo->script, verb, number, NULL});
 }
 
 static bool order_each(struct demo *demo, const char *verb, unsigned first, unsigned stride)

@@ -24,7 +24,7 @@ enum shoal_type export_item_type(const struct shoal_item *item);
 
 struct export_item {
     struct shoal_item item;
-    bool taken, done; /* for import_items.h */
+    bool taken, done; /* for import/items.h */
 };
 
 /* One key of the file, in one piece of memory. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/commands/import_report.h"
+#include "proto/client/tool/import/report.h"
 
 #include "proto/client/tool/cli/json.h"
 

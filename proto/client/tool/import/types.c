@@ -2,8 +2,8 @@
  *
  * The steps of an import for a counter, set or map: it reads the key, deletes it for --overwrite,
  * and sends one change for each expiry of the missing items. */
-#include "proto/client/tool/commands/import_items.h"
-#include "proto/client/tool/commands/import_job.h"
+#include "proto/client/tool/import/items.h"
+#include "proto/client/tool/import/job.h"
 #include "proto/client/tool/io/wait.h"
 
 enum { MESSAGE_SIZE = 96 };
@@ -39,6 +39,12 @@ static void refuse_type(const struct import *import, struct job *job, enum shoal
     job->key->value_count = job->key->item_count = 0;
 }
 
+static void keep_key(struct job *job)
+{
+    job->fate = FATE_KEPT;
+    job->key->value_count = job->key->item_count = 0;
+}
+
 bool import_take_typed(const struct import *import, struct job *job,
                        const struct shoal_reply *reply)
 {
@@ -50,11 +56,14 @@ bool import_take_typed(const struct import *import, struct job *job,
     if (key->type == SHOAL_TYPE_PLAIN && (absent || found.type == SHOAL_TYPE_PLAIN))
         return false;
     job->was_empty |= absent;
-    job->clears = first && !absent && import->tool->arguments.options.overwrite;
+    job->clears = first && !absent && import_replaces(import);
+    job->replaced |= job->clears;
     if (job->clears && key->type == SHOAL_TYPE_PLAIN)
         return false;
     if (job->clears)
         buffer_append(&job->context, reply->context.data, reply->context.size);
+    else if (first && !absent && import->mode == IMPORT_ABSENT)
+        keep_key(job);
     else if (key->type == SHOAL_TYPE_PLAIN ||
              (!absent && found.type != key->type && !(found.others & 1U << key->type)))
         refuse_type(import, job, found.type);

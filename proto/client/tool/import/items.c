@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/commands/import_items.h"
+#include "proto/client/tool/import/items.h"
 
 #include "proto/model/typed.h"
 

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A set of ring positions of any size. It is filled in any order, and then asked in ascending
+ * order, as a listing gives its keys. What does not fit into memory goes to a temporary file, in
+ * sorted runs. */
+#pragma once
+
+#include "proto/base/bytes.h"
+
+#include <stdio.h>
+
+/* All zeroes but `run_size` is empty. */
+struct positions {
+    size_t run_size;     /* so many positions are kept in memory */
+    int error;           /* errno of the temporary file, or EINVAL for a question out of order */
+    struct buffer last;  /* the run that is not in the file */
+    FILE *file;          /* NULL: it was not needed */
+    size_t run_count;    /* in the file */
+    struct run *cursors; /* one for each of them */
+    size_t last_at;
+    uint64_t asked;
+};
+
+void positions_add(struct positions *set, uint64_t position);
+/* Ends the adding. The next question may have any position. */
+void positions_rewind(struct positions *set);
+/* After an error it is always false, so that nothing is deleted for that reason. */
+bool positions_lack(struct positions *set, uint64_t position);
+void positions_fini(struct positions *set);
