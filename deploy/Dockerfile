@@ -3,6 +3,7 @@
 # Shoal from source: the two programs, the libraries they need, and a shell and openssl for the script
 # that makes key, tokens and certificates. 11 MB, of which OpenSSL is more than half. It is linked
 # dynamically, so that the programs share one copy. deploy/compose.yaml shows how it is run.
+# Its service for backups needs `sleep`.
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 FROM debian:bookworm-slim AS build
@@ -19,7 +20,7 @@ RUN /src/deploy/build /build --buildtype=release --auto-features=disabled --pref
 
 # Everything goes to /image under the name that the programs look for. The libraries' licences are
 # those of the packages that they come from.
-RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash"; \
+RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/sleep"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
@@ -29,7 +30,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash"; \
     : >/image/usr/lib/ssl/openssl.cnf && \
     cp --parents /usr/share/doc/ca-certificates/copyright /usr/share/doc/node-llhttp/copyright /image && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
-    for file in /bin/dash $(realpath $libraries); do \
+    for file in /bin/dash /bin/sleep $(realpath $libraries); do \
         package=$(dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1) && \
         cp --parents "/usr/share/doc/${package%%:*}/copyright" /image || exit; \
     done && \

@@ -211,3 +211,10 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} cannot use the files of its certificate: `shoal status` says why"
+      # For a backup every ten minutes. Nodes forget the age when they restart; hence the second part.
+      - alert: ShoalBackupOld
+        expr: min(shoal_backup_age_seconds) > 3600 or (absent(shoal_backup_age_seconds) and count(last_over_time(shoal_backup_age_seconds[7d])) > 0)
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "no backup has succeeded lately: look at the log of the backup job"

@@ -4,7 +4,7 @@
 #
 #   docker compose -f deploy/compose.yaml up --build      (docker-compose 1.29 does as well)
 #   shoal put fruit apple red
-#   docker compose -f deploy/compose.yaml down            (-v: and remove what they stored)
+#   docker compose -f deploy/compose.yaml down            (-v: and remove what they stored, also the backups)
 #
 # Clients of this machine find node N at 127.0.0.1:740N and are sent on to addresses of that kind,
 # which is why node N listens on that port inside its container too. For clients elsewhere, publish
@@ -57,6 +57,12 @@ x-west: &west
   SHOAL_EXPECT: ""
   SHOAL_JOIN: "false"
 
+# For the tool in a container of its own.
+x-tool: &tool
+  <<: *tls
+  SHOAL_NODES: "node1:${SHOAL_PORT_1:-7401},node2:${SHOAL_PORT_2:-7402},node3:${SHOAL_PORT_3:-7403},\
+    node4:${SHOAL_PORT_4:-7404},node5:${SHOAL_PORT_5:-7405},node6:${SHOAL_PORT_6:-7406}"
+
 x-confined: &confined
   image: shoal:local
   pull_policy: never          # no registry has it
@@ -83,7 +89,7 @@ x-node: &node
     start_period: 20s
 
 services:
-  # Makes the cluster key, and tokens for the health checks and for `keys`, unless they exist.
+  # Makes the cluster key, and tokens for the health checks and the services below, unless they exist.
   # With SHOAL_TLS it also makes an authority and the nodes' certificate.
   keygen:
     <<: *confined
@@ -121,9 +127,7 @@ services:
     <<: *confined
     profiles: [keys]
     environment:
-      <<: *tls
-      SHOAL_NODES: "node1:${SHOAL_PORT_1:-7401},node2:${SHOAL_PORT_2:-7402},node3:${SHOAL_PORT_3:-7403},\
-        node4:${SHOAL_PORT_4:-7404},node5:${SHOAL_PORT_5:-7405},node6:${SHOAL_PORT_6:-7406}"
+      <<: *tool
       SHOAL_TOKEN_FILE: /etc/shoal/compose-keys.token
     volumes: ["key:/etc/shoal"]
     entrypoint: [shoal, key]
@@ -135,10 +139,7 @@ services:
     profiles: [gateway]
     stop_grace_period: 25s
     healthcheck: {disable: true}
-    environment:
-      <<: *tls
-      SHOAL_NODES: "node1:${SHOAL_PORT_1:-7401},node2:${SHOAL_PORT_2:-7402},node3:${SHOAL_PORT_3:-7403},\
-        node4:${SHOAL_PORT_4:-7404},node5:${SHOAL_PORT_5:-7405},node6:${SHOAL_PORT_6:-7406}"
+    environment: *tool
     command:
       - sh
       - -c
@@ -148,6 +149,43 @@ services:
         --redis 0.0.0.0:7479 "$$@"
     ports: ["127.0.0.1:${SHOAL_PORT_HTTP:-7480}:7480", "127.0.0.1:${SHOAL_PORT_REDIS:-7479}:7479"]
     volumes: ["key:/etc/shoal:ro"]
+
+  # A backup every ten minutes (BACKUP.md): docker compose --profile backup up -d backup
+  # The nodes advertise addresses for the host, which this container cannot reach; hence --no-route.
+  backup:
+    <<: *confined
+    profiles: [backup]
+    restart: unless-stopped
+    environment:
+      <<: *tool
+      SHOAL_TOKEN_FILE: /etc/shoal/compose-backup.token
+      BACKUP_DIR: /var/lib/shoal/backups
+      BACKUP_SECONDS: ${BACKUP_SECONDS:-600}
+      BACKUP_KEEP: ${BACKUP_KEEP:-1d,daily=30}
+      BACKUP_BUCKETS: ${BACKUP_BUCKETS:-}   # all
+      BACKUP_FLAGS: ${BACKUP_FLAGS:-}       # such as --encryption-key-file
+    volumes: ["key:/etc/shoal:ro", "backups:/var/lib/shoal"]
+    command:
+      - sh
+      - -c
+      - |
+        while :; do
+          shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS $$BACKUP_FLAGS --no-route &&
+            shoal backups "$$BACKUP_DIR" --keep "$$BACKUP_KEEP" $$BACKUP_FLAGS >/dev/null
+          sleep "$$BACKUP_SECONDS"
+        done
+
+  # docker compose run --rm restore --bucket carts --at 2h
+  restore:
+    <<: *confined
+    profiles: [restore]
+    environment:
+      <<: *tool
+      SHOAL_TOKEN_FILE: /etc/shoal/compose-restore.token
+    volumes: ["key:/etc/shoal:ro", "backups:/var/lib/shoal:ro"]
+    tmpfs: [/tmp]
+    entrypoint: [shoal, restore, /var/lib/shoal/backups, --no-route]
+    command: [--help]
 
   node1:
     <<: *node
@@ -228,7 +266,7 @@ services:
     volumes: ["key:/etc/shoal:ro", "data6:/var/lib/shoal"]
 
   # A seventh node, which joins the running cluster: docker compose up -d node7
-  # While it is a member, keep COMPOSE_PROFILES=grow in .env, and add it to SHOAL_NODES of `keys`.
+  # While it is a member, keep COMPOSE_PROFILES=grow in .env, and add it to SHOAL_NODES of `x-tool`.
   # For more nodes, copy this service and its volume.
   node7:
     <<: *node
@@ -291,6 +329,7 @@ services:
 
 volumes:
   key:
+  backups:
   data1:
   data2:
   data3:

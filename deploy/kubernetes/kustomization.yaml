@@ -29,5 +29,6 @@ resources:
   - services.yaml
   - disruption-budget.yaml
   - one-at-a-time.yaml
+  # - backup.yaml
   # - network-policy.yaml
   # - pod-monitor.yaml

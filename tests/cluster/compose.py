@@ -272,6 +272,17 @@ def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port
     print(f'# {composed.check_nothing_lost()} acknowledged writes; healthy in {took:.1f} s')
 
 
+def test_the_profile_backup_saves_what_the_service_restore_brings_back(composed):
+    node = composed.nodes[0]
+    patiently(node.call, 'put', 'dropped', 'k', 'v')
+    composed.compose('--profile', 'backup', 'up', '-d', 'backup')
+    wait_until('a backup is done', lambda: 'backup 1:' in composed.compose('logs', 'backup'))
+    composed.compose('--profile', 'backup', 'rm', '-sf', 'backup')
+    node.call('delete', 'dropped', 'k')
+    composed.compose('run', '-T', '--rm', 'restore', '--bucket', 'dropped', '--exact')
+    assert node.call('get', 'dropped', 'k')['values'] == [b'v']
+
+
 def test_the_key_is_replaced_by_the_service_that_is_for_it(composed):
     path = '/etc/shoal/cluster.key'
     old = composed.nodes[0].status()['members'][0]['keys'][0]
@@ -296,7 +307,7 @@ def test_a_token_is_needed_and_can_be_revoked(composed):
         refused('unauthorized', 'token', client.call, 'ping')
     composed.compose('run', '-T', '--rm', 'tokens', 'remove', 'app')
     composed.compose('exec', '-T', node.name, 'sh', '-c', 'kill -HUP 1')
-    wait_until('it has reloaded', lambda: 'tokens-changed tokens=2' in run(
+    wait_until('it has reloaded', lambda: 'tokens-changed tokens=4' in run(
         'docker', 'logs', *composed.ids_of([node.name])).stdout)
     refused('unauthorized', 'token', node.call, 'ping')
 

@@ -96,6 +96,15 @@ def three_nodes_form_a_cluster(shell, root):
         [ $(pgrep --count --euid shoal shoald) = 3 ]''')
 
 
+def the_timer_takes_backups(shell, _):
+    shell('''[ $(systemctl is-enabled shoal-backup.timer) = disabled ]
+        systemctl enable --now shoal-backup.timer
+        systemctl start shoal-backup
+        shoal drop fruit
+        shoal restore /var/lib/shoal-backup --at 1 --bucket fruit
+        [ $(shoal get fruit apple) = red ]''')
+
+
 def the_examples_run_while_a_node_is_down(shell, root):
     (root / 'root/program.c').write_text(snippet('proto/client/README.md', 'c'))
     (root / 'root/cart.py').write_text(snippet('proto/client/python/README.md', 'python'))
@@ -135,7 +144,7 @@ def a_purge_stops_the_node_and_keeps_its_data(shell, _):
 
 def main():
     steps = (installing_starts_nothing, three_nodes_form_a_cluster, the_examples_run_while_a_node_is_down,
-             the_gateway_runs_as_a_service, an_upgrade_keeps_the_node_running,
+             the_gateway_runs_as_a_service, the_timer_takes_backups, an_upgrade_keeps_the_node_running,
              a_purge_stops_the_node_and_keeps_its_data)
     run(ROOT / 'deploy/install-packages', 'container')
     if len(sys.argv) == 1:

@@ -238,7 +238,9 @@ def exported(nodes):
 
 def test_what_deploy_shows_and_alerts_on_exists(cluster):
     names = {'up'}  # Prometheus's own
-    names |= exported(started(cluster, tls='optional', **Authority(cluster.directory).issue().settings))
+    nodes = started(cluster, tls='optional', **Authority(cluster.directory).issue().settings)
+    nodes[0].call('ping', {'backup_done': True})
+    names |= exported(nodes)
     board = json.loads((ROOT / 'deploy/grafana-dashboard.json').read_text())
     queries = [target['expr'] for panel in board['panels'] for target in panel.get('targets', [])]
     queries += [variable['query'] for variable in board['templating']['list']

@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# For `promtool test rules`; test_alerts.py runs it.
+rule_files: [../../../deploy/alerts.yml]
+tests:
+  - name: one node has heard of the latest backups, until they stop
+    interval: 1m
+    input_series:
+      - {series: 'shoal_backup_age_seconds{instance="a"}', values: 0+60x300}
+      - {series: 'shoal_backup_age_seconds{instance="b"}', values: 0+0x120 60+60x179}
+    alert_rule_test:
+      - {alertname: ShoalBackupOld, eval_time: 200m, exp_alerts: []}
+      - alertname: ShoalBackupOld
+        eval_time: 215m
+        exp_alerts: &old
+          - exp_labels: {severity: ticket}
+            exp_annotations: {summary: "no backup has succeeded lately: look at the log of the backup job"}
+  - name: the nodes have restarted, and no backup follows
+    interval: 1m
+    input_series:
+      - {series: 'shoal_backup_age_seconds{instance="a"}', values: 0+0x10 stale}
+    alert_rule_test:
+      - {alertname: ShoalBackupOld, eval_time: 35m, exp_alerts: []}
+      - {alertname: ShoalBackupOld, eval_time: 45m, exp_alerts: *old}
+      - {alertname: ShoalBackupOld, eval_time: 5h, exp_alerts: *old}
+  - name: a cluster without backups
+    alert_rule_test:
+      - {alertname: ShoalBackupOld, eval_time: 2h, exp_alerts: []}
