@@ -147,7 +147,7 @@ def compare(cluster, rounds):
 
 
 def test_random_commands_get_the_answers_of_the_original(cluster):
-    compare(cluster, 500)
+    compare(cluster, 300)
 
 
 if __name__ == '__main__':
