@@ -9,7 +9,7 @@
 enum {
     COMPARED_MAX = 256,     /* records in one range; a range with more counts as different */
     VISITED_MAX = 1 << 15,  /* slots of the index, after which no further range is begun */
-    VISITED_PER_RANGE = 32, /* what it costs to find the beginning of one */
+    VISITED_PER_RANGE = 8, /* what it costs to find the beginning of one */
 };
 
 struct changes_work {
@@ -23,7 +23,8 @@ struct changes_work {
 /* The records to read. */
 struct plan {
     struct store_tags tags;
-    uint64_t visited, bytes, bytes_max;
+    struct store_selection selection;
+    uint64_t bytes, bytes_max;
     uint64_t last; /* up to here the ranges are covered */
     unsigned count, count_max;
     bool stuck; /* the first position has too many records */
@@ -43,19 +44,20 @@ static void choose_tags(const struct changes_query *query, struct store_tags *ta
 static unsigned select_items(struct listing *listing, struct plan *plan,
                              struct changes_range *range, unsigned max)
 {
-    struct store_selection selection = {
-        .tags = &plan->tags, .first = range->first, .last = range->last};
-    const unsigned found =
-        store_select(listing->replica->store, &selection, plan->items + plan->count, max);
+    struct store_selection *selection = &plan->selection;
+    unsigned found;
 
-    plan->visited += selection.visited + VISITED_PER_RANGE;
-    range->last = selection.last;
+    selection->first = range->first;
+    selection->last = range->last;
+    selection->visited += VISITED_PER_RANGE;
+    found = store_select(listing->replica->store, selection, plan->items + plan->count, max);
+    range->last = selection->last;
     return found;
 }
 
 static bool is_full(const struct plan *plan)
 {
-    return plan->visited >= VISITED_MAX || plan->count >= plan->count_max ||
+    return plan->selection.visited >= VISITED_MAX || plan->count >= plan->count_max ||
            plan->bytes >= plan->bytes_max;
 }
 
@@ -211,6 +213,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     memset(plan, 0, offsetof(struct plan, items));
     plan->count_max = budget_records(&env->budget);
     plan->bytes_max = budget_bytes(&env->budget);
+    plan->selection.tags = &plan->tags;
     choose_tags(&work->query, &plan->tags);
     if (work->query.sums.size > 0)
         plan_comparison(listing, work, plan);
@@ -223,7 +226,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     buffer_append_u32(
         &read->slice,
         budget_spend(&env->budget, env->now_ms,
-                     plan->count + (unsigned)(plan->visited / BUDGET_VISITED_PER_RECORD),
+                     plan->count + (unsigned)(plan->selection.visited / BUDGET_VISITED_PER_RECORD),
                      plan->bytes));
     for (const struct tree_item *at = plan->items; at < plan->items + plan->count; at++) {
         const struct store_key key = {

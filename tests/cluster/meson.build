@@ -129,7 +129,7 @@ foreach file, claim : cluster_tests
 endforeach
 # tests/run builds the last release beside other suites, and runs this afterwards.
 test('the last release works beside this one', find_program('run'), args: 'upgrade', suite: 'upgrade',
-  depends: [shoald, shoal, libshoal], timeout: 120, workdir: meson.current_source_dir(), env: cluster_env)
+  depends: [shoald, shoal, libshoal, print_keys], timeout: 120, workdir: meson.current_source_dir(), env: cluster_env)
 test('an update in Kubernetes waits for pods that are away', find_program('run'), args: 'manifests',
   suite: 'manifests', timeout: 240, workdir: meson.current_source_dir(), env: cluster_env)
 foreach file, claim : soak_tests

@@ -47,6 +47,8 @@ struct search {
     struct tree_item *items;
     unsigned count, max;
     uint64_t visited;
+    bool passed_last; /* in this slot: */
+    uint32_t end_slot;
 };
 
 static bool is_searched(const struct search *search, unsigned tag)
@@ -80,8 +82,11 @@ static void search_shard(struct search *search, struct index_shard *shard, uint3
         search->visited++;
         if (entry->size == 0)
             continue;
-        if (entry->position > search->last || search->count == search->max)
+        if (entry->position > search->last || search->count == search->max) {
+            search->passed_last = entry->position > search->last;
+            search->end_slot = slot;
             return;
+        }
         tags |= entry_tag_bits(entry);
         if ((tag == 0 || is_searched(search, tag)) && !(entry->flags & ENTRY_HINT) &&
             !is_known(search->known, entry))
@@ -113,7 +118,9 @@ unsigned store_select(struct store *store, struct store_selection *selection,
         entry_set_tag(&wanted, search.tag_min);
         bits = entry_tag_bits(&wanted);
     }
-    if (selection->first << INDEX_SHARD_BITS != 0)
+    if (selection->first << INDEX_SHARD_BITS != 0 && selection->first == selection->next.position)
+        cursor = (struct index_cursor){selection->next.shard, selection->next.slot};
+    else if (selection->first << INDEX_SHARD_BITS != 0)
         cursor = store_index_from(&store->index, selection->first);
     for (; cursor.shard <= search.last >> shift && search.count < max; cursor.shard++) {
         struct index_shard *shard = &store->index.shards[cursor.shard];
@@ -126,6 +133,9 @@ unsigned store_select(struct store *store, struct store_selection *selection,
             search_shard(&search, shard, cursor.slot);
         cursor.slot = 0;
     }
+    selection->next.position = search.passed_last ? search.last + 1 : 0;
+    selection->next.shard = cursor.shard - 1;
+    selection->next.slot = search.end_slot;
     selection->visited += search.visited;
     return search.count;
 }

@@ -31,6 +31,12 @@ struct store_selection {
     const struct sorted_known *known; /* these are left out, unless they are damaged; NULL: none */
     uint64_t first, last;
     uint64_t visited; /* each call adds the slots of the index that it has looked at */
+    /* Where the last call has ended. The next one saves a search if it begins there, so the store
+     * must not change in between. */
+    struct {
+        uint64_t position; /* 0: not known */
+        uint32_t shard, slot;
+    } next;
 };
 
 /* The first `max` own records in the range of positions that may be of the bucket, in ring order.

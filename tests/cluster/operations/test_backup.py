@@ -9,7 +9,9 @@ import time
 from clients import test_auth
 from faults import test_last_copy
 from harness.backups import ALL, Backups, call_all, exported
+from harness.changes import repeating
 from harness.cluster import refused, run, shoal, slow, wait_until, wait_whole
+from operations.test_admin import metrics, started
 from operations.test_purge import FAST, wait_purged
 
 HOUR = {'ttl_ms': 3600_000, **ALL}
@@ -85,6 +87,30 @@ def test_what_time_or_a_setting_shows_later_is_saved(cluster):
     backups.take_exact()
     assert len(backups.keys(3)[b'hidden', b'k', False][3]) == 2
     assert (b'b', b'ends', False) not in backups.keys(1)
+
+
+def test_registers_that_are_written_meanwhile_have_a_true_value(cluster):
+    def add():
+        with a.connect() as client:
+            for key, answer in zip(keys, client.pipeline([('register_add', 'b', key, 1) for key in keys])):
+                if isinstance(answer, dict):
+                    sums[key, answer['version']] = latest[key] = answer['value']
+
+    def has_needed_a_get():
+        before, taken = dict(latest), backups.take()
+        saved.append((before, backups.keys(taken['number'])))
+        return any(metrics(node).get('shoal_requests_total{method="register_get",code="ok"}') for node in nodes)
+
+    nodes = a, b, _ = started(cluster, partitions=16)
+    backups, keys = Backups(cluster, b), [b'k%d' % i for i in range(50)]
+    sums, latest, saved = {}, {}, []
+    add()
+    with repeating(add, pace_s=0):
+        wait_until('a backup has met owners that differ', has_needed_a_get)
+    for before, found in saved:
+        for key in keys:
+            version, _, _, ((value, _, _),), _ = found[b'b', key, True]
+            assert before[key] <= int(value) == sums.get((key, version), int(value)), (key, version, value)
 
 
 def tag(bucket):

@@ -12,6 +12,7 @@ import msgpack
 from clients import test_libshoal, test_node_client
 from clients.test_python_client import shoal
 from harness import last_release, register_history, soak_faults
+from harness.backups import Backups
 from harness.changes import command, filled, repeating
 from harness.cluster import SHOALD, Skipped, patiently, run, wait_until
 from harness.regions import found, lag_ms
@@ -215,6 +216,16 @@ def test_each_version_repairs_itself_from_the_other(cluster):
         away.start()
         wait_settled(cluster.nodes)
         check_reads(away, reads)
+
+
+def test_a_backup_needs_a_quorum_of_new_nodes_in_its_region(cluster):
+    eu, us = start_regions(cluster, 'eu', 'us', new=['eu1', 'eu2', 'us1'])
+    write_all_kinds(us[1], 'b')
+    patiently(us[1].call, 'register_put', 'b', 'r', 'v')
+    wait_settled(cluster.nodes)
+    assert Backups(cluster, eu[0]).take_exact()['keys'] > 1
+    for node, words in (us[0], 'cannot serve backups (upgrade it)'), (us[1], 'version 0.4 or later'):
+        Backups(cluster, node, '--no-route').refuses(words, 'backup', '--retry-seconds', 0)
 
 
 def test_a_wiped_node_catches_up_from_the_other_version(cluster):

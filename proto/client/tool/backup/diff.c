@@ -166,7 +166,7 @@ bool diff_begin(struct diff *diff, const struct part *earlier)
     diff->done = part_first(diff->number);
     diff->writer.dir = diff->dir;
     diff->known = mem_resize(NULL, WINDOW_ITEMS, sizeof(*diff->known));
-    if (earlier->layer_count == LAYERS_MAX) /* this program leaves room for one more */
+    if (earlier->layer_count == LAYERS_MAX) /* a run was interrupted before its merge */
         diff->part.layer_count = 0;
     if (!stack_open(&diff->earlier, diff->dir,
                     (struct layer_span){diff->number, diff->part.layer_count, earlier->layers},
