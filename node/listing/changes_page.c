@@ -8,6 +8,8 @@
 #include "proto/model/typed.h"
 #include "proto/wire/rpc_options.h"
 
+enum { RECORDS_PER_MOVE = 4 }; /* merging and packing so many costs as much as moving one */
+
 struct changes_page {
     struct changes_query query; /* looks into `question` */
     bool allows_large;
@@ -197,7 +199,8 @@ static void pack_result(struct listing *listing, struct page *page, struct bytes
     CLEANUP(buffer_fini) struct buffer records = {0};
     const unsigned count =
         query->sums.size > 0 ? 0 : make_records(env, changes_body(answer), &records);
-    const unsigned own_pause_ms = budget_spend_locally(&env->budget, env->now_ms, count / 2, 0);
+    const unsigned own_pause_ms =
+        budget_spend_locally(&env->budget, env->now_ms, count / RECORDS_PER_MOVE, 0);
 
     pack_entry_uint(result, "layout", listing->cluster->layout->digest);
     pack_entry_uint(result, "pause_ms", MAX(bytes_load32(answer.data + 8), own_pause_ms));

@@ -7,8 +7,8 @@
 #include "proto/base/memory.h"
 
 enum {
-    COMPARED_MAX = 256,     /* records in one range; a range with more counts as different */
-    VISITED_MAX = 1 << 15,  /* slots of the index, after which no further range is begun */
+    COMPARED_MAX = 256,    /* records in one range; a range with more counts as different */
+    VISITED_MAX = 1 << 15, /* slots of the index, after which no further range is begun */
     VISITED_PER_RANGE = 8, /* what it costs to find the beginning of one */
 };
 
@@ -201,6 +201,15 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         end_read(owner, read);
 }
 
+/* Returns the pause. Reading a record costs about half as much as moving it. */
+static unsigned spend(struct env *env, const struct plan *plan)
+{
+    const uint64_t searched = plan->selection.visited / BUDGET_VISITED_PER_RECORD;
+
+    return budget_spend(&env->budget, env->now_ms, plan->count / 2 + (unsigned)searched,
+                        plan->bytes);
+}
+
 static void begin_read(struct listing *listing, uint64_t link, const struct message *message,
                        struct changes_work *work)
 {
@@ -223,11 +232,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     read->changes = work;
     read->trouble = plan->stuck ? MESSAGE_OVERLOADED : MESSAGE_DONE;
     slice_shorten(&read->slice, plan->last);
-    buffer_append_u32(
-        &read->slice,
-        budget_spend(&env->budget, env->now_ms,
-                     plan->count + (unsigned)(plan->selection.visited / BUDGET_VISITED_PER_RECORD),
-                     plan->bytes));
+    buffer_append_u32(&read->slice, spend(env, plan));
     for (const struct tree_item *at = plan->items; at < plan->items + plan->count; at++) {
         const struct store_key key = {
             .partition = partition, .position = at->position, .fingerprint = at->fingerprint};

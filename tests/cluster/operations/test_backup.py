@@ -99,7 +99,8 @@ def test_registers_that_are_written_meanwhile_have_a_true_value(cluster):
     def has_needed_a_get():
         before, taken = dict(latest), backups.take()
         saved.append((before, backups.keys(taken['number'])))
-        return any(metrics(node).get('shoal_requests_total{method="register_get",code="ok"}') for node in nodes)
+        gets = 'shoal_requests_total{method="register_get",code="ok"}'
+        return any(metrics(node).get(gets) for node in nodes)
 
     nodes = a, b, _ = started(cluster, partitions=16)
     backups, keys = Backups(cluster, b), [b'k%d' % i for i in range(50)]

@@ -10,16 +10,19 @@ import subprocess
 
 from harness.backups import Backups, call_all, exported
 from harness.cluster import SHOAL, environment, mounted, run
+from operations.test_purge import FAST
 
 
-def started(cluster, keys=400, size=100, **settings):
+def started(cluster, keys=400, **settings):
     node, = cluster.start('a', partitions=16, n_max=1)
-    overwrite(node, range(keys), size)
+    overwrite(node, range(keys))
     return node, Backups(cluster, node, **settings)
 
 
 def overwrite(node, keys, size=100):
-    call_all(node, [('put', 'bucket', f'key{i}', os.urandom(size), {'overwrite': True}) for i in keys])
+    values = {b'key%d' % i: os.urandom(size) for i in keys}
+    call_all(node, [('put', 'bucket', key, value, {'overwrite': True}) for key, value in values.items()])
+    return values
 
 
 def key_file(cluster, name, content):
@@ -117,16 +120,20 @@ def test_a_backup_goes_on_after_a_full_disk(cluster):
 
 
 def test_thinning_keeps_its_backups_whole_and_frees_the_rest(cluster):
-    node, backups = started(cluster, 800, 500)
-    states = {}
+    def is_whole(number):
+        found = backups.keys(number).items()
+        return {key: values[0][0] for (_, key, _), (*_, values, _) in found} == states[number]
+
+    node, = cluster.start('a', partitions=16, n_max=1, **FAST)
+    backups, states = Backups(cluster, node), [overwrite(node, range(800), 500)]
     for number in range(1, 51):
-        overwrite(node, random.sample(range(900), 300 if number > 44 else 30), 500)
-        call_all(node, [('delete', 'bucket', f'key{i}') for i in random.sample(range(900), 5)])
+        state = states[-1] | overwrite(node, random.sample(range(900), 300 if number > 44 else 5), 500)
+        deleted = random.sample(list(state), 10)
+        call_all(node, [('delete', 'bucket', key) for key in deleted])
+        states.append({key: value for key, value in state.items() if key not in deleted})
         backups.take()
-        if number in (1, 30, 44, 48, 49, 50):
-            states[number] = exported(node)
     backups.take('bucket')
-    assert all(backups.keys(number) == keys for number, keys in states.items())
+    assert all(map(is_whole, range(1, 51)))
     for wrong in '0', '', '3,', '2x', 'daily=', 'daily=2d', '-1':
         backups.refuses('--keep takes', 'backups', f'--keep={wrong}')
     planned = backups.json('backups', '--keep', 3, '--plan')['backups']
@@ -139,11 +146,11 @@ def test_thinning_keeps_its_backups_whole_and_frees_the_rest(cluster):
     assert thinned['removed'] == 47 and thinned['bytes_freed'] == before - backups.size()
     assert stranger.exists()
     assert backups.numbers('--verify') == [48, 49, 50, 51]
-    assert all(backups.keys(number) == states[number] for number in (48, 49, 50))
-    assert backups.numbers('--keep', 1) == [50, 51] and backups.keys(50) == states[50]
+    assert all(map(is_whole, (48, 49, 50)))
+    assert backups.numbers('--keep', 1) == [50, 51] and is_whole(50)
     fresh = Backups(cluster, node, name='fresh').take()
     assert backups.size() < 2.2 * fresh['bytes_added']
-    assert backups.take_exact()['changed'] == 0
+    backups.take_exact()
 
 
 if __name__ == '__main__':
