@@ -21,5 +21,6 @@ gateway_lib = static_library('shoal_gateway', gateway_sources,
   include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_llhttp])
 gateway_dep = declare_dependency(link_whole: gateway_lib,
   dependencies: [client_io_dep, packed_json_dep, dep_llhttp])
+unit_tests += {'proto/client/gateway_limits': gateway_dep}
 gateway_io_dep = declare_dependency(dependencies: [gateway_dep, dep_ev],
   sources: files('io/certificate.c', 'io/handles.c', 'io/server.c', 'io/sockets.c'))

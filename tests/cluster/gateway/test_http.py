@@ -196,6 +196,8 @@ def test_waits_and_locks(cluster):
     assert http(409, 'POST', lock + '?wait_ms=20').json['code'] == 'locked'
     assert subprocess.run([SHOAL, 'lock', '--node', node.address, '--wait-ms', '0', 'b', 'l', '--', 'true'],
                           capture_output=True, timeout=SLOW_S).returncode == 123
+    leaves = f'POST {lock}?wait_ms=60000&ttl_ms=600000 HTTP/1.0\r\n\r\n'
+    assert b'its client closes' in gateway.exchange(leaves.encode())
     waiter = gateway.http().send('POST', lock + '?wait_ms=60000&ttl_ms=600000')
     renewed = http(200, 'PATCH', f'{lock}?lease={first["lease"]}&ttl_ms=600000').json
     http(204, 'DELETE', f'{lock}?lease={first["lease"]}')

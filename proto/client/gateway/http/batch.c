@@ -59,9 +59,8 @@ static void on_item(struct gateway_call *call, struct shoal_reply *reply)
 
     if (reply->failed) {
         batch->in_doubt |= reply->may_apply == 1;
+        http_forget_id(reply);
         item->result = json_pack("{s:o}", "error", http_json_failure(reply));
-        /* A batch is repeated whole, under the key that its client gave it. */
-        json_object_del(json_object_get(item->result, "error"), "idempotency_key");
     } else if (item->plain.method == SHOAL_GET &&
                (size > ANSWER_SIZE_MAX || !gateway_has_room(call->connection, size))) {
         item->result =

@@ -51,9 +51,9 @@ struct http_request {
 
     llhttp_t parser;
     bool has_head, complete, keep_alive, answered;
-    bool waits;                               /* for a change, so a stop does not wait for it */
-    int field;                                /* whose value comes next; -1: one that is not read */
-    size_t length;                            /* of the message so far */
+    bool waits;    /* for a change; a stop or the client's close ends that */
+    int field;     /* whose value comes next; -1: one that is not read */
+    size_t length; /* of the message so far */
     struct bytes target, fields[FIELD_COUNT]; /* `data` is NULL for a header that is absent */
     struct buffer tags[2];                    /* all lines of If-Match, and of If-None-Match */
     struct buffer body, context;
@@ -82,6 +82,12 @@ static inline struct http_request *http_request_of(struct gateway_call *call)
 static inline bool http_is_named(const struct http_request *request) /* has an Idempotency-Key */
 {
     return request->options.plain.set & SHOAL_OPTION_REQUEST_ID;
+}
+
+/* For a write that cannot be repeated under its id, so that its error offers no Idempotency-Key. */
+static inline void http_forget_id(struct shoal_reply *reply)
+{
+    memset(reply->request_id, 0, sizeof(reply->request_id));
 }
 
 static inline struct bytes http_bytes(struct shoal_bytes view)

@@ -64,6 +64,8 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct http_request *request = http_request_of(call);
 
+    if (reply->method == SHOAL_DELETE && request->context.size == 0)
+        http_forget_id(reply);
     if (!succeeded(request, reply))
         return;
     http_header_context(request, reply->context);
@@ -194,6 +196,8 @@ static void on_change(struct gateway_call *call, struct shoal_reply *reply)
     struct shoal_typed typed = {0};
     json_t *state;
 
+    if (json_array_size(json_object_get(request->json, "remove")) > 0 && !http_is_named(request))
+        http_forget_id(reply);
     if (!succeeded(request, reply))
         return;
     state = json_object();

@@ -10,9 +10,8 @@
 enum {
     LEASE_SIZE = 2 * SHOAL_REQUEST_ID_SIZE,
     LOCK_TTL_MS_MAX = 86400 * 1000,
-    WATCH_MS_MAX = 5000, /* after this time it looks whether its client is still there */
-    POLL_MS = 50,        /* for nodes that cannot wait */
-    ATTEMPTS_MAX = 8,    /* against other requests of the same holder */
+    POLL_MS = 50,     /* for nodes that cannot wait */
+    ATTEMPTS_MAX = 8, /* against other requests of the same holder */
 };
 
 struct http_lock {
@@ -75,7 +74,7 @@ static void await_release(struct http_request *request, uint64_t version)
         http_refuse(request, 409, "locked", "another holder has the lock");
         return;
     }
-    watch.wait_ms = (uint32_t)MIN((until_us - now_us + 999) / 1000, (uint64_t)WATCH_MS_MAX);
+    watch.wait_ms = (uint32_t)((until_us - now_us + 999) / 1000);
     request->waits = request->lock->watched = true;
     request->call.done = on_read;
     GATEWAY_SUBMIT(&request->call, shoal_watch_submit, &watch);
@@ -92,8 +91,7 @@ static void on_read(struct gateway_call *call, struct shoal_reply *reply)
     request->lock->watched = false;
     if (reply->failed) {
         http_fail(request, 0, reply);
-    } else if (request->answered || call->connection->gone ||
-               (watched && call->connection->input_ended)) {
+    } else if (request->answered || call->connection->gone) {
         http_refuse(request, 409, "locked", "the client has stopped waiting for the lock");
     } else if (is_mine(request->lock, found)) {
         submit(request, method == HTTP_DELETE ? SHOAL_REGISTER_DELETE : SHOAL_REGISTER_TOUCH,

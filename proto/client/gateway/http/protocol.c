@@ -247,6 +247,17 @@ static void receive(struct gateway_connection *connection, struct bytes *input)
     }
 }
 
+/* The call goes on, so the connection cannot take another request. */
+static void end_wait_early(struct http_request *request)
+{
+    if (request->gateway->stopping) {
+        http_refuse(request, 503, "not_ready", "the gateway stops; ask another");
+    } else if (request->call.connection->input_ended) {
+        request->keep_alive = false;
+        HTTP_BAD(request, "a wait ends when its client closes the connection");
+    }
+}
+
 static unsigned work(struct gateway_connection *connection, struct bytes *input)
 {
     struct http_state *state = connection->state;
@@ -258,8 +269,8 @@ static unsigned work(struct gateway_connection *connection, struct bytes *input)
         request = state->request;
         if (!request || (!request->complete && !request->answered))
             return request || input->size > 0 ? GATEWAY_PARTIAL : 0;
-        if (request->waits && connection->gateway->stopping)
-            http_refuse(request, 503, "not_ready", "the gateway stops; ask another");
+        if (request->waits && !request->answered)
+            end_wait_early(request);
         if (!request->answered)
             return GATEWAY_WORKING | (input->size > 0 ? GATEWAY_PAUSED : 0);
         if (!request->keep_alive)

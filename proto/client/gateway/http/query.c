@@ -106,7 +106,7 @@ bool http_decode_integer(struct bytes text, int64_t *ret_number)
 
 static int hex_value(uint8_t digit)
 {
-    return isdigit(digit) ? digit - '0' : tolower(digit) - 'a' + 10;
+    return digit <= '9' ? digit - '0' : (digit | 0x20) - 'a' + 10;
 }
 
 /* These two decode in place: the text lies in the request's own copy of its head. */

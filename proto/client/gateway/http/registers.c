@@ -192,6 +192,8 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
         write_if_unchanged(request, result.version);
         return;
     }
+    if (request->attempts > 0)
+        http_forget_id(reply);
     if (method != SHOAL_REGISTER_DELETE)
         add_etag(request, result.version);
     if (reply->failed) {

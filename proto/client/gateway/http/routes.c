@@ -45,10 +45,15 @@ static const struct route {
 };
 static const char without_key[] = " list scan batch ";
 
+static int lower(uint8_t byte)
+{
+    return byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte;
+}
+
 bool http_equal_fold(struct bytes text, const char *word)
 {
     for (size_t i = 0; i < text.size; i++) {
-        if (!word[i] || tolower(text.data[i]) != tolower((uint8_t)word[i]))
+        if (!word[i] || lower(text.data[i]) != lower((uint8_t)word[i]))
             return false;
     }
     return !word[text.size];
@@ -56,7 +61,7 @@ bool http_equal_fold(struct bytes text, const char *word)
 
 struct bytes http_split(struct bytes *rest, char separator)
 {
-    const uint8_t *at = rest->size ? memchr(rest->data, separator, rest->size) : NULL;
+    const uint8_t *at = rest->data ? memchr(rest->data, separator, rest->size) : NULL;
     const struct bytes first = bytes_of(rest->data, at ? (size_t)(at - rest->data) : rest->size);
 
     *rest = at ? bytes_of(at + 1, rest->size - first.size - 1) : bytes_of(NULL, 0);
@@ -65,6 +70,8 @@ struct bytes http_split(struct bytes *rest, char separator)
 
 struct bytes http_trim(struct bytes text)
 {
+    if (!text.data)
+        return text;
     while (text.size > 0 && isblank(text.data[0]))
         text = bytes_of(text.data + 1, text.size - 1);
     while (text.size > 0 && isblank(text.data[text.size - 1]))
@@ -85,8 +92,8 @@ static bool is_own_host(const struct gateway_settings *settings, struct bytes au
     char text[256] = "";
     uint32_t ip;
 
-    if (host.size == 0 || host.size >= sizeof(text))
-        return host.size == 0;
+    if (!host.data || host.size >= sizeof(text)) /* only HTTP/1.0 may omit it; no browser does */
+        return !host.data;
     memcpy(text, host.data, host.size);
     if (text[0] == '[' || inet_pton(AF_INET, text, &ip) == 1)
         return true;

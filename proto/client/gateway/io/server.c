@@ -199,14 +199,17 @@ static void before_wait(struct ev_loop *loop, ev_prepare *watcher, int events)
         ev_break(loop, EVBREAK_ALL);
 }
 
+static void watch_signal(struct ev_loop *loop, ev_signal *watcher, int number)
+{
+    ev_signal_init(watcher, on_signal, number);
+    ev_signal_start(loop, watcher);
+}
+
 static void run(struct server *server)
 {
-    static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
-
-    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++) {
-        ev_signal_init(&server->signals[i], on_signal, numbers[i]);
-        ev_signal_start(server->loop, &server->signals[i]);
-    }
+    watch_signal(server->loop, &server->signals[0], SIGTERM);
+    watch_signal(server->loop, &server->signals[1], SIGINT);
+    watch_signal(server->loop, &server->signals[2], SIGHUP);
     (void)signal(SIGPIPE, SIG_IGN); /* the reader of the log may go away */
     ev_prepare_init(&server->before_wait, before_wait);
     ev_prepare_start(server->loop, &server->before_wait);
