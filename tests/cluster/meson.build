@@ -41,6 +41,7 @@ cluster_tests = {
   'guards': 'mistakes do not widen access',
   'gateway': 'the gateway keeps to tokens and limits',
   'http': 'HTTP answers as the OpenAPI file says',
+  'http_generated': 'a client that is generated from the OpenAPI file works',
   'hostile': 'what no client sends does no harm',
   'last_copy': 'a damaged last copy is never silently missing',
   'client_types': 'counters, sets and maps work in Python and Node.js',

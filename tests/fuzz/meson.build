@@ -6,6 +6,7 @@ fuzzers = {
   'channel': proto_dep,
   'client': client_dep,
   'export': tool_dep,
+  'gateway_http': [gateway_dep, declare_dependency(link_args: '-Wl,--wrap=shoal_unix_ms')],
   'gossip': gossip_dep,
   'http': io_dep,
   'message': proto_dep,

@@ -31,7 +31,7 @@ def test_each_request_has_only_the_rights_of_its_own_token(cluster):
     node.token = tokens.tokens['ops']
     wait_until('it serves', node.start().serves)
     away = cluster.add('away')
-    gateway = Gateway(cluster, [node, away])
+    gateway = Gateway(cluster, [node, away], host='0.0.0.0')
     gateway.variables['SHOAL_TOKEN_FILE'] = str(tokens.file('ops'))
     http = gateway.start().http()
 
