@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Two gateways at shoal-gateway.shoal.svc. To run them, add this file to the resources of
+# Two gateways at shoal-gateway.shoal.svc. To run them, enable this file in
 # kustomization.yaml. They get no Secret, because each client sends its own token.
 apiVersion: apps/v1
 kind: Deployment

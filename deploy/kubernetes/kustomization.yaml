@@ -30,5 +30,6 @@ resources:
   - disruption-budget.yaml
   - one-at-a-time.yaml
   # - backup.yaml
+  # - gateway.yaml
   # - network-policy.yaml
   # - pod-monitor.yaml
