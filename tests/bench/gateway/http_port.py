@@ -11,7 +11,7 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / 'cluster'))
+sys.path[:0] = (str(pathlib.Path(__file__).parents[2] / folder) for folder in ('cluster', 'bench'))
 from harness.cluster import Cluster, Node, wait_until  # noqa: E402
 from harness.gateway import Gateway  # noqa: E402
 from speed import cpu_s  # noqa: E402
