@@ -108,6 +108,7 @@ enum rpc_error rpc_error_of(struct bytes text);
     X(ABSENT, "absent")                                                                            \
     X(EQUAL, "equal")                                                                              \
     X(DIFFERS, "differs")                                                                          \
+    X(RATE_LIMIT, "rate_limit")                                                                    \
     X(TLS, "tls")                                                                                  \
     X(CERTIFICATE, "certificate") /* only libshoal gives this and those below */                   \
     X(OTHER_CLUSTER, "other_cluster")                                                              \

@@ -500,6 +500,8 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     if (pending->request.method == RPC_CHANGE ? pending_sends_write(pending)
                                               : pending->request.options.typed)
         reply_check_typed(&pending->reply, client->endpoints.at[index].address);
+    if (response->failed && timing_await_turn(turn, pending))
+        return;
     if (response->failed && pending_on_register(pending)) {
         if (try_register_again(turn, pending, index, link, rpc_error_of(response->code),
                                notes.after_ms))

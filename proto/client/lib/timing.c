@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/timing.h"
 
+#include "proto/client/lib/dispatch.h"
+#include "proto/client/lib/reply.h"
 enum {
     DRIFT_DIVISOR = 5000, /* two clocks drift apart by at most 200 ppm */
     CLOCK_WAITS_MAX = 2,  /* the first answer may have lain in the socket while the caller slept */
@@ -103,4 +105,20 @@ void timing_note_timestamp(struct client *client, const struct pending *pending,
     if (timestamp_us > client->timestamp_us ||
         pending->request.options.after_us == client->timestamp_us)
         client->timestamp_us = timestamp_us;
+}
+
+bool timing_await_turn(struct client_turn *turn, struct pending *pending)
+{
+    enum { TURN_MS_MAX = 86400000, TURN_MARGIN_US = 50 * 1000 }; /* an attempt needs the margin */
+    const int64_t after_ms = pending->reply.retry_after_ms;
+
+    if (!reply_has_reason(&pending->reply, REASON_RATE_LIMIT) || after_ms < 0 ||
+        after_ms > TURN_MS_MAX || pending->once ||
+        turn->now_us + (uint64_t)after_ms * 1000 + TURN_MARGIN_US >= pending->deadline_us)
+        return false;
+    pending->attempts--;
+    pending->read_repeats++;
+    pending_clear_reply(pending);
+    dispatch_pause(turn, pending, (uint64_t)MAX(after_ms, INT64_C(1)) * 1000);
+    return true;
 }

@@ -27,3 +27,7 @@ void timing_set_options(struct client_turn *turn, struct pending *pending, struc
 /* A write was answered with this lww timestamp. */
 void timing_note_timestamp(struct client *client, const struct pending *pending,
                            uint64_t timestamp_us);
+
+/* After an error. True: the token is past its rate, so the request waits for the time that the node
+ * has named. That counts as no attempt. */
+bool timing_await_turn(struct client_turn *turn, struct pending *pending);

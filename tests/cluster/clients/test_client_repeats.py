@@ -15,6 +15,7 @@ from harness.proxy import WITHHOLD
 TIMEOUT_MS = 30000
 AHEAD_MS = 2000
 ASKED_AGAIN = 'ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large', 'unknown?', 'stale@'
+TURNS_MS = {'limited': 2, 'limited_long': TIMEOUT_MS}
 TYPES = 'counter', 'set', 'map'
 INCREMENTS = 'counter_add', 'counter_add-wide', 'map_add', 'map_reset'
 
@@ -60,6 +61,9 @@ class Script:
         if answer == 'conflict':
             details['version'] = 7
         error = [answer.rstrip('?@'), 'as the case says', details]
+        if answer in TURNS_MS:
+            error[0] = 'overloaded'
+            details.update(reason='rate_limit', retry_after_ms=TURNS_MS[answer])
         return {'ok': None, 'lost': WITHHOLD, 'garbage': b'\xc1'}.get(answer, error)
 
 
@@ -94,7 +98,8 @@ def check(cluster, perform, column):
             (request, answers, seen)
         check_writes(request, calls)
         for number, (proxy, *_, answer) in enumerate(calls):
-            assert answer in ASKED_AGAIN or proxy not in (call[0] for call in calls[number + 1:]), answers
+            asked_again = proxy in (call[0] for call in calls[number + 1:])
+            assert answer in ASKED_AGAIN or answer in TURNS_MS or not asked_again, answers
 
 
 def with_package(connect):

@@ -20,6 +20,7 @@ const ATTEMPTS_MAX = 8;
 const REFUSALS_MAX = 3;
 const PAUSE_MS = 10; // before the second attempt; doubles
 const SOON_MS = 100; // the `retry_after_ms` of a register whose owners may be restarting
+const TURN_MARGIN_MS = 50; // the attempt after a refusal for a rate needs so much time
 
 const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 // Another node may not have these troubles. Not `overloaded`: overload must not create load.
@@ -395,6 +396,7 @@ export class Request {
         }
         if (!retry && this.#registerWrite?.renewsId(error)) attempt = 0;
         else await this.#beforeRepeat(connection, error, attempt, refusals ??= new Map());
+        if (error.details.reason === 'rate_limit') attempt--;
       }
     }
   }
@@ -415,6 +417,11 @@ export class Request {
   async #beforeRepeat(connection, error, attempt, refusals) {
     if (error.code === 'not_ready') this.#cluster.sawNotReady(connection.node);
     else if (error.code !== 'unreachable') this.#cluster.regions.served();
+    if (error.details.reason === 'rate_limit') {
+      const turnMs = Math.max(Number(error.details.retry_after_ms), 1);
+      if (!(now() + turnMs + TURN_MARGIN_MS < this.deadline)) throw error;
+      return sleep(turnMs);
+    }
     if (!REPEATABLE.includes(error.code)) throw error;
     if ((this.#change || this.#place !== this.#key) && TOO_OLD.includes(error.code)) throw error;
     if (this.#registerWrite && 'after_ms' in error.details) throw error; // no node has the receipt

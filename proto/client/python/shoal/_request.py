@@ -15,6 +15,7 @@ _ATTEMPTS_MAX = 8
 _REFUSALS_MAX = 3
 _PAUSE_S = 0.01  # before the second attempt; doubles
 _SOON_MS = 100  # a node that names no longer pause expects that its trouble will pass
+_TURN_MARGIN_S = 0.05  # the attempt after a refusal for a rate needs so much time
 _GRACE_S = 0.5  # after the deadline, for the node's own answer
 
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
@@ -168,6 +169,10 @@ class Request:
     def repeats(self, node: Node, error: ShoalError, now: float) -> bool:
         """Whether the call is made again, from `resume_at` on."""
         self.failure, self._owners = error, None
+        if error.details.get('reason') == 'rate_limit':  # this counts as no attempt
+            self.resume_at = now + max(error.details.get('retry_after_ms', math.inf), 1) / 1000
+            self.waiting_since = math.inf
+            return self.resume_at + _TURN_MARGIN_S < self.deadline
         self.attempts += 1
         if error.code in _TRANSIENT:
             self.resume_at = now + _PAUSE_S * 2 ** (self.attempts - 1)

@@ -65,6 +65,8 @@ static const char *advice(const struct shoal_reply *reply)
         return "see --region and --failover in shoal help";
     if (reply_has_reason(reply, REASON_OTHER_CLUSTER))
         return "if the cluster was formed anew, run the command again";
+    if (reply_has_reason(reply, REASON_RATE_LIMIT))
+        return "send less, or raise --timeout-ms so that the tool can wait for its turn";
     if (reply_has_reason(reply, REASON_TTL_TOO_SHORT))
         return "raise --ttl-ms";
     if (shoal_regions_of(reply).cause[0] && reply->may_apply != 1 && strcmp(code, "stale") != 0) {
