@@ -21,7 +21,7 @@
 #
 # With tokens, give `shoal repair` in a container `--token-file /etc/shoal/compose-keys.token`. If you
 # mount a token file of your own, also mount compose-health.token and compose-keys.token in
-# /etc/shoal, with a `read` and an `admin` token from it.
+# /etc/shoal, with a `read` and an `operate` token from it.
 #
 # Each container shows its metrics at 127.0.0.1:7601, to itself. For a Prometheus and a Grafana
 # beside the nodes add two services with their images, SHOAL_LISTEN_ADMIN: 0.0.0.0:7601 to the

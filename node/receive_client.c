@@ -5,6 +5,7 @@
 #include "node/machine.h"
 #include "node/status/status.h"
 #include "proto/crypto/key_ring.h"
+#include "proto/wire/rpc_batch.h"
 
 #include <stdio.h>
 
@@ -36,6 +37,13 @@ static void replace_keys(struct node *node, struct bytes secrets)
     assert(secrets.size % CLUSTER_KEY_SIZE == 0);
     cluster_keys_replace(&node->env.keys, bytes_of_string(node->env.config.cluster_name), secrets);
     node->env.key_count = key_ring_ids(secrets, node->env.key_ids);
+}
+
+static void replace_tokens(struct node *node, struct bytes text)
+{
+    tokens_reload(&node->clients, text);
+    MAP_FOR_EACH (struct client, client, &node->clients.connections)
+        waiting_check_rights(&node->waiting, client);
 }
 
 static void begin_reload(struct node *node, struct client_call *call)
@@ -85,7 +93,7 @@ void receive_reload(struct node *node, const struct event *event)
     else if (event->kind == EVENT_TOKENS && event->error != 0)
         tokens_reload_failed(&node->clients, event->bytes);
     else if (event->kind == EVENT_TOKENS)
-        tokens_reload(&node->clients, event->bytes);
+        replace_tokens(node, event->bytes);
     else
         answer_reload(node, event);
 }
@@ -150,6 +158,11 @@ static void begin_changes(struct node *node, struct client_call *call)
 {
     if (listing_allows_changes(&node->listing, call->client, call->request))
         begin_page(node, call);
+}
+
+static void begin_survey(struct node *node, struct client_call *call)
+{
+    listing_survey(&node->listing, call->client, call->request);
 }
 
 static void begin_repair(struct node *node, struct client_call *call)
@@ -235,6 +248,21 @@ void receive_client_garbage(struct node *node, const struct address *from, struc
                 (int)why.size, (const char *)why.data);
 }
 
+/* False: the client was told. A request that the token does not allow uses its rates, too. */
+static bool token_admits(struct node *node, struct client *client,
+                         const struct rpc_request *request, bool valid, const struct event *event)
+{
+    const bool is_batch = valid && rpc_method_is(request->method, RPC_BATCH);
+    const unsigned keys = is_batch ? MAX(rpc_batch_count(request), 1U) : 1;
+    const int token = client->token;
+    const bool admits = clients_count(&node->clients, client, request, keys, event->bytes.size) &&
+                        clients_allow(&node->clients, client, request);
+
+    if (client->token != token)
+        waiting_check_rights(&node->waiting, client);
+    return admits;
+}
+
 void receive_client(struct node *node, const struct event *event)
 {
     struct client *client = map_get(&node->clients.connections, event->from);
@@ -251,7 +279,7 @@ void receive_client(struct node *node, const struct event *event)
         return;
     }
     client_take_options(client, &decoded.options);
-    if (!clients_allow(&node->clients, client, &decoded))
+    if (node->clients.auth.count > 0 && !token_admits(node, client, &decoded, r == 0, event))
         return;
     if (r == RPC_E_REFUSED)
         requests_refuse(&node->requests, event->from, &decoded, refusal.error, refusal.message);

@@ -94,6 +94,9 @@ void receive_control(struct node *node, const struct event *event)
     case NOTE_LOOP_STATUS:
         loops_take_status(node, (unsigned)event->from - MACHINE_LOOP, bytes);
         break;
+    case NOTE_TOKEN_USE:
+        rates_take(&node->clients, bytes);
+        break;
     case NOTE_FIGURES:
         repair_status_set_figures(&node->background, bytes);
         break;

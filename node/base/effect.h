@@ -136,6 +136,7 @@ enum event_kind {
 /* What the driver of a loop knows about TLS, if that is on. */
 struct tls_report {
     uint64_t plain, encrypted;     /* client connections */
+    uint64_t encrypted_max;        /* for which there is memory */
     uint64_t memory_bytes;         /* that the encrypted ones may take */
     uint64_t expires_ms;           /* of the certificate in use, or of its chain; Unix time */
     uint64_t lifetime_ms;          /* of the certificate that expires then */

@@ -56,6 +56,7 @@ enum note_kind {
     /* loops to each other */
     NOTE_FRAME,       /* bytes = a message, as on a link */
     NOTE_LOOP_STATUS, /* bytes = struct loop_status */
+    NOTE_TOKEN_USE,   /* bytes: see node/clients/rates.c */
 };
 
 enum note_flag {

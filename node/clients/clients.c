@@ -34,12 +34,14 @@ static void close_if_half_closed(struct clients *clients, const struct client *c
 void client_owe_answer(struct client *client)
 {
     client->requests++;
+    client->tenant->requests++;
 }
 
 void client_answered(struct clients *clients, struct client *client)
 {
     assert(client->requests > 0);
     client->requests--;
+    client->tenant->requests--;
     client_check_limits(clients, client);
     close_if_half_closed(clients, client);
 }
@@ -47,7 +49,9 @@ void client_answered(struct clients *clients, struct client *client)
 void client_charge(struct clients *clients, struct client *client, uint64_t bytes)
 {
     client->requests++;
+    client->tenant->requests++;
     client->bytes += bytes;
+    client->tenant->bytes += bytes;
     client_check_limits(clients, client);
 }
 
@@ -55,6 +59,7 @@ void client_discharge(struct clients *clients, struct client *client, uint64_t b
 {
     assert(client->bytes >= bytes);
     client->bytes -= bytes;
+    client->tenant->bytes -= bytes;
     client_answered(clients, client);
 }
 
@@ -70,20 +75,37 @@ void client_measure(struct client *client, bool blind, uint64_t taken, bool done
     client->measured = true;
 }
 
-void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
-                  struct after after)
+static void count_answer(struct clients *clients, const struct client *to, size_t size)
 {
-    const struct client *to = map_get(&clients->connections, client);
+    to->tenant->counts.sent_bytes += size;
+    if (!to->tenant->has_rates)
+        return;
+    to->tenant->answer_bytes = size;
+    rates_spend(clients, to, AUTH_BYTES, size);
+}
+
+static inline void send_to(struct clients *clients, const struct client *to,
+                           const struct buffer *buffer, struct after after)
+{
     CLEANUP(buffer_fini) struct buffer scratch = {0};
     struct bytes answer = buffer_bytes(buffer);
 
     assert(answer.size > 0);
-    if (!to)
-        return;
     if (to->string_errors)
         answer = rpc_with_string_error(answer, &scratch);
     effects_add(clients->env->effects,
-                &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = client, .after = after}, answer);
+                &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = to->id, .after = after}, answer);
+}
+
+void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
+                  struct after after)
+{
+    const struct client *to = map_get(&clients->connections, client);
+
+    if (!to)
+        return;
+    count_answer(clients, to, buffer->size);
+    send_to(clients, to, buffer, after);
 }
 
 void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer,
@@ -98,10 +120,25 @@ void clients_give(struct clients *clients, uint64_t client, struct buffer *buffe
         clients_send(clients, client, buffer, after);
         return;
     }
+    count_answer(clients, to, buffer->size);
     effect = effects_begin(effects, EFFECT_CLIENT_SEND, client, after);
     effects->bytes = *buffer;
     *buffer = empty;
     effects_end(effects, effect);
+}
+
+/* Logs each kind of error now and then. */
+static void log_error(struct clients *clients, const struct client *from, enum rpc_error error,
+                      const char *message)
+{
+    char address[ADDRESS_TEXT_SIZE];
+
+    if (clients->env->now_ms < clients->refused_log_ms[error])
+        return;
+    clients->refused_log_ms[error] = clients->env->now_ms + REFUSED_LOG_MS;
+    address_text(&from->address, address);
+    effects_log(clients->env->effects, LOG_INFO, "request-refused code=%s client=%s reason=\"%s\"",
+                rpc_error_text(error), address, effects_quote(message).text);
 }
 
 /* Only the node that has the client's connection logs, because only it knows the address. */
@@ -109,21 +146,29 @@ void client_note_error(struct clients *clients, enum rpc_error error, const char
                        uint64_t client)
 {
     const struct client *from = map_get(&clients->connections, client);
-    char address[ADDRESS_TEXT_SIZE];
 
     assert(error != RPC_OK);
     assert(error < ARRAY_SIZE(clients->refused_log_ms));
     if (!from || !rpc_is_failure(error))
         return;
     clients->env->counters.errors++;
+    from->tenant->counts.errors++;
     if (error == RPC_OVERLOADED)
         clients->overloaded_us = clients->env->now_us;
-    if (clients->env->now_ms < clients->refused_log_ms[error])
-        return;
-    clients->refused_log_ms[error] = clients->env->now_ms + REFUSED_LOG_MS;
-    address_text(&from->address, address);
-    effects_log(clients->env->effects, LOG_INFO, "request-refused code=%s client=%s reason=\"%s\"",
-                rpc_error_text(error), address, effects_quote(message).text);
+    log_error(clients, from, error, message);
+}
+
+/* A refusal uses none of the token's rates, or a flood would never be admitted again. */
+void clients_refuse(struct clients *clients, const struct client *client,
+                    const struct rpc_request *request, const char *message,
+                    const struct rpc_details *details)
+{
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    rpc_error_encode(&answer, request->id, RPC_OVERLOADED, message, details);
+    client->tenant->counts.sent_bytes += answer.size;
+    send_to(clients, client, &answer, (struct after){0});
+    log_error(clients, client, RPC_OVERLOADED, message);
 }
 
 void clients_opened(struct clients *clients, const struct event *event)
@@ -136,6 +181,8 @@ void clients_opened(struct clients *clients, const struct event *event)
     client->expected[false] = EXPECTED_BYTES;
     client->expected[true] = EXPECTED_BLIND_BYTES;
     client->token = -1;
+    client->tenant = &clients->tokenless;
+    client->tenant->connections++;
     map_set(&clients->connections, client->id, client);
     tokens_tell_driver(clients, client);
 }
@@ -153,8 +200,14 @@ void clients_half_closed(struct clients *clients, const struct event *event)
 
 void clients_closed(struct clients *clients, const struct event *event)
 {
+    struct client *client = map_remove(&clients->connections, event->from);
+
     assert(event->kind == EVENT_CLIENT_CLOSED);
-    mem_free(map_remove(&clients->connections, event->from));
+    if (!client)
+        return;
+    client_join(clients, client, -1);
+    clients->tokenless.connections--; /* nothing reads its other sums */
+    mem_free(client);
 }
 
 void clients_close_all(struct clients *clients)
@@ -194,5 +247,6 @@ void clients_fini(struct clients *clients)
 {
     map_free_values(&clients->connections);
     auth_fini(&clients->auth);
+    mem_free(clients->tenants);
     top_fini(&clients->top);
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "node/base/map.h"
+#include "node/clients/tenants.h"
 #include "node/clients/top.h"
 #include "node/env/env.h"
 #include "proto/wire/auth.h"
@@ -19,8 +20,10 @@ struct client {
     bool measured;      /* one was answered: `expected` is more than a guess */
     bool string_errors; /* as its hello asked */
     bool paused;
-    bool half_closed; /* by the client: it is closed when all is answered */
-    int token;        /* index in clients->auth; -1: it has shown none */
+    bool half_closed;      /* by the client: it is closed when all is answered */
+    int token;             /* index in clients->auth; -1: it has shown none */
+    struct tenant *tenant; /* of that token */
+    uint64_t held[SHARES];
     unsigned wrong_tokens;
     uint64_t tokenless_ms; /* since when it was seen without a token; 0: it was not */
     uint8_t token_digest[AUTH_DIGEST_SIZE];
@@ -32,6 +35,8 @@ struct clients {
     struct env *env;
     struct map connections; /* the driver's number: struct client */
     struct auth auth;       /* empty: clients need no token */
+    struct tenant *tenants; /* by the index in `auth` */
+    struct tenant tokenless;
     uint64_t tokens_checked_ms;
     char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
     uint64_t overloaded_us;             /* when a client was last told so; 0: never */
@@ -50,6 +55,28 @@ static inline void client_take_options(struct client *client, const struct rpc_o
  * method is 0 if it could not be decoded. */
 MUST_CHECK bool clients_allow(struct clients *clients, struct client *client,
                               const struct rpc_request *request);
+/* Counts a request for the client's token. False: it is past a rate, and the client was told. */
+MUST_CHECK static inline bool clients_count(struct clients *clients, struct client *client,
+                                            const struct rpc_request *request, uint64_t keys,
+                                            uint64_t bytes)
+{
+    client->tenant->counts.requests += keys;
+    client->tenant->counts.received_bytes += bytes;
+    return !client->tenant->has_rates || rates_admit(clients, client, request, keys, bytes);
+}
+
+/* Answers `overloaded` for a limit of the client's token. The node itself is not overloaded, so
+ * neither the driver nor the count of errors learns of it. */
+void clients_refuse(struct clients *clients, const struct client *client,
+                    const struct rpc_request *request, const char *message,
+                    const struct rpc_details *details);
+
+/* `may_apply` of a request that is refused before it begins: only an earlier attempt may. */
+static inline int client_may_apply(const struct rpc_request *request)
+{
+    return rpc_methods[request->method].role == AUTH_WRITE ? request->options.retry : RPC_UNSAID;
+}
+
 /* NULL: the client has shown no valid token. */
 const struct auth_token *client_token(const struct clients *clients, const struct client *client);
 void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 clients_lib = static_library('clients',
   'clients.c',
+  'rates.c',
+  'tenants.c',
   'tokens.c',
   'top.c',
   dependencies: [env_dep])

@@ -10,6 +10,7 @@ enum {
     WRONG_TOKENS_MAX = 3,
     TOKENLESS_MS = 10000, /* a connection without a token is closed after this */
     CHECK_MS = 1000,
+    CROWDED_RETRY_MS = 1000,
 };
 
 bool tokens_load(struct clients *clients, struct bytes text)
@@ -19,8 +20,7 @@ bool tokens_load(struct clients *clients, struct bytes text)
 
     if (auth_decode(text, &auth, &line) != 0)
         return false;
-    auth_fini(&clients->auth);
-    clients->auth = auth;
+    tenants_replace(clients, auth);
     return true;
 }
 
@@ -28,7 +28,7 @@ bool tokens_load(struct clients *clients, struct bytes text)
 static void find_token(struct clients *clients, struct client *client)
 {
     assert(client->showed_token);
-    client->token = auth_find(&clients->auth, client->token_digest);
+    client_join(clients, client, auth_find(&clients->auth, client->token_digest));
     if (client->token < 0)
         return;
     memcpy(client->token_name, clients->auth.at[client->token].name, sizeof(client->token_name));
@@ -74,6 +74,7 @@ static void close_tokenless(struct clients *clients, const struct client *client
 
 void tokens_tick(struct clients *clients)
 {
+    rates_tell(clients);
     if (clients->auth.count == 0 || clients->env->now_ms < clients->tokens_checked_ms + CHECK_MS)
         return;
     clients->tokens_checked_ms = clients->env->now_ms;
@@ -121,18 +122,13 @@ static void audit(struct clients *clients, const struct client *client,
         request->method ? rpc_method_text(request->method) : "-", (const char *)bucket.data);
 }
 
-/* Every failed write says whether it may have been done: only an earlier attempt may. */
 static void deny(struct clients *clients, const struct client *client,
                  const struct rpc_request *request, const char *needs, const char *message)
 {
-    bool writes = rpc_method_is(request->method, RPC_WRITES_KEY) ||
-                  (rpc_method_is(request->method, RPC_BATCH) &&
-                   rpc_methods[request->method].role == AUTH_WRITE);
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     assert(clients->auth.count > 0);
-    rpc_unauthorized_encode(&answer, request->id, message, needs,
-                            writes ? request->options.retry : -1,
+    rpc_unauthorized_encode(&answer, request->id, message, needs, client_may_apply(request),
                             request->method == RPC_HELLO ? clients->env->cluster_id : NULL);
     clients_send(clients, client->id, &answer, (struct after){0});
     if (request->method == RPC_HELLO && !request->options.token.data)
@@ -142,15 +138,39 @@ static void deny(struct clients *clients, const struct client *client,
     clients->env->counters.requests[request->method][RPC_UNAUTHORIZED]++;
 }
 
+static void close_surplus(struct clients *clients, struct client *client,
+                          const struct rpc_request *request)
+{
+    char message[RPC_MESSAGE_SIZE_MAX];
+
+    (void)snprintf(message, sizeof(message),
+                   "the token '%s' has its share of this node's connections_max, with %u "
+                   "connections to this port; use one connection for many requests",
+                   client->token_name, client->tenant->connections - 1);
+    client->tenant->counts.errors++;
+    clients_refuse(clients, client, request, message,
+                   &RPC_RETRY_AFTER(CROWDED_RETRY_MS, RPC_UNSAID));
+    client_join(clients, client, -1);
+    client->showed_token = false;
+    client->token_name[0] = '\0';
+    effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);
+}
+
 static bool take_token(struct clients *clients, struct client *client,
                        const struct rpc_request *request)
 {
+    const int before = client->token;
+
     assert(request->method == RPC_HELLO);
     assert(request->options.token.data);
     auth_digest(request->options.token, client->token_digest);
     client->showed_token = true;
     client->token_name[0] = '\0';
     find_token(clients, client);
+    if (client->token >= 0 && client->token != before && !client_may_stay(clients, client)) {
+        close_surplus(clients, client, request);
+        return false;
+    }
     if (client->token >= 0)
         return true;
     if (++client->wrong_tokens < WRONG_TOKENS_MAX) {
@@ -179,21 +199,34 @@ bool clients_allow(struct clients *clients, struct client *client,
     token = client_token(clients, client);
     if (!token) {
         deny(clients, client, request, "token",
-             "this node asks for a token: send hello with the option 'token' first");
+             client->token_name[0]
+                 ? "this connection's token was revoked"
+                 : "this node asks for a token: send hello with the option 'token' first");
         return false;
     }
     if (request->method == RPC_NO_METHOD)
         return true; /* refused anyway, by name */
-    role = request->options.force ? AUTH_ADMIN : rpc_methods[request->method].role;
-    if (token->role < role) {
+    role = rpc_methods[request->method].role;
+    if (request->options.force && role != AUTH_OPERATE)
+        role = AUTH_ADMIN;
+    if (!auth_has_role(token, role)) {
         (void)snprintf(message, sizeof(message), "%s%s takes a token for %s; '%s' is for %s",
                        rpc_method_text(request->method),
-                       request->options.force ? " with 'force'" : "", auth_role_text(role),
+                       request->options.force ? " with 'force'" : "",
+                       role == AUTH_OPERATE ? "admin or operate" : auth_role_text(role),
                        token->name, auth_role_text(token->role));
-        deny(clients, client, request, auth_role_text(role), message);
+        deny(clients, client, request, auth_role_text(MIN(role, (enum auth_role)AUTH_ADMIN)),
+             message);
         return false;
     }
-    if (request->bucket.size > 0 && !auth_reaches(token, request->bucket)) {
+    if (request->bucket.size == 0 && role >= AUTH_ADMIN && !auth_is_for_cluster(token)) {
+        (void)snprintf(message, sizeof(message),
+                       "%s takes a token for the whole cluster; '%s' is for some buckets",
+                       rpc_method_text(request->method), token->name);
+        deny(clients, client, request, "bucket", message);
+        return false;
+    }
+    if (request->bucket.size > 0 && !auth_sees(token, request->bucket)) {
         (void)snprintf(message, sizeof(message), "the token '%s' is not for this bucket",
                        token->name);
         deny(clients, client, request, "bucket", message);

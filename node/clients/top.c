@@ -62,6 +62,18 @@ static bool next_sample(struct reader *samples, struct row *ret_sample)
     return true;
 }
 
+bool top_next(struct reader *samples, struct bytes *ret_bucket, uint64_t ret_requests[static 2])
+{
+    struct row sample;
+
+    if (!next_sample(samples, &sample))
+        return false;
+    *ret_bucket = sample.request.bucket;
+    ret_requests[0] = sample.requests - sample.writes;
+    ret_requests[1] = sample.writes;
+    return true;
+}
+
 void top_add(struct top *top, const struct top_request *request)
 {
     struct top_sampler *sampler = &top->samplers[request->took_us >= TOP_SLOW_US];
@@ -217,15 +229,17 @@ void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *pac
     size_t count = 0;
 
     while (next_sample(&reader, &visible[count]))
-        if (!viewer.token || auth_reaches(viewer.token, visible[count].request.bucket))
+        if (auth_sees(viewer.token, visible[count].request.bucket))
             requests += visible[count++].requests;
     pack_map(packed, 4);
     pack_entry_uint(packed, "window_ms", TOP_WINDOW_MS);
     pack_entry_uint(packed, "requests", requests);
     pack_str(packed, "keys");
-    pack_ranking(&keys, visible, count, viewer.names, packed);
+    pack_ranking(&keys, visible, viewer.token && viewer.token->role == AUTH_OPERATE ? 0 : count,
+                 viewer.names, packed);
     pack_str(packed, "clients");
-    if (!viewer.token || viewer.token->role == AUTH_ADMIN)
+    if (!viewer.token ||
+        (auth_has_role(viewer.token, AUTH_OPERATE) && auth_is_for_cluster(viewer.token)))
         pack_ranking(&clients, visible, count, viewer.names, packed);
     else
         pack_nil(packed);

@@ -13,7 +13,9 @@
  * - `keys`: up to 20, the busiest first: `bucket`, `key`, `gets`, `writes`, `mean_us`, `max_us`.
  *   A register has a row of its own, with `register: true`.
  * - `clients`: up to 20 connections, the slowest first: `address`, `token` (its name, or empty) and
- *   the same four numbers. It is nil without the admin role. */
+ *   the same four numbers. It is nil unless the token may operate the cluster.
+ *
+ * A token for `operate` sees no keys. */
 #pragma once
 
 #include "proto/base/address.h"
@@ -63,8 +65,11 @@ void top_fini(struct top *top);
 /* Appends the samples of the window. Those of several loops may follow each other. */
 void top_samples(const struct top *top, uint64_t now_ms, struct buffer *samples);
 
+/* Takes the next of those, and how many reads and writes it stands for. False: there is none. */
+bool top_next(struct reader *samples, struct bytes *ret_bucket, uint64_t ret_requests[static 2]);
+
 struct top_viewer {
-    const struct auth_token *token; /* sees its buckets, and clients if it is admin; NULL: all */
+    const struct auth_token *token; /* sees its buckets, NULL: all */
     bool names;                     /* false: the rows have only numbers */
 };
 void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *packed);

@@ -35,6 +35,12 @@ uint64_t member_tokens_digest(const struct auth *auth)
             buffer_append(&grant, token->digest, sizeof(token->digest));
             buffer_append_u8(&grant, (uint8_t)token->role);
             buffer_append_text(&grant, token->prefix_count ? token->prefixes[k] : "");
+            if (token->exact >> k & 1)
+                buffer_append_u8(&grant, 1);
+            if (token->per_s[AUTH_REQUESTS] || token->per_s[AUTH_BYTES]) {
+                buffer_append_u64(&grant, token->per_s[AUTH_REQUESTS]);
+                buffer_append_u64(&grant, token->per_s[AUTH_BYTES]);
+            }
             sum += digest64(buffer_bytes(&grant));
         }
     }

@@ -285,6 +285,7 @@ static void take_loop_note(struct control *control, const struct event *event)
         control_epochs_due(control, control->now_ms);
         break;
     case NOTE_LOOP_STATUS:
+    case NOTE_TOKEN_USE:
     case NOTE_FIGURES:
     case NOTE_WATCHED:
     case NOTE_BEGIN:

@@ -15,6 +15,7 @@ void listing_init(struct listing *listing, struct replica *replica, struct clien
 void listing_fini(struct listing *listing)
 {
     pages_fini(listing);
+    survey_fini(listing);
     gathers_fini(listing);
     owner_reads_fini(listing, &listing->list_reads);
     owner_reads_fini(listing, &listing->scan_reads);
@@ -59,13 +60,17 @@ void listing_reply(struct listing *listing, const struct call_for *call,
 
 uint64_t listing_wake_ms(const struct listing *listing)
 {
+    const uint64_t survey_ms = listing->survey ? listing->survey_ms : UINT64_MAX;
+
     if (listing->pages.count + listing->gathers.count == 0)
-        return UINT64_MAX;
-    return MIN(timers_next_ms(&listing->pages), timers_next_ms(&listing->gathers));
+        return survey_ms;
+    return MIN(survey_ms, MIN(timers_next_ms(&listing->pages), timers_next_ms(&listing->gathers)));
 }
 
 void listing_wake(struct listing *listing)
 {
     gathers_wake(listing);
     pages_wake(listing);
+    if (listing->survey && listing->env->now_ms >= listing->survey_ms)
+        survey_wake(listing);
 }

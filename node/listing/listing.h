@@ -38,6 +38,8 @@ struct listing {
     unsigned scan_pages;          /* of `pages` */
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     struct ownership ownership;
+    struct survey *survey; /* for `buckets`; NULL: none is under way or fresh */
+    uint64_t survey_ms;
     struct object object; /* memory that each step uses anew */
 };
 
@@ -49,6 +51,8 @@ MUST_CHECK bool listing_allows_changes(struct listing *listing, struct client *c
                                        const struct rpc_request *request);
 void listing_begin(struct listing *listing, struct client *client,
                    const struct rpc_request *request, uint64_t waited_ms);
+void listing_survey(struct listing *listing, struct client *client,
+                    const struct rpc_request *request);
 void listing_question(struct listing *listing, uint64_t link, const struct message *message);
 /* The end of a call that this module has made. `reply` NULL: none will come. */
 void listing_reply(struct listing *listing, const struct call_for *call,

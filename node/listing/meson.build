@@ -18,6 +18,7 @@ listing_lib = static_library('listing',
   'scan_query.c',
   'scan_read.c',
   'slice.c',
+  'survey.c',
   dependencies: [replica_dep, clients_dep])
 listing_dep = declare_dependency(link_with: listing_lib, dependencies: [replica_dep, clients_dep])
 unit_tests += {'node/listing/changes': listing_dep, 'node/listing/merge': listing_dep}

@@ -126,6 +126,21 @@ static void sample_scan(struct listing *listing, const struct page *page)
         clients_sample(listing->clients, page->client, sample);
 }
 
+static enum shared share_of(const struct page *page)
+{
+    return page->request.method == RPC_SCAN ? SHARE_SCANS : SHARE_LISTS;
+}
+
+/* Each key that a drop has deleted counts as a request. */
+static void release_client(struct listing *listing, const struct page *page, struct client *client)
+{
+    if (page->has_share)
+        client_hold(client, share_of(page), -1);
+    if (page->request.method == RPC_DROP && client->tenant->has_rates)
+        rates_spend(listing->clients, client, AUTH_REQUESTS, page->keys);
+    client_answered(listing->clients, client);
+}
+
 void page_finish(struct listing *listing, struct page *page)
 {
     struct client *client = map_get(&listing->clients->connections, page->client);
@@ -141,7 +156,7 @@ void page_finish(struct listing *listing, struct page *page)
         sample_scan(listing, page);
     clients_send(listing->clients, page->client, &answer, (struct after){0});
     if (client)
-        client_answered(listing->clients, client);
+        release_client(listing, page, client);
     page_free(listing, page);
 }
 
@@ -415,7 +430,7 @@ static int check_feature(const struct listing *listing, struct rpc_refusal *why)
 }
 
 /* Not 0: page->failure says why it cannot begin. */
-static int admit(const struct listing *listing, struct page *page,
+static int admit(const struct listing *listing, const struct client *client, struct page *page,
                  const struct rpc_options *options)
 {
     const struct env *env = listing->env;
@@ -443,12 +458,13 @@ static int admit(const struct listing *listing, struct page *page,
         return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
                           listing->cluster->layout->regions[listing->cluster->region].owner_count);
     }
-    if (alike >= pages_max(env, page) || env->request_bytes > env->config.inflight_bytes_max / 2) {
+    if (!client_has_share(listing->clients, client, share_of(page), alike, pages_max(env, page)) ||
+        env->request_bytes > env->config.inflight_bytes_max / 2) {
         return rpc_refuse(
             why, RPC_OVERLOADED,
             "this node has too much under way (a loop %s at most %" PRIu64 " pages at "
-            "once, and only while its requests take at most %" PRIu64
-            " bytes); try again later or use another",
+            "once, 7/8 of them for one connection or token, and only while its requests take at "
+            "most %" PRIu64 " bytes); try again later or use another",
             scans ? "scans" : "lists", pages_max(env, page), env->config.inflight_bytes_max / 2);
     }
     if (page->deadline_ms <= env->now_ms) {
@@ -486,10 +502,12 @@ void listing_begin(struct listing *listing, struct client *client,
         page->deadline_ms = MIN(page->deadline_ms, options->deadline_ms);
     else if (request->method == RPC_DROP)
         page->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
-    if (admit(listing, page, options) != 0) {
+    if (admit(listing, client, page, options) != 0) {
         page_finish(listing, page);
         return;
     }
+    page->has_share = true;
+    client_hold(client, share_of(page), 1);
     page->half_ms = (listing->env->now_ms + page->deadline_ms) / 2;
     client_check_limits(listing->clients, client);
     timers_set(&listing->pages, &page->timer, page->deadline_ms);

@@ -13,6 +13,7 @@ struct page {
     uint64_t client, begun_us, half_ms, deadline_ms;
     struct rpc_request request; /* without its views */
     struct auth_token token;
+    bool has_share;           /* it counts in what its client holds */
     struct slice_query query; /* all before `first` is done */
     struct call *call;        /* for the next slice */
     uint64_t last;            /* of the present slice, as far as it is taken */

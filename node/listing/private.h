@@ -61,6 +61,10 @@ MUST_CHECK bool owner_read_add(struct listing *listing, struct owner_read *read,
 void owner_read_end(struct listing *listing, struct owner_read *read, struct message reply);
 void owner_reads_fini(struct listing *listing, struct owner_reads *queue);
 
+/* survey.c */
+void survey_wake(struct listing *listing); /* at `survey_ms` */
+void survey_fini(struct listing *listing);
+
 void list_read_begin(struct listing *listing, uint64_t link, const struct message *message);
 void scan_read_begin(struct listing *listing, uint64_t link, const struct message *message);
 

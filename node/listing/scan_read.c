@@ -228,6 +228,8 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
         return;
     }
     index = sorted_use(listing->replica, query.bucket);
+    if (index->tenant == 0)
+        index->tenant = tenants_of_bucket(listing->clients, query.bucket);
     if (index->state != SORTED_READY) {
         send_without_index(listing, link, reply, index);
         return;

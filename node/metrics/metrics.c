@@ -75,6 +75,7 @@ void metrics_add(struct metrics *sum, const struct metrics *part)
         (part->backup_age_ms && part->backup_age_ms < sum->backup_age_ms))
         sum->backup_age_ms = part->backup_age_ms;
     loop_status_add(&sum->load, &part->load);
+    metrics_tokens_add(&sum->tokens, &part->tokens);
     repair_report_add(&sum->repair, &part->repair);
     sum->ready = sum->ready && part->ready;
     sum->phase = MIN(sum->phase, part->phase);
@@ -538,6 +539,7 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
     operations_text(&metrics->counters, text);
     counters_text(&metrics->counters, text);
     waiting_text(&metrics->counters, text);
+    metrics_tokens_text(&metrics->tokens, text);
     load_text(&metrics->load, text);
     replicas_text(&metrics->repair, &metrics->load.copies, text);
     purge_text(metrics, text);

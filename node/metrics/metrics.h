@@ -8,6 +8,7 @@
 #include "node/metrics/counters.h"
 #include "node/metrics/exposition.h"
 #include "node/metrics/repair_report.h"
+#include "node/metrics/token_counts.h"
 #include "ring/layout.h"
 
 /* What must be the same on all nodes. */
@@ -82,6 +83,7 @@ struct metrics {
     struct counters counters;
     struct loop_status load;
     struct repair_report repair;
+    struct metrics_tokens tokens;
     uint64_t purge_waiting_ms;
     uint64_t backup_age_ms; /* 0: no backup was reported since the start */
     /* of the node as a whole, not of its parts */

@@ -19,10 +19,26 @@ enum {
 };
 
 /* A single request may pass the limit, because waiting would not make more room. */
-static bool is_full(const struct requests *requests, uint64_t charge)
+static bool is_full(const struct requests *requests, const struct client *client, uint64_t charge)
 {
-    return requests->env->request_bytes > 0 &&
-           requests->env->request_bytes + charge > requests->env->config.inflight_bytes_max;
+    const uint64_t used = requests->env->request_bytes,
+                   max = requests->env->config.inflight_bytes_max;
+
+    if (used + charge <= max || used == 0)
+        return false;
+    /* A token that holds little may pass it by an eighth, so that another cannot lock it out. */
+    return !client || requests->clients->auth.count < 2 ||
+           client->tenant->bytes + charge > max / 16 || used + charge > max + max / 8;
+}
+
+/* By how much the limit of overload is multiplied. NULL: a peer or another loop has the client. */
+static unsigned overload_times(const struct requests *requests, const struct client *client)
+{
+    if (!client)
+        return FORWARDED_TIMES;
+    if (requests->clients->auth.count > 1 && client->tenant->requests >= requests->overload.least)
+        return 1; /* however many connections the token has */
+    return client->requests < MODEST ? MODEST_TIMES : 1;
 }
 
 /* Why a request is refused. A text with numbers lies in `room`. */
@@ -44,7 +60,8 @@ static enum rpc_error refuse_full(const struct requests *requests, struct why *r
 /* Returns why a request is refused, or RPC_OK. A relay is admitted even while this node refuses
  * clients because it leaves, or because its region does not serve. */
 static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
-                                uint64_t charge, unsigned times, bool relay, struct why *ret_why)
+                                uint64_t charge, const struct client *client, bool relay,
+                                struct why *ret_why)
 {
     if (requests->env->phase == NODE_STOPPING || requests->env->phase == NODE_STOPPED) {
         ret_why->text = "this node is stopping; use another";
@@ -69,13 +86,15 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
         ret_why->text = REGION_NOT_SERVING_TEXT;
         return RPC_NOT_READY;
     }
-    if (overload_refuses(&requests->overload, requests->env->busy_us, times)) {
+    if (requests->env->busy_us >= OVERLOAD_BUSY_US &&
+        overload_refuses(&requests->overload, requests->env->busy_us,
+                         overload_times(requests, client))) {
         ret_why->text = "this node has more requests than it can answer in 50 ms; try again later "
                         "or use another";
         static_assert(OVERLOAD_DELAY_MS == 50, "the message names it");
         return RPC_OVERLOADED;
     }
-    if (is_full(requests, charge))
+    if (is_full(requests, client, charge))
         return refuse_full(requests, ret_why);
     if (request->value.size > requests->env->config.value_bytes_max &&
         (!(request->options.force || request->options.whole) ||
@@ -278,9 +297,8 @@ void requests_begin(struct requests *requests, struct client *client,
     uint32_t timeout_ms;
 
     if (!hop)
-        error = admission(requests, decoded, charge, client->requests < MODEST ? MODEST_TIMES : 1,
-                          false, &why);
-    else if (is_full(requests, charge)) /* the loop that has the key checks the rest */
+        error = admission(requests, decoded, charge, client, false, &why);
+    else if (is_full(requests, client, charge)) /* the loop that has the key checks the rest */
         error = refuse_full(requests, &why);
     if (error != RPC_OK) {
         request_refuse_client(requests,
@@ -342,7 +360,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
         assert(false); /* the other loop has decoded the same bytes */
         return;
     }
-    error = admission(requests, &decoded, charge, FORWARDED_TIMES, false, &why);
+    error = admission(requests, &decoded, charge, NULL, false, &why);
     if (error != RPC_OK) {
         struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), decoded.options.retry);
 
@@ -394,7 +412,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     if (fits && requests->cluster->layout && !cluster_epoch_for(requests->cluster, message))
         reply.outcome = MESSAGE_STALE;
     else if (fits)
-        error = admission(requests, &decoded, charge, FORWARDED_TIMES, relay, &why);
+        error = admission(requests, &decoded, charge, NULL, relay, &why);
     if (error != RPC_NOT_READY)
         reply.outcome = outcome_of(error);
     if (reply.outcome != MESSAGE_DONE) {

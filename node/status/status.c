@@ -65,11 +65,6 @@ static void pack_options(const struct rpc_options *options, uint64_t which, stru
     rpc_options_encode(options, which & ~quorums, buffer);
 }
 
-static bool may_see(const struct auth_token *token, const struct node_bucket *bucket)
-{
-    return !token || auth_reaches(token, bytes_of_string(bucket->name));
-}
-
 static void pack_defaults(const struct node *node, const struct auth_token *token,
                           struct buffer *buffer)
 {
@@ -84,12 +79,12 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
     pack_str(buffer, "options");
     pack_options(&options, shown, buffer);
     for (unsigned i = 0; i < node->env.config.bucket_count; i++)
-        visible += may_see(token, &node->env.config.buckets[i]);
+        visible += auth_sees(token, bytes_of_string(node->env.config.buckets[i].name));
     pack_entry_map(buffer, "buckets", visible);
     for (unsigned i = 0; i < node->env.config.bucket_count; i++) {
         const struct node_bucket *bucket = &node->env.config.buckets[i];
 
-        if (!may_see(token, bucket))
+        if (!auth_sees(token, bytes_of_string(bucket->name)))
             continue;
         pack_str(buffer, bucket->name);
         pack_options(&bucket->options, bucket->options.set, buffer);
@@ -98,17 +93,26 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
 
 static void pack_token(const struct auth_token *token, struct buffer *buffer)
 {
+    size_t map;
+
     pack_str(buffer, "client");
     if (!token) {
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, 3);
+    map = pack_map_begin(buffer);
     pack_entry_str(buffer, "name", token->name);
     pack_entry_str(buffer, "allow", auth_role_text(token->role));
     pack_entry_array(buffer, "buckets", token->prefix_count);
     for (unsigned i = 0; i < token->prefix_count; i++)
         pack_str(buffer, token->prefixes[i]);
+    if (token->exact)
+        pack_entry_uint(buffer, "exact", (unsigned)__builtin_popcount(token->exact));
+    for (unsigned i = 0; i < AUTH_RATES; i++) {
+        if (token->per_s[i])
+            pack_entry_uint(buffer, auth_rate_names[i], token->per_s[i]);
+    }
+    pack_map_end(buffer, map);
 }
 
 static void pack_cluster(const struct node *node, struct buffer *buffer)

@@ -14,12 +14,22 @@ enum {
 
 /* --- answers --- */
 
+/* Each waiter counts its whole watch, because any of them keeps it. */
+static int64_t share_bytes(const struct waiter *waiter)
+{
+    return (int64_t)(sizeof(*waiter) + sizeof(*waiter->watch) + waiter->watch->size);
+}
+
 /* The watch stays, even without waiters. */
 static void remove_waiter(struct waiting *waiting, struct waiter *waiter)
 {
     struct waiting_client *owner = waiter->client;
     struct client *client = map_get(&waiting->clients->connections, owner->id);
 
+    if (client) {
+        client_hold(client, SHARE_WAITS, -1);
+        client_hold(client, SHARE_WAIT_BYTES, -share_bytes(waiter));
+    }
     if (waiter->owed && client)
         client_answered(waiting->clients, client);
     TAILQ_REMOVE(waiter->last_read ? &waiter->watch->ending : &waiter->watch->waiting, waiter,
@@ -86,7 +96,7 @@ static void count_answer(struct waiting *waiting, const struct waiter *waiter,
     }
 }
 
-/* The client's token may have been revoked during the wait. */
+/* The token is checked once more, so that no path can answer a revoked one. */
 static void answer_waiter(struct waiting *waiting, struct waiter *waiter,
                           const struct finding *finding, bool changed)
 {
@@ -205,26 +215,31 @@ void waiting_run_timers(struct waiting *waiting)
 /* --- admission --- */
 
 /* Sends the refusal and returns true if the request cannot wait. */
-static bool refuse(struct waiting *waiting, uint64_t client, const struct rpc_request *request)
+static bool refuse(struct waiting *waiting, const struct client *client,
+                   const struct rpc_request *request)
 {
     const struct env *env = waiting->env;
     const struct cluster *cluster = waiting->peers->cluster;
     char why[RPC_MESSAGE_SIZE_MAX];
 
     if (env->phase != NODE_SERVING || !cluster->layout) {
-        send_error(waiting, client, request, RPC_NOT_READY,
+        send_error(waiting, client->id, request, RPC_NOT_READY,
                    env->phase >= NODE_STOPPING ? "this node is stopping; use another"
                                                : "this node does not serve yet; use another");
         return true;
     }
-    if (waiting->count < env->config.waiting_requests_max && waiting->bytes < env->limits.waiting)
+    if (client_has_share(waiting->clients, client, SHARE_WAITS, waiting->count,
+                         env->config.waiting_requests_max) &&
+        client_has_share(waiting->clients, client, SHARE_WAIT_BYTES, waiting->bytes,
+                         env->limits.waiting))
         return false;
-    (void)snprintf(why, sizeof(why),
-                   "%u requests wait for a change here (waiting_requests_max allows %" PRIu32
-                   " for each loop, and they may take %" PRIu64
-                   " bytes of memory); try again later or use another node",
-                   waiting->count, env->config.waiting_requests_max, env->limits.waiting);
-    send_error(waiting, client, request, RPC_OVERLOADED, why);
+    (void)snprintf(
+        why, sizeof(why),
+        "%u requests wait for a change here (waiting_requests_max allows %" PRIu32
+        " for each loop, and they may take %" PRIu64
+        " bytes of memory; one connection or token gets 7/8); try again later or use another node",
+        waiting->count, env->config.waiting_requests_max, env->limits.waiting);
+    send_error(waiting, client->id, request, RPC_OVERLOADED, why);
     return true;
 }
 
@@ -235,7 +250,7 @@ void waiting_begin(struct waiting *waiting, struct client *client,
     struct waiter *waiter;
     struct watch *watch;
 
-    if (refuse(waiting, client->id, request))
+    if (refuse(waiting, client, request))
         return;
     if (!owner) {
         owner = mem_alloc(sizeof(*owner));
@@ -249,6 +264,8 @@ void waiting_begin(struct waiting *waiting, struct client *client,
         .client = owner, .watch = watch, .id = request->id, .first_read = watch->reads + 1};
     TAILQ_INSERT_TAIL(&owner->waiters, waiter, in_client);
     TAILQ_INSERT_TAIL(&watch->waiting, waiter, in_watch);
+    client_hold(client, SHARE_WAITS, 1);
+    client_hold(client, SHARE_WAIT_BYTES, share_bytes(waiter));
     owner->count++;
     waiting->count++;
     waiting->bytes += sizeof(*waiter);
@@ -289,6 +306,23 @@ void waiting_forget(struct waiting *waiting, uint64_t client)
         struct watch *watch = waiter->watch;
 
         waiter->owed = false;
+        remove_waiter(waiting, waiter);
+        watch_free_if_empty(waiting, watch);
+    }
+}
+
+void waiting_check_rights(struct waiting *waiting, struct client *client)
+{
+    const struct waiting_client *owner = map_get(&waiting->by_client, client->id);
+    struct waiter *next = owner ? TAILQ_FIRST(&owner->waiters) : NULL;
+
+    for (struct waiter *waiter; (waiter = next);) {
+        const struct rpc_request request = request_of(waiter);
+        struct watch *watch = waiter->watch;
+
+        next = TAILQ_NEXT(waiter, in_client);
+        if (clients_allow(waiting->clients, client, &request))
+            continue;
         remove_waiter(waiting, waiter);
         watch_free_if_empty(waiting, watch);
     }

@@ -48,7 +48,9 @@ void waiting_begin(struct waiting *waiting, struct client *client,
 /* The client has half-closed its connection, which looks the same as a close: its waits end now. */
 void waiting_hurry(struct waiting *waiting, uint64_t client);
 void waiting_forget(struct waiting *waiting, uint64_t client); /* its connection is closed */
-void waiting_stop(struct waiting *waiting);                    /* the node stops: refuses all */
+/* The client's token or its rights may have changed. */
+void waiting_check_rights(struct waiting *waiting, struct client *client);
+void waiting_stop(struct waiting *waiting); /* the node stops: refuses all */
 
 void waiting_notice(struct waiting *waiting, uint64_t position); /* an owner has written there */
 void waiting_renew(struct waiting *waiting); /* subscriptions may be lost, or at former owners */

@@ -5,28 +5,55 @@
 #include "proto/base/text_file.h"
 #include "proto/crypto/identity.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #include <sodium.h>
 
 static_assert(AUTH_DIGEST_SIZE <= crypto_generichash_BYTES_MAX, "one BLAKE2b");
 
-enum { WORDS_MAX = 3 + AUTH_PREFIXES_MAX };
+enum { WORDS_MAX = 3 + AUTH_RATES + AUTH_PREFIXES_MAX };
 
-static const char *const roles[] = {
-    [AUTH_READ] = "read", [AUTH_WRITE] = "write", [AUTH_ADMIN] = "admin"};
+static const char *const roles[] = {[AUTH_READ] = "read",
+                                    [AUTH_WRITE] = "write",
+                                    [AUTH_ADMIN] = "admin",
+                                    [AUTH_OPERATE] = "operate"};
+
+const char *const auth_rate_names[AUTH_RATES] = {"requests_per_s", "bytes_per_s"};
 
 const char *auth_role_text(enum auth_role role)
 {
-    assert(role >= AUTH_READ && role <= AUTH_ADMIN);
+    assert(role >= AUTH_READ && role <= AUTH_OPERATE);
     return roles[role];
 }
 
 bool auth_role_of(struct bytes text, enum auth_role *ret_role)
 {
-    for (unsigned i = AUTH_READ; i <= AUTH_ADMIN; i++) {
+    for (unsigned i = AUTH_READ; i <= AUTH_OPERATE; i++) {
         if (!bytes_equal(text, bytes_of_string(roles[i])))
             continue;
         *ret_role = (enum auth_role)i;
         return true;
+    }
+    return false;
+}
+
+bool auth_rate_of(struct bytes text, uint64_t *ret_rate)
+{
+    static const char *const units[] = {"", "KiB", "MiB", "GiB"};
+    const uint64_t max = UINT64_C(1) << 40;
+    uint64_t number = 0;
+    size_t at = 0;
+
+    for (; at < text.size && text.data[at] >= '0' && text.data[at] <= '9' && number <= max; at++)
+        number = number * 10 + text.data[at] - '0';
+    at += at > 0 && at + 1 < text.size && text.data[at] == ' ';
+    for (unsigned i = 0; i < ARRAY_SIZE(units) && number > 0; i++) {
+        if (number <= max >> 10 * i &&
+            bytes_equal(bytes_of(text.data + at, text.size - at), bytes_of_string(units[i]))) {
+            *ret_rate = number << 10 * i;
+            return true;
+        }
     }
     return false;
 }
@@ -80,6 +107,19 @@ static bool has_comment_mark(const char *word)
     return strpbrk(word, "#;") || strstr(word, "//");
 }
 
+/* Taken for a prefix, it would limit nothing. */
+static bool is_misplaced_limit(struct bytes word)
+{
+    for (unsigned i = 0; i < AUTH_RATES; i++) {
+        const size_t size = strlen(auth_rate_names[i]);
+
+        if (word.size > size && memcmp(word.data, auth_rate_names[i], size) == 0 &&
+            word.data[size] == '=')
+            return true;
+    }
+    return false;
+}
+
 /* Whether the prefix, written without quotes, may be part of a comment or of a list with commas.
  * Neither reading is safe: each word of a comment would allow more buckets, and a line whose only
  * prefix is taken for a comment would allow all. */
@@ -87,12 +127,28 @@ static bool needs_quotes(const struct auth_token *token, unsigned index)
 {
     const char *word = token->prefixes[index];
 
-    if (strchr("#;([<\"'", word[0]) || word[strlen(word) - 1] == ',')
+    if (strchr("#;([<\"'", word[0]) || word[strlen(word) - 1] == ',' ||
+        is_misplaced_limit(bytes_of_string(word)))
         return true;
     if (strspn(word, "/*-") >= 2 || word[strspn(word, "-=>:|%!")] == '\0')
         return true;
     /* "carts# for shops" ends in a comment; "user# order#" does not. */
-    return index > 0 && has_comment_mark(token->prefixes[index - 1]) && !has_comment_mark(word);
+    return index > 0 && !(token->exact >> (index - 1) & 1) &&
+           has_comment_mark(token->prefixes[index - 1]) && !has_comment_mark(word);
+}
+
+static void append_limits(const struct auth_token *token, struct buffer *text)
+{
+    char word[AUTH_PREFIX_SIZE_MAX + 16];
+
+    for (unsigned i = 0; token->exact >> i & 1; i++) {
+        (void)snprintf(word, sizeof(word), " bucket=%s", token->prefixes[i]);
+        buffer_append(text, word, strlen(word));
+    }
+    for (unsigned i = 0; i < AUTH_RATES; i++) {
+        (void)snprintf(word, sizeof(word), " %s=%" PRIu64, auth_rate_names[i], token->per_s[i]);
+        buffer_append(text, word, token->per_s[i] ? strlen(word) : 0);
+    }
 }
 
 bool auth_line(const struct auth_token *token, struct buffer *text)
@@ -107,9 +163,10 @@ bool auth_line(const struct auth_token *token, struct buffer *text)
     buffer_append(text, token->name, strlen(token->name));
     buffer_append(text, " ", 1);
     buffer_append(text, role, strlen(role));
+    append_limits(token, text);
     buffer_append(text, " ", 1);
     hex_append(text, bytes_of(token->digest, AUTH_DIGEST_SIZE));
-    for (unsigned i = 0; i < token->prefix_count; i++) {
+    for (unsigned i = (unsigned)__builtin_popcount(token->exact); i < token->prefix_count; i++) {
         const char *quote = needs_quotes(token, i) ? "\"" : "";
 
         buffer_append(text, " ", 1);
@@ -162,24 +219,54 @@ static int decode_prefix(struct bytes word, struct auth_token *token)
         word = bytes_of(word.data + 1, word.size - 2);
     if (!is_prefix(word))
         return AUTH_E_MALFORMED;
+    if (!quoted && is_misplaced_limit(word))
+        return AUTH_E_LIMIT;
     memcpy(token->prefixes[index], word.data, word.size);
     return !quoted && needs_quotes(token, index) ? AUTH_E_AMBIGUOUS : 0;
 }
 
+static bool decode_limit(struct bytes word, struct auth_token *token)
+{
+    const size_t size = (size_t)((const uint8_t *)memchr(word.data, '=', word.size) - word.data);
+    const struct bytes name = bytes_of(word.data, size);
+    const struct bytes value = bytes_of(word.data + size + 1, word.size - size - 1);
+
+    for (unsigned i = 0; i < AUTH_RATES; i++) {
+        if (bytes_equal(name, bytes_of_string(auth_rate_names[i])))
+            return token->per_s[i] == 0 && auth_rate_of(value, &token->per_s[i]);
+    }
+    if (!bytes_equal(name, bytes_of_string("bucket")) || !is_prefix(value) ||
+        token->prefix_count == AUTH_PREFIXES_MAX)
+        return false;
+    token->exact |= 1U << token->prefix_count;
+    memcpy(token->prefixes[token->prefix_count++], value.data, value.size);
+    return true;
+}
+
 static int decode_token(const struct bytes *words, unsigned count, struct auth_token *ret_token)
 {
+    unsigned at = 2;
+
     *ret_token = (struct auth_token){0};
-    if (count < 3 || !is_name(words[0]) || !auth_role_of(words[1], &ret_token->role) ||
-        !hex_decode(words[2], ret_token->digest, sizeof(ret_token->digest)))
+    if (count < 3 || !is_name(words[0]) || !auth_role_of(words[1], &ret_token->role))
         return AUTH_E_MALFORMED;
     memcpy(ret_token->name, words[0].data, words[0].size);
-    for (unsigned i = 3; i < count; i++) {
-        int r = i < WORDS_MAX ? decode_prefix(words[i], ret_token) : AUTH_E_MALFORMED;
+    for (; at < MIN(count, (unsigned)WORDS_MAX) && memchr(words[at].data, '=', words[at].size);
+         at++) {
+        if (!decode_limit(words[at], ret_token))
+            return AUTH_E_LIMIT;
+    }
+    if (at == MIN(count, (unsigned)WORDS_MAX) ||
+        !hex_decode(words[at], ret_token->digest, sizeof(ret_token->digest)))
+        return AUTH_E_MALFORMED;
+    while (++at < count) {
+        const bool fits = at < WORDS_MAX && ret_token->prefix_count < AUTH_PREFIXES_MAX;
+        const int r = fits ? decode_prefix(words[at], ret_token) : AUTH_E_MALFORMED;
 
         if (r != 0)
             return r;
     }
-    return 0;
+    return ret_token->role == AUTH_OPERATE && ret_token->prefix_count > 0 ? AUTH_E_OPERATOR : 0;
 }
 
 static int add(struct auth *auth, const struct auth_token *token)
@@ -251,8 +338,30 @@ bool auth_reaches(const struct auth_token *token, struct bytes bucket)
     for (unsigned i = 0; i < token->prefix_count; i++) {
         size_t size = strlen(token->prefixes[i]);
 
-        if (bucket.size >= size && memcmp(bucket.data, token->prefixes[i], size) == 0)
+        if ((token->exact >> i & 1 ? bucket.size == size : bucket.size >= size) &&
+            memcmp(bucket.data, token->prefixes[i], size) == 0)
             return true;
     }
-    return token->prefix_count == 0;
+    return token->prefix_count == 0 && token->role != AUTH_OPERATE;
+}
+
+bool auth_sees(const struct auth_token *token, struct bytes bucket)
+{
+    return !token || token->role == AUTH_OPERATE || auth_reaches(token, bucket);
+}
+
+bool auth_has_role(const struct auth_token *token, enum auth_role needed)
+{
+    if (token->role == AUTH_OPERATE)
+        return needed == AUTH_ANY || needed == AUTH_OPERATE;
+    return token->role >= MIN(needed, (enum auth_role)AUTH_ADMIN);
+}
+
+/* deploy/shoal-secrets of 0.3 and before gave its operator's token a bucket to keep it from data.
+ */
+bool auth_is_for_cluster(const struct auth_token *token)
+{
+    return token->prefix_count == 0 ||
+           (token->prefix_count == 1 && !token->exact && strcmp(token->name, "compose-keys") == 0 &&
+            strcmp(token->prefixes[0], token->name) == 0);
 }

@@ -6,13 +6,17 @@
  * digest, so that reading the file lets nobody in; a digest without salt is enough for 256 random
  * bits. Each line that is not empty and does not begin with '#' is
  *
- *     NAME read|write|admin DIGEST [PREFIX...]
+ *     NAME read|write|admin|operate [LIMIT...] DIGEST [PREFIX...]
  *
- * with blanks between; DIGEST is 64 hexadecimal digits. With prefixes the token is for buckets that
- * begin with one of them, without for all. A prefix that looks like a comment stands in quotes.
+ * with blanks between; DIGEST is 64 hexadecimal digits. A LIMIT is bucket=NAME, requests_per_s=N or
+ * bytes_per_s=N, where N may end in KiB, MiB or GiB. Limits stand before the digest, because an
+ * older node would take any word behind it for a prefix. The token is for the named buckets and for
+ * those that begin with a prefix; with neither it is for the whole cluster, as `operate` must be.
+ * A prefix that looks like a comment stands in quotes.
+ *
  * Every line ends with a newline: a line that was cut off would allow more buckets. No comment may
  * follow a token. One faulty line refuses the whole file. It holds at most 1,024 tokens with 8
- * prefixes each. Names and prefixes have 1 to 63 printable characters. A name has no dot, quote,
+ * buckets each. Names and prefixes have 1 to 63 printable characters. A name has no dot, quote,
  * comma, semicolon, '=' or '#'.
  *
  * DIGEST is the BLAKE2b-256 of the token, keyed with "shoal client token" and zeroes up to 32
@@ -29,12 +33,16 @@ enum {
     AUTH_PREFIX_SIZE_MAX = 63,
     AUTH_SECRET_SIZE = 32,
     AUTH_DIGEST_SIZE = 32,
-    AUTH_TOKEN_SIZE_MAX = 256,      /* what a client may present */
-    AUTH_FILE_SIZE_MAX = 768 << 10, /* AUTH_TOKENS_MAX of the longest lines fit */
+    AUTH_TOKEN_SIZE_MAX = 256,    /* what a client may present */
+    AUTH_FILE_SIZE_MAX = 1 << 20, /* AUTH_TOKENS_MAX of the longest lines fit */
 };
 
-/* Each role includes those before it. rpc_methods.h says which role a method needs. */
-enum auth_role { AUTH_READ = 1, AUTH_WRITE, AUTH_ADMIN };
+/* Up to AUTH_ADMIN, each role includes those before it. AUTH_OPERATE has the commands to the
+ * cluster of AUTH_ADMIN, and no data. rpc_methods.h says which role a method needs; no token has
+ * AUTH_ANY. */
+enum auth_role { AUTH_ANY, AUTH_READ, AUTH_WRITE, AUTH_ADMIN, AUTH_OPERATE };
+
+enum auth_rate { AUTH_REQUESTS, AUTH_BYTES, AUTH_RATES };
 
 enum auth_outcome {
     AUTH_E_MALFORMED = 1, /* a line is not in this form */
@@ -44,6 +52,8 @@ enum auth_outcome {
     AUTH_E_CUT,           /* the last line has no newline */
     AUTH_E_AMBIGUOUS,     /* a prefix without quotes that may be a comment */
     AUTH_E_NOT_ASCII,     /* outside a comment */
+    AUTH_E_LIMIT,         /* an unknown or repeated one, or its value */
+    AUTH_E_OPERATOR,      /* `operate` with buckets */
 };
 
 struct auth_token {
@@ -52,6 +62,8 @@ struct auth_token {
     uint8_t digest[AUTH_DIGEST_SIZE];
     unsigned prefix_count; /* 0: every bucket */
     char prefixes[AUTH_PREFIXES_MAX][AUTH_PREFIX_SIZE_MAX + 1];
+    unsigned exact;             /* the prefixes that are whole names, by bit; they come first */
+    uint64_t per_s[AUTH_RATES]; /* on each node; 0: no limit */
 };
 
 /* All zeroes: no tokens. */
@@ -79,7 +91,17 @@ void auth_digest(struct bytes token, uint8_t ret_digest[static AUTH_DIGEST_SIZE]
  * all are compared, each to its end. */
 int auth_find(const struct auth *auth, const uint8_t digest[static AUTH_DIGEST_SIZE]);
 
+/* Whether the token is for the keys of this bucket. */
 bool auth_reaches(const struct auth_token *token, struct bytes bucket);
+/* Whether it may know the bucket's name, size and settings. NULL: the node needs no token. */
+bool auth_sees(const struct auth_token *token, struct bytes bucket);
+bool auth_has_role(const struct auth_token *token, enum auth_role needed);
+/* Whether no list of buckets keeps it from commands to the whole cluster. */
+bool auth_is_for_cluster(const struct auth_token *token);
+
+extern const char *const auth_rate_names[AUTH_RATES];
+/* False: it is no number from 1 to 2^40. */
+MUST_CHECK bool auth_rate_of(struct bytes text, uint64_t *ret_rate);
 
 const char *auth_role_text(enum auth_role role);
 MUST_CHECK bool auth_role_of(struct bytes text, enum auth_role *ret_role);

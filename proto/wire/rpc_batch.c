@@ -110,6 +110,14 @@ static struct bytes take_values(struct reader *reader, uint64_t count)
     return bytes_of(before.data, before.size - reader->rest.size);
 }
 
+unsigned rpc_batch_count(const struct rpc_request *request)
+{
+    struct reader reader = {.rest = request->value};
+    struct packed keys;
+
+    return packed_next(&reader, &keys) ? (unsigned)keys.number : 0;
+}
+
 void rpc_batch_init(struct rpc_batch *batch, const struct rpc_request *request)
 {
     *batch =

@@ -33,6 +33,8 @@ MUST_CHECK int rpc_request_size(struct bytes bytes, size_t *ret_size, const char
 MUST_CHECK int rpc_batch_decode(struct reader *reader, struct rpc_request *request,
                                 struct rpc_refusal *ret_refusal);
 
+unsigned rpc_batch_count(const struct rpc_request *request); /* of its keys */
+
 /* A decoded batch, with copies of all that its keys need. */
 struct rpc_batch {
     enum rpc_method method; /* of one key */

@@ -30,7 +30,8 @@ enum rpc_trait {
     RPC_NEEDS_LAYOUT = 1 << 5, /* is refused before its handler runs if the node has no layout */
     RPC_ON_REGISTER = 1 << 6,  /* its key names a register */
     RPC_BATCH = 1 << 7,        /* has many keys, and the options of its single method */
-    RPC_TRAITS_END = 1 << 8,
+    RPC_UPKEEP = 1 << 8,       /* clients call it by themselves, so a token's rates leave it out */
+    RPC_TRAITS_END = 1 << 9,
 
     RPC_ON_KEY = RPC_READS_KEY | RPC_WRITES_KEY, /* has a coordinator and a latency histogram */
     RPC_REPEATABLE = RPC_ON_KEY | RPC_PAGED,     /* after one node's error, another may succeed */
@@ -42,35 +43,36 @@ enum rpc_trait {
  * Only the node expands the last column. */
 /* clang-format off */
 #define RPC_METHODS(X)                                                                             \
-    X(HELLO,   "hello",   READ,  NOTHING,       0,                               answer_hello)     \
-    X(PING,    "ping",    READ,  NOTHING,       0,                               answer_ping)      \
+    X(HELLO,   "hello",   ANY,   NOTHING,       RPC_UPKEEP,                      answer_hello)     \
+    X(PING,    "ping",    ANY,   NOTHING,       RPC_UPKEEP,                      answer_ping)      \
     X(GET,     "get",     READ,  KEY,           RPC_READS_KEY,                   coordinate)       \
     X(PUT,     "put",     WRITE, VALUE,         RPC_WRITES_KEY,                  coordinate)       \
     X(DELETE,  "delete",  WRITE, KEY,           RPC_WRITES_KEY,                  coordinate)       \
-    X(STATUS,  "status",  READ,  NOTHING,       0,                               answer_status)    \
-    X(LOCATE,  "locate",  READ,  KEY,           RPC_NEEDS_LAYOUT,                answer_locate)    \
-    X(LAYOUT,  "layout",  READ,  NOTHING,       RPC_NEEDS_LAYOUT,                answer_layout)    \
-    X(RELOAD,  "reload",  ADMIN, NOTHING,       0,                               begin_reload)     \
-    X(REPAIR,  "repair",  ADMIN, NOTHING,       RPC_OPERATES | RPC_NEEDS_LAYOUT, begin_repair)     \
+    X(STATUS,  "status",  ANY,   NOTHING,       0,                               answer_status)    \
+    X(LOCATE,  "locate",  ANY,   KEY,           RPC_NEEDS_LAYOUT,                answer_locate)    \
+    X(LAYOUT,  "layout",  ANY,   NOTHING,       RPC_NEEDS_LAYOUT | RPC_UPKEEP,   answer_layout)    \
+    X(RELOAD,  "reload",  OPERATE, NOTHING,     0,                               begin_reload)     \
+    X(REPAIR,  "repair",  OPERATE, NOTHING,     RPC_OPERATES | RPC_NEEDS_LAYOUT, begin_repair)     \
     X(LIST,    "list",    READ,  BUCKET_OR_NIL, RPC_PAGED,                       begin_page)       \
     X(DROP,    "drop",    WRITE, BUCKET,        RPC_PAGED,                       begin_page)       \
-    X(TOP,     "top",     READ,  NOTHING,       0,                               answer_top)       \
-    X(ADD,     "add",     ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(REMOVE,  "remove",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(REPLACE, "replace", ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(WEIGHT,  "weight",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(ZONE,    "zone",    ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(CANCEL,  "cancel",  ADMIN, NOTHING,       RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(HOLD,    "hold",    ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(PACE,    "pace",    ADMIN, PACKED,        RPC_OPERATES,                    ask_control)      \
+    X(TOP,     "top",     ANY,   NOTHING,       0,                               answer_top)       \
+    X(ADD,     "add",     OPERATE, PACKED,      RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(REMOVE,  "remove",  OPERATE, PACKED,      RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(REPLACE, "replace", OPERATE, PACKED,      RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(WEIGHT,  "weight",  OPERATE, PACKED,      RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(ZONE,    "zone",    OPERATE, PACKED,      RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(CANCEL,  "cancel",  OPERATE, NOTHING,     RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(HOLD,    "hold",    OPERATE, PACKED,      RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(PACE,    "pace",    OPERATE, PACKED,      RPC_OPERATES,                    ask_control)      \
     X(REGISTER_GET,    "register_get",    READ,  KEY,    RPC_READS_REGISTER,    coordinate)        \
     X(REGISTER_PUT,    "register_put",    WRITE, VALUE,  RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_DELETE, "register_delete", WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_TOUCH,  "register_touch",  WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_ADD,    "register_add",    WRITE, AMOUNT, RPC_WRITES_REGISTER,   coordinate)        \
     X(CHANGE,  "change",  WRITE, CHANGE,        RPC_WRITES_KEY,                  coordinate)       \
-    X(REGION,  "region",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(REGION,  "region",  OPERATE, PACKED,      RPC_OPERATES | RPC_PLANNED,      ask_control)      \
     X(SCAN,    "scan",    READ,  BUCKET,        RPC_PAGED,                       begin_page)       \
+    X(BUCKETS, "buckets", ANY,   NOTHING,       0,                               begin_survey)     \
     X(GET_MANY,        "get_many",        READ,  KEYS,   RPC_BATCH,             begin_batch)       \
     X(PUT_MANY,        "put_many",        WRITE, KEYS,   RPC_BATCH,             begin_batch)       \
     X(DELETE_MANY,     "delete_many",     WRITE, KEYS,   RPC_BATCH,             begin_batch)       \

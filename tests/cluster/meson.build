@@ -86,6 +86,7 @@ cluster_tests = {
   'encryption': 'what nodes say is sealed and keys are replaced live',
   'store': 'a store survives odd places and limits',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
+  'tenants': 'tokens share a cluster fairly',
   'tls': 'nodes serve TLS within limits',
   'tls_renewal': 'certificates and authorities are renewed under load',
   'tls_clients': 'all clients verify certificates',

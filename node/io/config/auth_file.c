@@ -26,6 +26,11 @@ static const char *auth_error_text(int outcome)
     case AUTH_E_AMBIGUOUS:
         return "a comment or a comma follows the token: give comments a line of their own, "
                "separate buckets by spaces, or quote the bucket";
+    case AUTH_E_LIMIT:
+        return "limits stand between the permission and the digest: bucket=NAME up to 8 times, and "
+               "requests_per_s=NUMBER and bytes_per_s=NUMBER once each, above 0";
+    case AUTH_E_OPERATOR:
+        return "a token for operate reads no data, and so takes no buckets";
     case AUTH_E_MALFORMED:
         break;
     }
@@ -53,20 +58,42 @@ int auth_file_read(const char *path, struct buffer *text, char ret_error[static 
                        auth_error_text(r));
 }
 
+/* False: a name is too long. */
+static bool take_buckets(const struct auth_file_order *order, bool exact, struct auth_token *token)
+{
+    for (unsigned i = 0; i < order->bucket_count; i++) {
+        if (order->exact[i] != exact)
+            continue;
+        if (strlen(order->buckets[i]) > AUTH_PREFIX_SIZE_MAX)
+            return false;
+        token->exact |= (unsigned)exact << token->prefix_count;
+        (void)snprintf(token->prefixes[token->prefix_count++], sizeof(token->prefixes[0]), "%s",
+                       order->buckets[i]);
+    }
+    return true;
+}
+
 int auth_file_make(const struct auth_file_order *order, struct buffer *line, struct buffer *token,
                    char ret_error[static NODE_ERROR_SIZE])
 {
-    struct auth_token made = {.prefix_count = order->bucket_count};
+    struct auth_token made = {0};
     const char *allow = order->allow ? order->allow : auth_role_text(AUTH_READ);
     uint8_t secret[AUTH_SECRET_SIZE];
     bool fits = strlen(order->name) <= AUTH_NAME_SIZE_MAX;
 
     if (!auth_role_of(bytes_of_string(allow), &made.role))
-        return node_refuse(ret_error, "--allow %.100s: must be read, write or admin", allow);
+        return node_refuse(ret_error, "--allow %.100s: must be read, write or admin, or operate",
+                           allow);
     (void)snprintf(made.name, sizeof(made.name), "%s", order->name);
-    for (unsigned i = 0; i < order->bucket_count; i++) {
-        fits = fits && strlen(order->buckets[i]) <= AUTH_PREFIX_SIZE_MAX;
-        (void)snprintf(made.prefixes[i], sizeof(made.prefixes[i]), "%s", order->buckets[i]);
+    fits = fits && take_buckets(order, true, &made) && take_buckets(order, false, &made);
+    if (made.role == AUTH_OPERATE && order->bucket_count > 0)
+        return node_refuse(ret_error, "%s", auth_error_text(AUTH_E_OPERATOR));
+    for (unsigned i = 0; i < AUTH_RATES; i++) {
+        if (order->per_s[i] && !auth_rate_of(bytes_of_string(order->per_s[i]), &made.per_s[i]))
+            return node_refuse(ret_error,
+                               "%s = %.100s: must be a whole number from 1 to 2^40, which may end "
+                               "in KiB, MiB or GiB",
+                               auth_rate_names[i], order->per_s[i]);
     }
     random_fill(secret, sizeof(secret));
     auth_token_text(made.name, secret, token);
@@ -77,7 +104,7 @@ int auth_file_make(const struct auth_file_order *order, struct buffer *line, str
     buffer_clear(token);
     return node_refuse(ret_error,
                        "--make-token %.100s: a name has 1 to 63 printable characters "
-                       "without spaces or \" = , ; # and dots; a bucket's beginning has 1 "
+                       "without spaces or \" = , ; # and dots; a bucket or its beginning has 1 "
                        "to 63 without spaces",
                        order->name);
 }

@@ -18,6 +18,8 @@ struct auth_file_order {
     const char *allow; /* NULL: "read" */
     unsigned bucket_count;
     const char *buckets[AUTH_PREFIXES_MAX];
+    bool exact[AUTH_PREFIXES_MAX];
+    const char *per_s[AUTH_RATES]; /* NULL: no limit */
 };
 
 /* Draws a token: appends the line for client_auth_file, and the token itself, which is nowhere

@@ -283,6 +283,8 @@ static const struct {
     {"check", ACTION_CHECK, true},       {"config", ACTION_RUN, true},
     {"trust_store", ACTION_RUN, false},  {"make_token", ACTION_MAKE_TOKEN, true},
     {"allow", ACTION_RUN, true},         {"bucket", ACTION_RUN, true},
+    {"exact_bucket", ACTION_RUN, true},  {"requests_per_s", ACTION_RUN, true},
+    {"bytes_per_s", ACTION_RUN, true},
 };
 
 /* One flag and its value, wherever that is. */
@@ -399,9 +401,14 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
             read.trust_store = true;
         } else if (strcmp(flag.key, "allow") == 0) {
             read.token.allow = flag.value;
-        } else if (strcmp(flag.key, "bucket") == 0) {
+        } else if (strcmp(flag.key, "requests_per_s") == 0) {
+            read.token.per_s[AUTH_REQUESTS] = flag.value;
+        } else if (strcmp(flag.key, "bytes_per_s") == 0) {
+            read.token.per_s[AUTH_BYTES] = flag.value;
+        } else if (strcmp(flag.key, "bucket") == 0 || strcmp(flag.key, "exact_bucket") == 0) {
             if (read.token.bucket_count == AUTH_PREFIXES_MAX)
                 return config_invalid(ret_error, "--bucket: more than %d", AUTH_PREFIXES_MAX);
+            read.token.exact[read.token.bucket_count] = strcmp(flag.key, "bucket") != 0;
             read.token.buckets[read.token.bucket_count++] = flag.value;
         } else {
             read.action = actions[flag.action].action;
@@ -410,8 +417,11 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
     }
     if (ret_error[0])
         return CONFIG_E_INVALID;
-    if ((read.token.allow || read.token.bucket_count > 0) && read.action != ACTION_MAKE_TOKEN)
-        return config_invalid(ret_error, "--allow and --bucket say what --make-token is to make");
+    if ((read.token.allow || read.token.bucket_count > 0 || read.token.per_s[AUTH_REQUESTS] ||
+         read.token.per_s[AUTH_BYTES]) &&
+        read.action != ACTION_MAKE_TOKEN)
+        return config_invalid(ret_error,
+                              "--allow, buckets and rates say what --make-token is to make");
     read.token.name = read.argument;
     *ret_arguments = read;
     return 0;

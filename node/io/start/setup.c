@@ -306,6 +306,7 @@ static void set_options(struct setup *setup)
         .unsent_bytes_max =
             MAX(config->inflight_bytes_max / 2 / setup->node.loops, (uint64_t)UNSENT_BYTES_MIN)};
 
+    setup->node.connections_max = connections_max; /* tokens get their shares of this */
     setup->options.control.stop_timeout_ms = config->stop_timeout_ms;
     setup->options.control.seeds = &config->seeds;
     setup->options.control.data = &setup->data;

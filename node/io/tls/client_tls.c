@@ -39,6 +39,7 @@ static void report(struct client_tls *tls)
     const unsigned open = tls->counts[CLIENT_TLS] + tls->counts[CLIENT_SURPLUS];
     struct tls_report now = {.plain = tls->counts[CLIENT_PLAIN],
                              .encrypted = open,
+                             .encrypted_max = tls->connections_max,
                              .memory_bytes = (uint64_t)open * CONNECTION_BYTES};
 
     certificates_report(tls->certificates, &now);

@@ -12,6 +12,7 @@ enum {
     RESAVE_MS = 3600 * 1000,      /* store/state may be so far behind an index's last use */
     SAVE_PAUSE_MS = 5000,
     CHECK_MS = 250,
+    GREEDY_TIMES = 4,
     TOO_LARGE_MS = 60000, /* then the bucket may have shrunk, and a scan builds it again */
 };
 
@@ -85,6 +86,45 @@ static unsigned find_oldest(const struct sorted_indexes *sorted, bool with_keys,
     return count;
 }
 
+struct holding {
+    uint64_t amount;
+    unsigned oldest; /* the number of its least recently used index */
+};
+
+/* The index with keys that gives way first: an idle one, else the oldest of the tenant that has the
+ * most indexes, or with `by_bytes` the most memory. Returns what that tenant has; 0: it is idle. */
+static uint64_t find_dispensable(const struct replica *replica, bool by_bytes, unsigned *ret_number)
+{
+    const struct sorted_indexes *sorted = &replica->sorted;
+    struct map holdings = {0};
+    uint64_t most = 0;
+
+    if (find_oldest(sorted, true, ret_number) == 0 ||
+        sorted_is_idle(replica, sorted_at(sorted, *ret_number)))
+        return 0;
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
+        const struct sorted_index *index = sorted_at(sorted, i);
+        struct holding *holding = map_get(&holdings, map_key(index->tenant));
+
+        if (index->set.names.count == 0 || index->configured)
+            continue;
+        if (!holding) {
+            holding = mem_alloc(sizeof(*holding));
+            holding->oldest = i;
+            map_set(&holdings, map_key(index->tenant), holding);
+        }
+        holding->amount += by_bytes ? names_memory(&index->set.names) : 1;
+        if (index->used_wall_ms < sorted_at(sorted, holding->oldest)->used_wall_ms)
+            holding->oldest = i;
+        if (holding->amount > most) {
+            most = holding->amount;
+            *ret_number = holding->oldest;
+        }
+    }
+    map_free_values(&holdings);
+    return most;
+}
+
 /* Empty indexes have a limit of their own, so that scans of absent buckets displace no others. */
 static void limit_count(struct replica *replica, unsigned empty_max)
 {
@@ -95,8 +135,10 @@ static void limit_count(struct replica *replica, unsigned empty_max)
         drop_index(replica, oldest);
     while (sorted->sets.count > SORTED_INDEXES_MAX && replica->open &&
            find_oldest(sorted, true, &oldest) > SORTED_INDEXES_MAX) {
-        const struct sorted_index *index = sorted_at(sorted, oldest);
+        const struct sorted_index *index;
 
+        (void)find_dispensable(replica, false, &oldest);
+        index = sorted_at(sorted, oldest);
         log_drop(replica, index, names_memory(&index->set.names),
                  "a loop keeps 1,024 indexes at most, so the bucket's next scan waits for a build");
         drop_index(replica, oldest);
@@ -214,16 +256,32 @@ static struct sorted_index *largest_build(const struct sorted_indexes *sorted)
     return largest;
 }
 
-/* A build displaces only idle indexes. Two large ones in use would evict each other in turn. */
+static uint64_t bytes_of_tenant(const struct sorted_indexes *sorted, uint64_t tenant)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
+        if (sorted_at(sorted, i)->tenant == tenant)
+            bytes += names_memory(&sorted_at(sorted, i)->set.names);
+    }
+    return bytes;
+}
+
+/* A build displaces only idle indexes, and those of a tenant that has several times as much as its
+ * own. Two large ones in use would evict each other in turn. */
 void sorted_make_room(struct replica *replica)
 {
     struct sorted_indexes *sorted = &replica->sorted;
     unsigned number = 0;
 
     while (spare_bytes(replica) < 0 && find_oldest(sorted, true, &number) > 0) {
+        const uint64_t most = find_dispensable(replica, true, &number);
         struct sorted_index *oldest = sorted_at(sorted, number), *build = largest_build(sorted);
+        const bool displaces = !build || sorted_is_idle(replica, oldest) ||
+                               (build->tenant && oldest->tenant &&
+                                most > GREEDY_TIMES * bytes_of_tenant(sorted, build->tenant));
 
-        give_up(replica, build && !sorted_is_idle(replica, oldest) ? build : oldest);
+        give_up(replica, displaces ? oldest : build);
     }
 }
 

@@ -30,6 +30,7 @@ struct sorted_index {
     bool awaited;                         /* it was in use before this loop began to build it */
     bool listed;                          /* in store/state */
     uint64_t used_wall_ms, saved_wall_ms; /* the last scan; that time as store/state has it */
+    uint64_t tenant;                      /* equal for the buckets of one token; 0: not known yet */
     uint64_t needed_bytes;                /* SORTED_TOO_LARGE: about */
     uint64_t retry_ms, pause_ms;          /* of the next pass or build; 0: none is planned */
 

@@ -348,3 +348,8 @@ struct purge_source store_purge_source(struct store *store)
     return (struct purge_source){store, mark, count_waiting,           find_ripe,
                                  match, held, store_tree_source(store)};
 }
+
+bool candidates_is_dead(const struct entry *entry)
+{
+    return kind_of(entry) == PURGE_ERASE || kind_of(entry) == PURGE_UNCONFIRMED;
+}

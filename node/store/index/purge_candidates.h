@@ -63,3 +63,6 @@ void store_candidates_describe(struct entry *entry, struct bytes object);
 void store_candidates_count(struct store *store, const struct entry *entry, bool added);
 /* Describes an entry of the index anew. */
 void store_candidates_review(struct store *store, struct entry *entry, struct bytes object);
+
+/* Whether it is deleted, expired or unconfirmed, so that no client can read it. */
+bool candidates_is_dead(const struct entry *entry);

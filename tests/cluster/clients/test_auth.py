@@ -24,8 +24,9 @@ class Tokens:
         self.tokens = {}
         self.files = cluster.directory
 
-    def make(self, name, allow, *buckets):
+    def make(self, name, allow, *buckets, **limits):
         flags = [flag for bucket in buckets for flag in ('--bucket', bucket)]
+        flags += [f'--{limit.replace("_", "-")}={value}' for limit, value in limits.items()]
         made = shoald('--make-token', name, '--allow', allow, *flags)
         assert made.returncode == 0, made.stderr
         self.lines[name] = made.stdout

@@ -14,7 +14,7 @@ def specification():
     page = DOCUMENT.read_text()
     methods = page.split('\n## Methods')[1].split('\n## ')[0]
     comments = [(DOCUMENT.parent / path).read_text().split('*/')[0]
-                for path in re.findall(r'\]\((\S+\.h)\)', methods)]
+                for path in re.findall(r'\]\((\S+\.[ch])\)', methods)]
     return '\n\n'.join([page] + [re.sub(r'(?m)^ \* ?', '', comment) for comment in comments])
 
 
@@ -53,6 +53,7 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     check_keys('epoch', wait_until('an epoch', lambda: call('status')['epoch']))
     check_keys('plan', call('weight', {'a': 50}, {'plan': True}))
     check_keys('top', call('top'))
+    check_keys('buckets', call('buckets'))
     check_keys('reload', call('reload'))
     put = call('put', 'b', 'k', b'v', {'return_body': True, 'lww': True, 'explain': True})
     check_keys('put', put)

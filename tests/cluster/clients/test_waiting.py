@@ -97,7 +97,7 @@ def check_refusals(node):
 
 
 def check_crowd(node, writer):
-    """More requests wait on one connection than it may have unanswered."""
+    """More requests wait on one connection than it may have unanswered. 1,500 are its share."""
     with node.connect() as client:
         waits = {client.send('get', 'b', f'crowd-{i // 2}', {'wait_ms': LONG}): i // 2 for i in range(1500)}
         client.call('put', 'b', 'other', 'v')
@@ -115,7 +115,7 @@ def check_crowd(node, writer):
 def test_a_wait_ends_with_the_change(cluster):
     nodes = test_loops.prepared(cluster, [2, 1, 1, 1])
     for node in nodes:
-        node.settings.update(listen_admin=f'127.0.0.1:{free_port()}', waiting_requests_max=1500)
+        node.settings.update(listen_admin=f'127.0.0.1:{free_port()}', waiting_requests_max=1715)
         node.start()
     wait_whole(nodes)
     first, second = nodes[:2]
@@ -152,9 +152,9 @@ def test_waiters_get_large_values_and_lose_revoked_rights(cluster):
         del tokens.lines['reader']
         tokens.write()
         node.call('reload')
-        refused('unauthorized', 'token', client.call, 'ping')
         node.call('put', 'b', 'secret', 'v')
         assert client.receive()[1].code == 'unauthorized'
+        refused('unauthorized', 'token', client.call, 'ping')
 
 
 def test_a_client_that_reads_gets_more_answers_than_the_node_can_hold(cluster):

@@ -222,6 +222,40 @@ static void test_prefixes_limit_the_buckets_of_requests(void **state)
     assert_string_equal(ask(f, RPC_LAYOUT), "");
 }
 
+static const char *put_code(struct fixture *f)
+{
+    return code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL));
+}
+
+/* The counts stand for the requests of further connections. */
+static void test_a_full_node_refuses_the_token_that_fills_it(void **state)
+{
+    struct fixture *f = *state;
+    struct tenant *writer;
+    struct node *node;
+    uint64_t max;
+
+    form_asking(f, 1);
+    node = f->rig.machines[0].node;
+    writer = &node->clients.tenants[1];
+    max = node->env.config.inflight_bytes_max;
+    assert_string_equal(hello(f, "writer"), "");
+    node->env.request_bytes += max;
+    assert_string_equal(put_code(f), "");
+    writer->bytes += max;
+    assert_string_equal(put_code(f), "overloaded");
+    writer->bytes -= max;
+    node->env.request_bytes += max / 4;
+    assert_string_equal(put_code(f), "overloaded");
+    node->env.request_bytes -= max + max / 4;
+
+    f->rig.machines[0].busy_us = OVERLOAD_BUSY_US;
+    node->requests.overload.under_way += node->requests.overload.least;
+    assert_string_equal(put_code(f), "");
+    writer->requests += node->requests.overload.least;
+    assert_string_equal(put_code(f), "overloaded");
+}
+
 static void test_three_wrong_tokens_close_the_connection(void **state)
 {
     struct fixture *f = *state;
@@ -363,6 +397,7 @@ int main(void)
         TEST(test_who_shows_no_token_is_shown_out),
         TEST(test_a_role_allows_what_it_says),
         TEST(test_prefixes_limit_the_buckets_of_requests),
+        TEST(test_a_full_node_refuses_the_token_that_fills_it),
         TEST(test_three_wrong_tokens_close_the_connection),
         TEST(test_what_is_handed_on_was_authorised_where_it_came_from),
         TEST(test_a_new_file_holds_for_connections_that_are_open),

@@ -214,6 +214,44 @@ static void test_prefixes_limit_buckets(void **state)
     assert_true(auth_reaches(&token, bytes_of_string("carts")));
 }
 
+static void test_limits_stand_before_the_digest(void **state)
+{
+    static const char *const wrong[] = {"requests_per_s=0",
+                                        "requests_per_s=",
+                                        "requests_per_s=1.5",
+                                        "requests_per_s=-1",
+                                        "bytes_per_s=1MB",
+                                        "bytes_per_s=1025GiB",
+                                        "bytes_per_s=18446744073709551617",
+                                        "bucket=",
+                                        "rate=1",
+                                        "bytes_per_s=1 bytes_per_s=2"};
+    const char *line = "a write bucket=shop# requests_per_s=5 bytes_per_s=2048 " DIGEST " log\n";
+    CLEANUP(auth_fini) struct auth auth = {0};
+    CLEANUP(buffer_fini) struct buffer written = {0};
+    char text[256];
+    unsigned blamed;
+
+    (void)state;
+    assert_int_equal(
+        auth_decode(bytes_of_string("a write bytes_per_s=2KiB bucket=shop# requests_per_s=5 " DIGEST
+                                    " log\r\n"),
+                    &auth, &blamed),
+        0);
+    assert_true(auth_line(&auth.at[0], &written));
+    assert_true(bytes_equal(buffer_bytes(&written), bytes_of_string(line)));
+    assert_true(auth_reaches(&auth.at[0], bytes_of_string("shop#")));
+    assert_false(auth_reaches(&auth.at[0], bytes_of_string("shop#2")));
+    assert_true(auth_reaches(&auth.at[0], bytes_of_string("log2")));
+    for (unsigned i = 0; i < ARRAY_SIZE(wrong); i++) {
+        (void)snprintf(text, sizeof(text), "a read %s " DIGEST "\n", wrong[i]);
+        assert_int_equal(decode(text, 1), AUTH_E_LIMIT);
+    }
+    assert_int_equal(decode("a read " DIGEST " requests_per_s=5\n", 1), AUTH_E_LIMIT);
+    assert_int_equal(decode("a read bucket=b\n", 1), AUTH_E_MALFORMED);
+    assert_int_equal(decode("a operate " DIGEST " b\n", 1), AUTH_E_OPERATOR);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -226,6 +264,7 @@ int main(void)
         cmocka_unit_test(test_a_token_that_is_made_is_found_by_its_line),
         cmocka_unit_test(test_writes_no_line_that_it_would_not_read),
         cmocka_unit_test(test_prefixes_limit_buckets),
+        cmocka_unit_test(test_limits_stand_before_the_digest),
     };
 
     return cmocka_run_group_tests(tests, setup, NULL);

@@ -8,7 +8,7 @@
 
 #define CHANGE_MORE                                                                                \
     "Requests go on meanwhile. The change waits while a member is away. Interrupting\n"            \
-    "the tool does not stop it. Needs an admin token where nodes ask for tokens.\n"                \
+    "the tool does not stop it. A token must be for admin or operate.\n"                           \
     "Exit code 0: begun, or with --wait done; 2: refused, cancelled or overridden by\n"            \
     "another command, or not done in --seconds.\n"
 
@@ -121,7 +121,14 @@ COMMAND(TOP, tool_top, 0, "top", "", 0, 0, "", "shows the busiest keys and the s
     "The numbers are estimates from samples of the last ten seconds on all members\n"
     "of one region.\n"
     "With --no-route it asks only the ports that you name. A token shows only its\n"
-    "own buckets, and only an admin token shows clients. To follow: watch shoal top\n"
+    "own buckets. Clients are shown to admin and operate tokens for the whole cluster;\n"
+    "an operate token shows no keys. To follow: watch shoal top\n"
+    "Exit code 0: some node answered (the others are named); 2: none did.\n")
+COMMAND(BUCKETS, tool_buckets, 0, "buckets", "", 0, 0, "", "lists the buckets with their sizes and rates",
+    "The numbers are estimates from the members of one region, which read only a few\n"
+    "records of each bucket. A small bucket may be missed: one in 1,800 for each much\n"
+    "larger one, or one in 255 if both have only registers. The settings are those of\n"
+    "the first node that answers. A token shows only its own buckets.\n"
     "Exit code 0: some node answered (the others are named); 2: none did.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
@@ -227,7 +234,7 @@ COMMAND(REPAIR, tool_repair, 0, "repair", "[--wait | --pace PACE]", 0, 0, "secon
     "Nodes do this by themselves every few seconds. Use --wait to know that every\n"
     "owner has all that any owner had when you asked, for example before you stop\n"
     "the next node. It waits for members that are down or run an older version, and\n"
-    "names them. Needs an admin token where nodes ask for tokens.\n"
+    "names them. A token must be for admin or operate.\n"
     "--pace only sets how much time all members give to repair, hints, moves and\n"
     "purging while they serve requests. It holds until all of them are stopped.\n"
     "With --lost it gives up the keys that have only damaged copies: gets then answer\n"

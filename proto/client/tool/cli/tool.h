@@ -38,6 +38,17 @@ void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to rea
 void tool_print_time_left(const json_t *member); /* goes on with a line, if the time is known */
 void tool_print_replicas(const json_t *members); /* of a status */
 bool tool_owns_data(const json_t *member);       /* it is neither a stray nor removed */
+struct loop_poll {
+    const struct tool *tool;
+    enum shoal_method method;
+    uint32_t timeout_ms; /* unless the user gives one */
+    void (*take)(void *owner, const char *node, struct shoal_bytes result);
+    void *owner;
+    json_t *missing; /* gets the reasons by node, which are also printed */
+};
+/* Asks each loop of the layout's members, or with --no-route the ports that the user has named. */
+void tool_poll_loops(struct loop_poll *poll, const json_t *layout);
+
 /* Prints a space, then a bucket or key as one word, whatever its bytes are. */
 void tool_print_name(const char *base64);
 /* Prints control characters, invalid UTF-8 and the characters in `special` as \xNN. */

@@ -4,7 +4,7 @@
 #include "proto/base/base64.h"
 #include "proto/client/tool/cli/tool.h"
 
-enum { ROWS_MAX = 20, TIMEOUT_MS = 2000, ADDRESS_SIZE = 320 };
+enum { ROWS_MAX = 20, TIMEOUT_MS = 2000 };
 
 struct rankings {
     const struct tool *tool;
@@ -58,8 +58,9 @@ static void add_key(json_t *keys, json_t *row)
     (void)json_object_set(keys, json_string_value(name), row);
 }
 
-static void add_answer(struct rankings *all, const char *node, struct shoal_bytes packed)
+static void add_answer(void *owner, const char *node, struct shoal_bytes packed)
 {
+    struct rankings *all = owner;
     json_auto_t *answer = json_of_packed(packed);
     const json_t *clients = json_object_get(answer, "clients");
 
@@ -72,59 +73,6 @@ static void add_answer(struct rankings *all, const char *node, struct shoal_byte
     JSON_EACH (row, clients) {
         (void)json_object_set_new(row, "node", json_string(node));
         keep_best(all->clients, row, mean_of);
-    }
-}
-
-static void miss(struct rankings *all, const char *node, const char *reason)
-{
-    (void)json_object_set_new(all->missing, node, json_text(bytes_of_string(reason)));
-    tool_complain("requests to %s are missing: %s", node, reason);
-}
-
-static void ask_loop(struct rankings *all, const char *node, const char *address)
-{
-    const uint32_t given_ms = all->tool->arguments.options.timeout_ms;
-    const struct shoal_request request = {
-        .method = SHOAL_TOP,
-        .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
-                    .timeout_ms = given_ms ? given_ms : TIMEOUT_MS}};
-    struct shoal *shoal = NULL;
-    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    int r = tool_open_node(all->tool, address, &shoal);
-
-    if (r == 0)
-        r = shoal_expect_cluster(shoal, shoal_cluster_id(all->tool->shoal));
-    if (r == 0)
-        r = shoal_call(shoal, &request, &reply);
-    if (r != 0)
-        miss(all, node, shoal_outcome_text(r));
-    else if (!reply.failed)
-        add_answer(all, node, reply.result);
-    else if (strcmp(reply.code, "unknown_method") == 0)
-        miss(all, node, "it runs an older version");
-    else
-        miss(all, node, reply.message);
-    shoal_close(shoal);
-}
-
-static void ask_member(struct rankings *all, const json_t *member)
-{
-    const char *name = json_get_string(member, "name"), *host = json_get_string(member, "address");
-    const char *colon = strrchr(host, ':');
-    const json_t *ports = json_object_get(member, "ports");
-
-    if (json_get_bool(member, "removed"))
-        return;
-    if (!colon || json_has_string(member, "state", "dead")) {
-        miss(all, name, "it is down");
-        return;
-    }
-    for (size_t i = 0; i < json_array_size(ports) && !json_object_get(all->missing, name); i++) {
-        char address[ADDRESS_SIZE];
-
-        (void)snprintf(address, sizeof(address), "%.*s:%lld", (int)(colon - host), host,
-                       json_integer_value(json_array_get(ports, i)));
-        ask_loop(all, name, address);
     }
 }
 
@@ -171,7 +119,9 @@ static void print_rows(const char *heading, const json_t *rows, double seconds)
         (void)fputc('\n', stdout);
     }
     if (json_array_size(rows) == 0)
-        printf("%41s%s\n", "", rows ? "none stands out" : "only an admin token shows them");
+        printf("%41s%s\n", "",
+               rows ? "none stands out"
+                    : "they take an admin or operate token for the whole cluster");
 }
 
 static void print_rankings(const struct rankings *all)
@@ -201,13 +151,8 @@ enum exit_code tool_top(struct tool *tool)
 
     if (!layout)
         return TOOL_ERROR;
-    if (tool->arguments.no_route) {
-        for (unsigned i = 0; i < tool->arguments.node_count; i++)
-            ask_loop(&all, tool->arguments.nodes[i], tool->arguments.nodes[i]);
-    } else {
-        JSON_EACH (member, json_object_get(layout, "members"))
-            ask_member(&all, member);
-    }
+    tool_poll_loops(&(struct loop_poll){tool, SHOAL_TOP, TIMEOUT_MS, add_answer, &all, missing},
+                    layout);
     print_rankings(&all);
     json_decref(all.clients);
     return all.window_ms > 0 ? TOOL_OK : TOOL_ERROR;

@@ -346,6 +346,36 @@ static void test_a_build_displaces_only_an_idle_index(void **state)
     assert_int_equal(other->state, SORTED_TOO_LARGE);
 }
 
+/* The first is the oldest, and the only one of its tenant. Returns that one's bucket. */
+static struct bytes add_indexes(struct replica *replica, unsigned count)
+{
+    static const unsigned first = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        struct sorted_index *other = sorted_use(replica, bytes_of(&i, sizeof(i)));
+
+        other->tenant = i == first ? 2 : 3;
+        sorted_set_put(&replica->sorted.sets, &other->set, text("key"), false);
+    }
+    return bytes_of(&first, sizeof(first));
+}
+
+static void test_the_tenant_with_the_most_indexes_loses_them(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    const struct bytes modest = add_indexes(replica_of(f, 1), 10);
+
+    kill_node(f, 2);
+    node_rig_run(&f->rig, 1000);
+    leave_room_for_indexes(f, 1, sorted_memory(&replica_of(f, 1)->sorted) + 1000);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_int_equal(sorted_use(replica_of(f, 1), modest)->set.names.count, 1);
+    (void)add_indexes(replica_of(f, 0), SORTED_INDEXES_MAX);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(replica_of(f, 0)->sorted.sets.count, SORTED_INDEXES_MAX);
+    assert_int_equal(sorted_use(replica_of(f, 0), modest)->set.names.count, 1);
+}
+
 static void test_an_index_in_use_is_built_before_idle_ones(void **state)
 {
     struct fixture *f = filled(state, 3);
@@ -538,6 +568,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_build_displaces_only_an_idle_index, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_index_in_use_is_built_before_idle_ones, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_the_tenant_with_the_most_indexes_loses_them, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_run_of_tombstones_costs_one_round, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_skipped_tombstone_still_hides_a_stale_value, setup,

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Counts the live own records by their tags (buckets.h), from the index alone. */
+#pragma once
+
+#include "proto/base/base.h"
+
+struct store;
+
+enum { TALLY_TAGS = 2048, TALLY_SAMPLES = 8 };
+
+struct tally {
+    uint64_t keys, bytes;
+    struct {
+        uint64_t position;
+        uint32_t fingerprint;
+    } samples[TALLY_SAMPLES]; /* the first ones; the order of the ring is a random one */
+};
+
+/* Adds the next part of the index, of the partitions that are `wanted`. `cursor` begins as 0.
+ * False: that was the last part. */
+bool store_tally(const struct store *store, unsigned *cursor, const bool *wanted,
+                 unsigned partitions, struct tally tallies[static TALLY_TAGS]);
