@@ -31,9 +31,12 @@ struct node {
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */
     struct memory_forecast forecast;
-    struct room room;   /* as the control was told last */
-    uint64_t reload_ms; /* the next `reload` not before */
-    bool asks_control;  /* a NOTE_COMMAND has no answer yet */
+    struct room room;  /* as the control was told last */
+    bool asks_control; /* a NOTE_COMMAND has no answer yet */
+    struct {
+        uint64_t next_ms; /* the next `reload` not before */
+        uint64_t client;  /* of the last one */
+    } reload;
     struct {
         uint64_t asked_ms;
         unsigned turn; /* who is asked for the layout next */
@@ -60,10 +63,13 @@ void node_close_store(struct node *node);
 void receive_client(struct node *node, const struct event *event);
 void receive_answer(struct node *node, const struct note *note, struct bytes bytes);
 void receive_client_garbage(struct node *node, const struct address *from, struct bytes why);
-void receive_reload(struct node *node, const struct event *event); /* KEYS, TOKENS, RELOADED */
-void receive_peer(struct node *node);                              /* all that has arrived */
+void receive_peer(struct node *node);      /* all that has arrived */
 void receive_peer_held(struct node *node); /* looks at the requests that wait for their epoch */
 void receive_control(struct node *node, const struct event *event);
+
+/* reload.c. A refusal is packed into `answer`; otherwise the client is answered later. */
+void reload_begin(struct node *node, struct client *client, uint32_t id, struct buffer *answer);
+void receive_reload(struct node *node, const struct event *event);
 
 void layout_fetch_tick(struct node *node);
 void layout_fetch_answer(struct node *node, uint64_t link, const struct message *question);

@@ -298,6 +298,8 @@ static void dispatch(struct node *node, const struct event *event)
         break;
     case EVENT_KEYS:
     case EVENT_TOKENS:
+    case EVENT_SETTINGS:
+    case EVENT_SETTINGS_READ:
     case EVENT_RELOADED:
         receive_reload(node, event);
         break;

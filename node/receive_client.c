@@ -4,12 +4,7 @@
  * names for the method. */
 #include "node/machine.h"
 #include "node/status/status.h"
-#include "proto/crypto/key_ring.h"
 #include "proto/wire/rpc_batch.h"
-
-#include <stdio.h>
-
-enum { RELOAD_PAUSE_MS = 100 };
 
 /* A handler either packs `answer`, which is then counted and sent, or leaves it empty and sees to
  * it that the client is answered later. */
@@ -32,70 +27,9 @@ static void answer_not_ready(struct client_call *call, const char *why)
     rpc_error_encode(&call->answer, call->request->id, RPC_NOT_READY, why, &RPC_NO_DETAILS);
 }
 
-static void replace_keys(struct node *node, struct bytes secrets)
-{
-    assert(secrets.size % CLUSTER_KEY_SIZE == 0);
-    cluster_keys_replace(&node->env.keys, bytes_of_string(node->env.config.cluster_name), secrets);
-    node->env.key_count = key_ring_ids(secrets, node->env.key_ids);
-}
-
-static void replace_tokens(struct node *node, struct bytes text)
-{
-    tokens_reload(&node->clients, text);
-    MAP_FOR_EACH (struct client, client, &node->clients.connections)
-        waiting_check_rights(&node->waiting, client);
-}
-
 static void begin_reload(struct node *node, struct client_call *call)
 {
-    struct rpc_details details = RPC_RETRY_AFTER(RELOAD_PAUSE_MS, RPC_UNSAID);
-    const char *why = "the files were read a moment ago (at most ten times a second); try again";
-
-    if (node->env.now_ms < node->reload_ms) {
-        rpc_error_encode(&call->answer, call->request->id, RPC_OVERLOADED, why, &details);
-        client_note_error(&node->clients, RPC_OVERLOADED, why, call->client->id);
-        return;
-    }
-    node->reload_ms = node->env.now_ms + RELOAD_PAUSE_MS;
-    client_owe_answer(call->client);
-    effects_add(node->env.effects,
-                &(struct effect){
-                    .kind = EFFECT_RELOAD, .to = call->client->id, .offset = call->request->id},
-                bytes_of(NULL, 0));
-}
-
-static void answer_reload(struct node *node, const struct event *event)
-{
-    struct client *client = map_get(&node->clients.connections, event->from);
-    CLEANUP(buffer_fini) struct buffer buffer = {0};
-    char why[RPC_MESSAGE_SIZE_MAX];
-
-    assert(event->kind == EVENT_RELOADED);
-    if (event->bytes.size > 0) {
-        (void)snprintf(why, sizeof(why), "%.*s", (int)event->bytes.size,
-                       (const char *)event->bytes.data);
-        rpc_error_encode(&buffer, (uint32_t)event->write, RPC_REFUSED, why, &RPC_NO_DETAILS);
-    } else {
-        rpc_answer_begin(&buffer, (uint32_t)event->write);
-        pack_map(&buffer, 1);
-        status_pack_keys(node->env.key_ids, node->env.key_count, &buffer);
-    }
-    node->env.counters.requests[RPC_RELOAD][event->bytes.size > 0 ? RPC_REFUSED : RPC_OK]++;
-    clients_send(&node->clients, event->from, &buffer, (struct after){0});
-    if (client)
-        client_answered(&node->clients, client);
-}
-
-void receive_reload(struct node *node, const struct event *event)
-{
-    if (event->kind == EVENT_KEYS)
-        replace_keys(node, event->bytes);
-    else if (event->kind == EVENT_TOKENS && event->error != 0)
-        tokens_reload_failed(&node->clients, event->bytes);
-    else if (event->kind == EVENT_TOKENS)
-        replace_tokens(node, event->bytes);
-    else
-        answer_reload(node, event);
+    reload_begin(node, call->client, call->request->id, &call->answer);
 }
 
 /* One at a time: a plan takes the time of the control, which must also answer probes. */

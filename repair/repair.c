@@ -57,6 +57,11 @@ static void turns_fini(struct turns *turns)
     mem_free(turns->partners);
 }
 
+void repair_set_far_rate(struct repair *repair, uint64_t bytes_per_s)
+{
+    repair->far.link.bytes_per_s = bytes_per_s;
+}
+
 void repair_free(struct repair *repair)
 {
     if (!repair)

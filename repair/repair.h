@@ -98,6 +98,7 @@ struct repair_status {
 struct repair;
 
 struct repair *repair_new(const struct repair_config *config, uint64_t now_ms);
+void repair_set_far_rate(struct repair *repair, uint64_t bytes_per_s); /* a new `far_bytes_per_s` */
 void repair_free(struct repair *repair);
 void repair_step(struct repair *repair, const struct repair_event *event,
                  struct repair_effects *ret_effects);

@@ -128,9 +128,11 @@ enum event_kind {
     EVENT_TOKENS,   /* bytes = content of client_auth_file now; with error: why it is unusable */
     EVENT_RELOADED, /* from, write = `to` and `offset` of RELOAD; bytes = why a file cannot be
                        used, a sentence; empty: all can */
-    EVENT_STOP,     /* to the control: drain, leave, stop cleanly */
-    EVENT_TLS,      /* bytes = struct tls_report: it has changed */
-    EVENT_TOLD,     /* from = machine of this node, bytes = note (node/base/loop_message.h) */
+    EVENT_SETTINGS, /* bytes = the live settings now, from settings_encode_live */
+    EVENT_SETTINGS_READ, /* bytes = struct reload_report; it comes before EVENT_RELOADED */
+    EVENT_STOP,          /* to the control: drain, leave, stop cleanly */
+    EVENT_TLS,           /* bytes = struct tls_report: it has changed */
+    EVENT_TOLD,          /* from = machine of this node, bytes = note (node/base/loop_message.h) */
 };
 
 /* What the driver of a loop knows about TLS, if that is on. */

@@ -216,6 +216,16 @@ void clients_close_all(struct clients *clients)
         effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);
 }
 
+void clients_make_reconnect(struct clients *clients, uint64_t asking)
+{
+    MAP_FOR_EACH (struct client, client, &clients->connections) {
+        if (client->id == asking && client->requests > 0)
+            client->half_closed = true;
+        else
+            effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);
+    }
+}
+
 void clients_sample(struct clients *clients, uint64_t client, struct top_request request)
 {
     const struct client *sender = map_get(&clients->connections, client);

@@ -108,6 +108,8 @@ void clients_closed(struct clients *clients, const struct event *event);
 /* After a disk failure: answers that waited for the disk are dropped, so their clients must know.
  */
 void clients_close_all(struct clients *clients);
+/* Closes all connections, so that the clients say hello again. `asking` gets its answers first. */
+void clients_make_reconnect(struct clients *clients, uint64_t asking);
 void clients_fini(struct clients *clients);
 
 /* Takes the content of client_auth_file. False: it cannot be used, and nothing changed. */

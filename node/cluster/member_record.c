@@ -11,7 +11,8 @@ unsigned member_differs(const struct member_meta *mine, const struct member_meta
         differs |= 1U << MEMBER_PARTITIONS;
     if (theirs->n_max && theirs->n_max != mine->n_max)
         differs |= 1U << MEMBER_N_MAX;
-    if (theirs->bucket_digest != mine->bucket_digest)
+    if (theirs->defaults_digest ? theirs->defaults_digest != mine->defaults_digest
+                                : theirs->bucket_digest != mine->bucket_digest)
         differs |= 1U << MEMBER_BUCKETS;
     if (theirs->tokens_digest && theirs->tokens_digest != mine->tokens_digest) {
         bool open =
@@ -76,6 +77,8 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
     buffer_append_u8(buffer, (uint8_t)meta->pace.pace);
     if (meta->flags & MEMBER_REGION)
         buffer_append_text(buffer, meta->region);
+    if (meta->flags & MEMBER_DEFAULTS)
+        buffer_append_u64(buffer, meta->defaults_digest);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -136,5 +139,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         decode_pace(&reader, ret_meta);
     if (ret_meta->flags & MEMBER_REGION)
         reader_text(&reader, ret_meta->region, REGION_NAME_SIZE_MAX);
+    if (ret_meta->flags & MEMBER_DEFAULTS)
+        ret_meta->defaults_digest = reader_u64(&reader);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

@@ -12,7 +12,8 @@
  *     tokens_digest u64
  *     room_bytes u64, only with MEMBER_ROOM
  *     the pace's serial u64, pace u8 (enum budget_pace)
- *     region, only with MEMBER_REGION */
+ *     region, only with MEMBER_REGION
+ *     defaults_digest u64, only with MEMBER_DEFAULTS */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -42,6 +43,7 @@ enum member_flag {
     MEMBER_REGION = 1 << 8,     /* its settings name a region */
     MEMBER_UNCOMPARED = 1 << 9, /* some partitions do not vote on registers, or it has damage */
     MEMBER_ASIDE = 1 << 10,     /* it has a store that was set aside */
+    MEMBER_DEFAULTS = 1 << 11,  /* it has the second digest of its bucket defaults */
 };
 
 /* The upper bits of the flags hold two sets of features: the node's, and its cluster's. */
@@ -61,9 +63,10 @@ struct member_meta {
     uint32_t weight;
     uint32_t flags; /* enum member_flag */
     uint64_t store_id;
-    uint64_t expect_digest; /* of its `expect` list; 0: none */
-    uint64_t layout_digest; /* of the first layout of its cluster; 0: none */
-    uint64_t bucket_digest; /* of its bucket defaults: nodes that differ are shown */
+    uint64_t expect_digest;   /* of its `expect` list; 0: none */
+    uint64_t layout_digest;   /* of the first layout of its cluster; 0: none */
+    uint64_t bucket_digest;   /* of its bucket defaults: nodes that differ are shown */
+    uint64_t defaults_digest; /* the same, in any order; 0: it does not say */
     uint64_t purge_round;
     uint32_t partitions, n_max;         /* 0: it does not say */
     unsigned key_count;                 /* 0: it does not say, or is insecure */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
+#include "node/env/settings.h"
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
@@ -368,6 +369,10 @@ void control_step(struct control *control, const struct event *event, struct eff
         break;
     case EVENT_KEYS:
         control_keys(control, event->bytes);
+        break;
+    case EVENT_SETTINGS:
+        settings_take_live(&control->config, event->bytes);
+        control_publish(control);
         break;
     case EVENT_TOLD:
         take_loop_note(control, event);

@@ -34,7 +34,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     (void)snprintf(meta->client, sizeof(meta->client), "%s", config->client_host_port);
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
-    meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM |
+    meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM | MEMBER_DEFAULTS |
                   FEATURES_KNOWN << MEMBER_FEATURES_SHIFT |
                   control->features << MEMBER_CLUSTER_FEATURES_SHIFT |
                   (config->region[0] ? MEMBER_REGION : 0) |
@@ -50,6 +50,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->expect_digest = formation_expect_digest(buffer_bytes(&control->expect));
     meta->layout_digest = control->epoch ? control->epoch->cluster : 0;
     meta->bucket_digest = node_config_buckets(config);
+    meta->defaults_digest = node_config_defaults(config);
     meta->partitions = config->partitions;
     meta->n_max = config->n_max;
     meta->key_count = control->key_count;

@@ -26,6 +26,18 @@ uint64_t node_config_buckets(const struct node_config *config)
     return text.size ? digest64(buffer_bytes(&text)) : 0;
 }
 
+uint64_t node_config_defaults(const struct node_config *config)
+{
+    struct node_config one = {.bucket_count = 1};
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < config->bucket_count; i++) {
+        one.buckets = &config->buckets[i];
+        sum += one.buckets->options.set ? node_config_buckets(&one) : 0;
+    }
+    return sum | 1;
+}
+
 static void set_defaults(struct node_config *config)
 {
     const struct store_options store = config->store;

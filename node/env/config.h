@@ -111,12 +111,22 @@ struct node_config {
     const struct store_segment *segments;
 };
 
+/* The result of the last reload. Each number is a set of settings (settings.h). */
+struct reload_report {
+    uint64_t applied;
+    uint64_t needs_restart;      /* they differ from the values in use */
+    uint64_t overridden;         /* a variable or a flag replaces the file's value */
+    char error[NODE_ERROR_SIZE]; /* why nothing was applied; "": the file is usable */
+};
+
 /* Also copies `expect`, the key, the buckets and the list of segments. A setting that is 0, and
  * cannot be, gets its default: a test sets only the fields that it cares about. */
 void node_config_copy(struct node_config *config, const struct node_config *from);
 void node_config_fini(struct node_config *config);
-/* A digest of the buckets' defaults. `status` shows the nodes at which it differs. */
+/* Two digests of the buckets' defaults. `status` shows the nodes at which they differ. The first
+ * depends on the order of the sections, and is the only one that older versions have. */
 uint64_t node_config_buckets(const struct node_config *config);
+uint64_t node_config_defaults(const struct node_config *config); /* never 0 */
 
 enum node_outcome { NODE_E_CONFIG = 1 };
 

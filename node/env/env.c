@@ -2,19 +2,31 @@
 #include "node/env/env.h"
 
 #include "node/base/loop_message.h"
+#include "node/env/settings.h"
+
+static void note_settings(struct env *env)
+{
+    env->budget.bytes_per_s = env->config.repair_bytes_per_second;
+    env->inflight_setting = env->config.inflight_bytes_max;
+    env->client_setting = env->config.client_bytes_max;
+}
 
 void env_init(struct env *env, const struct node_config *config)
 {
     assert(config->node_id != 0);
     assert(config->expect.count <= CONFIG_LIST_MAX);
     assert(config->loops <= LOOPS_MAX && config->loop < MAX(config->loops, 1U));
-    *env = (struct env){.prng.state = config->seed,
-                        .budget.bytes_per_s = config->repair_bytes_per_second};
+    *env = (struct env){.prng.state = config->seed};
     node_config_copy(&env->config, config);
     cluster_keys_derive(&env->keys, bytes_of_string(config->cluster_name), config->cluster_key);
-    env->inflight_setting = env->config.inflight_bytes_max;
-    env->client_setting = env->config.client_bytes_max;
+    note_settings(env);
     env_limit_buffers(env, 0);
+}
+
+void env_take_settings(struct env *env, struct bytes encoded)
+{
+    settings_take_live(&env->config, encoded);
+    note_settings(env);
 }
 
 void env_limit_buffers(struct env *env, uint64_t key_bytes)

@@ -24,6 +24,7 @@ struct env {
     uint64_t start; /* INCARNATION_STEP times the loop's count of starts, plus a random part */
     struct node_config config; /* with its own copies of what it points to */
     struct tls_report tls;
+    struct reload_report reload;
     struct buffer_limits limits; /* they also lower two limits in `config`: env_limit_buffers */
     uint64_t inflight_setting, client_setting; /* these two as they were configured */
     uint64_t intake_max;  /* with more `request_bytes`, requests wait in the clients' sockets */
@@ -53,6 +54,8 @@ static inline uint64_t env_passed_ms(const struct env *env)
 }
 
 void env_init(struct env *env, const struct node_config *config);
+/* Takes the bytes of EVENT_SETTINGS. The caller then calls env_limit_buffers. */
+void env_take_settings(struct env *env, struct bytes encoded);
 /* Sets `limits` for keys that take so much memory, and with them `inflight_bytes_max` and
  * `client_bytes_max`. Call it between steps: it may free `scratch`. */
 void env_limit_buffers(struct env *env, uint64_t key_bytes);

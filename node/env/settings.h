@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of settings. The defaults, the parsers of the file, the variables and the flags, --help
- * and --print-config all read it.
+ * The table of settings. The defaults, the parsers of the file, the variables and the flags,
+ * --help, --print-config and reloading all read it.
  *
  * A new setting takes a row in settings.c, a field in struct node_config and a line in
  * deploy/shoald.conf. A test compares that file with the table. */
@@ -9,7 +9,16 @@
 
 #include "node/env/config.h"
 
-enum { SETTINGS_MAX = 64, PER_MILLION = 1000000 };
+enum {
+    SETTINGS_MAX = 64,
+    SETTINGS_BUCKETS = SETTINGS_MAX - 1, /* in a set of settings, the bit of all [bucket NAME] */
+    PER_MILLION = 1000000,
+};
+
+/* A reload writes a live number into every copy of struct node_config. A module that keeps a value
+ * derived from it must renew that in node/reload.c. Only the control's thread may read a live text.
+ */
+enum setting_change { SETTING_AT_START, SETTING_LIVE };
 
 /* Each comment gives the type of the field. The numbers come last. */
 enum setting_kind {
@@ -29,6 +38,7 @@ enum setting_kind {
 
 struct setting {
     const char *key;
+    enum setting_change change;
     enum setting_kind kind;
     size_t offset;     /* in struct node_config */
     uint64_t min, max; /* of a number, or of a text's size */
@@ -48,3 +58,10 @@ bool setting_is_number(const struct setting *setting);
 
 uint64_t setting_number(const struct setting *setting, const struct node_config *config);
 void setting_set_number(const struct setting *setting, struct node_config *config, uint64_t number);
+
+/* A set of settings has a bit for each row. Returns the name of its lowest. */
+const char *settings_first_name(uint64_t settings);
+
+/* The live numbers, `chosen` and the buckets, for another thread of this process. */
+void settings_encode_live(const struct node_config *config, struct buffer *buffer);
+void settings_take_live(struct node_config *config, struct bytes encoded); /* it owns its buckets */

@@ -15,7 +15,7 @@
 
 enum { LINE_SIZE_MAX = 2048, HEAD_SIZE_MAX = 64, TAIL_SIZE_MAX = 64 };
 
-/* `level` does not change while threads run. The mutex protects the rest. */
+/* `level` is atomic. The mutex protects the rest. */
 static struct {
     pthread_mutex_t mutex;
     enum log_level level;
@@ -23,9 +23,9 @@ static struct {
     uint32_t lost; /* lines that could not be written */
 } the_log = {.mutex = PTHREAD_MUTEX_INITIALIZER, .level = LOG_INFO};
 
-void log_start(enum log_level level)
+void log_set_level(enum log_level level)
 {
-    the_log.level = level;
+    __atomic_store_n(&the_log.level, level, __ATOMIC_RELAXED);
 }
 
 static const char *level_text(enum log_level level)
@@ -116,7 +116,7 @@ static void write_line(enum log_level level, struct bytes text)
 
 void log_line(enum log_level level, struct bytes text)
 {
-    if (level > the_log.level)
+    if (level > __atomic_load_n(&the_log.level, __ATOMIC_RELAXED))
         return;
     (void)pthread_mutex_lock(&the_log.mutex);
     write_line(level, text);
@@ -129,7 +129,7 @@ void log_write(enum log_level level, const char *format, ...)
     va_list arguments;
     int size;
 
-    if (level > the_log.level)
+    if (level > __atomic_load_n(&the_log.level, __ATOMIC_RELAXED))
         return;
     va_start(arguments, format);
     size = vsnprintf(line, sizeof(line), format, arguments);

@@ -11,7 +11,7 @@
 
 #include "node/base/effect.h"
 
-void log_start(enum log_level level);
+void log_set_level(enum log_level level);
 
 /* `text` is "event key=value ..."; control characters in it are replaced. */
 void log_line(enum log_level level, struct bytes text);

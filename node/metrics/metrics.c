@@ -440,6 +440,9 @@ static void whole_text(const struct metrics *m, struct buffer *text)
     gauge(text, "shoal_tokens_stale",
           "1 if the last reload of client_auth_file failed: revoked tokens still work.",
           m->tokens_stale);
+    gauge(text, "shoal_settings_stale",
+          "1 if the last reload could not use the configuration file, so a start would fail.",
+          m->settings_stale);
     gauge(text, "shoal_disk_floor",
           "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
           "room.",

@@ -89,7 +89,7 @@ struct metrics {
     /* of the node as a whole, not of its parts */
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */
-    bool ready, removed, tokens_stale;
+    bool ready, removed, tokens_stale, settings_stale;
     bool has_aside; /* the data directory has a store that was set aside */
     uint64_t layout_version;
     struct {

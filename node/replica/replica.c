@@ -43,6 +43,20 @@ void replica_limit_memory(struct replica *replica)
     recent_limit_memory(replica->recent, env->limits.ids);
 }
 
+void replica_take_settings(struct replica *replica)
+{
+    const struct node_config *config = &replica->env->config;
+
+    if (!replica->store) {
+        env_limit_buffers(replica->env, 0);
+        return;
+    }
+    store_set_limits(replica->store, &config->store);
+    replica_limit_memory(replica);
+    if (replica->votes.repair)
+        repair_set_far_rate(replica->votes.repair, config->wan_rate);
+}
+
 uint32_t replica_outcome(const struct replica *replica, int outcome)
 {
     switch (outcome) {

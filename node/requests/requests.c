@@ -379,6 +379,11 @@ uint64_t requests_wake_ms(const struct requests *requests)
     return MIN(timers_next_ms(&requests->timers), timers_next_ms(&requests->proposers.timers));
 }
 
+void requests_take_settings(struct requests *requests)
+{
+    requests->overload.least = requests->env->config.client_requests_max * 5 / 4;
+}
+
 void requests_init(struct requests *requests, struct replica *replica, struct clients *clients)
 {
     *requests = (struct requests){.env = replica->env,
@@ -394,7 +399,7 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
     TAILQ_INIT(&requests->batches.beginning);
     TAILQ_INIT(&requests->batches.begun);
     /* Room for all requests of one client, and for some of others. */
-    requests->overload.least = replica->env->config.client_requests_max * 5 / 4;
+    requests_take_settings(requests);
 }
 
 void requests_fini(struct requests *requests)

@@ -71,6 +71,7 @@ struct requests {
 };
 
 void requests_init(struct requests *requests, struct replica *replica, struct clients *clients);
+void requests_take_settings(struct requests *requests); /* after a reload */
 void requests_start_serving(struct requests *requests);
 void requests_fini(struct requests *requests);
 

@@ -86,6 +86,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
                                     .removed = was_removed(node),
                                     .ready = node_ready(node, why),
                                     .tokens_stale = node->clients.tokens_error[0] != '\0',
+                                    .settings_stale = node->env.reload.error[0] != '\0',
                                     .layout_version =
                                         node->cluster.layout ? node->cluster.layout->version : 0};
     loops_own_status(node, &ret_metrics->load);

@@ -4,6 +4,7 @@
 #include "node/status/status.h"
 
 #include "gossip/datagram.h"
+#include "node/env/settings.h"
 #include "proto/model/context_token.h"
 #include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_options.h"
@@ -25,6 +26,13 @@ void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer
     pack_entry_array(buffer, "keys", count);
     for (unsigned i = 0; i < count; i++)
         pack_uint(buffer, ids[i]);
+}
+
+void status_pack_settings(const char *name, uint64_t settings, struct buffer *buffer)
+{
+    pack_entry_array(buffer, name, (uint32_t)__builtin_popcountll(settings));
+    for (; settings; settings &= settings - 1)
+        pack_str(buffer, settings_first_name(settings));
 }
 
 static void pack_differs(unsigned differs, struct buffer *buffer)
@@ -424,6 +432,8 @@ void status_pack(const struct node *node, const struct client *client, struct bu
                     digest64(bytes_of(&node->env.store_id, sizeof(node->env.store_id))));
     pack_entry_bool(buffer, "insecure", node->env.config.cluster_key == NULL);
     pack_entry_text(buffer, "tokens_error", node->clients.tokens_error);
+    pack_entry_text(buffer, "settings_error", node->env.reload.error);
+    status_pack_settings("needs_restart", node->env.reload.needs_restart, buffer);
     pack_tls(node, &sum, buffer);
     pack_store(&sum, buffer);
     damaged_keys_pack(node, &sum, client, buffer);

@@ -44,6 +44,8 @@
  *   owners, or no majority, are reachable, have a working disk and are not behind.
  * - `disk_failed`, `disk_full`: it forwards all writes; it forwards puts and takes deletes.
  * - `tokens_error`: nil, or why the last reload of the tokens failed. The old ones stay valid.
+ * - `settings_error`: nil, or why the last reload could not use the configuration file.
+ * - `needs_restart`: as in the answer to the last usable reload.
  * - `machine_crashed`: the machine went down since this node's last orderly stop.
  * - `requests`, `inflight_bytes`: under way.
  * - `sockets`, `loops`: io_uring or plain; the number of loops.
@@ -138,9 +140,13 @@
  *
  * **pace** ["gentle", "normal" or "fast"] sets the pace of all members, and returns {pace}.
  *
- * **reload** [] reads the files of cluster keys and tokens again. An unusable file changes nothing
- * and is `refused`; more than ten reloads a second are `overloaded`. It returns:
+ * **reload** [] reads the files of settings, cluster keys, tokens and certificates again. An
+ * unusable file changes nothing and is `refused`, but the other files still take effect. More than
+ * ten reloads a second are `overloaded`. It returns:
  *
+ * - `applied`: the names of the settings that have changed; "bucket" stands for all sections.
+ * - `needs_restart`: those that differ from the values in use, and change only at a start.
+ * - `overridden`: those whose value in the file is replaced by a variable or a flag.
  * - `keys`: the ids of the cluster keys now in use, the primary first. */
 #pragma once
 
@@ -152,6 +158,8 @@ void status_pack_hello(const struct node *node, const struct client *client, str
 /* Names only the buckets that the client's token is for. NULL: all buckets, and no keys. */
 void status_pack(const struct node *node, const struct client *client, struct buffer *buffer);
 /* An entry of a map: "keys" and the ids, the primary first. */
+/* An entry of a map, with the names in this set of settings. */
+void status_pack_settings(const char *name, uint64_t settings, struct buffer *buffer);
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);
 
 const char *status_state_of(const struct node *node, uint64_t id);

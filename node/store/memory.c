@@ -31,6 +31,13 @@ void store_limit_memory(struct store *store, struct store_memory_limits limits)
         buffer_fini(&store->read_buffer);
 }
 
+void store_set_limits(struct store *store, const struct store_options *options)
+{
+    assert(options->unsynced_bytes_max > 0 && options->hint_bytes_max > 0);
+    store->options.unsynced_bytes_max = options->unsynced_bytes_max;
+    store->options.hint_bytes_max = options->hint_bytes_max;
+}
+
 /* No sync will make room while the disk is full or has failed: writes are then refused at once. */
 bool store_is_crowded(const struct store *store)
 {

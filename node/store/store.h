@@ -322,6 +322,8 @@ uint64_t store_key_memory(const struct store *store); /* only the first two */
 uint64_t store_keys_until_growth(const struct store *store);
 /* Call it between steps: it may free the record that store_read showed last. */
 void store_limit_memory(struct store *store, struct store_memory_limits limits);
+/* Takes only `unsynced_bytes_max` and `hint_bytes_max`. What exceeds them already stays. */
+void store_set_limits(struct store *store, const struct store_options *options);
 /* True: so much is unsynced that further writes should wait for the sync, which is under way. */
 bool store_is_crowded(const struct store *store);
 

@@ -79,6 +79,7 @@ cluster_tests = {
   'register_listing': 'listings, exports, tokens and monitoring cover registers',
   'released': 'data of released versions opens whole',
   'register_restarts': 'registers tell a restart from a restore',
+  'reload': 'settings change without a restart',
   'repair_view': 'operators see and demand repair',
   'requests': 'requests keep their promises',
   'room': 'members change within the room on their disks',

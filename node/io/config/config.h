@@ -81,6 +81,11 @@ MUST_CHECK int config_check(struct config *config, char ret_error[static CONFIG_
 MUST_CHECK int config_check_names(const struct config *config,
                                   char ret_error[static CONFIG_ERROR_SIZE]);
 
+/* The set of the settings that `file` sets, and to which `all` gives another value. */
+uint64_t config_overridden(const struct config *file, const struct config *all);
+/* Exchanges the live settings and the buckets of the two. Sets `applied` and `needs_restart`. */
+void config_take_live(struct config *config, struct config *fresh, struct reload_report *report);
+
 /* Appends each setting with its value and origin, in the form of a configuration file. */
 void config_print(const struct config *config, struct buffer *text);
 /* Appends the flags and their meanings. */

@@ -36,11 +36,13 @@ static void lower(const char *path, uint64_t *limit)
 }
 
 /* Applies the limits of the group and of all its ancestors. */
-static void lower_upwards(const char *mount, const char *file, char *group, uint64_t *limit)
+static void lower_upwards(const char *mount, const char *file, const char *innermost,
+                          uint64_t *limit)
 {
-    char path[2 * PATH_SIZE];
+    char path[2 * PATH_SIZE], group[PATH_SIZE];
     char *slash;
 
+    (void)snprintf(group, sizeof(group), "%s", innermost);
     do {
         (void)snprintf(path, sizeof(path), "%s%s/%s", mount, group, file);
         lower(path, limit);
@@ -63,6 +65,7 @@ static void lower_line(const char *root, char *line, uint64_t *limit)
     controllers++;
     if (strcmp(controllers, "") == 0) {
         lower_upwards(root, "memory.max", group, limit);
+        lower_upwards(root, "memory.high", group, limit); /* past it the kernel throttles */
     } else if (strcmp(controllers, "memory") == 0) {
         (void)snprintf(mount, sizeof(mount), "%.4000s/memory", root);
         lower_upwards(mount, "memory.limit_in_bytes", group, limit);

@@ -127,7 +127,7 @@ static void help_setting(const struct setting *setting, struct buffer *text)
                    setting->kind == SETTING_BOOLEAN ? "" : sample);
     for (char *at = flag; *at; at++)
         *at = *at == '_' ? '-' : *at;
-    print(text, "  %-30s %s", flag, help);
+    print(text, "%c %-30s %s", setting->change == SETTING_LIVE ? '*' : ' ', flag, help);
     help_default(setting, text);
     print(text, "\n");
 }
@@ -140,6 +140,7 @@ void config_help(struct buffer *text)
           "Runs a node of Shoal, a replicated key-value store. Each setting below is a flag,\n"
           "a line `setting = value` of the file, with underscores, and a variable\n"
           "SHOAL_SETTING; the flag goes before the variable, that before the file.\n"
+          "SIGHUP and `shoal reload` apply the file's settings marked *, and its buckets.\n"
           "\n"
           "  --config FILE                  read settings from FILE (SHOAL_CONFIG)\n"
           "  --print-config                 check the settings; show values and origins\n"

@@ -263,6 +263,7 @@ int control_loop_init(struct control_loop *loop, const struct control_loop_optio
     int r;
 
     *loop = (struct control_loop){.feed = {on_event},
+                                  .settings = options->settings,
                                   .data = options->data,
                                   .sealing = options->sealing,
                                   .auth_path = options->auth_path,

@@ -4,7 +4,7 @@
  * gossip's datagrams, the seeds' names, the `cluster` file, signals. It handles no data.
  *
  * SIGTERM and SIGINT stop the node. A second one ends it at once, even if a thread hangs. SIGHUP
- * reads the keys, the tokens and the certificate again. */
+ * reads the settings, the keys, the tokens and the certificate again. */
 #pragma once
 
 #include "node/control/control.h"
@@ -15,8 +15,16 @@
 #include "node/io/net/resolver.h"
 #include "node/io/tls/certificates.h"
 
+struct control_loop;
+
+struct settings_reloader {
+    /* Reads the settings and applies them. Not 0: nothing has changed, for this reason. */
+    int (*reload)(struct settings_reloader *reloader, struct control_loop *loop, char *ret_error);
+};
+
 struct control_loop_options {
-    struct address node_address; /* to listen on, UDP */
+    struct settings_reloader *settings; /* the caller's; NULL: none */
+    struct address node_address;        /* to listen on, UDP */
     uint32_t stop_timeout_ms;
     const struct config_list *seeds;   /* the caller's */
     struct data_dir *data;             /* the caller's */
@@ -26,8 +34,9 @@ struct control_loop_options {
     const struct post *post;           /* the caller's */
 };
 
-/* Fields are private, but for `mailbox`. */
+/* Fields are private, but for `mailbox` and what a reload renews. */
 struct control_loop {
+    struct settings_reloader *settings;
     struct feed feed;
     struct ev_loop *ev;
     struct control *control;

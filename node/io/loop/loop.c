@@ -7,7 +7,6 @@
 #include "node/io/start/allocator.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -418,6 +417,16 @@ static void take_keys(struct loop *loop, struct bytes ring)
     sealing_feed_keys(&loop->sealing, &loop->feed);
 }
 
+static void take_options(struct loop *loop, struct bytes bytes)
+{
+    struct loop_options options;
+
+    assert(bytes.size == sizeof(options));
+    memcpy(&options, bytes.data, bytes.size);
+    client_port_take_options(&loop->clients, &options.clients);
+    loop->disk.segments.open_max = options.descriptors_max;
+}
+
 static void take_mail(struct mailbox *mailbox, const struct mail *mail)
 {
     struct loop *loop = CONTAINER_OF(mailbox, struct loop, mailbox);
@@ -433,6 +442,16 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
     case MAIL_TOKENS:
         feed_event(&loop->feed,
                    (struct event){.kind = EVENT_TOKENS, .error = mail->code, .bytes = mail->bytes});
+        break;
+    case MAIL_OPTIONS:
+        take_options(loop, mail->bytes);
+        break;
+    case MAIL_SETTINGS:
+        feed_event(&loop->feed, (struct event){.kind = EVENT_SETTINGS, .bytes = mail->bytes});
+        limit_buffers(loop);
+        break;
+    case MAIL_SETTINGS_READ:
+        feed_event(&loop->feed, (struct event){.kind = EVENT_SETTINGS_READ, .bytes = mail->bytes});
         break;
     case MAIL_RELOADED:
         feed_event(&loop->feed, (struct event){.kind = EVENT_RELOADED,
@@ -454,27 +473,6 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
         assert(false); /* only the control gets this mail */
         break;
     }
-}
-
-int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
-                const struct address *address, int r)
-{
-    char text[ADDRESS_TEXT_SIZE] = "";
-    const char *remedy = "";
-
-    if (address)
-        address_text(address, text);
-    if (r == -EADDRINUSE)
-        remedy = ": stop what listens there, or choose another port";
-    else if (r == -EADDRNOTAVAIL)
-        remedy = ": this machine has no such address";
-    else if (r == -EACCES)
-        remedy = ": ports below 1024 take root, or CAP_NET_BIND_SERVICE";
-    else if (r == -EMFILE)
-        remedy = ": raise the limit of open files (ulimit -n, LimitNOFILE)";
-    (void)snprintf(ret_error, NODE_ERROR_SIZE, "%s%s%s: %s%s", what, address ? " " : "", text,
-                   strerror(-r), remedy);
-    return LOOP_E_FAILED;
 }
 
 static int open_ports(struct loop *loop, const struct loop_options *options, char *ret_error)

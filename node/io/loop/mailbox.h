@@ -16,15 +16,18 @@
 #include <ev.h>
 
 enum mail_kind {
-    MAIL_NOTE = 1,   /* from = machine, bytes */
-    MAIL_KEYS,       /* bytes = struct key_ring: the cluster's keys now */
-    MAIL_TOKENS,     /* bytes = content of client_auth_file now; with code: why it is unusable */
-    MAIL_RELOAD,     /* from, client, request: a client asks for the files to be read again */
-    MAIL_RELOADED,   /* client, request; bytes = why a file cannot be used; empty: all can */
-    MAIL_OBSERVE,    /* let the observer look (node/io/loop/loop.h) */
-    MAIL_CLOSE_PORT, /* accept no more clients */
-    MAIL_END,        /* end at once */
-    MAIL_ENDED,      /* from, code: the thread has ended with this exit code */
+    MAIL_NOTE = 1,      /* from = machine, bytes */
+    MAIL_KEYS,          /* bytes = struct key_ring: the cluster's keys now */
+    MAIL_TOKENS,        /* bytes = content of client_auth_file now; with code: why it is unusable */
+    MAIL_OPTIONS,       /* bytes = struct loop_options, of which the limits may have changed */
+    MAIL_SETTINGS,      /* bytes as in EVENT_SETTINGS */
+    MAIL_SETTINGS_READ, /* bytes = struct reload_report */
+    MAIL_RELOAD,        /* from, client, request: a client asks for the files to be read again */
+    MAIL_RELOADED,      /* client, request; bytes = why a file cannot be used; empty: all can */
+    MAIL_OBSERVE,       /* let the observer look (node/io/loop/loop.h) */
+    MAIL_CLOSE_PORT,    /* accept no more clients */
+    MAIL_END,           /* end at once */
+    MAIL_ENDED,         /* from, code: the thread has ended with this exit code */
 };
 
 struct mail {

@@ -236,17 +236,21 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
         (struct event){.kind = EVENT_CLIENT_OPEN, .from = connection->id, .address = *address});
 }
 
+void client_port_take_options(struct client_port *clients, const struct clients_options *options)
+{
+    clients->connections_max = options->connections_max;
+    clients->surplus_max = options->surplus_max;
+    clients->unsent_bytes_max = options->unsent_bytes_max;
+}
+
 int client_port_init(struct client_port *clients, const struct address *address,
                      const struct clients_options *options, struct transfer_queue *transfers,
                      struct feed *feed)
 {
     int r;
 
-    *clients = (struct client_port){.feed = feed,
-                                    .connections_max = options->connections_max,
-                                    .surplus_max = options->surplus_max,
-                                    .suspended_ms = clock_suspended_ms(),
-                                    .unsent_bytes_max = options->unsent_bytes_max};
+    *clients = (struct client_port){.feed = feed, .suspended_ms = clock_suspended_ms()};
+    client_port_take_options(clients, options);
     TAILQ_INIT(&clients->strangers);
     r = listener_init(&clients->listener, "client", address, transfers->loop);
     if (r < 0)

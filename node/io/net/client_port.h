@@ -47,6 +47,8 @@ struct client_port {
 MUST_CHECK int client_port_init(struct client_port *clients, const struct address *address,
                                 const struct clients_options *options,
                                 struct transfer_queue *transfers, struct feed *feed);
+/* Takes new limits. Connections that are being served stay, even if they are too many now. */
+void client_port_take_options(struct client_port *clients, const struct clients_options *options);
 /* Bounds unread answers and incomplete requests, but not above `unsent_bytes_max`. */
 void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes);
 /* Twice a second: ends connections that are overdue. */

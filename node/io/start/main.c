@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 void mem_refused(size_t size)
@@ -79,20 +80,7 @@ static int make_token(const struct auth_file_order *order)
     return ferror(stderr) ? EXIT_FAILURE : print_text(&line);
 }
 
-static void log_warnings(struct buffer *warnings)
-{
-    struct bytes rest = buffer_bytes(warnings);
-
-    while (rest.size > 0) {
-        const uint8_t *end = memchr(rest.data, '\n', rest.size);
-        int size = (int)(end - rest.data);
-
-        log_write(LOG_WARNING, "settings-ignored reason=\"%.*s\"", size, (const char *)rest.data);
-        rest = bytes_of(end + 1, rest.size - (size_t)size - 1);
-    }
-}
-
-static int run_node(const struct config *config)
+static int run_node(struct setup_settings *settings)
 {
     struct setup setup;
     char error[NODE_ERROR_SIZE];
@@ -100,7 +88,7 @@ static int run_node(const struct config *config)
 
     (void)signal(SIGPIPE, SIG_IGN); /* the reader of the log may be gone already */
     control_loop_hold_hangup(true);
-    r = setup_init(&setup, config, error) == 0 ? setup_run(&setup, error) : -EINVAL;
+    r = setup_init(&setup, settings, error) == 0 ? setup_run(&setup, error) : -EINVAL;
     setup_fini(&setup);
     return r < 0 ? fail(error) : r;
 }
@@ -120,8 +108,9 @@ static int print_config(struct config *config)
     return usable ? r : fail(error);
 }
 
-static int act(const struct config_arguments *arguments, struct config *config)
+static int act(const struct config_arguments *arguments, struct setup_settings *settings)
 {
+    struct config *config = &settings->config;
     char error[CONFIG_ERROR_SIZE];
     int r;
 
@@ -132,35 +121,42 @@ static int act(const struct config_arguments *arguments, struct config *config)
     if (config_check(config, error) != 0)
         return fail(error);
     config->node.trust_store = arguments->trust_store;
-    log_start((enum log_level)config->node.log_level);
-    log_warnings(&config->warnings);
+    log_set_level((enum log_level)config->node.log_level);
+    setup_log_warnings(config);
     do
-        r = run_node(config);
+        r = run_node(settings);
     while (r == CONTROL_LOOP_RESTART);
     return r;
 }
 
 static int configure(const struct config_arguments *arguments, int count, char **values)
 {
-    CLEANUP(config_fini) struct config config;
-    char host_name[HOST_NAME_SIZE] = "", error[CONFIG_ERROR_SIZE];
-    const char *file = arguments->config_file;
+    struct setup_settings settings = {.count = count, .arguments = values};
+    struct config *config = &settings.config;
+    const char *file = arguments->config_file ? arguments->config_file : getenv("SHOAL_CONFIG");
+    char error[CONFIG_ERROR_SIZE];
+    struct stat status;
     int r = EXIT_SUCCESS;
 
-    if (gethostname(host_name, sizeof(host_name) - 1) < 0)
-        host_name[0] = '\0';
-    config_init(&config, host_name);
-    if (!file)
-        file = getenv("SHOAL_CONFIG");
-    if (file && (*file || arguments->config_file) && setup_read_config(&config, file, error) != 0)
+    if (gethostname(settings.host_name, sizeof(settings.host_name) - 1) < 0)
+        settings.host_name[0] = '\0';
+    config_init(config, settings.host_name);
+    if (file && (*file || arguments->config_file)) {
+        settings.file = file;
+        settings.file_is_stream = stat(file, &status) == 0 && !S_ISREG(status.st_mode);
+    }
+    if (settings.file && setup_read_config(config, file, error) != 0)
         r = fail(error);
-    if (config_read_variables(&config, environ, error) != 0)
+    if (config_read_variables(config, environ, error) != 0)
         r = fail(error);
-    if (config_read_flags(&config, count, values, error) != 0)
+    if (config_read_flags(config, count, values, error) != 0)
         r = fail(error);
-    if (setup_check_names(&config, error) != 0)
+    if (setup_check_names(config, error) != 0)
         r = fail(error);
-    return r == EXIT_SUCCESS ? act(arguments, &config) : r;
+    if (r == EXIT_SUCCESS)
+        r = act(arguments, &settings);
+    config_fini(config);
+    return r;
 }
 
 /* A file must never get descriptor 0, 1 or 2: log lines would be written into it. The placeholders

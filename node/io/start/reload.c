@@ -79,6 +79,18 @@ static void reload_certificate(struct control_loop *loop, char *error)
     }
 }
 
+/* The other files do not wait for this one: a mistake in it must not keep a token valid. */
+static void reload_settings(struct control_loop *loop, char *error)
+{
+    const size_t before = MIN(strlen(error), (size_t)NODE_ERROR_SIZE / 2);
+    char why[NODE_ERROR_SIZE];
+
+    if (loop->settings && loop->settings->reload(loop->settings, loop, why) != 0) {
+        (void)snprintf(error + before, NODE_ERROR_SIZE - before,
+                       "%sthe old settings stay in use: %.470s", before ? "; " : "", why);
+    }
+}
+
 void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SIZE])
 {
     char keys[NODE_ERROR_SIZE] = "", tokens[NODE_ERROR_SIZE] = "";
@@ -93,4 +105,5 @@ void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SI
         (void)snprintf(ret_error, NODE_ERROR_SIZE, "the old tokens stay valid: %.480s", tokens);
     }
     reload_certificate(loop, ret_error);
+    reload_settings(loop, ret_error);
 }

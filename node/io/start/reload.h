@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Files that may change while the node runs, read again on SIGHUP or when a client asks for it:
- * the cluster's keys, the clients' tokens and the certificate. An unusable file changes nothing. */
+ * the cluster's keys, the clients' tokens, the certificate and the settings. An unusable file
+ * changes nothing. */
 #pragma once
 
 #include "node/io/loop/control_loop.h"

@@ -24,12 +24,6 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum {
-    DESCRIPTORS_RESERVED = 4096, /* for segments, links, files */
-    DESCRIPTORS_WANTED = 1 << 20,
-    UNSENT_BYTES_MIN = 32 << 20, /* room for two of the largest answers, and their copies */
-};
-
 static int read_keys(struct setup *setup, char *ret_error)
 {
     int r = sealing_init(&setup->sealing, &setup->node, ret_error);
@@ -41,33 +35,6 @@ static int read_keys(struct setup *setup, char *ret_error)
     if (!setup->node.insecure)
         setup->node.cluster_key = setup->sealing.ring.at[0].secret;
     return 0;
-}
-
-/* Returns how many client connections leave enough descriptors for everything else. Of these a
- * fifth is for strangers at the node port, one for clients that are too many, and one for segments:
- * if any of them took all, the disk would seem to fail. */
-static unsigned raise_descriptors(unsigned connections_max, unsigned *ret_fifth)
-{
-    struct rlimit limit;
-    rlim_t room;
-
-    *ret_fifth = DESCRIPTORS_RESERVED / 5;
-    if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
-        return connections_max;
-    limit.rlim_cur = MIN(limit.rlim_max, (rlim_t)DESCRIPTORS_WANTED);
-    if (setrlimit(RLIMIT_NOFILE, &limit) < 0 && getrlimit(RLIMIT_NOFILE, &limit) < 0)
-        return connections_max;
-    room = limit.rlim_cur > 2 * DESCRIPTORS_RESERVED ? limit.rlim_cur - DESCRIPTORS_RESERVED
-                                                     : limit.rlim_cur / 2;
-    if (connections_max > room) {
-        log_write(LOG_WARNING,
-                  "connections-limited configured=%u allowed=%" PRIu64
-                  " hint=\"raise the limit of open files (ulimit -n, LimitNOFILE)\"",
-                  connections_max, (uint64_t)room);
-    }
-    connections_max = (unsigned)MIN((rlim_t)connections_max, room);
-    *ret_fifth = (unsigned)(limit.rlim_cur - connections_max) / 5;
-    return connections_max;
 }
 
 static int read_tokens(struct setup *setup, char *ret_error)
@@ -112,20 +79,6 @@ static int read_file(struct data_dir *data, enum node_file file, struct buffer *
     }
     *ret_bytes = exists ? buffer_bytes(buffer) : bytes_of(NULL, 0);
     return 0;
-}
-
-/* The budgets are the node's: each loop has its part. */
-static void share_limits(struct node_config *node)
-{
-    node->inflight_bytes_max /= node->loops;
-    node->memory_max /= node->loops;
-    node->repair_bytes_per_second = (node->repair_bytes_per_second + node->loops - 1) / node->loops;
-    node->wan_rate = (node->wan_rate + node->loops - 1) / node->loops;
-    node->store.unsynced_bytes_max /= node->loops;
-    node->chosen.inflight /= node->loops;
-    node->chosen.unsynced /= node->loops;
-    /* The store takes 0 for the default. No hint fits in one byte. */
-    node->store.hint_bytes_max = MAX(node->store.hint_bytes_max / node->loops, UINT64_C(1));
 }
 
 /* Syncs the segments, so that a later power loss cannot take records that recovery has read. */
@@ -179,7 +132,7 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
 
     *node = setup->node;
     node->loop = loop;
-    share_limits(node);
+    setup_share_limits(node);
     draw(node);
     r = data_dir_open_loop(&setup->data, loop, node->loops, &store->data, ret_error);
     if (r != 0)
@@ -296,18 +249,10 @@ static struct address loop_address(const struct setup *setup, struct address add
 static void set_options(struct setup *setup)
 {
     const struct node_config *config = &setup->node;
-    unsigned fifth;
-    const unsigned connections_max = raise_descriptors(config->connections_max, &fifth);
-    const unsigned descriptors_max = MAX(fifth / setup->node.loops, 1U);
-    struct clients_options clients = {
-        .connections_max = MAX(connections_max / setup->node.loops, 1U),
-        .certificates = setup->options.control.certificates,
-        .surplus_max = MIN(descriptors_max, (unsigned)CLIENTS_SURPLUS_MAX),
-        .unsent_bytes_max =
-            MAX(config->inflight_bytes_max / 2 / setup->node.loops, (uint64_t)UNSENT_BYTES_MIN)};
 
-    setup->node.connections_max = connections_max; /* tokens get their shares of this */
     setup->options.control.stop_timeout_ms = config->stop_timeout_ms;
+    setup->reloader.reload = setup_reload;
+    setup->options.control.settings = &setup->reloader;
     setup->options.control.seeds = &config->seeds;
     setup->options.control.data = &setup->data;
     setup->options.control.sealing = &setup->sealing;
@@ -318,12 +263,12 @@ static void set_options(struct setup *setup)
             .loop = {.loop = i,
                      .node_address = loop_address(setup, setup->options.control.node_address, i),
                      .client_address = loop_address(setup, setup->client_address, i),
-                     .clients = clients,
-                     .descriptors_max = descriptors_max,
+                     .clients.certificates = setup->options.control.certificates,
                      .segment_bytes = config->store.segment_bytes,
                      .data = &setup->stores[i].data,
                      .sealing = &setup->sealing}};
     }
+    setup_port_limits(setup);
 }
 
 static void free_rings(struct setup *setup)
@@ -385,11 +330,12 @@ int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
     return r;
 }
 
-int setup_init(struct setup *setup, const struct config *config,
+int setup_init(struct setup *setup, struct setup_settings *settings,
                char ret_error[static NODE_ERROR_SIZE])
 {
-    int r = setup_begin(setup, config, false, ret_error);
+    int r = setup_begin(setup, &settings->config, false, ret_error);
 
+    setup->settings = settings;
     if (r == 0) {
         set_options(setup); /* first: a store may have many files */
         if (setup->node.io_uring)
@@ -485,6 +431,7 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
     log_sockets(setup);
     setup_memory_start(setup);
     warn_local_clients(setup);
+    setup_tell_report(setup, &threads->control_loop);
     snapshots_init(&setup->snapshots, threads);
     if (setup->admin_address.port == 0)
         return 0;

@@ -19,10 +19,23 @@ struct setup_store {
     struct store_segment *segments;
 };
 
+/* The settings in use, and where they come from. They outlast a restart within the process. */
+struct setup_settings {
+    struct config config;
+    struct reload_report report;
+    char host_name[HOST_NAME_SIZE];
+    const char *file;    /* NULL: none */
+    bool file_is_stream; /* a pipe or a device, which can be read only once */
+    int count;
+    char **arguments;
+};
+
 /* Fields are private. */
 struct setup {
-    const struct config *config; /* the caller's */
-    bool dry_run;                /* only checks: waits for nothing, changes nothing */
+    const struct config *config;     /* the caller's */
+    struct setup_settings *settings; /* the caller's, around `config`; NULL in a dry run */
+    struct settings_reloader reloader;
+    bool dry_run; /* only checks: waits for nothing, changes nothing */
     struct data_dir data;
     struct identity identity;
     struct buffer cluster, tokens; /* files */
@@ -49,7 +62,7 @@ MUST_CHECK int setup_check_names(const struct config *config,
 
 /* Opens the data directory and works out what the node must know. Not 0: *ret_error is a
  * sentence. Either way setup_fini is due. */
-MUST_CHECK int setup_init(struct setup *setup, const struct config *config,
+MUST_CHECK int setup_init(struct setup *setup, struct setup_settings *settings,
                           char ret_error[static NODE_ERROR_SIZE]);
 
 /* Refuses the settings that a start would refuse, and changes nothing. The node may be running, so
@@ -66,8 +79,20 @@ MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_E
 
 /* A step of setup_begin: sets `memory_max`, and notes which limits the operator has set. */
 void setup_memory(struct setup *setup);
-/* Before threads start: prepares the allocator, and logs the limits. */
+/* Before threads start, and when memory_max has changed: prepares the allocator, and logs the
+ * limits. */
 void setup_memory_start(const struct setup *setup);
+
+/* Sets the limits of connections and descriptors in `node` and in the options of each loop. */
+void setup_port_limits(struct setup *setup);
+/* Turns the node's budgets into those of one loop. */
+void setup_share_limits(struct node_config *node);
+
+/* For struct settings_reloader. */
+MUST_CHECK int setup_reload(struct settings_reloader *reloader, struct control_loop *loop,
+                            char *ret_error);
+void setup_tell_report(const struct setup *setup, struct control_loop *loop); /* to all loops */
+void setup_log_warnings(const struct config *config);
 
 /* Runs the node until it has stopped: its exit code, or a negative value and *ret_error. */
 MUST_CHECK int setup_run(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);

@@ -58,3 +58,16 @@ int setup_check_names(const struct config *config, char ret_error[static CONFIG_
     log_write(LOG_WARNING, "name-misleading reason=\"%s\"", effects_quote(ret_error).text);
     return 0;
 }
+
+void setup_log_warnings(const struct config *config)
+{
+    struct bytes rest = buffer_bytes(&config->warnings);
+
+    while (rest.size > 0) {
+        const uint8_t *end = memchr(rest.data, '\n', rest.size);
+        int size = (int)(end - rest.data);
+
+        log_write(LOG_WARNING, "settings-ignored reason=\"%.*s\"", size, (const char *)rest.data);
+        rest = bytes_of(end + 1, rest.size - (size_t)size - 1);
+    }
+}

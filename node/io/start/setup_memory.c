@@ -54,6 +54,12 @@ void setup_memory_start(const struct setup *setup)
                   "loop needs %d MiB of it\"",
                   LOOP_MEMORY_MIN >> 20);
     }
+    if (node->memory_max > memory_limit_read()) {
+        log_write(LOG_WARNING,
+                  "memory-overcommitted setting=memory_max allowed_bytes=%" PRIu64
+                  " hint=\"the machine or the control group allows less: lower memory_max\"",
+                  memory_limit_read());
+    }
     warn_above_share("inflight_bytes_max", node->chosen.inflight, shares.inflight * loops);
     warn_above_share("unsynced_bytes_max", node->chosen.unsynced, shares.store.unsynced * loops);
 }

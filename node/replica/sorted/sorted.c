@@ -339,6 +339,24 @@ static void check_index(struct replica *replica, struct sorted_index *index, boo
     }
 }
 
+/* A reload may have changed which buckets have `sorted`. */
+static void follow_settings(struct replica *replica, bool awaited)
+{
+    const struct node_config *config = &replica->env->config;
+
+    for (unsigned i = 0; i < replica->sorted.sets.count; i++)
+        sorted_at(&replica->sorted, i)->configured = false;
+    for (unsigned i = 0; i < config->bucket_count; i++) {
+        if (config->buckets[i].sorted) {
+            struct sorted_index *index =
+                index_of(replica, bytes_of_string(config->buckets[i].name));
+
+            index->configured = true;
+            index->awaited |= awaited;
+        }
+    }
+}
+
 void sorted_tick(struct replica *replica)
 {
     struct sorted_indexes *sorted = &replica->sorted;
@@ -351,6 +369,7 @@ void sorted_tick(struct replica *replica)
         return;
     sorted->check_ms = env->now_ms + CHECK_MS;
     sorted->sweep_ms = sweeps ? 0 : sorted->sweep_ms;
+    follow_settings(replica, false);
     limit_count(replica, SORTED_INDEXES_MAX);
     for (unsigned i = sorted->sets.count; i-- > 0;) {
         struct sorted_index *index = sorted_at(sorted, i);
@@ -416,16 +435,7 @@ void sorted_save(struct replica *replica, struct buffer *saved)
 
 void sorted_load(struct replica *replica, struct bytes saved)
 {
-    const struct node_config *config = &replica->env->config;
-
-    for (unsigned i = 0; i < config->bucket_count; i++) {
-        if (config->buckets[i].sorted) {
-            struct sorted_index *index =
-                index_of(replica, bytes_of_string(config->buckets[i].name));
-
-            index->configured = index->awaited = true;
-        }
-    }
+    follow_settings(replica, true);
     sorted_adopt(replica, saved, true);
     note_saved(&replica->sorted);
 }

@@ -24,7 +24,7 @@ enum exit_code {
     TOOL_NOT_FOUND = 1,
     TOOL_ERROR = 2,
     TOOL_SIBLINGS = 3,
-    TOOL_INCOMPLETE = 3, /* a backup lacks damaged keys */
+    TOOL_INCOMPLETE = 3, /* a backup lacks damaged keys; a reload needs a restart */
     TOOL_CONFLICT = 4,
     /* `shoal lock` passes on its command's exit code, so its own are those that few programs use.
      */

@@ -275,6 +275,11 @@ COMMAND(REGION, tool_change, 0, "region", "add|copies|remove REGION ...", 2, NAM
     "                         members. --lost --force gives them up at once, with the\n"
     "                         writes that only they have\n"
     "The nodes of a cluster that has named no region are in the region default.\n" CHANGE_MORE)
+COMMAND(RELOAD, tool_reload, 0, "reload", "", 0, 0, "", "makes all members read their files again",
+    "Each member reads its own settings, keys, tokens and certificate, as on SIGHUP.\n"
+    "An unusable file changes nothing. shoald --help marks the settings that need no\n"
+    "restart. With --no-route only the nodes that you name are asked.\n"
+    "Exit code 0: done; 2: a node failed; else 3: a node needs a restart for a setting.\n")
 COMMAND(KEY, tool_key, 0, "key", "add|use|remove FILE [SUCCESSOR | ID]", 2, 3, "",
     "replaces the cluster's key while all nodes run",
     "FILE is the nodes' cluster_key_file, one for all or one for each. In this order:\n"

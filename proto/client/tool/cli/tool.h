@@ -60,6 +60,14 @@ void tool_print_details(const struct tool *tool, const struct shoal_reply *reply
 /* Whether a get with SHOAL_OPTION_TYPED has failed because a node is older than data types. */
 bool tool_lacks_types(const struct shoal_reply *reply);
 
+/* Makes each member read its files again, and prints the failures. Returns an array of answers,
+ * each with `node` and perhaps `error`; NULL: the members are not known. A node may refuse keys
+ * until gossip has reached it, so it is asked up to `refused_tries` times. */
+json_t *tool_reload_members(struct tool *tool, unsigned refused_tries);
+/* Prints nothing if the array is empty. */
+void tool_print_settings(const char *before, const json_t *names, const char *after);
+void tool_wait_a_moment(struct tool *tool); /* between two looks at what members say */
+
 enum { NODE_NAME_SIZE = 64 };
 /* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */
 json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving);

@@ -7,7 +7,6 @@
 #include "proto/crypto/key_ring.h"
 
 enum {
-    STEP_MS = 200, /* between two looks at what members say */
     PATIENCE = 10, /* looks: gossip takes a moment to tell everybody */
     PATIENCE_REPORT = 5,
     NAMES_SIZE = 1024, /* of members, for a sentence */
@@ -153,16 +152,6 @@ static unsigned without_key(const json_t *members, uint32_t id, bool used,
     return count;
 }
 
-static void wait_a_moment(struct tool *tool)
-{
-    const uint64_t end_us = shoal_now_us() + UINT64_C(1000) * STEP_MS;
-
-    while (shoal_now_us() < end_us) {
-        if (shoal_step(tool->shoal, STEP_MS))
-            return;
-    }
-}
-
 /* Until every member has (uses) the key: 0. Otherwise how many do not; -1: nobody could be asked.
  */
 static int await_members(struct tool *tool, uint32_t id, bool used, unsigned looks,
@@ -174,7 +163,7 @@ static int await_members(struct tool *tool, uint32_t id, bool used, unsigned loo
         json_t *members;
 
         if (i > 0)
-            wait_a_moment(tool);
+            tool_wait_a_moment(tool);
         members = ask_members(tool);
         if (!members)
             return -1;
@@ -221,82 +210,15 @@ static enum exit_code check_remove(struct key_work *work)
 
 /* --- having them read it --- */
 
-/* True: it read its files and can use them. */
-static bool ask_reload(struct tool *tool, const char *node, const char *name)
-{
-    const struct shoal_request request = {
-        .method = SHOAL_RELOAD, .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = 1000}};
-    struct shoal_reply reply;
-    struct shoal *shoal;
-    bool done = false, again;
-
-    if (!*node) {
-        tool_complain("%s has not been heard of: give it the new file before it starts", name);
-        return false;
-    }
-    if (tool_open_node(tool, node, &shoal))
-        return false;
-    /* A member's address may lead to another cluster, which must not see the token. */
-    again = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal)) == 0;
-    for (unsigned i = 0; i < PATIENCE && again; i++) {
-        if (shoal_call(shoal, &request, &reply))
-            break;
-        done = !reply.failed;
-        /* What it heard of the others may be older than what was heard here. */
-        again = reply.failed &&
-                (strcmp(reply.code, "refused") == 0 || strcmp(reply.code, "overloaded") == 0) &&
-                i + 1 < PATIENCE;
-        if (reply.failed && !again)
-            tool_complain("%s at %s did not take it: %s: %s", name, node, reply.code,
-                          reply.message);
-        shoal_reply_fini(&reply);
-        if (again)
-            wait_a_moment(tool);
-    }
-    shoal_close(shoal);
-    return done;
-}
-
-/* The address under which the command line names a member of this name; NULL: it does not. */
-static const char *named_address(const struct tool *tool, char names[][NODE_NAME_SIZE],
-                                 const char *name)
-{
-    for (unsigned i = 0; i < tool->arguments.node_count; i++) {
-        if (strcmp(names[i], name) == 0)
-            return tool->arguments.nodes[i];
-    }
-    return NULL;
-}
-
-static void ask_name(const struct tool *tool, const char *node,
-                     char ret_name[static NODE_NAME_SIZE])
-{
-    bool serving;
-    json_auto_t *health = tool_ask_health(tool, node, &serving);
-
-    (void)snprintf(ret_name, NODE_NAME_SIZE, "%s", json_get_string(health, "name"));
-}
-
 static enum exit_code reload_all(struct key_work *work)
 {
-    struct tool *tool = work->tool;
-    char names[SHOAL_NODES_MAX][NODE_NAME_SIZE];
-    json_auto_t *members = ask_members(tool);
+    json_auto_t *results = tool_reload_members(work->tool, PATIENCE);
     unsigned failed = 0;
 
-    if (!members)
+    if (!results)
         return TOOL_ERROR;
-    for (unsigned n = 0; n < tool->arguments.node_count; n++)
-        ask_name(tool, tool->arguments.nodes[n], names[n]);
-    JSON_EACH (member, members) {
-        const char *name = json_get_string(member, "name");
-        const char *address = named_address(tool, names, name);
-
-        /* A stray is not asked to reload: that would show it the admin token. */
-        if (tool_owns_data(member) &&
-            !ask_reload(tool, address ? address : json_get_string(member, "address"), name))
-            failed++;
-    }
+    JSON_EACH (result, results)
+        failed += json_object_get(result, "error") != NULL;
     return failed == 0 ? TOOL_OK
                        : tool_complain("%s is changed, but %u nodes did not read theirs: run "
                                        "the same command again when they can",

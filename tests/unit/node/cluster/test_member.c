@@ -118,7 +118,7 @@ static void test_the_longest_fits_a_gossip_record(void **state)
     memset(longest.client, 'c', MEMBER_CLIENT_SIZE_MAX);
     memset(longest.version, 'v', MEMBER_VERSION_SIZE_MAX);
     memset(longest.region, 'r', REGION_NAME_SIZE_MAX);
-    longest.flags |= MEMBER_ROOM | MEMBER_REGION;
+    longest.flags |= MEMBER_ROOM | MEMBER_REGION | MEMBER_DEFAULTS;
     longest.key_count = CLUSTER_KEYS_MAX;
     member_meta_encode(&longest, &buffer);
     assert_true(buffer.size <= GOSSIP_PAYLOAD_SIZE_MAX);

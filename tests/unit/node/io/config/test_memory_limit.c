@@ -79,6 +79,19 @@ static void test_the_innermost_and_the_outer_groups_limit(void **state)
     assert_int_equal(memory_limit_of(f->root, "0::/c\n", MEMORY), MEMORY);
 }
 
+static void test_the_lower_of_high_and_max_counts(void **state)
+{
+    struct fixture *f = *state;
+
+    put(f, "a/b/memory.max", "209715200\n");
+    put(f, "a/b/memory.high", "max\n");
+    assert_int_equal(memory_limit_of(f->root, "0::/a/b\n", MEMORY), 200 * MIB);
+    put(f, "a/memory.high", "104857600\n");
+    assert_int_equal(memory_limit_of(f->root, "0::/a/b\n", MEMORY), 100 * MIB);
+    put(f, "a/b/memory.high", "52428800\n");
+    assert_int_equal(memory_limit_of(f->root, "0::/a/b\n", MEMORY), 50 * MIB);
+}
+
 static void test_a_container_sees_its_group_at_the_root(void **state)
 {
     struct fixture *f = *state;
@@ -111,6 +124,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_without_groups_the_machine_is_the_limit),
         TEST(test_the_innermost_and_the_outer_groups_limit),
+        TEST(test_the_lower_of_high_and_max_counts),
         TEST(test_a_container_sees_its_group_at_the_root),
         TEST(test_version_1_counts_by_its_memory_controller),
         TEST(test_the_limit_of_this_process_is_no_nonsense),

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Says why a port or a thread could not be opened, and what helps. */
+#include "node/io/loop/loop.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
+                const struct address *address, int r)
+{
+    char text[ADDRESS_TEXT_SIZE] = "";
+    const char *remedy = "";
+
+    if (address)
+        address_text(address, text);
+    if (r == -EADDRINUSE)
+        remedy = ": stop what listens there, or choose another port";
+    else if (r == -EADDRNOTAVAIL)
+        remedy = ": this machine has no such address";
+    else if (r == -EACCES)
+        remedy = ": ports below 1024 take root, or CAP_NET_BIND_SERVICE";
+    else if (r == -EMFILE)
+        remedy = ": raise the limit of open files (ulimit -n, LimitNOFILE)";
+    (void)snprintf(ret_error, NODE_ERROR_SIZE, "%s%s%s: %s%s", what, address ? " " : "", text,
+                   strerror(-r), remedy);
+    return LOOP_E_FAILED;
+}

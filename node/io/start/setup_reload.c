@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the settings again as a start would, and hands the live ones to all threads. */
+#include "node/io/log.h"
+#include "node/io/start/setup.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Opening a pipe would block the control's thread. */
+static int read_config_file(const char *path, struct config *config, char *ret_error)
+{
+    struct stat status;
+
+    if (stat(path, &status) < 0 || S_ISREG(status.st_mode))
+        return setup_read_config(config, path, ret_error);
+    (void)snprintf(ret_error, CONFIG_ERROR_SIZE, "configuration file %s: is no file any more",
+                   path);
+    return CONFIG_E_INVALID;
+}
+
+/* A file that could be read only once, or none, leaves the settings as they are. */
+static int read_settings(struct setup_settings *settings, char *ret_error)
+{
+    CLEANUP(config_fini) struct config file = {0}, all = {0};
+
+    settings->report.applied = 0;
+    if (!settings->file || settings->file_is_stream)
+        return 0;
+    config_init(&file, settings->host_name);
+    config_init(&all, settings->host_name);
+    if (read_config_file(settings->file, &file, ret_error) != 0 ||
+        read_config_file(settings->file, &all, ret_error) != 0 ||
+        config_read_variables(&all, environ, ret_error) != 0 ||
+        config_read_flags(&all, settings->count, settings->arguments, ret_error) != 0 ||
+        config_check(&all, ret_error) != 0)
+        return CONFIG_E_INVALID;
+    settings->report.overridden = config_overridden(&file, &all);
+    config_take_live(&settings->config, &all, &settings->report);
+    if (settings->report.applied | settings->report.needs_restart)
+        setup_log_warnings(&all);
+    return 0;
+}
+
+/* `setup->node` borrows its lists and buckets from the settings. */
+static void derive_node(struct setup *setup)
+{
+    const struct node_config *given = &setup->config->node;
+    const uint64_t memory_max = setup->node.memory_max;
+    const struct setting *setting;
+
+    for (unsigned i = 0; (setting = setting_at(i)); i++) {
+        if (setting->change == SETTING_LIVE && setting_is_number(setting)) {
+            setting_set_number(setting, &setup->node, setting_number(setting, given));
+        } else if (setting->change == SETTING_LIVE) {
+            memcpy((char *)&setup->node + setting->offset, (const char *)given + setting->offset,
+                   sizeof(struct config_list));
+        }
+    }
+    setup->node.buckets = given->buckets;
+    setup->node.bucket_count = given->bucket_count;
+    setup_memory(setup);
+    setup_port_limits(setup);
+    if (setup->node.memory_max != memory_max) /* perhaps the control group's limit has changed */
+        setup->settings->report.applied |= UINT64_C(1)
+                                           << (setting_find("memory_max") - setting_at(0));
+}
+
+static void tell_threads(struct setup *setup, struct control_loop *control)
+{
+    CLEANUP(buffer_fini) struct buffer live = {0};
+    struct node_config share = setup->node;
+
+    setup_share_limits(&share);
+    settings_encode_live(&share, &live);
+    for (unsigned i = 0; i < share.loops; i++) {
+        const struct loop_options *options = &setup->options.loops[i].loop;
+
+        mailbox_post(
+            control->post->boxes[MACHINE_LOOP + i],
+            &(struct mail){.kind = MAIL_OPTIONS, .bytes = bytes_of(options, sizeof(*options))});
+    }
+    control_loop_tell(control, &(struct mail){.kind = MAIL_SETTINGS, .bytes = buffer_bytes(&live)});
+    feed_event(&control->feed,
+               (struct event){.kind = EVENT_SETTINGS, .bytes = buffer_bytes(&live)});
+    control->stop_timeout_ms = share.stop_timeout_ms;
+}
+
+static void log_names(enum log_level level, const char *event, uint64_t settings, const char *hint)
+{
+    CLEANUP(buffer_fini) struct buffer names = {0};
+
+    for (; settings; settings &= settings - 1) {
+        const char *name = settings_first_name(settings);
+
+        buffer_append(&names, name, strlen(name));
+        buffer_append_u8(&names, settings & (settings - 1) ? ',' : '\0');
+    }
+    if (names.size > 0)
+        log_write(level, "%s settings=%s%s", event, (const char *)names.data, hint);
+}
+
+/* The line about a change is written at the more talkative of the two levels. */
+static void log_changes(const struct setup *setup, enum log_level former)
+{
+    const struct reload_report *report = &setup->settings->report;
+    const enum log_level level = (enum log_level)setup->node.log_level;
+
+    log_set_level(MAX(former, level));
+    log_names(LOG_INFO, "settings-changed", report->applied, "");
+    log_names(LOG_WARNING, "settings-need-restart", report->needs_restart,
+              " hint=\"the old values stay in use until the next start\"");
+    log_names(LOG_INFO, "settings-overridden", report->overridden,
+              " hint=\"a variable or a flag goes before the file\"");
+    if (report->applied)
+        setup_memory_start(setup);
+    else
+        log_write(LOG_INFO, "settings-unchanged");
+    log_set_level(level);
+}
+
+/* The log gets every mistake. The report gets them in one line, as far as they fit. */
+static void note_mistakes(char *errors, struct reload_report *report)
+{
+    size_t size = 0;
+    char *rest = NULL;
+
+    for (char *line = strtok_r(errors, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+        log_write(LOG_ERROR,
+                  "settings-unusable reason=\"%s\" hint=\"the old settings stay in use\"",
+                  effects_quote(line).text);
+        (void)snprintf(report->error + size, sizeof(report->error) - size, "%s%s", size ? "; " : "",
+                       line);
+        size = strlen(report->error);
+    }
+}
+
+void setup_tell_report(const struct setup *setup, struct control_loop *loop)
+{
+    const struct reload_report *report = &setup->settings->report;
+
+    control_loop_tell(loop, &(struct mail){.kind = MAIL_SETTINGS_READ,
+                                           .bytes = bytes_of(report, sizeof(*report))});
+}
+
+int setup_reload(struct settings_reloader *reloader, struct control_loop *loop, char *ret_error)
+{
+    struct setup *setup = CONTAINER_OF(reloader, struct setup, reloader);
+    struct reload_report *report = &setup->settings->report;
+    const enum log_level former = (enum log_level)setup->node.log_level;
+    char errors[CONFIG_ERROR_SIZE];
+    const int r = read_settings(setup->settings, errors);
+
+    report->error[0] = '\0';
+    if (r == 0) {
+        derive_node(setup);
+        tell_threads(setup, loop);
+        log_changes(setup, former);
+    } else {
+        note_mistakes(errors, report);
+    }
+    setup_tell_report(setup, loop);
+    memcpy(ret_error, report->error, sizeof(report->error));
+    return r;
+}

@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Settings change on SIGHUP and with `shoal reload`, while the nodes serve."""
+import json
+import os
+import re
+import signal
+import threading
+
+from harness.cluster import Refused, patiently, refused, run, shoal, shoald, wait_until
+from operations.test_admin import ask, metrics, started
+
+# Another value for every setting that --help marks as live.
+LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admin_shows_names': 'true',
+        'connections_max': 100, 'siblings_max': 2, 'value_bytes_max': '2 KiB', 'object_bytes_max': '4 KiB',
+        'inflight_bytes_max': '8 MiB', 'client_requests_max': 7, 'client_bytes_max': '1 MiB',
+        'waiting_requests_max': 1, 'read_repair_chance': '0 %', 'memory_max': '200 MiB',
+        'repair_bytes_per_second': '1 MiB', 'wan_rate': '1 MiB', 'unsynced_bytes_max': '4 MiB',
+        'hint_bytes_max': '1 MiB', 'log_level': 'error', 'slow_request': '1 ms', 'stop_timeout': '20 s'}
+
+
+def write(node, sections='', **settings):
+    node.settings = {key: value for key, value in {**node.settings, **settings}.items() if value is not None}
+    with open(node.write_config(), 'a') as file:
+        file.write(sections)
+
+
+def reload(node, sections='', **settings):
+    write(node, sections, **settings)
+    return patiently(node.call, 'reload')
+
+
+def differing(node):
+    return {member['name'] for member in node.status()['members'] if 'bucket' in member['differs']}
+
+
+def test_every_live_setting_applies_and_can_be_taken_back(cluster):
+    marked = re.findall(r'(?m)^\* --([a-z-]+)', shoald('--help').stdout)
+    assert {flag.replace('-', '_') for flag in marked} == set(LIVE)
+    node, = started(cluster, 'a', loops=2)
+    before = node.status()
+    done = reload(node, **LIVE)
+    assert set(done['applied']) == set(LIVE) and not done['needs_restart'], done
+    status = node.status()
+    assert status['memory_max'] == 200 << 20
+    assert (status['limits']['connection_requests'], status['limits']['connection_bytes']) == (7, 1 << 20)
+    for key in range(20):  # in both loops
+        refused('too_large', '2048', node.call, 'put', 'b', str(key), 'v' * 3000)
+    assert 'request-refused' not in node.log() and 'settings-changed settings=epoch_ms,' in node.log()
+    assert json.loads(ask(node, '/dashboard.json')[1])['shows_names']
+    assert reload(node)['applied'] == []
+
+    assert set(reload(node, **dict.fromkeys(LIVE))['applied']) == set(LIVE)
+    assert all(node.status()[key] == before[key] for key in ('limits', 'memory_max', 'incarnation'))
+    node.call('put', 'b', 'k', 'v' * 3000)
+    refused('bad_request', '', node.call, 'get', 'b', 'k', {'r': 5})
+    assert 'request-refused' in node.log()
+
+
+def test_a_bad_file_changes_nothing(cluster):
+    node, = started(cluster, 'a', siblings_max=5)
+    path = node.directory / 'shoald.conf'
+    good = path.read_text().replace('siblings_max = 5', 'siblings_max = 6')
+    for text, words in ((good + 'sibling_max = 1\n', "did you mean 'siblings_max'"),
+                        (good + 'value_bytes_max = 8 MiB\nobject_bytes_max = 1 MiB\n', 'is less than'),
+                        (good + '[bucket b]\nttl_ms = 5\nr = many\n', 'r = many'),
+                        ('', 'data_dir is not set'), (None, 'No such file'), (os.mkfifo, 'is no file')):
+        path.unlink(missing_ok=True)
+        if text is not None:
+            text(path) if callable(text) else path.write_text(text)
+        refused('refused', words, node.call, 'reload')
+        status = node.status()
+        assert words in status['settings_error']
+        assert status['limits']['siblings'] == 5 and not status['defaults']['buckets']
+    assert 'ALARM          the configuration file' in shoal('status', '--node', node.address).stdout
+    assert metrics(node)['shoal_settings_stale'] == 1
+    path.unlink()
+    path.write_bytes(b'\xef\xbb\xbf' + good.replace('\n', '\r\n').encode())
+    node.process.send_signal(signal.SIGHUP)
+    wait_until('SIGHUP applies the file', lambda: node.status()['limits']['siblings'] == 6)
+    wait_until('the alarm ends', lambda: node.status()['settings_error'] is None)
+
+
+def test_the_tool_names_what_was_not_applied(cluster):
+    nodes = cluster.add_group('abc')
+    nodes[1].variables['SHOAL_SIBLINGS_MAX'] = '9'
+    a, b, c = [node.start() for node in nodes]
+    wait_until('all serve', lambda: all(node.serves() for node in nodes))
+    for node in nodes:
+        write(node, siblings_max=4)
+    write(c, loops=2, segment_bytes='8 MiB')
+    done = shoal('reload', '--node', a.address)
+    assert (done.returncode, done.stdout.splitlines()) == (3, [
+        'a: applied siblings_max',
+        "b: no setting has changed; a variable or flag overrides the file's siblings_max",
+        'c: applied siblings_max; needs a restart for loops, segment_bytes']), done
+    assert [node.status()['limits']['siblings'] for node in nodes] == [4, 9, 4]
+    assert 'needs restart  for loops, segment_bytes' in shoal('status', '--node', c.address).stdout
+
+    write(a, siblings_max=3)
+    write(b, weight='heavy')
+    write(c, loops=None, segment_bytes='16 MiB')
+    assert shoal('reload', '--no-route', '--node', c.address).returncode == 0
+    assert a.status()['limits']['siblings'] == 4 and c.status()['needs_restart'] == []
+    done = shoal('reload', '--json', '--node', a.address)
+    first, second, _ = json.loads(done.stdout)['nodes']
+    assert done.returncode == 2 and first['applied'] == ['siblings_max'], done
+    assert second['node'] == 'b' and 'weight = heavy' in second['error']['message']
+
+
+def test_members_with_other_bucket_defaults_are_shown(cluster):
+    a, b = cluster.start('ab')
+    sections = ['[bucket x]\nttl_ms = 60000\n', '[bucket y]\nr = one\n']
+    assert reload(a, ''.join(sections))['applied'] == ['bucket']
+    a.call('put', 'x', 'k', 'v')
+    assert 'expires_ms' in str(a.call('list', 'x', {'return_body': True}))
+    wait_until('both see it', lambda: (differing(a), differing(b)) == ({'b'}, {'a'}))
+    assert 'a has other defaults for buckets' in shoal('status', '--node', b.address).stdout
+    reload(b, '[bucket z]\nsorted = true\n' + ''.join(reversed(sections)))
+    wait_until('neither the order nor an index counts', lambda: not differing(a) and not differing(b))
+
+
+def test_a_reload_begins_a_sorted_index(cluster):
+    node, = started(cluster, 'a')
+    node.call('put', 'b', 'k', 'v')
+    reload(node, '[bucket b]\nsorted = true\n')
+    wait_until('it is built without a scan', lambda: metrics(node)['shoal_sorted_indexes'] == 1)
+
+
+def test_clients_connect_again_when_lww_changes(cluster):
+    """They have learned from hello which buckets need no read before a write."""
+    node, = cluster.start('a')
+    with node.connect() as other:
+        reload(node, '[bucket b]\nr = one\n')
+        other.call('ping')
+        assert reload(node, '[bucket b]\nlww = true\n')['applied'] == ['bucket']
+        assert other.socket.recv(1) == b''
+
+
+def test_no_request_fails_while_limits_change(cluster):
+    nodes = cluster.start('abc', loops=2)
+    failures, done = [], threading.Event()
+
+    def work():
+        with nodes[0].connect() as client:
+            while not done.is_set():
+                failures.extend(each for each in client.pipeline(
+                    [('put', 'b', str(key), 'v' * 1000, {'overwrite': True}) for key in range(50)] +
+                    [('get', 'b', str(key)) for key in range(50)]) if isinstance(each, Refused))
+    worker = threading.Thread(target=work)
+    worker.start()
+    try:
+        for turn in range(12):
+            reload(nodes[turn % 3], f'[bucket b]\nw = {2 + turn % 2}\n' * (turn % 4 > 0),
+                   memory_max=f'{128 << turn % 4} MiB', client_requests_max=1 << turn)
+        assert worker.is_alive()
+    finally:
+        done.set()
+        worker.join()
+    assert not failures, failures[:3]
+
+
+def test_a_file_that_was_a_pipe_is_not_read_again(cluster):
+    node = cluster.add('a', siblings_max=5)
+    text, pipe = node.write_config().read_text(), node.directory / 'pipe'
+    os.mkfifo(pipe)
+    node.start('--config', pipe)
+    pipe.write_text(text)
+    wait_until('it serves', node.serves)
+    assert node.call('reload')['applied'] == [] and node.status()['limits']['siblings'] == 5
+
+
+if __name__ == '__main__':
+    run(globals())
