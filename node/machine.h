@@ -33,9 +33,10 @@ struct node {
     struct memory_forecast forecast;
     struct room room;  /* as the control was told last */
     bool asks_control; /* a NOTE_COMMAND has no answer yet */
+    uint64_t asked_control_us;
     struct {
-        uint64_t next_ms; /* the next `reload` not before */
-        uint64_t client;  /* of the last one */
+        uint64_t next_ms;          /* the next `reload` not before */
+        uint64_t client, begun_us; /* of the last one */
     } reload;
     struct {
         uint64_t asked_ms;

@@ -44,6 +44,7 @@ static void ask_control(struct node *node, struct client_call *call)
         return;
     }
     node->asks_control = true;
+    node->asked_control_us = node->env.now_us;
     client_owe_answer(client);
     loops_sum(node, &sum);
     note_tell(
@@ -63,7 +64,8 @@ void receive_answer(struct node *node, const struct note *note, struct bytes byt
 
     assert(node->asks_control);
     node->asks_control = false;
-    node->env.counters.requests[note->method][rpc_answer_code(bytes)]++;
+    clients_count_answer(&node->clients, note->method, rpc_answer_code(bytes),
+                         node->asked_control_us, bytes_of(NULL, 0));
     buffer_append(&answer, bytes.data, bytes.size);
     clients_send(&node->clients, note->id, &answer, (struct after){0});
     if (client)
@@ -167,7 +169,8 @@ static void dispatch(struct node *node, struct client_call *call)
         handlers[method](node, call);
     if (call->answer.size == 0)
         return;
-    node->env.counters.requests[method][rpc_answer_code(buffer_bytes(&call->answer))]++;
+    clients_count_answer(&node->clients, method, rpc_answer_code(buffer_bytes(&call->answer)),
+                         node->env.now_us, call->request->bucket);
     clients_send(&node->clients, call->client->id, &call->answer, (struct after){0});
     buffer_fini(&call->answer);
 }

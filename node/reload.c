@@ -60,6 +60,7 @@ void reload_begin(struct node *node, struct client *client, uint32_t id, struct 
     }
     node->reload.next_ms = node->env.now_ms + RELOAD_PAUSE_MS;
     node->reload.client = client->id;
+    node->reload.begun_us = node->env.now_us;
     client_owe_answer(client);
     effects_add(node->env.effects,
                 &(struct effect){.kind = EFFECT_RELOAD, .to = client->id, .offset = id},
@@ -85,7 +86,8 @@ static void answer_reload(struct node *node, const struct event *event)
         status_pack_settings("overridden", node->env.reload.overridden, &buffer);
         status_pack_keys(node->env.key_ids, node->env.key_count, &buffer);
     }
-    node->env.counters.requests[RPC_RELOAD][event->bytes.size > 0 ? RPC_REFUSED : RPC_OK]++;
+    clients_count_answer(&node->clients, RPC_RELOAD, event->bytes.size > 0 ? RPC_REFUSED : RPC_OK,
+                         node->reload.begun_us, bytes_of(NULL, 0));
     clients_send(&node->clients, event->from, &buffer, (struct after){0});
     if (client)
         client_answered(&node->clients, client);

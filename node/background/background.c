@@ -48,8 +48,10 @@ static void measure(struct background *background, uint64_t worked_us)
 
     if (self)
         env->budget.pace = self->meta.pace.pace;
-    for (unsigned i = 0; i < METRICS_DATA_METHODS; i++)
-        add_waits(&sample, &counters->request_us[i]);
+    for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
+        if (rpc_method_is(method, RPC_ON_KEY))
+            add_waits(&sample, &counters->request_us[method]);
+    }
     add_waits(&sample, &counters->operation_us[METRICS_READ]);
     if (replica->synced >= replica->appended || replica->synced != background->synced) {
         background->synced = replica->synced;

@@ -41,6 +41,11 @@ struct clients {
     char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
     uint64_t overloaded_us;             /* when a client was last told so; 0: never */
     uint64_t refused_log_ms[RPC_ERROR_COUNT]; /* by error: not before */
+    struct {
+        uint64_t window_ms; /* in which `lines` lines told of slow requests */
+        unsigned lines;
+        uint64_t unlogged; /* since the last such line */
+    } slow;
     struct top top;
 };
 
@@ -100,6 +105,19 @@ void client_note_error(struct clients *clients, enum rpc_error error, const char
 void clients_pack_top(const struct clients *clients, const struct client *client,
                       struct buffer *packed);
 void clients_sample(struct clients *clients, uint64_t client, struct top_request request);
+
+/* answers.c. Each handler calls this when it answers, unless its method is for one key. */
+void clients_count_answer(struct clients *clients, enum rpc_method method, enum rpc_error code,
+                          uint64_t begun_us, struct bytes bucket);
+/* Counts a slow request. True: the caller logs it, with the number of those that were left out. */
+MUST_CHECK bool clients_note_slow(struct clients *clients, uint64_t *ret_unlogged);
+
+static inline bool clients_is_slow(const struct clients *clients, uint64_t took_us)
+{
+    const uint64_t slow_us = clients->env->config.slow_request_ms * UINT64_C(1000);
+
+    return slow_us > 0 && took_us >= slow_us;
+}
 
 void clients_init(struct clients *clients, struct env *env);
 void clients_opened(struct clients *clients, const struct event *event);

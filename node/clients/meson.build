@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 clients_lib = static_library('clients',
+  'answers.c',
   'clients.c',
   'rates.c',
   'tenants.c',

@@ -24,6 +24,11 @@ uint64_t clock_us(void)
     return read_us(CLOCK_BOOTTIME);
 }
 
+uint64_t clock_cpu_us(void)
+{
+    return read_us(CLOCK_PROCESS_CPUTIME_ID);
+}
+
 uint64_t clock_suspended_ms(void)
 {
     const uint64_t awake_us = read_us(CLOCK_MONOTONIC), all_us = clock_us();

@@ -151,7 +151,8 @@ void page_finish(struct listing *listing, struct page *page)
         pack_result(listing, page, &answer);
     else
         pack_failure(listing, page, &answer);
-    listing->env->counters.requests[page->request.method][error]++;
+    clients_count_answer(listing->clients, page->request.method, error, page->begun_us,
+                         page->query.bucket);
     if (page->scan)
         sample_scan(listing, page);
     clients_send(listing->clients, page->client, &answer, (struct after){0});

@@ -32,7 +32,7 @@ struct bucket_row {
 };
 
 struct asker {
-    uint64_t client, deadline_ms;
+    uint64_t client, begun_us, deadline_ms;
     uint32_t id;
 };
 
@@ -214,7 +214,8 @@ static void answer_asker(struct listing *listing, const struct asker *asker, enu
             rpc_error_encode(&answer, asker->id, error, why, &RPC_NO_DETAILS);
             client_note_error(listing->clients, error, why, client->id);
         }
-        listing->env->counters.requests[RPC_BUCKETS][error]++;
+        clients_count_answer(listing->clients, RPC_BUCKETS, error, asker->begun_us,
+                             bytes_of(NULL, 0));
         clients_send(listing->clients, client->id, &answer, (struct after){0});
     }
     client_answered(listing->clients, client);
@@ -277,8 +278,8 @@ void survey_wake(struct listing *listing)
 void listing_survey(struct listing *listing, struct client *client,
                     const struct rpc_request *request)
 {
-    const struct asker asker = {client->id, listing->env->now_ms + request->options.timeout_ms,
-                                request->id};
+    const struct asker asker = {client->id, listing->env->now_us,
+                                listing->env->now_ms + request->options.timeout_ms, request->id};
     struct survey *survey = listing->survey;
 
     client_owe_answer(client);

@@ -7,14 +7,8 @@
 #include "proto/wire/message.h"
 #include "proto/wire/rpc.h"
 
-/* The methods that have a latency histogram, one bit each. */
-#define METRICS_DATA_BIT(id, name, role, parameters, traits, handler)                              \
-    | ((RPC_ON_KEY & (traits)) ? UINT64_C(1) << RPC_##id : 0)
-#define METRICS_DATA_BITS (0 RPC_METHODS(METRICS_DATA_BIT))
-
 enum {
     METRICS_METHODS = RPC_METHOD_END,
-    METRICS_DATA_METHODS = __builtin_popcountll(METRICS_DATA_BITS),
     METRICS_UNSEEN = 5, /* behind enum gossip_state: in the layout, but not known from gossip */
     METRICS_MEMBER_STATES,
 };
@@ -22,11 +16,10 @@ enum {
 /* What peers ask. */
 enum metrics_operation { METRICS_READ = 0, METRICS_APPLY, METRICS_FORWARD, METRICS_OPERATIONS };
 
-/* The method's index in `request_us`. */
-static inline unsigned metrics_data_method(enum rpc_method method)
+/* Whether the method reads or writes the clients' data. */
+static inline bool metrics_is_data(enum rpc_method method)
 {
-    assert(rpc_method_is(method, RPC_ON_KEY));
-    return (unsigned)__builtin_popcountll(METRICS_DATA_BITS & ((UINT64_C(1) << method) - 1));
+    return rpc_method_is(method, RPC_ON_KEY | RPC_PAGED | RPC_BATCH);
 }
 
 /* Since the start; every field is a uint64_t, so that parts are summed word by word. */
@@ -48,7 +41,7 @@ struct counters {
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */
     uint64_t operations[METRICS_OPERATIONS][MESSAGE_OUTCOME_END]; /* of peers */
-    struct histogram request_us[METRICS_DATA_METHODS];
+    struct histogram request_us[METRICS_METHODS];   /* without waits, and refusals on arrival */
     struct histogram operation_us[METRICS_FORWARD]; /* METRICS_READ, METRICS_APPLY */
     struct histogram siblings[2];                   /* gets, puts */
     struct histogram get_bytes, put_bytes;          /* an answer; an encoded object */

@@ -92,7 +92,7 @@ static const char *method_name(unsigned method)
     return method == 0 ? "unknown" : rpc_method_text((enum rpc_method)method);
 }
 
-/* The methods on keys show every code, so that their first error is seen as an increase. The others
+/* The methods on data show every code, so that their first error is seen as an increase. The others
  * show only the errors that have happened. */
 static void requests_text(const struct counters *counters, struct buffer *text)
 {
@@ -101,7 +101,7 @@ static void requests_text(const struct counters *counters, struct buffer *text)
     exposition_family(text, name, EXPOSITION_COUNTER,
                       "Clients' requests that this node answered, by outcome.");
     for (unsigned method = 0; method < METRICS_METHODS; method++) {
-        bool data = rpc_method_is((enum rpc_method)method, RPC_ON_KEY);
+        bool data = metrics_is_data((enum rpc_method)method);
         bool conflicts = (rpc_methods[method].traits & RPC_WRITES_REGISTER) == RPC_WRITES_REGISTER;
 
         for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
@@ -126,11 +126,9 @@ static void durations_text(const struct counters *counters, struct buffer *text)
     for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
         const struct exposition_label label = {"method", rpc_method_text(method)};
 
-        if (rpc_method_is(method, RPC_ON_KEY)) {
-            exposition_histogram(text, name, &label,
-                                 &counters->request_us[metrics_data_method(method)],
+        if (metrics_is_data(method) || counters->requests[method][RPC_OK] > 0)
+            exposition_histogram(text, name, &label, &counters->request_us[method],
                                  &histogram_time);
-        }
     }
 }
 

@@ -90,6 +90,11 @@ struct metrics {
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */
     bool ready, removed, tokens_stale, settings_stale;
+    bool alone, needs_restart;
+    struct {
+        bool unusable, overdue; /* its files; the certificate in use */
+        uint64_t days_left;
+    } tls;
     bool has_aside; /* the data directory has a store that was set aside */
     uint64_t layout_version;
     struct {

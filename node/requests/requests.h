@@ -57,9 +57,6 @@ struct requests {
     uint64_t hedge_credit;     /* in thousandths of a request */
     uint64_t linking_until_ms; /* so long after the start, requests wait for first links */
     uint64_t heal_ms;          /* requests_heal does nothing before this time */
-    uint64_t slow_window_ms;   /* in which `slow_lines` lines told of slow requests */
-    unsigned slow_lines;
-    uint64_t slow_unlogged; /* since the last such line */
 
     /* Memory that each step uses anew. */
     struct buffer answer, relay_payload;

@@ -5,11 +5,7 @@
 
 #include <inttypes.h>
 
-enum {
-    SLOW_LINES_MAX = 5, /* per second: one slow node delays many requests */
-    SLOW_WINDOW_MS = 1000,
-    ASKED_SIZE_MAX = 1024,
-};
+enum { ASKED_SIZE_MAX = 1024 };
 
 static const char *stage_text(const struct request *request)
 {
@@ -100,7 +96,7 @@ static struct held_up find_held_up(const struct requests *requests, const struct
 }
 
 static void log_slow(struct requests *requests, const struct request *request, enum rpc_error code,
-                     uint64_t took_us)
+                     uint64_t took_us, uint64_t unlogged)
 {
     CLEANUP(buffer_fini) struct buffer bucket = {0}, key = {0}, asked = {0};
     const struct held_up held_up = find_held_up(requests, request);
@@ -119,38 +115,20 @@ static void log_slow(struct requests *requests, const struct request *request, e
                 (int)key.size, (const char *)key.data, took_us / 1000, rpc_error_text(code),
                 request->answer.client ? "client" : "peer", stage_text(request), held_up.name,
                 held_up.us / 1000, (int)MIN(asked.size, (size_t)ASKED_SIZE_MAX),
-                (const char *)asked.data, requests->slow_unlogged);
-}
-
-static void note_slow(struct requests *requests, const struct request *request, enum rpc_error code,
-                      uint64_t took_us)
-{
-    assert(requests->slow_lines <= SLOW_LINES_MAX);
-    requests->env->counters.slow++;
-    if (requests->env->now_ms >= requests->slow_window_ms + SLOW_WINDOW_MS) {
-        requests->slow_window_ms = requests->env->now_ms;
-        requests->slow_lines = 0;
-    }
-    if (requests->slow_lines == SLOW_LINES_MAX) {
-        requests->slow_unlogged++;
-        return;
-    }
-    requests->slow_lines++;
-    log_slow(requests, request, code, took_us);
-    requests->slow_unlogged = 0;
+                (const char *)asked.data, unlogged);
 }
 
 void slow_log_request_end(struct requests *requests, const struct request *request,
                           enum rpc_error code)
 {
     uint64_t took_us = requests->env->now_us - request->begun_us;
-    uint64_t slow_us = requests->env->config.slow_request_ms * UINT64_C(1000);
+    uint64_t unlogged;
 
     assert(!request->answered);
     if (request->answer.client) {
         requests->env->counters.requests[request->method][code]++;
-        histogram_add(&requests->env->counters.request_us[metrics_data_method(request->method)],
-                      &histogram_time, took_us);
+        histogram_add(&requests->env->counters.request_us[request->method], &histogram_time,
+                      took_us);
         if (top_wants(&requests->clients->top, requests->env->now_ms, took_us)) {
             clients_sample(
                 requests->clients, request->answer.client,
@@ -164,6 +142,7 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
     } else if (request->forwarded_here) {
         requests->env->counters.operations[METRICS_FORWARD][MESSAGE_DONE]++;
     }
-    if (slow_us > 0 && took_us >= slow_us)
-        note_slow(requests, request, code, took_us);
+    if (clients_is_slow(requests->clients, took_us) &&
+        clients_note_slow(requests->clients, &unlogged))
+        log_slow(requests, request, code, took_us, unlogged);
 }

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-enum { REFUSED_SHOWN_MS = 60000 };
+enum { REFUSED_SHOWN_MS = 60000, DAY_MS = 86400 * 1000 };
 
 static bool was_removed(const struct node *node)
 {
@@ -76,6 +76,22 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
     }
 }
 
+static uint64_t certificate_left_ms(const struct node *node)
+{
+    return node->env.tls.expires_ms - MIN(node->env.wall_ms, node->env.tls.expires_ms);
+}
+
+uint64_t observe_days_left(const struct node *node)
+{
+    return certificate_left_ms(node) / DAY_MS;
+}
+
+/* As in deploy/alerts.yml. Issuers renew when a third of the lifetime is left, or earlier. */
+bool observe_overdue(const struct node *node)
+{
+    return certificate_left_ms(node) < MIN(UINT64_C(14) * DAY_MS, node->env.tls.lifetime_ms / 4);
+}
+
 void node_metrics(const struct node *node, struct metrics *ret_metrics)
 {
     char why[NODE_ERROR_SIZE];
@@ -89,6 +105,11 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
                                     .settings_stale = node->env.reload.error[0] != '\0',
                                     .layout_version =
                                         node->cluster.layout ? node->cluster.layout->version : 0};
+    ret_metrics->alone = node->peers.alone;
+    ret_metrics->needs_restart = node->env.reload.needs_restart != 0;
+    ret_metrics->tls.unusable = node->env.tls.error[0] != '\0';
+    ret_metrics->tls.overdue = observe_overdue(node);
+    ret_metrics->tls.days_left = observe_days_left(node);
     loops_own_status(node, &ret_metrics->load);
     if (node->env.backup_done_ms > 0)
         ret_metrics->backup_age_ms = node->env.now_ms - node->env.backup_done_ms + 1;
@@ -167,6 +188,8 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
         why = "it is still reading its store";
     else if ((node->env.phase == NODE_JOINING || !node->cluster.layout) && !waiting[0])
         why = "it has not joined its cluster yet";
+    else if (node->requests.leaving && !waiting[0])
+        why = "it has handed over its data and is leaving the cluster";
     else if (node->env.tls.refusal[0])
         why = node->env.tls.refusal;
     (void)snprintf(ret_why, NODE_ERROR_SIZE, "%s", why);

@@ -386,19 +386,13 @@ static void pack_versions(struct buffer *buffer)
 
 static void pack_tls(const struct node *node, const struct loop_status *sum, struct buffer *buffer)
 {
-    enum { DAY_MS = 86400 * 1000 };
-    const uint64_t expires_ms = node->env.tls.expires_ms;
-    const uint64_t left_ms = expires_ms - MIN(node->env.wall_ms, expires_ms);
-
     pack_entry_map(buffer, "tls", 8);
     pack_entry_str(buffer, "mode", tls_mode_name(node->env.config.tls));
     pack_entry_uint(buffer, "connections", sum->tls_clients);
     pack_entry_uint(buffer, "plain_connections", sum->plain_clients);
-    pack_entry_uint(buffer, "expires_ms", expires_ms);
-    pack_entry_uint(buffer, "days_left", left_ms / DAY_MS);
-    /* As in deploy/alerts.yml. Issuers renew when a third of the lifetime is left, or earlier. */
-    pack_entry_bool(buffer, "overdue",
-                    left_ms < MIN(UINT64_C(14) * DAY_MS, node->env.tls.lifetime_ms / 4));
+    pack_entry_uint(buffer, "expires_ms", node->env.tls.expires_ms);
+    pack_entry_uint(buffer, "days_left", observe_days_left(node));
+    pack_entry_bool(buffer, "overdue", observe_overdue(node));
     pack_entry_text(buffer, "error", node->env.tls.error);
     pack_entry_text(buffer, "refusal", node->env.tls.refusal);
 }

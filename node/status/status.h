@@ -206,6 +206,8 @@ void loops_take_status(struct node *node, unsigned loop, struct bytes told);
 
 /* observe.c. Whether the last refusal of a link or datagram is recent enough to be shown. */
 bool observe_refused(const struct node *node);
+uint64_t observe_days_left(const struct node *node); /* of the certificate */
+bool observe_overdue(const struct node *node);       /* it should have been renewed */
 const char *observe_state(const struct node *node);
 /* What the node waits for, though it may serve; "": nothing. */
 void observe_waiting(const struct node *node, char ret_for[static NODE_ERROR_SIZE]);

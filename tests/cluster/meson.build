@@ -96,6 +96,7 @@ cluster_tests = {
   'tool_input': 'the tool reads files as people save them',
   'tool_output': 'output is checked and escaped',
   'top': 'hot keys are shown to those who may see them',
+  'true_figures': 'monitoring leaves out no method and no node',
   'verdict': 'the dashboard is healthy only when nothing is stuck',
   'waiting': 'a wait ends with the change',
   'wan': 'the packet relay delays, limits, loses and cuts',

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/cluster_figures.h"
 
+#include "proto/base/memory.h"
 #include "proto/msgpack/write.h"
 
-enum { KEPT_MS = (TIMELINE_POINTS - 1) * TIMELINE_STEP_MS };
+enum {
+    KEPT_STEPS = TIMELINE_POINTS - 1,
+    /* Added to the times of the day's slots, which may lie before this machine's boot. */
+    DAY_SHIFT_MS = KEPT_STEPS * TIMELINE_DAY_STEP_MS,
+    SETTLED_MS = 60000, /* in a younger slot of the day, the members' delays would show as a dip */
+};
 
 /* When all entries are taken, the member with the oldest figures is forgotten. */
 static struct known_member *entry_for(struct cluster_figures *cluster, uint64_t id)
@@ -29,25 +35,56 @@ static uint64_t share(uint64_t count, uint64_t last_ms, uint64_t ms)
 }
 
 /* The interval ended at `end_ms` of this node's clock. Rounding loses no request. */
-static void share_out(struct cluster_figures *cluster, const struct timeline_interval *interval,
-                      uint64_t end_ms, uint64_t now_ms)
+static void share_out(struct figures_slots *slots, uint64_t step_ms,
+                      const struct timeline_interval *interval, uint64_t end_ms, uint64_t now_ms)
 {
-    const uint64_t oldest_ms = now_ms - MIN(now_ms, (uint64_t)KEPT_MS);
+    const uint64_t oldest_ms = now_ms - MIN(now_ms, KEPT_STEPS * step_ms);
     const uint64_t begin_ms = MAX(end_ms - MIN(interval->ms, end_ms), oldest_ms);
 
     for (uint64_t to_ms = end_ms; to_ms > begin_ms;) {
-        const uint64_t number = (to_ms - 1) / TIMELINE_STEP_MS;
-        const uint64_t from_ms = MAX(number * TIMELINE_STEP_MS, begin_ms);
-        struct figures_slot *slot = &cluster->slots[number % TIMELINE_POINTS];
+        const uint64_t number = (to_ms - 1) / step_ms;
+        const uint64_t from_ms = MAX(number * step_ms, begin_ms);
+        struct figures_slot *slot = &slots->at[number % TIMELINE_POINTS];
 
-        if (slot->number != number)
-            *slot = (struct figures_slot){.number = number};
+        if (slot->number != number || slot->covered_ms == 0)
+            *slot = (struct figures_slot){.number = number, .from_ms = from_ms};
         slot->covered_ms += to_ms - from_ms;
+        slot->from_ms = MIN(slot->from_ms, from_ms);
+        slot->to_ms = MAX(slot->to_ms, to_ms);
         for (unsigned i = 0; i < TIMELINE_COUNTS; i++) {
             slot->counts.of[i] += share(interval->counts.of[i], end_ms - from_ms, interval->ms) -
                                   share(interval->counts.of[i], end_ms - to_ms, interval->ms);
         }
         to_ms = from_ms;
+    }
+}
+
+/* The member's figures end at `end_ms` of this node's clock. A growing interval of its previous run
+ * will grow no more. */
+static void take_day(struct cluster_figures *cluster, struct known_member *member,
+                     const struct figures_head *head, struct figures_reader reader, uint64_t end_ms,
+                     uint64_t now_ms)
+{
+    struct timeline_interval interval;
+    uint64_t taken_ms = member->day_taken_ms;
+
+    if (member->head.started_ms != head->started_ms) {
+        share_out(&cluster->day, TIMELINE_DAY_STEP_MS, &member->growing, member->growing.end_ms,
+                  now_ms + DAY_SHIFT_MS);
+        taken_ms = 0;
+    }
+    figures_decode_day(reader, member->not_ready, &reader);
+    if (!figures_next(&reader, &member->growing))
+        member->growing.ms = 0;
+    member->growing.end_ms = end_ms + DAY_SHIFT_MS;
+    member->day_taken_ms = reader.end_ms;
+    for (unsigned back = 1; back < TIMELINE_POINTS && figures_next(&reader, &interval); back++) {
+        const uint64_t earlier_ms = head->end_ms - interval.end_ms;
+
+        if (interval.end_ms <= taken_ms || earlier_ms >= member->growing.end_ms)
+            break;
+        share_out(&cluster->day, TIMELINE_DAY_STEP_MS, &interval,
+                  member->growing.end_ms - earlier_ms, now_ms + DAY_SHIFT_MS);
     }
 }
 
@@ -68,11 +105,13 @@ static void take_member(struct cluster_figures *cluster, uint64_t id, uint64_t c
     if (head.end_ms <= taken_ms)
         return;
     recent.end_ms = MIN(head.end_ms + clock_offset_ms, now_ms);
+    take_day(cluster, member, &head, reader, recent.end_ms, now_ms);
     for (unsigned back = 0; back < TIMELINE_POINTS && figures_next(&reader, &interval); back++) {
         const uint64_t earlier_ms = head.end_ms - interval.end_ms;
 
         if (interval.end_ms > taken_ms && earlier_ms < recent.end_ms)
-            share_out(cluster, &interval, recent.end_ms - earlier_ms, now_ms);
+            share_out(&cluster->minutes, TIMELINE_STEP_MS, &interval, recent.end_ms - earlier_ms,
+                      now_ms);
         if (recent.ms + TIMELINE_STEP_MS / 2 < FIGURES_RECENT_MS) {
             recent.ms += interval.ms;
             for (unsigned i = 0; i < TIMELINE_COUNTS; i++)
@@ -123,6 +162,24 @@ static void pack_links(const uint64_t *gauges, struct buffer *packed)
     }
 }
 
+enum { TROUBLE_ENTRIES = FIGURES_TROUBLES + FIGURES_GAUGES - GAUGE_TROUBLES };
+
+static void pack_troubles(const struct known_member *member, struct buffer *packed)
+{
+    static const char *const flags[] = {"alone",       "no_majority",    "tls_unusable",
+                                        "tls_overdue", "settings_stale", "needs_restart"};
+    static const char *const numbers[] = {"partitions_degraded", "partitions_below_quorum",
+                                          "registers_stopped", "memory_left_ms", "tls_days_left"};
+    const uint64_t *gauges = &member->head.gauges[GAUGE_TROUBLES];
+
+    static_assert(ARRAY_SIZE(flags) + ARRAY_SIZE(numbers) + 1 == TROUBLE_ENTRIES, "all have names");
+    pack_entry_str(packed, "not_ready", member->not_ready);
+    for (unsigned i = 0; i < ARRAY_SIZE(flags); i++)
+        pack_entry_bool(packed, flags[i], gauges[0] >> i & 1);
+    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
+        pack_entry_uint(packed, numbers[i], gauges[1 + i]);
+}
+
 static void pack_member(const struct known_member *member, uint64_t now_ms, struct buffer *packed)
 {
     static const char *const names[] = {
@@ -132,12 +189,13 @@ static void pack_member(const struct known_member *member, uint64_t now_ms, stru
         "damaged",       "tokens_stale",   "registers_waiting", "layout_version"};
 
     static_assert(ARRAY_SIZE(names) == GAUGE_LINKS, "a name for each gauge");
-    timeline_pack_interval(&member->recent, now_ms, GAUGE_LINKS + 4, packed);
+    timeline_pack_interval(&member->recent, now_ms, GAUGE_LINKS + 4 + TROUBLE_ENTRIES, packed);
     pack_entry_uint(packed, "id", member->id);
     pack_entry_bool(packed, "present", is_present(member, now_ms));
     pack_entry_str(packed, "admin", member->head.admin);
     for (unsigned i = 0; i < GAUGE_LINKS; i++)
         pack_entry_uint(packed, names[i], member->head.gauges[i]);
+    pack_troubles(member, packed);
     pack_links(&member->head.gauges[GAUGE_LINKS], packed);
 }
 
@@ -174,8 +232,8 @@ static void pack_history(const struct cluster_figures *cluster, uint64_t now_ms,
         if (is_present(&cluster->members[i], now_ms))
             end_ms = MIN(end_ms, cluster->members[i].recent.end_ms);
     for (uint64_t next = end_ms / TIMELINE_STEP_MS;
-         next > 0 && (next - 1) * TIMELINE_STEP_MS + KEPT_MS >= now_ms; next--) {
-        const struct figures_slot *slot = &cluster->slots[(next - 1) % TIMELINE_POINTS];
+         next > 0 && (next - 1 + KEPT_STEPS) * TIMELINE_STEP_MS >= now_ms; next--) {
+        const struct figures_slot *slot = &cluster->minutes.at[(next - 1) % TIMELINE_POINTS];
         const uint64_t nodes = (slot->covered_ms + TIMELINE_STEP_MS / 2) / TIMELINE_STEP_MS;
         const struct timeline_interval interval = {
             .end_ms = next * TIMELINE_STEP_MS, .ms = TIMELINE_STEP_MS, .counts = slot->counts};
@@ -190,10 +248,41 @@ static void pack_history(const struct cluster_figures *cluster, uint64_t now_ms,
     pack_raw(packed, buffer_bytes(&intervals));
 }
 
+/* A slot's length is the part of it in which any member ran. */
+static void pack_day(const struct cluster_figures *cluster, uint64_t now_ms, struct buffer *packed)
+{
+    CLEANUP(mem_freep) struct figures_slots *day = mem_copy(&cluster->day, sizeof(*day));
+    CLEANUP(buffer_fini) struct buffer intervals = {0};
+    const uint64_t newest = now_ms / TIMELINE_DAY_STEP_MS;
+    const struct figures_slot *before = &day->at[(newest - 1) % TIMELINE_POINTS];
+    uint32_t count = 0;
+
+    for (unsigned i = 0; i < cluster->count; i++) {
+        const struct timeline_interval *growing = &cluster->members[i].growing;
+
+        share_out(day, TIMELINE_DAY_STEP_MS, growing, growing->end_ms, now_ms);
+    }
+    for (unsigned back = 0; back < KEPT_STEPS; back++) {
+        const struct figures_slot *slot = &day->at[(newest - back) % TIMELINE_POINTS];
+        const struct timeline_interval interval = {
+            .end_ms = slot->to_ms, .ms = slot->to_ms - slot->from_ms, .counts = slot->counts};
+
+        if (slot->number != newest - back || slot->covered_ms == 0)
+            continue;
+        if (back == 0 && interval.ms < SETTLED_MS && before->number == newest - 1 &&
+            before->covered_ms > 0)
+            continue;
+        timeline_pack_interval(&interval, now_ms, 0, &intervals);
+        count++;
+    }
+    pack_array(packed, count);
+    pack_raw(packed, buffer_bytes(&intervals));
+}
+
 void cluster_figures_pack(const struct cluster_figures *cluster, uint64_t now_ms,
                           struct buffer *packed)
 {
-    pack_map(packed, 4);
+    pack_map(packed, 5);
     pack_entry_bool(packed, "gathering", cluster->gathering);
     pack_str(packed, "figures");
     pack_array(packed, cluster->count);
@@ -203,4 +292,6 @@ void cluster_figures_pack(const struct cluster_figures *cluster, uint64_t now_ms
     pack_recent(cluster, now_ms, packed);
     pack_str(packed, "history");
     pack_history(cluster, now_ms, packed);
+    pack_str(packed, "day");
+    pack_day(cluster, now_ms + DAY_SHIFT_MS, packed);
 }

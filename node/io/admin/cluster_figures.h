@@ -14,6 +14,15 @@ enum {
     FIGURES_OLD_MS = 10000,    /* older figures do not count as present ones */
 };
 
+struct figures_slots {
+    struct figures_slot {
+        uint64_t number;         /* it begins at this multiple of the step */
+        uint64_t covered_ms;     /* summed over the nodes */
+        uint64_t from_ms, to_ms; /* the part of it that any node covers */
+        struct timeline_counts counts;
+    } at[TIMELINE_POINTS]; /* a ring */
+};
+
 /* All zeroes is empty. */
 struct cluster_figures {
     uint64_t taken_ms;
@@ -24,12 +33,11 @@ struct cluster_figures {
         bool answers;
         struct figures_head head;
         struct timeline_interval recent; /* its end is on this node's clock */
-    } members[LAYOUT_MEMBERS_MAX + 1];   /* this node may be no member */
-    struct figures_slot {
-        uint64_t number;     /* it begins at this multiple of TIMELINE_STEP_MS */
-        uint64_t covered_ms; /* summed over the nodes */
-        struct timeline_counts counts;
-    } slots[TIMELINE_POINTS]; /* a ring */
+        char not_ready[FIGURES_WHY_SIZE];
+        struct timeline_interval growing; /* the newest of its day; `day` does not have it */
+        uint64_t day_taken_ms;            /* on its clock: `day` has its intervals up to here */
+    } members[LAYOUT_MEMBERS_MAX + 1];    /* this node may be no member */
+    struct figures_slots minutes, day;
 };
 
 /* `gathered` is from node_figures (node/node.h). Figures that were taken before add nothing. */

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/figures.h"
 
+#include "node/env/env.h"
 #include "node/store/store.h"
 #include "proto/base/varint.h"
+
+#include <stdio.h>
 
 enum { FORMAT = 1, LIST_FIELDS_MAX = 64 };
 
@@ -39,8 +42,23 @@ static void set_link(uint64_t *gauges, const struct metrics *metrics, unsigned r
     gauges[LINK_LAG_UNKNOWN] = metrics->load.region_lag_unknown >> region & 1;
 }
 
-void figures_add(struct figures *figures, const struct metrics *metrics, uint64_t disk_bytes,
-                 uint64_t disk_free_bytes, uint64_t now_ms)
+static uint64_t troubles_of(const struct metrics *metrics)
+{
+    unsigned answering = 1;
+    uint64_t troubles;
+
+    for (unsigned i = 0; i < metrics->peer_count; i++)
+        answering += !metrics->peers[i].routed_around;
+    troubles = metrics->phase == NODE_SERVING && 2 * answering <= metrics->peer_count + 1;
+    return troubles << TROUBLE_NO_MAJORITY | (uint64_t)metrics->alone << TROUBLE_ALONE |
+           (uint64_t)metrics->tls.unusable << TROUBLE_TLS_UNUSABLE |
+           (uint64_t)metrics->tls.overdue << TROUBLE_TLS_OVERDUE |
+           (uint64_t)metrics->settings_stale << TROUBLE_SETTINGS_STALE |
+           (uint64_t)metrics->needs_restart << TROUBLE_NEEDS_RESTART;
+}
+
+void figures_add(struct figures *figures, const struct metrics *metrics,
+                 const struct figures_host *host, uint64_t now_ms)
 {
     const struct counters *counters = &metrics->counters;
     const struct loop_status *load = &metrics->load;
@@ -48,8 +66,8 @@ void figures_add(struct figures *figures, const struct metrics *metrics, uint64_
     const uint64_t handover_keys = report[REPORT_HANDOVER_KEYS];
     const uint64_t gauges[FIGURES_GAUGES] = {
         [GAUGE_KEYS] = load->keys,
-        [GAUGE_DISK_BYTES] = disk_bytes,
-        [GAUGE_DISK_FREE_BYTES] = disk_free_bytes,
+        [GAUGE_DISK_BYTES] = host->disk_bytes,
+        [GAUGE_DISK_FREE_BYTES] = host->disk_free_bytes,
         [GAUGE_MEMORY_BYTES] = load->memory_bytes,
         [GAUGE_MEMORY_MAX] = load->memory_max,
         [GAUGE_HINTS] = load->hints,
@@ -65,7 +83,13 @@ void figures_add(struct figures *figures, const struct metrics *metrics, uint64_
         [GAUGE_DAMAGED] = load->unreadable_keys > 0 || load->corrupt_bytes > 0,
         [GAUGE_TOKENS_STALE] = metrics->tokens_stale,
         [GAUGE_REGISTERS_WAITING] = load->doubted,
-        [GAUGE_LAYOUT_VERSION] = metrics->layout_version};
+        [GAUGE_LAYOUT_VERSION] = metrics->layout_version,
+        [GAUGE_TROUBLES] = troubles_of(metrics),
+        [GAUGE_PARTITIONS_DEGRADED] = load->copies.partitions_degraded,
+        [GAUGE_PARTITIONS_BELOW_QUORUM] = load->copies.partitions_below_quorum,
+        [GAUGE_REGISTERS_STOPPED] = load->copies.registers_stopped,
+        [GAUGE_MEMORY_LEFT_MS] = load->memory_left_ms,
+        [GAUGE_TLS_DAYS_LEFT] = metrics->tls.days_left};
 
     memcpy(figures->gauges, gauges, sizeof(gauges));
     for (unsigned i = 0; i < metrics->region_count; i++)
@@ -74,7 +98,10 @@ void figures_add(struct figures *figures, const struct metrics *metrics, uint64_
         figures->started_ms = now_ms;
     figures->handed_over += figures->handover_keys - MIN(handover_keys, figures->handover_keys);
     figures->handover_keys = handover_keys;
-    timeline_add(&figures->timeline, counters, figures->handed_over, now_ms);
+    timeline_add(&figures->timeline, counters, figures->handed_over, host->cpu_us, now_ms);
+    timeline_follow(&figures->day, &figures->timeline);
+    (void)snprintf(figures->not_ready, sizeof(figures->not_ready), "%s",
+                   host->not_ready ? host->not_ready : "");
 }
 
 static void append_list(struct buffer *buffer, const uint64_t *fields, unsigned count)
@@ -88,6 +115,16 @@ static void append_list(struct buffer *buffer, const uint64_t *fields, unsigned 
         buffer_append_varint(buffer, fields[__builtin_ctzll(mask)]);
 }
 
+static void append_intervals(struct buffer *buffer, const struct timeline *timeline)
+{
+    struct timeline_interval interval;
+
+    for (unsigned back = 0; timeline_interval(timeline, back, &interval); back++) {
+        buffer_append_varint(buffer, MAX(interval.ms, UINT64_C(1)));
+        append_list(buffer, interval.counts.of, TIMELINE_COUNTS);
+    }
+}
+
 void figures_encode(const struct figures *figures, struct buffer *buffer)
 {
     struct timeline_interval interval;
@@ -99,10 +136,10 @@ void figures_encode(const struct figures *figures, struct buffer *buffer)
     buffer_append_varint(buffer, figures->started_ms);
     buffer_append_varint(buffer, interval.end_ms);
     append_list(buffer, figures->gauges, FIGURES_GAUGES);
-    for (unsigned back = 0; timeline_interval(&figures->timeline, back, &interval); back++) {
-        buffer_append_varint(buffer, interval.ms);
-        append_list(buffer, interval.counts.of, TIMELINE_COUNTS);
-    }
+    append_intervals(buffer, &figures->timeline);
+    buffer_append_varint(buffer, 0);
+    buffer_append_text(buffer, figures->not_ready);
+    append_intervals(buffer, &figures->day);
 }
 
 static void read_list(struct reader *reader, uint64_t *ret_fields, unsigned count)
@@ -138,4 +175,16 @@ bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_i
         return false;
     reader->end_ms -= ret_interval->ms;
     return true;
+}
+
+void figures_decode_day(struct figures_reader reader, char ret_not_ready[static FIGURES_WHY_SIZE],
+                        struct figures_reader *ret_day)
+{
+    uint64_t skipped;
+
+    while (reader_varint(&reader.bytes) != 0)
+        read_list(&reader.bytes, &skipped, 1);
+    ret_not_ready[0] = '\0';
+    reader_text(&reader.bytes, ret_not_ready, FIGURES_WHY_SIZE - 1);
+    *ret_day = reader;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A node's figures: its timeline, and how full it is. They hold no name of a key, bucket or client.
- * Pure.
+ * A node's figures: its timelines, how full it is, and what is wrong with it. They hold no name of
+ * a key, bucket or client. Pure.
  *
  * While its dashboard is open, and for 10 s more, a node pings one loop of each member every 2 s
  * with MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h). Older versions
@@ -16,8 +16,11 @@
  *     started_ms, end_ms   when the timeline began, and when its newest interval ended
  *     a list               enum figures_gauge
  *     for each interval, the newest first: its length in ms, and a list of enum timeline_count
+ *     0                    older versions stop here, and send neither this nor the rest
+ *     size u8, text        why it is not ready; empty: it is
+ *     the intervals of the last day, in the same form; the first one is still growing
  *
- * That is about 0.5 kB for an idle node, and up to 10 kB for a busy one. */
+ * After a day that is about 4 kB for an idle node, and up to 25 kB for a busy one. */
 #pragma once
 
 #include "node/io/admin/timeline.h"
@@ -54,23 +57,49 @@ enum figures_gauge {
     GAUGE_REGISTERS_WAITING, /* partitions that do not vote on registers */
     GAUGE_LAYOUT_VERSION,    /* which gives the regions their indexes */
     GAUGE_LINKS,             /* enum figures_link for each region */
-    FIGURES_GAUGES = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES,
+    GAUGE_TROUBLES = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES, /* enum figures_trouble */
+    GAUGE_PARTITIONS_DEGRADED, /* these five are as in `status` */
+    GAUGE_PARTITIONS_BELOW_QUORUM,
+    GAUGE_REGISTERS_STOPPED,
+    GAUGE_MEMORY_LEFT_MS,
+    GAUGE_TLS_DAYS_LEFT,
+    FIGURES_GAUGES,
 };
+
+/* Numbers of bits, which are on the wire: only append. */
+enum figures_trouble {
+    TROUBLE_ALONE,
+    TROUBLE_NO_MAJORITY, /* at most half of the members answer it */
+    TROUBLE_TLS_UNUSABLE,
+    TROUBLE_TLS_OVERDUE,
+    TROUBLE_SETTINGS_STALE,
+    TROUBLE_NEEDS_RESTART,
+    FIGURES_TROUBLES,
+};
+
+enum { FIGURES_WHY_SIZE = 256 };
 
 /* Of this node. All zeroes is empty. */
 struct figures {
     char admin[ADDRESS_TEXT_SIZE];
     uint64_t started_ms;
     uint64_t gauges[FIGURES_GAUGES];
-    struct timeline timeline;
+    char not_ready[FIGURES_WHY_SIZE];
+    struct timeline timeline, day;
     uint64_t handover_keys, handed_over;
     struct figures_job {
         uint64_t left, done, changed_ms;
     } move, hints;
 };
 
-void figures_add(struct figures *figures, const struct metrics *metrics, uint64_t disk_bytes,
-                 uint64_t disk_free_bytes, uint64_t now_ms);
+/* What only the driver knows. */
+struct figures_host {
+    uint64_t disk_bytes, disk_free_bytes, cpu_us;
+    const char *not_ready; /* NULL: the node is ready */
+};
+
+void figures_add(struct figures *figures, const struct metrics *metrics,
+                 const struct figures_host *host, uint64_t now_ms);
 /* Appends nothing before the first interval has ended. */
 void figures_encode(const struct figures *figures, struct buffer *buffer);
 
@@ -90,3 +119,6 @@ MUST_CHECK bool figures_decode(struct bytes bytes, struct figures_head *ret_head
                                struct figures_reader *ret_reader);
 /* The next older interval, which is at least 1 ms long. False: there is no more. */
 bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval);
+/* Skips the intervals of a reader from figures_decode. Older versions give "" and an empty day. */
+void figures_decode_day(struct figures_reader reader, char ret_not_ready[static FIGURES_WHY_SIZE],
+                        struct figures_reader *ret_day);

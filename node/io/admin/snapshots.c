@@ -17,11 +17,16 @@ static void observe(struct loop_observer *observer, struct loop *loop)
     struct snapshots *snapshots = part->snapshots;
     uint64_t asked = __atomic_load_n(&snapshots->asked, __ATOMIC_ACQUIRE);
     unsigned extras = __atomic_exchange_n(&part->extras, 0, __ATOMIC_RELAXED);
+    const char *refusal = client_port_refusal(&loop->clients);
 
     (void)pthread_mutex_lock(&part->mutex);
     node_metrics(loop->node, &part->metrics);
     io_metrics_take(loop, &part->io);
     part->ready = node_ready(loop->node, part->why);
+    if (part->ready && refusal) {
+        part->ready = false;
+        (void)snprintf(part->why, sizeof(part->why), "%s", refusal);
+    }
     part->lacks = node_lacks(loop->node);
     if (extras & ADMIN_STATUS) {
         buffer_clear(&part->status);
@@ -101,37 +106,6 @@ static void on_timeline_step(struct ev_loop *loop, ev_timer *watcher, int events
     snapshots->timeline_awaits = ask(&snapshots->source, 0);
 }
 
-/* The next step begins only now, so questions do not pile up for a loop that stands still. */
-static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
-{
-    struct io_metrics io;
-    CLEANUP(mem_freep) struct metrics *sum = sum_parts(snapshots, &io);
-    CLEANUP(buffer_fini) struct buffer figures = {0};
-    const uint64_t now_ms = clock_us() / 1000;
-
-    figures_add(snapshots->figures, sum, io.disk.total_bytes, io.disk.free_bytes, now_ms);
-    events_follow(snapshots->events, sum, now_ms);
-    figures_encode(snapshots->figures, &figures);
-    for (unsigned i = 0; i < snapshots->count && figures.size > 0; i++)
-        tell_loop(snapshots, i, NOTE_FIGURES, buffer_bytes(&figures));
-    snapshots->timeline_awaits = 0;
-    timer_start(loop, &snapshots->timeline_step, (double)TIMELINE_STEP_MS / 1e3);
-}
-
-static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
-{
-    struct snapshots *snapshots = CONTAINER_OF(watcher, struct snapshots, told);
-    uint64_t all = UINT64_MAX;
-
-    (void)events;
-    for (unsigned i = 0; i < snapshots->count; i++)
-        all = MIN(all, __atomic_load_n(&snapshots->parts[i]->given, __ATOMIC_ACQUIRE));
-    if (snapshots->timeline_awaits > 0 && snapshots->timeline_awaits <= all)
-        extend_timeline(snapshots, loop);
-    if (snapshots->source.admin)
-        admin_told(snapshots->source.admin, all);
-}
-
 /* Whether the loop takes requests. The last snapshot of a stalled loop does not count. */
 static bool is_ready(const struct snapshots *snapshots, unsigned loop,
                      char ret_why[static NODE_ERROR_SIZE])
@@ -165,6 +139,43 @@ static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERR
         (void)pthread_mutex_unlock(&part->mutex);
     }
     return ready;
+}
+
+/* The next step begins only now, so questions do not pile up for a loop that stands still. */
+static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
+{
+    struct io_metrics io;
+    CLEANUP(mem_freep) struct metrics *sum = sum_parts(snapshots, &io);
+    CLEANUP(buffer_fini) struct buffer figures = {0};
+    const uint64_t now_ms = clock_us() / 1000;
+    char why[NODE_ERROR_SIZE];
+    const struct figures_host host = {.disk_bytes = io.disk.total_bytes,
+                                      .disk_free_bytes = io.disk.free_bytes,
+                                      .cpu_us = clock_cpu_us(),
+                                      .not_ready =
+                                          show_ready(&snapshots->source, why) ? NULL : why};
+
+    figures_add(snapshots->figures, sum, &host, now_ms);
+    events_follow(snapshots->events, sum, now_ms);
+    figures_encode(snapshots->figures, &figures);
+    for (unsigned i = 0; i < snapshots->count && figures.size > 0; i++)
+        tell_loop(snapshots, i, NOTE_FIGURES, buffer_bytes(&figures));
+    snapshots->timeline_awaits = 0;
+    timer_start(loop, &snapshots->timeline_step, (double)TIMELINE_STEP_MS / 1e3);
+}
+
+static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
+{
+    struct snapshots *snapshots = CONTAINER_OF(watcher, struct snapshots, told);
+    uint64_t all = UINT64_MAX;
+
+    (void)events;
+    for (unsigned i = 0; i < snapshots->count; i++)
+        all = MIN(all, __atomic_load_n(&snapshots->parts[i]->given, __ATOMIC_ACQUIRE));
+    if (snapshots->timeline_awaits > 0 && snapshots->timeline_awaits <= all)
+        extend_timeline(snapshots, loop);
+    if (snapshots->source.admin)
+        admin_told(snapshots->source.admin, all);
 }
 
 static bool show_caught_up(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
@@ -266,7 +277,7 @@ static void show_dashboard(struct admin_source *source, struct buffer *json)
     mem_free(sum_parts(snapshots, &io));
     for (unsigned i = 0; i < snapshots->count; i++)
         append_locked(snapshots->parts[i], &snapshots->parts[i]->top_samples, &samples);
-    pack_map(&packed, 10);
+    pack_map(&packed, 11);
     pack_cluster(snapshots, now_ms, &packed);
     pack_str(&packed, "status");
     append_locked(snapshots->parts[0], &snapshots->parts[0]->status, &packed);
@@ -276,6 +287,8 @@ static void show_dashboard(struct admin_source *source, struct buffer *json)
     pack_entry_uint(&packed, "disk_free_bytes", io.disk.free_bytes);
     pack_str(&packed, "history");
     timeline_pack(&snapshots->figures->timeline, now_ms, &packed);
+    pack_str(&packed, "day");
+    timeline_pack(&snapshots->figures->day, now_ms, &packed);
     pack_str(&packed, "shows_names");
     pack_bool(&packed, viewer.names);
     pack_str(&packed, "top");

@@ -3,35 +3,53 @@
 
 #include "proto/msgpack/write.h"
 
+/* The keys of an admitted batch have counted as requests of their own, with their latencies. */
+static void add_method(const struct counters *counters, enum rpc_method method, uint64_t *of)
+{
+    const bool writes = rpc_methods[method].role == AUTH_WRITE;
+    const bool is_batch = rpc_method_is(method, RPC_BATCH);
+    const uint64_t *by_code = counters->requests[method];
+    uint64_t *requests = &of[writes ? COUNT_WRITES : COUNT_GETS];
+    uint64_t *buckets = &of[writes ? COUNT_WRITE_US : COUNT_GET_US];
+
+    if (!metrics_is_data(method))
+        requests = &of[COUNT_OTHERS];
+    for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
+        *requests += is_batch && code == RPC_OK ? 0 : by_code[code];
+        of[COUNT_ERRORS] += rpc_is_failure(code) ? by_code[code] : 0;
+    }
+    of[COUNT_TIMEOUTS] += by_code[RPC_TIMEOUT];
+    of[COUNT_OVERLOADED] += by_code[RPC_OVERLOADED];
+    of[COUNT_UNAVAILABLE] += by_code[RPC_UNAVAILABLE] + by_code[RPC_INCOMPLETE];
+    for (unsigned i = 0; metrics_is_data(method) && !is_batch && i <= histogram_time.count; i++)
+        buckets[i] += counters->request_us[method].buckets[i];
+}
+
 void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t handed_over,
-                  uint64_t now_ms)
+                  uint64_t cpu_us, uint64_t now_ms)
 {
     struct timeline_point point = {
         .at_ms = now_ms,
         .totals.of = {[COUNT_MOVED_BYTES] = counters->repair_record_bytes,
                       [COUNT_MOVED_RECORDS] = counters->repair_records + counters->handover_records,
                       [COUNT_MOVE_FAILURES] = counters->repair_failures,
-                      [COUNT_HANDED_OVER] = handed_over}};
-    uint64_t *of = point.totals.of;
+                      [COUNT_HANDED_OVER] = handed_over,
+                      [COUNT_CPU_US] = cpu_us}};
 
-    for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
-        const bool reads = rpc_method_is(method, RPC_READS_KEY);
-        const uint64_t *by_code = counters->requests[method];
-        uint64_t *buckets = &of[reads ? COUNT_GET_US : COUNT_WRITE_US];
-
-        if (!rpc_method_is(method, RPC_ON_KEY))
-            continue;
-        for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
-            of[reads ? COUNT_GETS : COUNT_WRITES] += by_code[code];
-            of[COUNT_ERRORS] += rpc_is_failure(code) ? by_code[code] : 0;
-        }
-        of[COUNT_TIMEOUTS] += by_code[RPC_TIMEOUT];
-        of[COUNT_OVERLOADED] += by_code[RPC_OVERLOADED];
-        of[COUNT_UNAVAILABLE] += by_code[RPC_UNAVAILABLE] + by_code[RPC_INCOMPLETE];
-        for (unsigned i = 0; i <= histogram_time.count; i++)
-            buckets[i] += counters->request_us[metrics_data_method(method)].buckets[i];
-    }
+    for (enum rpc_method method = RPC_NO_METHOD; method < RPC_METHOD_END; method++)
+        add_method(counters, method, point.totals.of);
     timeline->points[timeline->count++ % TIMELINE_POINTS] = point;
+}
+
+void timeline_follow(struct timeline *day, const struct timeline *timeline)
+{
+    struct timeline_interval newest;
+
+    assert(timeline->count > 0);
+    if (!timeline_interval(day, 0, &newest) || newest.ms >= TIMELINE_DAY_STEP_MS)
+        day->count++;
+    day->points[(day->count - 1) % TIMELINE_POINTS] =
+        timeline->points[(timeline->count - 1) % TIMELINE_POINTS];
 }
 
 static unsigned count_intervals(const struct timeline *timeline)
@@ -82,12 +100,14 @@ void timeline_pack_interval(const struct timeline_interval *interval, uint64_t n
     const uint64_t *of = interval->counts.of;
 
     static_assert(ARRAY_SIZE(names) == COUNT_GET_US, "a name for each count");
-    pack_map(packed, ARRAY_SIZE(names) + 7 + more);
+    pack_map(packed, ARRAY_SIZE(names) + 9 + more);
     pack_entry_uint(packed, "age_ms", now_ms - MIN(interval->end_ms, now_ms));
     pack_entry_uint(packed, "ms", interval->ms);
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++)
         pack_entry_uint(packed, names[i], of[i]);
     pack_entry_uint(packed, "unavailable", of[COUNT_UNAVAILABLE]);
+    pack_entry_uint(packed, "others", of[COUNT_OTHERS]);
+    pack_entry_uint(packed, "cpu_us", of[COUNT_CPU_US]);
     pack_entry_uint(packed, "get_p50_us", percentile(&of[COUNT_GET_US], 50));
     pack_entry_uint(packed, "get_p99_us", percentile(&of[COUNT_GET_US], 99));
     pack_entry_uint(packed, "write_p50_us", percentile(&of[COUNT_WRITE_US], 50));

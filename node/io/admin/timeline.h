@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests, errors, latencies and moved data of the last five minutes, so that the dashboard has
- * them when it is opened. Pure. */
+ * Requests, errors, latencies, CPU time and moved data of the last five minutes or the last day, so
+ * that the dashboard has them when it is opened. Pure. */
 #pragma once
 
 #include "node/metrics/metrics.h"
 
-enum { TIMELINE_STEP_MS = 2000, TIMELINE_POINTS = 151 };
+enum { TIMELINE_STEP_MS = 2000, TIMELINE_DAY_STEP_MS = 600000, TIMELINE_POINTS = 151 };
 
 /* The numbers are on the wire (figures.h): only append. */
 enum timeline_count {
-    COUNT_GETS,
+    COUNT_GETS, /* all reads of data: a key, also of a batch, or a page */
     COUNT_WRITES,
     COUNT_ERRORS,
     COUNT_TIMEOUTS,
@@ -22,6 +22,8 @@ enum timeline_count {
     COUNT_GET_US,        /* the buckets of histogram_time */
     COUNT_WRITE_US = COUNT_GET_US + HISTOGRAM_BOUNDS_MAX + 1,
     COUNT_UNAVAILABLE = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1, /* or `incomplete` */
+    COUNT_OTHERS, /* requests that are not for data */
+    COUNT_CPU_US,
     TIMELINE_COUNTS,
 };
 
@@ -45,7 +47,10 @@ struct timeline {
 };
 
 void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t handed_over,
-                  uint64_t now_ms);
+                  uint64_t cpu_us, uint64_t now_ms);
+/* Takes the newest point of `timeline`. The newest interval of `day` grows until it has
+ * TIMELINE_DAY_STEP_MS, and then the next one begins. */
+void timeline_follow(struct timeline *day, const struct timeline *timeline);
 
 /* What happened between one point and the next; 0 is the newest. False: there are not so many. */
 bool timeline_interval(const struct timeline *timeline, unsigned back,

@@ -281,6 +281,31 @@ void client_port_sweep(struct client_port *clients, uint64_t now_ms)
     connections_sweep(&clients->connections, now_ms);
 }
 
+static unsigned count_strangers(const struct client_port *clients)
+{
+    const struct client_connection *client;
+    unsigned count = 0;
+
+    for (client = TAILQ_FIRST(&clients->strangers); client;
+         client = TAILQ_NEXT(client, in_strangers))
+        count++;
+    return count;
+}
+
+const char *client_port_refusal(const struct client_port *clients)
+{
+    const struct client_tls *tls = &clients->tls;
+    const unsigned strangers = count_strangers(clients); /* they are closed to make room */
+
+    if (clients->connections.count >= clients->connections_max + strangers)
+        return "it has reached connections_max, and refuses new clients";
+    if (tls->certificates && tls->counts[CLIENT_TLS] >= tls->connections_max + strangers)
+        return "TLS connections have used their share of memory_max, and it refuses new ones";
+    if (ev_is_active(&clients->listener.rest))
+        return "it accepts no clients, for lack of descriptors or memory";
+    return NULL;
+}
+
 void client_port_start(struct client_port *clients)
 {
     listener_start(&clients->listener);

@@ -53,6 +53,8 @@ void client_port_take_options(struct client_port *clients, const struct clients_
 void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes);
 /* Twice a second: ends connections that are overdue. */
 void client_port_sweep(struct client_port *clients, uint64_t now_ms);
+/* Why a new client would be turned away now, as a constant text. NULL: it would be served. */
+const char *client_port_refusal(const struct client_port *clients);
 void client_port_start(struct client_port *clients);
 void client_port_stop(struct client_port *clients); /* accepts no more */
 /* The loop calls this before and after it reads from sockets. After a long gap between two calls

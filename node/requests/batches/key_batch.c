@@ -13,7 +13,9 @@ struct key_batch {
     struct rpc_batch keys;
     uint64_t client;
     uint32_t id;
-    uint64_t arrived_ms, waited_ms;
+    uint64_t arrived_ms, arrived_us, waited_ms;
+    uint8_t bucket[BUCKET_SIZE_MAX];
+    size_t bucket_size;
     unsigned under_way;
     uint64_t held;         /* bytes counted in env->request_bytes */
     uint64_t shown_write;  /* the results may show what the own store has appended up to this */
@@ -70,7 +72,8 @@ static void send_results(struct requests *requests, const struct key_batch *batc
     for (unsigned i = 0; i < batch->keys.count; i++)
         pack_raw(answer,
                  bytes_of(batch->results.data + batch->places[i].at, batch->places[i].size));
-    requests->env->counters.requests[rpc_batch_method(batch->keys.method)][RPC_OK]++;
+    clients_count_answer(requests->clients, rpc_batch_method(batch->keys.method), RPC_OK,
+                         batch->arrived_us, bytes_of(batch->bucket, batch->bucket_size));
     clients_send(requests->clients, batch->client, answer,
                  (struct after){.write = unwritten ? batch->shown_write : 0});
 }
@@ -171,6 +174,9 @@ void requests_begin_batch(struct requests *requests, struct client *client,
     batch->client = client->id;
     batch->id = decoded->id;
     batch->arrived_ms = requests->env->now_ms;
+    batch->arrived_us = requests->env->now_us;
+    batch->bucket_size = MIN(decoded->bucket.size, sizeof(batch->bucket));
+    memcpy(batch->bucket, decoded->bucket.data, batch->bucket_size);
     batch->waited_ms = event->waited_ms;
     hold(requests, batch, size + event->bytes.size);
     client_owe_answer(client);

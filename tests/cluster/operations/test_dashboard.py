@@ -63,9 +63,13 @@ class Page(webdriver.Chrome):
 def use_the_keyboard(page):
     page.press(Keys.TAB, Keys.ENTER)
     page.wait_for(':focus', 'Resume')
+    page.press(Keys.ENTER, Keys.TAB, Keys.ENTER)
+    page.wait_for('#charts', '1\xa0d ago')
+    page.wait_for('#cluster-charts', 'cores')
+    page.check('day')
     page.press(Keys.ENTER, Keys.TAB)
-    page.wait_for('.chart', ' s ago', lambda: page.press(Keys.LEFT))
-    assert 's ago · gets' in page.value('document.activeElement.ariaValueText')
+    page.wait_for('.chart', '\xa0s ago', lambda: page.press(Keys.LEFT))
+    assert 's ago · reads' in page.value('document.activeElement.ariaValueText')
     page.press(Keys.END)
 
 

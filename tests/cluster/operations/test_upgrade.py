@@ -14,8 +14,12 @@ from clients.test_python_client import shoal
 from harness import last_release, register_history, soak_faults
 from harness.backups import Backups
 from harness.changes import command, filled, repeating
-from harness.cluster import SHOALD, Skipped, patiently, run, wait_until
+from harness.cluster import SHOALD, Skipped, patiently, run, wait_until, wait_whole
+from harness.cluster import shoal as tool
 from harness.regions import found, lag_ms
+from operations.test_admin import with_admin
+from operations.test_reload import differing, reload
+from operations.test_verdict import answer_of
 
 TIMEOUT_MS = 30000
 HOUR_MS = 3600000
@@ -279,6 +283,26 @@ def test_a_c_program_of_the_last_release_works_with_both_libraries_and_both_node
         wait_until('it has data types', lambda node=node: 'types' in node.call('hello')['features'])
         for part in uses[count]:
             test_libshoal.execute(program, part, node.address, variables={'LD_LIBRARY_PATH': library})
+
+
+def test_both_releases_read_each_others_figures_and_defaults(cluster):
+    nodes = old, new = with_admin(cluster, 'ab')
+    old.program = old_tree() / 'build' / last_release.SHOALD
+    for node in nodes:
+        node.settings['[bucket x]\nr'] = 'one'
+        node.start()
+    wait_whole(nodes)
+    wait_until('both have figures', lambda: all(answer_of(node)['cluster']['recent']['nodes'] == 2
+                                                for node in nodes))
+    for node in nodes:
+        node.call('put', 'b', 'k', 'v')
+    wait_until('each counts both writes', lambda: all(
+        sum(each['writes'] for each in answer_of(node)['cluster']['history']) == 2 for node in nodes))
+    assert not any(member['differs'] for node in nodes for member in node.status()['members'])
+    done = tool('reload', '--node', new.address)
+    assert done.returncode == 3 and 'a: has read its keys and tokens, but' in done.stdout, done
+    reload(new, 'w = all\n')
+    wait_until('both see other defaults', lambda: differing(old) and differing(new))
 
 
 if __name__ == '__main__':

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// A line chart of the last minutes. The pointer or the arrow keys choose the time that its legend shows.
+// A line chart of the last minutes, or of the last day. The pointer or the arrow keys choose the time that its legend shows.
 
-const CHART_MS = 300_000;
+const MINUTES_MS = 300_000;
+const DAY_MS = 86_400_000;
 
 /** @param {string} tag @param {Record<string, string>} attributes @param {...Node} children */
 function shape(tag, attributes, ...children) {
@@ -13,13 +14,14 @@ function shape(tag, attributes, ...children) {
 
 /** The least of 1, 2, 5, 10, 20... that is at least `value`. @param {number} value */
 function axisTop(value) {
-  const power = 10 ** Math.floor(Math.log10(Math.max(value, 1)));
+  const power = 10 ** Math.floor(Math.log10(value));
   return power * ([1, 2, 5].find((step) => step * power >= value) ?? 10);
 }
 
 class Chart {
   /** @type {Interval[]} */
   history = [];
+  spanMs = MINUTES_MS;
   back = 0; // intervals between the chosen one and the newest
   when = element('small');
   legend = element('div.legend');
@@ -27,9 +29,10 @@ class Chart {
 
   /**
    * @param {string} parent its id @param {string} title
-   * @param {(value: number) => string} format @param {Series[]} series
+   * @param {(value: number) => string} format @param {Series[]} series @param {number} leastTop of the axis
    */
-  constructor(parent, title, format, series) {
+  constructor(parent, title, format, series, leastTop = 1) {
+    this.leastTop = leastTop;
     this.format = format;
     this.series = series;
     Object.assign(this.plot, { tabIndex: 0, role: 'slider', ariaLabel: title, ariaValueMax: 0 });
@@ -51,13 +54,14 @@ class Chart {
   /** @param {PointerEvent} event */
   onPointer(event) {
     const { right, width } = this.plot.getBoundingClientRect();
-    const age = CHART_MS * (right - event.clientX) / width;
+    const age = this.spanMs * (right - event.clientX) / width;
     this.choose(this.history.filter((interval) => interval.age_ms < age).length);
   }
 
-  /** @param {Interval[]} history newest first */
-  update(history) {
-    this.history = history.filter((interval) => interval.age_ms <= CHART_MS);
+  /** @param {Interval[]} history newest first @param {number} spanMs */
+  update(history, spanMs) {
+    this.spanMs = spanMs;
+    this.history = history.filter((interval) => interval.age_ms <= this.spanMs);
     this.choose(this.back);
   }
 
@@ -65,8 +69,8 @@ class Chart {
   choose(back) {
     this.back = Math.max(0, Math.min(back, this.history.length - 1));
     const chosen = this.history.at(this.back);
-    const age = Math.round((chosen?.age_ms ?? 0) / 1000);
-    const when = this.back > 0 || age > 5 ? `${age} s ago` : 'now';
+    const ageMs = chosen?.age_ms ?? 0;
+    const when = this.back > 0 || ageMs > 5500 ? `${elapsed(ageMs)} ago` : 'now';
     const texts = this.series.map(({ value }) => (chosen ? value(chosen) : NaN))
       .map((value) => (Number.isNaN(value) ? '–' : this.format(value)));
     show(this.when, when);
@@ -82,8 +86,8 @@ class Chart {
 
   draw() {
     const lines = this.series.map(({ value }) => this.history.map(value));
-    const top = axisTop(Math.max(...lines.flat().filter(Number.isFinite)));
-    const x = this.history.map((interval) => 100 - 100 * interval.age_ms / CHART_MS);
+    const top = axisTop(Math.max(this.leastTop, ...lines.flat().filter(Number.isFinite)));
+    const x = this.history.map((interval) => 100 - 100 * interval.age_ms / this.spanMs);
     // A line has gaps where there is no value. "h0" makes a lone point visible.
     const paths = lines.map((values) => values.map((value, i) => (Number.isNaN(value) ? ''
       : `${Number.isFinite(values[i - 1]) ? 'L' : 'M'}${x[i]} ${100 - 100 * value / top}h0`)).join(''));
@@ -93,6 +97,6 @@ class Chart {
         shape('path', { class: 'grid', d: 'M0 0h100M0 50h100M0 100h100' }),
         shape('path', { class: 'cursor', d: this.back > 0 ? `M${x[this.back]} 0v100` : '' }),
         ...paths.map((d, i) => shape('path', { class: this.series[i].style, d })).reverse()),
-      element('div.spread', element('small', `${elapsed(CHART_MS)} ago`), element('small', 'now')));
+      element('div.spread', element('small', `${elapsed(this.spanMs)} ago`), element('small', 'now')));
   }
 }

@@ -63,6 +63,15 @@ function gaugesOf(answer, member) {
     damaged: status.unreadable_keys || status.corrupt_bytes,
     tokens_stale: status.tokens_error,
     registers_waiting: status.register_partitions_waiting,
+    not_ready: answer.not_ready,
+    alone: status.alone,
+    no_majority: false, // its advice says so
+    memory_left_ms: status.purge.memory_left_ms,
+    tls_unusable: status.tls.error,
+    tls_overdue: status.tls.overdue,
+    tls_days_left: status.tls.days_left,
+    settings_stale: status.settings_error,
+    needs_restart: status.needs_restart.length,
   };
 }
 
@@ -80,38 +89,71 @@ function failures({ cluster: { recent } }, many, self) {
       + 'The nodes\' logs name the causes. To see the load:', command('top', self)]]);
 }
 
+/** The nodes of a region are not ready by design while it is added or removed, or owns nothing.
+ * @param {Answer} answer @param {Member} member */
+const isResting = ({ status }, member) => status.regions
+  .some(({ name, state }) => name === member.region && ['joining', 'leaving', 'idle'].includes(state));
+
+/** The cause, if this node knows it. @param {unknown} cause */
+const because = (cause) => (typeof cause === 'string' ? `: ${cause}` : '');
+
+/** @param {Answer} answer @param {Member} member @param {Member} [self] */
+function memberAlarms(answer, member, self) {
+  const [{ name }, has] = [member, gaugesOf(answer, member)];
+  return applying([
+    [has?.not_ready && !isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`, command('status', member)],
+    [has?.alone, `No other machine answers ${name}: it is probably cut off. Check its network.`,
+      command('status', member)],
+    [has?.no_majority && !has.alone && !answer.status.advice.some(({ about }) => about === 'majority'),
+      `No majority of the members answers ${name}. Check its network, and see which:`, command('status', member)],
+    [has?.memory_left_ms && has.memory_left_ms < MEMORY_LEFT_MS,
+      `While purging waits, ${name}'s memory lasts about ${elapsed(has?.memory_left_ms ?? 0)}. `
+      + 'Bring the missing members back, or raise memory_max. See which:', command('status', member)],
+    [has?.disk_failed, `The disk of ${name} has failed. Copy what is readable to a new one, `
+      + 'start the node, and then:', command('repair --wait', self)],
+    [has?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,
+      command('add NEW --wait', self)],
+    [has?.memory_max && (has.memory_bytes ?? 0) >= has.memory_max,
+      `${name} has reached memory_max, so it refuses new keys. Raise that and reload, or add a node:`,
+      command('add NEW --wait', self)],
+    [has?.damaged || member.repair?.damaged, `The store of ${name} is damaged. Check its disk, and see which keys:`,
+      command('status', member)],
+    [has?.tokens_stale, `${name} cannot load its token file, so revoked tokens still work. See why:`,
+      command('status', member)],
+  ]);
+}
+
+/**
+ * Each node counts the partitions of its own region, as it sees them. This returns the highest count of another
+ * member, unless this node has one itself.
+ * @param {Answer} answer @param {number} own
+ * @param {'partitions_degraded' | 'partitions_below_quorum' | 'registers_stopped'} field
+ * @param {(partitions: string) => string} text @returns {Line[]}
+ */
+const seenElsewhere = (answer, own, field, text) => membersOf(answer.status)
+  .map((member) => ({ member, count: figuresOf(answer, member)?.[field] ?? 0 }))
+  .filter(({ member, count }) => !own && count && member.id !== answer.status.id)
+  .sort((a, b) => b.count - a.count).slice(0, 1)
+  .map(({ member, count }) => [`As ${member.name} sees it, ${text(counted(count, 'partition'))}. See why:`,
+    command('status', member)]);
+
 /** @param {Answer} answer @param {Member} [self] */
 const alarms = (answer, self) => [
   ...failures(answer, true, self),
   ...linkAlarms(answer, self),
   ...applying([
-    [answer.not_ready, `This node is not ready: ${answer.not_ready}.`, command('status', self)],
-    [answer.status.alone, 'No other machine answers: this node is probably cut off. Check its network.',
-      command('status', self)],
+    [answer.not_ready && !(self && membersOf(answer.status).includes(self)),
+      `This node is not ready: ${answer.not_ready}.`, command('status', self)],
     [answer.status.partitions_below_quorum, 'Less than a quorum of the copies is good in '
       + `${counted(answer.status.partitions_below_quorum, 'partition')}. Bring their owners back, then:`,
     command('repair --wait', self)],
-    [answer.status.purge.memory_left_ms && answer.status.purge.memory_left_ms < MEMORY_LEFT_MS,
-      `While purging waits, this node's memory lasts about ${elapsed(answer.status.purge.memory_left_ms)}. `
-      + 'Bring the missing members back, or raise memory_max. See which:', command('status', self)],
   ]),
+  ...seenElsewhere(answer, answer.status.partitions_below_quorum, 'partitions_below_quorum',
+    (partitions) => `less than a quorum of the copies is good in ${partitions}`),
+  ...seenElsewhere(answer, answer.status.register_partitions_stopped, 'registers_stopped',
+    (partitions) => `registers have no majority in ${partitions}`),
   ...adviceOf(answer.status, true, self),
-  ...membersOf(answer.status).flatMap((member) => {
-    const [{ name }, has] = [member, gaugesOf(answer, member)];
-    return applying([
-      [has?.disk_failed, `The disk of ${name} has failed. Copy what is readable to a new one, `
-        + 'start the node, and then:', command('repair --wait', self)],
-      [has?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,
-        command('add NEW --wait', self)],
-      [has?.memory_max && has.memory_bytes >= has.memory_max,
-        `${name} has reached memory_max, so it refuses new keys. Raise that, or add a node:`,
-        command('add NEW --wait', self)],
-      [has?.damaged || member.repair?.damaged, `The store of ${name} is damaged. Check its disk, and see which keys:`,
-        command('status', member)],
-      [has?.tokens_stale, `${name} cannot load its token file, so revoked tokens still work. See why:`,
-        command('status', member)],
-    ]);
-  }),
+  ...membersOf(answer.status).flatMap((member) => memberAlarms(answer, member, self)),
 ];
 
 /** @param {Status} status @param {Member} [self] */
@@ -158,17 +200,28 @@ function stuckMember(answer, member, self) {
 
 /** @param {Answer} answer @param {Member} member @param {Member} [self] */
 function memberWarnings(answer, member, self) {
-  const [{ name }, [tone, state]] = [member, stateOf(member)];
+  const [{ name }, [tone, state], has] = [member, stateOf(member), gaugesOf(answer, member)];
+  const differs = member.differs.filter((setting) => setting !== 'bucket');
   return applying([
     [member.stray, `${name} runs, but has not been added. Stop it, or add it:`,
       command(`add ${shellWord(name)} --wait`, self)],
     [tone !== 'good' && !member.stray && !isAway(member), `${name} is ${state}. To follow its repair:`,
       command('repair --wait', self)],
-    [tone === 'good' && gaugesOf(answer, member)?.registers_waiting,
+    [tone === 'good' && has?.registers_waiting,
       `${name} must compare its data before it votes on all registers.`, command('repair --wait', self)],
     [member.clock_differs, `The clock of ${name} differs from this node's. Check NTP on both:`, 'timedatectl'],
-    [member.differs.length, `${name} has other settings: ${member.differs.join(', ')}. Compare the nodes' output of:`,
+    [differs.length, `${name} has other settings: ${differs.join(', ')}. Compare the nodes' output of:`,
       'shoald --print-config'],
+    [member.differs.includes('bucket'), `${name} has other defaults for buckets, so results depend on the node that `
+      + 'is asked. Give all nodes the same [bucket] sections, then:', command('reload', self)],
+    [has?.not_ready && isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`, command('status', member)],
+    [has?.settings_stale, `${name} cannot use its configuration file${because(has?.settings_stale)}. `
+      + 'Its next start would fail. Correct the file, then:', command('reload', self)],
+    [has?.needs_restart, `${name} needs a restart for some settings. See which:`, command('status', member)],
+    [has?.tls_unusable, `${name} cannot use its certificate files${because(has?.tls_unusable)}. `
+      + 'Correct them, and check:', command('status', member)],
+    [has?.tls_overdue, `The certificate of ${name} has ${counted(has?.tls_days_left ?? 0, 'day')} left. `
+      + 'Renew it, and check:', command('status', member)],
   ]);
 }
 
@@ -188,17 +241,14 @@ const warnings = (answer, self) => [
   ...adviceOf(answer.status, false, self),
   ...answer.status.regions.flatMap((region) => regionWarnings(region, self, answer.status.regions.length > 1)),
   ...membersOf(answer.status).flatMap((member) => memberWarnings(answer, member, self)),
+  ...seenElsewhere(answer, answer.status.partitions_degraded, 'partitions_degraded',
+    (partitions) => `a copy is missing or behind in ${partitions}`),
   ...applying([
     [answer.status.partitions_degraded,
       `A copy is missing or behind in ${counted(answer.status.partitions_degraded, 'partition')}.`,
       command('repair --wait', self)],
     [answer.status.layout?.zones_shared, 'There are too few zones: some keys have two copies in one.',
       command('zone NODE=ZONE', self)],
-    [answer.status.tls.error, `This node cannot use its certificate files: ${answer.status.tls.error}. `
-      + 'Correct them, and check:', command('status', self)],
-    [answer.status.tls.overdue,
-      `This node's certificate has ${counted(answer.status.tls.days_left, 'day')} left. Renew it, and check:`,
-      command('status', self)],
     [answer.status.insecure, 'The cluster has no key: anyone who reaches the node ports can join. '
       + 'Make one for cluster_key_file:', 'shoald --make-key FILE'],
   ]),

@@ -7,6 +7,15 @@ const diskUsed = ({ disk_bytes: size, disk_free_bytes: free }) => (size ? 1 - fr
 /** @param {Interval} interval @param {keyof Interval} field */
 const perSecond = (interval, field) => 1000 * interval[field] / interval.ms;
 
+/** The cores in use. Older versions report none. @param {Interval} interval */
+const cpuOf = (interval) => perSecond(interval, 'cpu_us') / 1e6;
+
+/** @param {number} value */
+const cores = (value) => `${Number(value.toPrecision(2))}\u00a0${value === 1 ? 'core' : 'cores'}`;
+
+/** @param {Interval} interval */
+const requestsOf = ({ gets, writes, others }) => gets + writes + others;
+
 /** @param {number} us 0 if there was no request */
 const timeOrDash = (us) => (us ? duration(us) : '–');
 
@@ -44,12 +53,13 @@ function showCluster(answer) {
     : counted(members.length, 'node')));
   if (known.length === 0) return show('tiles', element('p.card.quiet', 'No figures yet.'));
   const [{ name }, fullest] = known.reduce((most, each) => (diskUsed(each[1]) > diskUsed(most[1]) ? each : most));
-  const [gets, writes] = [perSecond(recent, 'gets'), perSecond(recent, 'writes')];
+  const [gets, writes, others] = [perSecond(recent, 'gets'), perSecond(recent, 'writes'), perSecond(recent, 'others')];
   return show('tiles',
-    tile('Requests per second', rounded(gets + writes), `${rounded(gets)} gets · ${rounded(writes)} writes`),
+    tile('Requests per second', rounded(gets + writes + others),
+      facts(`${rounded(gets)} reads`, `${rounded(writes)} writes`, others && `${rounded(others)} others`)),
     tile('Errors per second', rounded(perSecond(recent, 'errors')),
-      `${percent(recent.errors / (recent.gets + recent.writes || 1))} of requests`, recent.errors ? 'bad' : ''),
-    tile('Get p99', timeOrDash(recent.get_p99_us), `median ${timeOrDash(recent.get_p50_us)}`),
+      `${percent(recent.errors / (requestsOf(recent) || 1))} of requests`, recent.errors ? 'bad' : ''),
+    tile('Read p99', timeOrDash(recent.get_p99_us), `median ${timeOrDash(recent.get_p50_us)}`),
     tile('Write p99', timeOrDash(recent.write_p99_us), `median ${timeOrDash(recent.write_p50_us)}`),
     keysTile(status, known),
     tile('Fullest disk', percent(diskUsed(fullest)), `${name} · ${bytes(fullest.disk_free_bytes)} free`,
@@ -94,11 +104,11 @@ function nodeRow(answer, member) {
   const [{ status }, [tone, state], has] = [answer, stateOf(member), figuresOf(answer, member)];
   const href = member.id === status.id ? '' : dashboardOf(answer, member);
   const cells = has ? [
-    rounded(perSecond(has, 'gets') + perSecond(has, 'writes')), rounded(perSecond(has, 'errors')),
+    rounded(1000 * requestsOf(has) / has.ms), rounded(perSecond(has, 'errors')),
     timeOrDash(has.get_p99_us), timeOrDash(has.write_p99_us), exact(has.keys), percent(diskUsed(has)),
-    bytes(has.memory_bytes),
+    bytes(has.memory_bytes), has.cpu_us ? cores(cpuOf(has)) : '–',
   ].map((text) => element('td', text))
-    : [Object.assign(element('td.quiet.none', whyNoFigures(answer, member)), { colSpan: 7 })];
+    : [Object.assign(element('td.quiet.none', whyNoFigures(answer, member)), { colSpan: 8 })];
   return element('tr',
     element('td', href ? Object.assign(element('a', member.name), { href }) : element('b', member.name), ' ',
       element('small', facts(member.address, member.id === status.id && 'this node',
@@ -111,7 +121,7 @@ function nodeRow(answer, member) {
 /** @param {Answer} answer */
 function showNodes(answer) {
   const headings = ['node', 'state', answer.status.regions.length > 1 ? 'region · zone' : 'zone', 'answers in',
-    'req/s', 'errors/s', 'get p99', 'write p99', 'keys', 'disk used', 'memory'];
+    'req/s', 'errors/s', 'read p99', 'write p99', 'keys', 'disk used', 'memory', 'CPU'];
   show('viewpoint', `as ${answer.status.node} sees them`);
   show('nodes', element('table', element('thead', element('tr', ...headings.map((text) => element('th', text)))),
     element('tbody', ...membersOf(answer.status).map((member) => nodeRow(answer, member)))));

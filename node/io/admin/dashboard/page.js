@@ -14,8 +14,9 @@ const latency = (field) => (interval) => interval[field] || NaN;
 
 const [clusterCharts, nodeCharts] = ['cluster-charts', 'charts'].map((parent) => [
   new Chart(parent, 'Requests per second', rounded, [
-    { name: 'gets', style: '', value: rate('gets') },
+    { name: 'reads', style: '', value: rate('gets') },
     { name: 'writes', style: 'second', value: rate('writes') },
+    { name: 'others', style: 'dashed', value: rate('others') },
   ]),
   new Chart(parent, 'Errors per second', rounded, [
     { name: 'all', style: 'bad', value: rate('errors') },
@@ -23,11 +24,12 @@ const [clusterCharts, nodeCharts] = ['cluster-charts', 'charts'].map((parent) =>
     { name: 'overloaded', style: 'dashed', value: rate('overloaded') },
   ]),
   new Chart(parent, 'Latency', duration, [
-    { name: 'get p50', style: '', value: latency('get_p50_us') },
+    { name: 'read p50', style: '', value: latency('get_p50_us') },
     { name: 'p99', style: 'dashed', value: latency('get_p99_us') },
     { name: 'write p50', style: 'second', value: latency('write_p50_us') },
     { name: 'p99', style: 'second dashed', value: latency('write_p99_us') },
   ]),
+  new Chart(parent, 'CPU', cores, [{ name: 'in use', style: '', value: (interval) => cpuOf(interval) || NaN }], 0.01),
 ]);
 
 /** @param {string} title @param {number} used @param {number} size @param {string} detail */
@@ -68,23 +70,35 @@ function showVerdict(tone, title, lines) {
       element('li', text, ...(next ? [' ', element('code', next)] : [])))))));
 }
 
+let showsDay = false;
+/** @type {Answer | undefined} */
+let shown;
+
+/** @param {Answer} answer */
+function showCharts(answer) {
+  const field = showsDay ? 'day' : 'history';
+  const spanMs = showsDay ? DAY_MS : MINUTES_MS;
+  for (const chart of clusterCharts) chart.update(answer.cluster[field], spanMs);
+  for (const chart of nodeCharts) chart.update(answer[field], spanMs);
+}
+
 /** @param {Answer} answer */
 function showAnswer(answer) {
   const { status } = answer;
+  shown = answer;
   show('cluster', status.cluster);
   show('updated', new Date().toLocaleTimeString());
   show('node', facts(status.node, `up ${elapsed(status.uptime_ms)}`));
   show('version', `shoald ${status.version} (commit ${status.commit})`);
   showVerdict(...verdictOf(answer));
   showCluster(answer);
-  for (const chart of clusterCharts) chart.update(answer.cluster.history);
+  showCharts(answer);
   showRegions(answer);
   showLinks(answer);
   showNodes(answer);
   showRing(answer);
   showMovement(answer);
   showEvents(answer);
-  for (const chart of nodeCharts) chart.update(answer.history);
   showResources(answer);
   showTop(answer);
   Object.assign(byId('main'), { hidden: false, className: '' });
@@ -124,5 +138,10 @@ window.onunhandledrejection = () => showOutage('This page cannot read its answer
 byId('pause').onclick = () => {
   paused = !paused;
   show('pause', paused ? 'Resume' : 'Pause');
+};
+byId('span').onclick = () => {
+  showsDay = !showsDay;
+  show('span', showsDay ? 'Show 5 min' : 'Show a day');
+  if (shown) showCharts(shown);
 };
 poll();

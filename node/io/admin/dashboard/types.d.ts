@@ -29,11 +29,13 @@ type Epoch = Texts<'stage'>
 type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commit'>
   & Numbers<'uptime_ms' | 'keys' | 'bytes' | 'log_bytes' | 'memory_bytes' | 'memory_max' | 'hints_pending'>
   & Numbers<'unreadable_keys' | 'corrupt_bytes' | 'partitions_degraded' | 'partitions_below_quorum'>
-  & Numbers<'register_partitions_waiting'>
+  & Numbers<'register_partitions_waiting' | 'register_partitions_stopped'>
   & Flags<'alone' | 'disk_full' | 'insecure'>
   & {
     id: unknown;
     tokens_error: string | null;
+    settings_error: string | null;
+    needs_restart: string[];
     layout: null | Numbers<'partitions' | 'version'> & Flags<'zones_shared'>;
     tls: Numbers<'days_left'> & { error: string | null; overdue: boolean };
     epoch: Epoch | null;
@@ -44,17 +46,19 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
   };
 
 type Interval = Numbers<'age_ms' | 'ms' | 'gets' | 'writes' | 'errors' | 'timeouts' | 'overloaded'
-  | 'unavailable' | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
+  | 'unavailable' | 'others' | 'cpu_us' | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
 
 /** What one node says of one region. */
 type LinkReport = Numbers<'members_up' | 'round_trip_ms' | 'sent_bytes_per_s' | 'fetched_bytes_per_s' | 'queue_ms'
   | 'lag_ms' | 'lag_unknown'>;
 
 /** One node's last 10 s (node/io/admin/figures.h). They are `present` if it answers, and they are not old. */
-type Figures = Interval & Texts<'admin'> & Flags<'present'> & { id: unknown }
+type Figures = Interval & Texts<'admin' | 'not_ready'> & Flags<'present'> & { id: unknown }
   & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max' | 'hints'>
   & Numbers<'purge_waiting_ms' | 'move_still_ms' | 'hints_still_ms' | 'registers_waiting'>
   & Numbers<'disk_full' | 'disk_failed' | 'damaged' | 'tokens_stale' | 'layout_version'>
+  & Numbers<'partitions_degraded' | 'partitions_below_quorum' | 'registers_stopped' | 'memory_left_ms' | 'tls_days_left'>
+  & Flags<'alone' | 'no_majority' | 'tls_unusable' | 'tls_overdue' | 'settings_stale' | 'needs_restart'>
   & { links: LinkReport[] };
 
 type Usage = Numbers<'gets' | 'writes' | 'mean_us' | 'max_us'>;
@@ -63,7 +67,9 @@ type Answer = Numbers<'disk_bytes' | 'disk_free_bytes'> & {
   status: Status;
   not_ready: string;
   history: Interval[];
-  cluster: Flags<'gathering'> & { figures: Figures[]; recent: Interval & Numbers<'nodes'>; history: Interval[] };
+  day: Interval[];
+  cluster: Flags<'gathering'>
+    & { figures: Figures[]; recent: Interval & Numbers<'nodes'>; history: Interval[]; day: Interval[] };
   events: (Numbers<'age_ms'> & Texts<'kind' | 'name'>)[];
   ring: (null | Texts<'owners'> & { members: { id: unknown }[] })[]; // for each loop: node/status/dashboard.c
   shows_names: boolean;

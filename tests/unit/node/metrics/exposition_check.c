@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { NAME_SIZE = 128, LINE_SIZE = 1024, FAMILIES_MAX = 256, SERIES_MAX = 4096, LABELS_MAX = 8 };
+enum { NAME_SIZE = 128, LINE_SIZE = 1024, FAMILIES_MAX = 256, SERIES_MAX = 8192, LABELS_MAX = 8 };
 
 struct line {
     char text[LINE_SIZE];

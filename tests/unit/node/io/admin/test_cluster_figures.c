@@ -19,10 +19,10 @@ static void encode(unsigned gets, uint64_t us, struct buffer *bytes)
     memset(&figures, 0, sizeof(figures));
     memset(&metrics, 0, sizeof(metrics));
     for (uint64_t step = 0; step <= STEPS; step++) {
-        figures_add(&figures, &metrics, 100, 40, 1000 + step * TIMELINE_STEP_MS);
+        figures_add(&figures, &metrics, &(struct figures_host){0}, 1000 + step * TIMELINE_STEP_MS);
         metrics.counters.requests[RPC_GET][RPC_OK] += gets;
         for (unsigned i = 0; i < gets; i++)
-            histogram_add(&metrics.counters.request_us[0], &histogram_time, us);
+            histogram_add(&metrics.counters.request_us[RPC_GET], &histogram_time, us);
     }
     figures_encode(&figures, bytes);
 }
@@ -99,6 +99,49 @@ static void test_cut_figures_add_no_request(void **state)
     }
 }
 
+/* Two members have run for 30 hours, longer than this machine. Each serves 5 gets a second with a
+ * quarter of a core. The dashboard is open for the last hour. */
+static void test_a_day_has_the_rates_of_all_members(void **state)
+{
+    enum { HOUR_MS = 3600000, EVERY_MS = 50000, BOOT_MS = 28 * HOUR_MS };
+    static struct cluster_figures cluster;
+    static struct figures figures;
+    static struct metrics metrics;
+    json_auto_t *sum = NULL;
+    const json_t *day, *interval;
+    size_t back;
+
+    (void)state;
+    for (uint64_t ms = 1000; ms < 30 * HOUR_MS; ms += EVERY_MS) {
+        CLEANUP(buffer_fini) struct buffer bytes = {0}, gathered = {0};
+
+        metrics.counters.requests[RPC_GET][RPC_OK] = ms / 200;
+        figures_add(&figures, &metrics,
+                    &(struct figures_host){.cpu_us = ms * 250, .not_ready = "why"}, ms);
+        if (ms < 29 * HOUR_MS)
+            continue;
+        figures_encode(&figures, &bytes);
+        for (uint64_t id = 1; id <= 2; id++) {
+            buffer_append_u64(&gathered, id);
+            buffer_append_u64(&gathered, -(uint64_t)BOOT_MS);
+            buffer_append_u32(&gathered, (uint32_t)bytes.size);
+            buffer_append(&gathered, bytes.data, bytes.size);
+        }
+        json_decref(sum);
+        sum = shown(&cluster, &gathered, ms - BOOT_MS);
+    }
+    day = json_object_get(sum, "day");
+    json_array_foreach(day, back, interval)
+    {
+        assert_in_range(field(interval, "gets") * 100000 / field(interval, "ms"), 998, 1002);
+        assert_in_range(field(interval, "cpu_us") / field(interval, "ms"), 499, 501);
+    }
+    assert_true(back >= 144);
+    assert_true(field(json_array_get(day, back - 1), "age_ms") >= 24 * HOUR_MS);
+    interval = json_array_get(json_object_get(sum, "figures"), 0);
+    assert_string_equal(json_string_value(json_object_get(interval, "not_ready")), "why");
+}
+
 static void test_work_stands_still_until_a_record_moves(void **state)
 {
     static struct figures figures;
@@ -106,12 +149,12 @@ static void test_work_stands_still_until_a_record_moves(void **state)
 
     (void)state;
     metrics.repair.of[REPORT_UNCOPIED] = 5;
-    figures_add(&figures, &metrics, 0, 0, 1000);
-    figures_add(&figures, &metrics, 0, 0, 9000);
+    figures_add(&figures, &metrics, &(struct figures_host){0}, 1000);
+    figures_add(&figures, &metrics, &(struct figures_host){0}, 9000);
     assert_int_equal(figures.gauges[GAUGE_MOVE_STILL_MS], 8000);
     assert_int_equal(figures.gauges[GAUGE_HINTS_STILL_MS], 0);
     metrics.counters.repair_records++;
-    figures_add(&figures, &metrics, 0, 0, 11000);
+    figures_add(&figures, &metrics, &(struct figures_host){0}, 11000);
     assert_int_equal(figures.gauges[GAUGE_MOVE_STILL_MS], 0);
 }
 
@@ -120,6 +163,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rates_and_histograms_add_up_until_they_are_old),
         cmocka_unit_test(test_cut_figures_add_no_request),
+        cmocka_unit_test(test_a_day_has_the_rates_of_all_members),
         cmocka_unit_test(test_work_stands_still_until_a_record_moves),
     };
 

@@ -26,12 +26,12 @@ static void test_the_last_intervals_show_only_their_own_requests(void **state)
         counters.requests[RPC_PUT][RPC_OVERLOADED] += 2;
         counters.requests[RPC_DELETE][RPC_TIMEOUT]++;
         for (unsigned i = 0; i < 100; i++) {
-            histogram_add(&counters.request_us[0], &histogram_time,
+            histogram_add(&counters.request_us[RPC_GET], &histogram_time,
                           step < 400 ? 59000000
                           : i < 98   ? 70
                                      : 7000);
         }
-        timeline_add(&timeline, &counters, 0, step * 2000);
+        timeline_add(&timeline, &counters, 0, 0, step * 2000);
     }
     timeline_pack(&timeline, 800500, &packed);
     intervals = packed_json(buffer_bytes(&packed));
@@ -49,10 +49,38 @@ static void test_the_last_intervals_show_only_their_own_requests(void **state)
     assert_int_equal(field(intervals, 0, "write_p50_us"), 0);
 }
 
+static void test_every_method_counts_once(void **state)
+{
+    static struct timeline timeline;
+    static struct counters counters;
+    struct timeline_interval interval;
+    const uint64_t *of = interval.counts.of;
+
+    (void)state;
+    timeline_add(&timeline, &counters, 0, 0, 0);
+    for (enum rpc_method method = RPC_NO_METHOD; method < RPC_METHOD_END; method++) {
+        counters.requests[method][RPC_UNAVAILABLE]++;
+        timeline_add(&timeline, &counters, 0, 0, 2000 + method * UINT64_C(2000));
+        assert_true(timeline_interval(&timeline, 0, &interval));
+        assert_int_equal(of[COUNT_GETS] + of[COUNT_WRITES] + of[COUNT_OTHERS], 1);
+        assert_int_equal(of[COUNT_ERRORS], 1);
+        assert_int_equal(of[COUNT_UNAVAILABLE], 1);
+    }
+    counters.requests[RPC_PUT_MANY][RPC_OK]++; /* with these two keys */
+    counters.requests[RPC_PUT][RPC_OK] += 2;
+    counters.requests[RPC_DROP][RPC_OK]++;
+    counters.requests[RPC_SCAN][RPC_OK]++;
+    timeline_add(&timeline, &counters, 0, 0, 1000000);
+    assert_true(timeline_interval(&timeline, 0, &interval));
+    assert_int_equal(of[COUNT_WRITES], 3);
+    assert_int_equal(of[COUNT_GETS], 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_last_intervals_show_only_their_own_requests),
+        cmocka_unit_test(test_every_method_counts_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

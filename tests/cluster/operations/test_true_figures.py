@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Monitoring leaves out no method, and no node's trouble."""
+import re
+
+from harness.cluster import Refused, refused, run, wait_until
+from operations.test_admin import ask, metrics, started
+from operations.test_reload import reload, write
+from operations.test_verdict import answer_of, verdicts
+
+
+def total(intervals, field):
+    return sum(each[field] for each in intervals)
+
+
+def test_failed_scans_listings_and_batches_count(cluster):
+    node, *others = started(cluster, 'abc')
+    for other in others:
+        other.kill()
+    calls = [('scan', 'b', {'timeout_ms': 100}), ('list', 'b', {'timeout_ms': 100}),
+             ('get_many', 'b', ['k'] * 1001), ('drop', 'b', {'timeout_ms': 100}), ('weight', {'z': 1}),
+             ('no_such_method',)]
+    for call in calls * 3:
+        assert isinstance(node.client.pipeline([call])[0], Refused), call[0]
+    wait_until('all are errors', lambda: total(answer_of(node)['history'], 'errors') == 18)
+    answer = answer_of(node)
+    for intervals in answer['history'], answer['day']:
+        assert [total(intervals, field) for field in ('gets', 'writes', 'errors')] == [9, 3, 18]
+        assert total(intervals, 'others') >= 6 and total(intervals, 'cpu_us') > 0
+
+
+def test_pages_and_batches_have_latencies_and_are_logged_when_slow(cluster):
+    node, *others = started(cluster, 'abc', slow_request='50 ms')
+    node.call('pace', 'normal')
+    for other in others:
+        other.pause()
+    node.client.pipeline([('list', 'b', {'timeout_ms': 300}), ('get_many', 'b', ['k'], {'timeout_ms': 300})])
+    for other in others:
+        other.resume()
+    series = metrics(node)
+    for method in 'list', 'get_many':
+        assert series[f'shoal_request_duration_seconds_sum{{method="{method}"}}'] >= .05
+        assert re.search(f'request-slow method={method} bucket="b" ms=', node.log())
+    assert series['shoal_request_duration_seconds_count{method="pace"}'] == 1
+
+
+def test_the_trouble_of_one_node_shows_on_the_others(cluster):
+    a, b = started(cluster, 'ab')
+
+    def says(words):
+        return wait_until(words, lambda: words in ' '.join(verdicts(answer_of(a))[0]))
+    write(b, siblings_max='many')
+    refused('refused', 'siblings_max', b.call, 'reload')
+    says('b cannot use its configuration file')
+
+    reload(b, siblings_max=None, connections_max=1)  # the connection that asks is the one
+    assert ask(b, '/readyz') == (503, 'it has reached connections_max, and refuses new clients\n')
+    with b.connect() as surplus:
+        refused('overloaded', 'connections_max of 1', surplus.call, 'ping')
+    assert says('b is not ready: it has reached connections_max')
+
+    reload(b, connections_max=None)
+    assert ask(b, '/readyz')[0] == 200
+    says('Healthy')
+
+
+if __name__ == '__main__':
+    run(globals())
