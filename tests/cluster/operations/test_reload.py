@@ -6,6 +6,7 @@ import re
 import signal
 import threading
 
+from clients.test_auth import Tokens
 from harness.cluster import Refused, patiently, refused, run, shoal, shoald, wait_until
 from operations.test_admin import ask, metrics, started
 
@@ -78,6 +79,20 @@ def test_a_bad_file_changes_nothing(cluster):
     node.process.send_signal(signal.SIGHUP)
     wait_until('SIGHUP applies the file', lambda: node.status()['limits']['siblings'] == 6)
     wait_until('the alarm ends', lambda: node.status()['settings_error'] is None)
+
+
+def test_a_bad_file_keeps_no_token_valid(cluster):
+    tokens = Tokens(cluster)
+    tokens.make('ops', 'admin')
+    tokens.make('app', 'write')
+    node = cluster.add('a', client_auth_file=tokens.path).start()
+    node.token = tokens.tokens['ops']
+    wait_until('it serves', node.serves)
+    del tokens.lines['app']
+    tokens.write()
+    write(node, siblings_max='many')
+    refused('refused', 'the old settings stay in use', node.call, 'reload')
+    refused('unauthorized', '', node.call, 'hello', {'token': tokens.tokens['app']})
 
 
 def test_the_tool_names_what_was_not_applied(cluster):
