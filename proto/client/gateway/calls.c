@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Calls: requests to the cluster, and pauses. A request that libshoal refuses becomes a pause of no
- * length, so that its `done` runs later like any other. */
-#include "proto/base/memory.h"
+ * Calls: requests to the cluster, and pauses. A request that libshoal refuses waits in a queue,
+ * so that its `done` runs later like any other. */
 #include "proto/client/gateway/driver.h"
 #include "proto/client/lib/reply.h"
 
 enum { REFUSED_UNGUARDED = -1, REFUSED_NO_TOKEN = -2 }; /* beside libshoal's outcomes */
+enum { PAUSE_US = 50 * 1000 };
 
 static void end_call(struct gateway_call *call, struct shoal_reply *reply)
 {
@@ -34,56 +34,29 @@ void gateway_take_replies(struct gateway_caller *caller)
     }
 }
 
-static void add_pause(struct gateway_call *call, uint64_t us, int outcome)
+void gateway_pause(struct gateway_call *call)
 {
     struct gateway *gateway = call->connection->gateway;
-    unsigned at = gateway->pause_count++;
 
     call->connection->calls++;
-    call->due_us = gateway->now_us + us;
-    call->outcome = outcome;
-    if (at == gateway->pause_capacity) {
-        gateway->pause_capacity = MAX(2 * at, 16U);
-        gateway->pauses = mem_resize(gateway->pauses, gateway->pause_capacity, sizeof(void *));
-    }
-    for (; at > 0 && gateway->pauses[(at - 1) / 2]->due_us > call->due_us; at = (at - 1) / 2)
-        gateway->pauses[at] = gateway->pauses[(at - 1) / 2];
-    gateway->pauses[at] = call;
-}
-
-static struct gateway_call *take_pause(struct gateway *gateway)
-{
-    struct gateway_call **heap = gateway->pauses, *first = heap[0];
-    const unsigned last = --gateway->pause_count;
-    unsigned at = 0;
-
-    for (unsigned child; (child = 2 * at + 1) < last; at = child) {
-        child += child + 1 < last && heap[child + 1]->due_us < heap[child]->due_us;
-        if (heap[last]->due_us <= heap[child]->due_us)
-            break;
-        heap[at] = heap[child];
-    }
-    heap[at] = heap[last];
-    return first;
-}
-
-void gateway_pause(struct gateway_call *call, uint32_t ms)
-{
-    add_pause(call, (uint64_t)ms * 1000, 0);
+    call->due_us = gateway->now_us + PAUSE_US;
+    STAILQ_INSERT_TAIL(&gateway->pauses, call, link);
 }
 
 void gateway_submitted(struct gateway_call *call, int outcome)
 {
-    const struct gateway_connection *connection = call->connection;
+    struct gateway_connection *connection = call->connection;
 
+    connection->calls++;
     if (outcome == 0)
-        call->connection->calls++;
-    else if (connection->gateway->needs_guard && !connection->gateway->guarded)
-        add_pause(call, 0, REFUSED_UNGUARDED);
+        return;
+    if (connection->gateway->needs_guard && !connection->gateway->guarded)
+        call->outcome = REFUSED_UNGUARDED;
     else if (callers_lack_token(connection))
-        add_pause(call, 0, REFUSED_NO_TOKEN);
+        call->outcome = REFUSED_NO_TOKEN;
     else
-        add_pause(call, 0, outcome < 0 || !connection->caller ? SHOAL_E_FULL : outcome);
+        call->outcome = outcome < 0 || !connection->caller ? SHOAL_E_FULL : outcome;
+    STAILQ_INSERT_TAIL(&connection->gateway->refusals, call, link);
 }
 
 void gateway_hold(struct gateway_connection *connection)
@@ -124,23 +97,25 @@ static void refuse(struct gateway_call *call)
     end_call(call, &reply);
 }
 
-/* A pause that begins here ends in a later turn. */
-void calls_end_pauses(struct gateway *gateway)
+/* A call that begins here ends in a later turn. */
+void calls_end_due(struct gateway *gateway)
 {
-    for (unsigned left = gateway->pause_count;
-         left > 0 && gateway->pauses[0]->due_us <= gateway->now_us; left--) {
-        struct gateway_call *call = take_pause(gateway);
+    struct gateway_call *call = STAILQ_FIRST(&gateway->refusals), *next;
 
-        if (call->outcome)
-            refuse(call);
-        else
-            end_call(call, NULL);
+    STAILQ_INIT(&gateway->refusals);
+    for (; call; call = next) {
+        next = STAILQ_NEXT(call, link);
+        refuse(call);
+    }
+    while ((call = STAILQ_FIRST(&gateway->pauses)) && call->due_us <= gateway->now_us) {
+        STAILQ_REMOVE_HEAD(&gateway->pauses, link);
+        end_call(call, NULL);
     }
 }
 
 uint64_t gateway_wake_us(const struct gateway *gateway)
 {
-    if (!TAILQ_EMPTY(&gateway->due))
+    if (!TAILQ_EMPTY(&gateway->due) || !STAILQ_EMPTY(&gateway->refusals))
         return 0;
-    return gateway->pause_count ? gateway->pauses[0]->due_us : UINT64_MAX;
+    return STAILQ_EMPTY(&gateway->pauses) ? UINT64_MAX : STAILQ_FIRST(&gateway->pauses)->due_us;
 }

@@ -27,10 +27,12 @@ void gateway_init(struct gateway *gateway, const struct gateway_settings *settin
                   const struct gateway_driver *driver)
 {
     *gateway = (struct gateway){.settings = settings, .driver = driver};
-    TAILQ_INIT(&gateway->connections[0]);
-    TAILQ_INIT(&gateway->connections[1]);
+    TAILQ_INIT(&gateway->connections);
+    TAILQ_INIT(&gateway->unserved);
     TAILQ_INIT(&gateway->due);
     TAILQ_INIT(&gateway->callers);
+    STAILQ_INIT(&gateway->pauses);
+    STAILQ_INIT(&gateway->refusals);
 }
 
 static void connection_free(struct gateway_connection *connection)
@@ -41,7 +43,9 @@ static void connection_free(struct gateway_connection *connection)
     callers_leave(connection);
     if (connection->is_due)
         TAILQ_REMOVE(&gateway->due, connection, due_link);
-    TAILQ_REMOVE(&gateway->connections[connection->used], connection, link);
+    if (!connection->served)
+        TAILQ_REMOVE(&gateway->unserved, connection, unserved_link);
+    TAILQ_REMOVE(&gateway->connections, connection, link);
     gateway->connection_count--;
     gateway->memory -= connection->counted;
     buffer_fini(&connection->input);
@@ -52,17 +56,14 @@ static void connection_free(struct gateway_connection *connection)
 
 void gateway_fini(struct gateway *gateway)
 {
-    for (unsigned used = 0; used < 2; used++) {
-        struct gateway_connection *next = TAILQ_FIRST(&gateway->connections[used]);
+    struct gateway_connection *next = TAILQ_FIRST(&gateway->connections);
 
-        for (struct gateway_connection *connection; (connection = next);) {
-            next = TAILQ_NEXT(connection, link);
-            gateway_hang_up(connection);
-            connection_free(connection);
-        }
+    for (struct gateway_connection *connection; (connection = next);) {
+        next = TAILQ_NEXT(connection, link);
+        gateway_hang_up(connection);
+        connection_free(connection);
     }
     callers_sweep(gateway, true);
-    mem_free(gateway->pauses);
 }
 
 void gateway_touch(struct gateway_connection *connection)
@@ -91,22 +92,20 @@ static void evict(struct gateway_connection *connection)
 
 void connection_note_served(struct gateway_connection *connection)
 {
-    if (connection->used)
-        return;
-    TAILQ_REMOVE(&connection->gateway->connections[0], connection, link);
-    TAILQ_INSERT_TAIL(&connection->gateway->connections[1], connection, link);
-    connection->used = true;
+    if (!connection->served)
+        TAILQ_REMOVE(&connection->gateway->unserved, connection, unserved_link);
+    connection->served = true;
 }
 
 /* Clients without a valid token cannot keep the others out by holding connections. */
 static bool make_room(struct gateway *gateway)
 {
-    struct gateway_connection *oldest = TAILQ_FIRST(&gateway->connections[0]);
+    struct gateway_connection *oldest = TAILQ_FIRST(&gateway->unserved);
 
     if (gateway->connection_count < gateway->settings->connections_max)
         return true;
     for (unsigned i = 0; oldest && oldest->calls > 0 && i < 64; i++)
-        oldest = TAILQ_NEXT(oldest, link);
+        oldest = TAILQ_NEXT(oldest, unserved_link);
     if (!oldest || oldest->calls > 0 || gateway->now_us < oldest->opened_us + SECOND_US)
         return false;
     evict(oldest);
@@ -133,7 +132,8 @@ struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_
     connection->counters->accepted++;
     connection->counters->connections++;
     gateway->connection_count++;
-    TAILQ_INSERT_TAIL(&gateway->connections[0], connection, link);
+    TAILQ_INSERT_TAIL(&gateway->connections, connection, link);
+    TAILQ_INSERT_TAIL(&gateway->unserved, connection, unserved_link);
     return connection;
 }
 
@@ -257,12 +257,10 @@ static void evict_largest(struct gateway *gateway)
 {
     struct gateway_connection *largest = NULL, *connection;
 
-    for (unsigned used = 0; used < 2; used++) {
-        TAILQ_FOREACH(connection, &gateway->connections[used], link)
-        {
-            if (!largest || connection->counted > largest->counted)
-                largest = connection;
-        }
+    TAILQ_FOREACH(connection, &gateway->connections, link)
+    {
+        if (!largest || connection->counted > largest->counted)
+            largest = connection;
     }
     if (largest)
         evict(largest);
@@ -272,7 +270,7 @@ void gateway_run(struct gateway *gateway)
 {
     struct gateway_connection *connection;
 
-    calls_end_pauses(gateway);
+    calls_end_due(gateway);
     /* Each has one turn, so that none can hold up the loop. */
     for (unsigned left = gateway->connection_count;
          left > 0 && (connection = TAILQ_FIRST(&gateway->due)); left--) {
@@ -301,11 +299,9 @@ void gateway_sweep(struct gateway *gateway)
 {
     struct gateway_connection *connection;
 
-    for (unsigned used = 0; used < 2; used++) {
-        TAILQ_FOREACH(connection, &gateway->connections[used], link)
-        {
-            sweep(connection);
-        }
+    TAILQ_FOREACH(connection, &gateway->connections, link)
+    {
+        sweep(connection);
     }
     callers_sweep(gateway, false);
 }
@@ -318,11 +314,9 @@ void gateway_stop(struct gateway *gateway)
         return;
     gateway->stopping = true;
     gateway->stop_us = gateway->now_us;
-    for (unsigned used = 0; used < 2; used++) {
-        TAILQ_FOREACH(connection, &gateway->connections[used], link)
-        {
-            gateway_touch(connection);
-        }
+    TAILQ_FOREACH(connection, &gateway->connections, link)
+    {
+        gateway_touch(connection);
     }
 }
 

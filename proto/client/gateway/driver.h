@@ -54,7 +54,7 @@ void gateway_stop(struct gateway *gateway);
 bool gateway_has_stopped(const struct gateway *gateway);
 
 /* Between the core's files. */
-void calls_end_pauses(struct gateway *gateway);
+void calls_end_due(struct gateway *gateway);
 bool callers_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
 void callers_leave(struct gateway_connection *connection);
 void callers_sweep(struct gateway *gateway, bool all);

@@ -16,6 +16,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
 #include "proto/client/gateway/settings.h"
+#include "proto/client/gateway/text.h"
 #include "proto/client/shoal.h"
 
 #include <sys/queue.h>
@@ -42,7 +43,7 @@ struct gateway_protocol {
     const char *name;      /* the label in metrics */
     size_t state_size;     /* of connection->state, which begins as zeroes; idle ones have it too */
     const char *refusal;   /* is sent to a client that finds too many connections */
-    const char *needs_tls; /* is sent to a client that omits TLS; may be NULL */
+    const char *needs_tls; /* is sent to a client that omits TLS */
     size_t output_max;     /* if it needs more than GATEWAY_OUTPUT_MAX */
     /* If it leaves input unparsed because `output` is full, it returns GATEWAY_WORKING. */
     unsigned (*advance)(struct gateway_connection *connection);
@@ -81,11 +82,10 @@ struct gateway {
     const struct gateway_driver *driver;
     bool needs_guard; /* it listens beyond loopback, so it serves only if `guarded` */
     uint64_t stop_us;
-    /* [1]: those for which a node has done something; [0]: the others, oldest first. */
-    TAILQ_HEAD(, gateway_connection) connections[2], due;
-    TAILQ_HEAD(gateway_callers, gateway_caller) callers; /* the one used last is first */
-    struct gateway_call **pauses;                        /* a heap by `due_us` */
-    unsigned pause_count, pause_capacity;
+    /* `unserved`: those for which no node has done anything yet, oldest first. */
+    TAILQ_HEAD(, gateway_connection) connections, unserved, due;
+    TAILQ_HEAD(gateway_callers, gateway_caller) callers;       /* the one used last is first */
+    STAILQ_HEAD(gateway_calls, gateway_call) pauses, refusals; /* oldest first */
 };
 
 /* Protocols use the first group. */
@@ -103,8 +103,8 @@ struct gateway_connection {
     struct gateway_counters *counters;
     struct gateway_caller *caller;
     void *socket; /* the driver's */
-    TAILQ_ENTRY(gateway_connection) link, due_link;
-    bool is_due, used;
+    TAILQ_ENTRY(gateway_connection) link, unserved_link, due_link;
+    bool is_due, served;
     unsigned progress, calls;
     size_t unsent, counted; /* bytes that the driver holds; its share of gateway->memory */
     uint64_t read_by_us, write_by_us; /* deadlines of a slow client; 0: none */
@@ -119,8 +119,9 @@ struct gateway_call {
      * struct and zero the original. */
     void (*done)(struct gateway_call *call, struct shoal_reply *reply);
 
-    uint64_t due_us;
-    int outcome;
+    STAILQ_ENTRY(gateway_call) link;
+    uint64_t due_us; /* of a pause */
+    int outcome;     /* of a refusal */
 };
 
 /* Later calls of the connection use this token's rights; empty: no token, as at the start. Only the
@@ -143,8 +144,8 @@ struct shoal *gateway_handle(struct gateway_connection *connection);
      gateway_submitted((call), submit(gateway_handle((call)->connection), (request), NULL)))
 void gateway_submitted(struct gateway_call *call, int outcome);
 
-/* Begins a call that only waits. */
-void gateway_pause(struct gateway_call *call, uint32_t ms);
+/* Begins a call that only waits briefly, before a repeat. */
+void gateway_pause(struct gateway_call *call);
 
 /* For a connection whose work is done by another's call. Between these two it counts as having a
  * call of its own. `served`: a node has served the work. */

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-gateway_sources = files('callers.c', 'calls.c', 'connections.c', 'metrics.c')
+gateway_sources = files('callers.c', 'calls.c', 'connections.c', 'metrics.c', 'text.c')
 gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
   'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
 
@@ -18,9 +18,9 @@ if not dep_llhttp.found()
 endif
 
 gateway_lib = static_library('shoal_gateway', gateway_sources,
-  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_llhttp])
+  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_sodium])
 gateway_dep = declare_dependency(link_whole: gateway_lib,
-  dependencies: [client_io_dep, packed_json_dep, dep_llhttp])
+  dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_sodium])
 unit_tests += {'proto/client/gateway_limits': gateway_dep}
 gateway_io_dep = declare_dependency(dependencies: [gateway_dep, dep_ev],
   sources: files('io/certificate.c', 'io/handles.c', 'io/server.c', 'io/sockets.c'))

@@ -31,7 +31,7 @@ __attribute__((format(printf, 2, 3))) static void add(struct buffer *text, const
     va_start(arguments, format);
     (void)vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);
-    buffer_append(text, line, strlen(line));
+    text_add(text, line);
 }
 
 static void add_family(struct buffer *text, const char *name, const char *type, const char *help)
@@ -77,19 +77,18 @@ void gateway_metrics(const struct gateway *gateway, struct buffer *text)
         {"client_errors_total", "Requests that were wrong or not allowed.", AT(client_errors)},
         {"server_errors_total", "Requests that failed for another cause.", AT(server_errors)},
     };
-    static const char *const protocols[] = {[GATEWAY_HTTP] = "http", [GATEWAY_REDIS] = "redis"};
 
     for (unsigned i = 0; i < ARRAY_SIZE(rows); i++) {
         add_family(text, rows[i].name, i == 0 ? "gauge" : "counter", rows[i].help);
         for (unsigned id = 0; id < GATEWAY_PROTOCOLS; id++) {
             add(text, "shoal_gateway_%s{protocol=\"%s\"} %" PRIu64 "\n", rows[i].name,
-                protocols[id],
+                gateway_protocol(id)->name,
                 *(const uint64_t *)((const char *)&gateway->counters[id] + rows[i].offset));
         }
     }
     add_family(text, "request_seconds", "histogram", "Time until the answer, waits included.");
     for (unsigned id = 0; id < GATEWAY_PROTOCOLS; id++)
-        add_latency(text, protocols[id], &gateway->counters[id]);
+        add_latency(text, gateway_protocol(id)->name, &gateway->counters[id]);
     add_gauge(text, "nodes_answer", "1: a node has answered lately.", gateway->nodes_answer);
     add_gauge(text, "callers", "Tokens in use.", gateway->caller_count);
     add_gauge(text, "buffer_bytes", "Requests and answers in memory.", gateway->memory);

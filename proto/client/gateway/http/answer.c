@@ -13,27 +13,19 @@ static const char fixed_headers[] = "Cache-Control: no-store\r\n"
                                     "X-Content-Type-Options: nosniff\r\n"
                                     "Cross-Origin-Resource-Policy: same-origin\r\n";
 
-static void add(struct buffer *buffer, const char *text)
-{
-    buffer_append(buffer, text, strlen(text));
-}
-
 static void add_number(struct buffer *buffer, uint64_t number)
 {
-    char digits[20], *at = digits + sizeof(digits);
+    uint8_t room[TEXT_DIGITS_SIZE];
+    const struct bytes digits = text_digits((int64_t)number, room);
 
-    do {
-        *--at = (char)('0' + number % 10);
-        number /= 10;
-    } while (number > 0);
-    buffer_append(buffer, at, (size_t)(digits + sizeof(digits) - at));
+    buffer_append(buffer, digits.data, digits.size);
 }
 
 static struct buffer *begin_header(struct http_request *request, const char *name)
 {
-    add(&request->headers, "\r\n");
-    add(&request->headers, name);
-    add(&request->headers, ": ");
+    text_add(&request->headers, "\r\n");
+    text_add(&request->headers, name);
+    text_add(&request->headers, ": ");
     return &request->headers;
 }
 
@@ -99,23 +91,23 @@ void http_answer(struct http_request *request, unsigned status, const char *type
     request->answered = true;
     request->keep_alive &= !request->gateway->stopping;
     if (type)
-        add(begin_header(request, "Content-Type"), type);
+        text_add(begin_header(request, "Content-Type"), type);
     if (type && !(head && status == 300)) /* the values were not read */
         http_header_number(request, "Content-Length", body.size);
     if (!request->keep_alive || request->parser.http_minor == 0)
-        add(begin_header(request, "Connection"), request->keep_alive ? "keep-alive" : "close");
+        text_add(begin_header(request, "Connection"), request->keep_alive ? "keep-alive" : "close");
     if (status == 401)
-        add(begin_header(request, "WWW-Authenticate"), "Bearer");
-    add(begin_header(request, "Date"), request->gateway->date);
+        text_add(begin_header(request, "WWW-Authenticate"), "Bearer");
+    text_add(begin_header(request, "Date"), request->gateway->date);
     buffer_reserve(output, request->headers.size + sizeof(fixed_headers) + 64);
-    add(output, "HTTP/1.1 ");
+    text_add(output, "HTTP/1.1 ");
     add_number(output, status);
-    add(output, " ");
-    add(output, phrase_of(status));
+    text_add(output, " ");
+    text_add(output, phrase_of(status));
     buffer_append(output, request->headers.data, request->headers.size);
-    add(output, "\r\n");
-    add(output, fixed_headers);
-    add(output, "\r\n");
+    text_add(output, "\r\n");
+    text_add(output, fixed_headers);
+    text_add(output, "\r\n");
     if (type && !head)
         buffer_append(output, body.data, body.size);
     gateway_request_ended(request->call.connection, result_of(status), request->began_us);
@@ -134,7 +126,7 @@ void http_answer_json(struct http_request *request, unsigned status, json_t *jso
 
     assert(r == 0);
     json_decref(json);
-    add(&text, "\n");
+    text_add(&text, "\n");
     http_answer(request, status, HTTP_JSON, http_view(&text));
 }
 
@@ -164,17 +156,10 @@ bool http_refuse(struct http_request *request, unsigned status, const char *code
     return false;
 }
 
-void http_hex_id(const uint8_t id[static SHOAL_REQUEST_ID_SIZE], char ret_text[static 33])
-{
-    for (size_t i = 0; i < SHOAL_REQUEST_ID_SIZE; i++)
-        (void)snprintf(ret_text + 2 * i, 3, "%02x", id[i]);
-}
-
 json_t *http_json_failure(const struct shoal_reply *reply)
 {
-    static const uint8_t no_id[SHOAL_REQUEST_ID_SIZE];
     json_t *json = http_json_error(reply->code, reply->message);
-    char id[33];
+    char id[2 * SHOAL_REQUEST_ID_SIZE + 1];
 
     json_object_set_new(json, "may_apply", json_boolean(reply->may_apply == 1));
     if (*shoal_reason_of(reply))
@@ -183,8 +168,8 @@ json_t *http_json_failure(const struct shoal_reply *reply)
         http_set_number(json, "retry_after_ms", (uint64_t)reply->retry_after_ms);
     if (strcmp(reply->code, "conflict") == 0)
         http_set_number(json, "version", shoal_register_of(reply).version);
-    if (reply->may_apply == 1 && memcmp(reply->request_id, no_id, sizeof(no_id)) != 0) {
-        http_hex_id(reply->request_id, id);
+    if (reply->may_apply == 1 && !sodium_is_zero(reply->request_id, SHOAL_REQUEST_ID_SIZE)) {
+        (void)sodium_bin2hex(id, sizeof(id), reply->request_id, SHOAL_REQUEST_ID_SIZE);
         json_object_set_new(json, "idempotency_key", json_string(id));
     }
     return json;

@@ -12,6 +12,7 @@
 #include <llhttp.h>
 
 #include <jansson.h>
+#include <sodium.h>
 
 #define HTTP_JSON  "application/json"
 #define HTTP_BYTES "application/octet-stream"
@@ -104,7 +105,6 @@ static inline struct shoal_bytes http_view(const struct buffer *buffer)
 
 /* routes.c */
 void http_route(struct http_request *request);
-bool http_equal_fold(struct bytes text, const char *word); /* regardless of case */
 /* Returns what precedes the separator, or all, and leaves what follows it; NULL if it is absent. */
 struct bytes http_split(struct bytes *rest, char separator);
 struct bytes http_trim(struct bytes text);
@@ -116,9 +116,8 @@ bool http_has_option(const struct http_request *request, const char *name);
 /* Decodes a bucket or key of the path, in place. */
 MUST_CHECK bool http_read_name(struct http_request *request, struct bytes text,
                                struct shoal_bytes *ret_name);
-/* These do not answer. */
+/* This does not answer. */
 MUST_CHECK bool http_decode_base64(struct bytes text, struct buffer *ret_bytes);
-MUST_CHECK bool http_decode_integer(struct bytes text, int64_t *ret_number);
 
 /* answer.c */
 void http_header(struct http_request *request, const char *name, struct bytes value);
@@ -135,7 +134,6 @@ bool http_refuse(struct http_request *request, unsigned status, const char *code
 void http_fail(struct http_request *request, unsigned status, const struct shoal_reply *reply);
 json_t *http_json_error(const char *code, const char *message);
 json_t *http_json_failure(const struct shoal_reply *reply);
-void http_hex_id(const uint8_t id[static SHOAL_REQUEST_ID_SIZE], char ret_text[static 33]);
 
 /* json.c */
 MUST_CHECK bool http_read_json(struct http_request *request);

@@ -40,7 +40,7 @@ bool http_read_json(struct http_request *request)
     struct bytes type = request->fields[FIELD_CONTENT_TYPE], text = buffer_bytes(&request->body);
     json_error_t error;
 
-    if (!http_equal_fold(http_trim(http_split(&type, ';')), HTTP_JSON)) {
+    if (!text_is(http_trim(http_split(&type, ';')), HTTP_JSON)) {
         return http_refuse(request, 415, "bad_request",
                            "the body needs Content-Type: application/json (curl --json)");
     }
@@ -95,8 +95,8 @@ bool http_read_integer(struct http_request *request, const json_t *json, const c
 {
     *ret_number = json_integer_value(json);
     return json_is_integer(json) ||
-           http_decode_integer(bytes_of(json_string_value(json), json_string_length(json)),
-                               ret_number) ||
+           text_to_integer(bytes_of(json_string_value(json), json_string_length(json)),
+                           ret_number) ||
            HTTP_BAD(request, "%s is an integer of 64 bits, or its digits in a string", name);
 }
 

@@ -10,7 +10,6 @@
 enum {
     LEASE_SIZE = 2 * SHOAL_REQUEST_ID_SIZE,
     LOCK_TTL_MS_MAX = 86400 * 1000,
-    POLL_MS = 50,     /* for nodes that cannot wait */
     ATTEMPTS_MAX = 8, /* against other requests of the same holder */
 };
 
@@ -101,8 +100,8 @@ static void on_read(struct gateway_call *call, struct shoal_reply *reply)
     } else if (!found.exists) {
         submit(request, SHOAL_REGISTER_PUT, 0);
     } else if (watched && !shoal_watch_version(reply, &version)) {
-        call->done = after_pause;
-        gateway_pause(call, POLL_MS);
+        call->done = after_pause; /* this node cannot wait */
+        gateway_pause(call);
     } else {
         await_release(request, found.version);
     }
@@ -154,7 +153,7 @@ static void draw_lease(struct http_request *request, char ret_lease[static LEASE
         bytes_store_big64(id, shoal_unix_ms(NULL) << 16 | prng_below(prng, 1 << 16));
         bytes_store64(id + 8, prng_next(prng));
     }
-    http_hex_id(id, ret_lease);
+    (void)sodium_bin2hex(ret_lease, LEASE_SIZE + 1, id, SHOAL_REQUEST_ID_SIZE);
 }
 
 void http_lock(struct http_request *request)

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Listings and scans, a page at a time. */
-#include "proto/base/base64.h"
 #include "proto/client/gateway/http/http.h"
 #include "proto/client/shoal_scan.h"
 
@@ -28,18 +27,12 @@ static json_t *json_of_entry(const struct http_request *request, struct shoal_en
 }
 
 /* In base64url without padding, so that it needs no escaping in a query. */
-static json_t *json_of_cursor(struct bytes cursor)
+static json_t *json_of_cursor(const struct shoal_scan_page *page)
 {
-    CLEANUP(buffer_fini) struct buffer text = {0};
+    char text[2 * sizeof(page->cursor)];
 
-    base64_encode(cursor, &text);
-    while (text.data[text.size - 1] == '=')
-        text.size--;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] == '+' || text.data[i] == '/')
-            text.data[i] = text.data[i] == '+' ? '-' : '_';
-    }
-    return json_stringn((const char *)text.data, text.size);
+    return json_string(sodium_bin2base64(text, sizeof(text), page->cursor, page->cursor_size,
+                                         sodium_base64_VARIANT_URLSAFE_NO_PADDING));
 }
 
 /* libshoal reads the pages of both with shoal_scan_open. */
@@ -64,8 +57,7 @@ static void on_page(struct gateway_call *call, struct shoal_reply *reply)
         json_array_append_new(entries, json_of_entry(request, &entry, typed));
     json = json_pack("{s:o}", "entries", entries);
     if (page.cursor_size > 0)
-        json_object_set_new(json, "cursor",
-                            json_of_cursor(bytes_of(page.cursor, page.cursor_size)));
+        json_object_set_new(json, "cursor", json_of_cursor(&page));
     http_answer_json(request, 200, json);
 }
 

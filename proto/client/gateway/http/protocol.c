@@ -48,7 +48,7 @@ static int on_field(llhttp_t *parser, const char *at, size_t size)
 
     request->field = -1;
     for (int i = 0; i < FIELD_COUNT && !request->has_head; i++) { /* trailers do not count */
-        if (http_equal_fold(bytes_of(at, size), http_field_names[i]))
+        if (text_is(bytes_of(at, size), http_field_names[i]))
             request->field = i;
     }
     if (request->field < 0)
@@ -82,19 +82,18 @@ static bool admit_size(struct http_request *request, uint64_t size)
 
 static int on_head(llhttp_t *parser)
 {
-    static const char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
     struct http_request *request = request_of(parser);
     const struct bytes coding = request->fields[FIELD_TRANSFER_ENCODING];
 
     request->has_head = true;
     if (parser->http_major != 1)
         return http_refuse(request, 505, "bad_request", "the gateway speaks HTTP/1.1") - 1;
-    if (coding.data && (!http_equal_fold(coding, "chunked") || parser->http_minor == 0))
+    if (coding.data && (!text_is(coding, "chunked") || parser->http_minor == 0))
         return HTTP_BAD(request, "the only Transfer-Encoding is chunked, in HTTP/1.1") - 1;
     if (!admit_size(request, parser->content_length))
         return -1;
-    if (parser->http_minor > 0 && http_equal_fold(request->fields[FIELD_EXPECT], "100-continue"))
-        buffer_append(&request->call.connection->output, go_on, strlen(go_on));
+    if (parser->http_minor > 0 && text_is(request->fields[FIELD_EXPECT], "100-continue"))
+        text_add(&request->call.connection->output, "HTTP/1.1 100 Continue\r\n\r\n");
     return 0;
 }
 

@@ -8,7 +8,6 @@
 #include "proto/client/shoal_watch.h"
 #include "proto/wire/rpc.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 
 enum kind { QUORUM, BOOLEAN, NUMBER32, NUMBER, NAME, TEXT, CURSOR };
@@ -89,26 +88,6 @@ bool http_decode_base64(struct bytes text, struct buffer *ret_bytes)
     return base64_decode((const char *)usual.data, ret_bytes);
 }
 
-bool http_decode_integer(struct bytes text, int64_t *ret_number)
-{
-    const bool negative = text.size > 0 && text.data[0] == '-';
-
-    *ret_number = 0;
-    for (size_t i = negative; i < text.size; i++) {
-        const int digit = text.data[i] - '0';
-
-        if (!isdigit(text.data[i]) || __builtin_mul_overflow(*ret_number, 10, ret_number) ||
-            __builtin_add_overflow(*ret_number, negative ? -digit : digit, ret_number))
-            return false;
-    }
-    return text.size > negative;
-}
-
-static int hex_value(uint8_t digit)
-{
-    return digit <= '9' ? digit - '0' : (digit | 0x20) - 'a' + 10;
-}
-
 /* These two decode in place: the text lies in the request's own copy of its head. */
 static bool unescape(struct http_request *request, struct bytes *text, bool plus_is_space)
 {
@@ -119,9 +98,9 @@ static bool unescape(struct http_request *request, struct bytes *text, bool plus
         uint8_t byte = plus_is_space && to[i] == '+' ? ' ' : to[i];
 
         if (byte == '%') {
-            if (i + 2 >= text->size || !isxdigit(to[i + 1]) || !isxdigit(to[i + 2]))
+            if (i + 2 >= text->size ||
+                sodium_hex2bin(&byte, 1, (const char *)to + i + 1, 2, NULL, NULL, NULL) != 0)
                 return HTTP_BAD(request, "a %% in a URL begins two hexadecimal digits; write %%25");
-            byte = (uint8_t)(hex_value(to[i + 1]) << 4 | hex_value(to[i + 2]));
             i += 2;
         }
         to[size++] = byte;
@@ -160,14 +139,14 @@ static bool set_value(struct http_request *request, const struct parameter *row,
         return true;
     }
     if (row->kind == BOOLEAN) {
-        *(bool *)field = http_equal_fold(text, "true") || http_equal_fold(text, "1");
-        return *(bool *)field || http_equal_fold(text, "false") || http_equal_fold(text, "0") ||
+        *(bool *)field = text_is(text, "true") || text_is(text, "1");
+        return *(bool *)field || text_is(text, "false") || text_is(text, "0") ||
                HTTP_BAD(request, "%s is true or false", row->name);
     }
     if (row->kind == QUORUM && rpc_quorum_parse(text, field) &&
         (row->min == 1 || !rpc_quorum_is_wide(*(int32_t *)field)))
         return true;
-    if (!http_decode_integer(text, &number) || (uint64_t)number < row->min ||
+    if (!text_to_integer(text, &number) || (uint64_t)number < row->min ||
         (uint64_t)number > row->max) {
         return HTTP_BAD(request, "%s is a number from %" PRIu64 " to %" PRIu64 "%s", row->name,
                         row->min, row->max, row->kind == QUORUM ? ", or one, quorum or all" : "");
@@ -218,21 +197,12 @@ static bool read_idempotency_key(struct http_request *request, struct bytes text
 {
     struct shoal_options *options = &request->options.plain;
     const uint64_t now_ms = shoal_unix_ms(NULL);
-    unsigned digits = 0;
-    uint64_t id_ms;
+    size_t size;
+    const int r = sodium_hex2bin(options->request_id, SHOAL_REQUEST_ID_SIZE,
+                                 (const char *)text.data, text.size, "-\"", &size, NULL);
+    const uint64_t id_ms = bytes_load_big64(options->request_id) >> 16;
 
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] == '-' || text.data[i] == '"')
-            continue;
-        if (!isxdigit(text.data[i]) || digits >= 2 * SHOAL_REQUEST_ID_SIZE) {
-            digits = 0;
-            break;
-        }
-        options->request_id[digits / 2] |= (uint8_t)(hex_value(text.data[i]) << (~digits & 1) * 4);
-        digits++;
-    }
-    id_ms = bytes_load_big64(options->request_id) >> 16;
-    if (digits != 2 * SHOAL_REQUEST_ID_SIZE || id_ms > now_ms + DAY_MS || id_ms + DAY_MS < now_ms) {
+    if (r || size != SHOAL_REQUEST_ID_SIZE || id_ms > now_ms + DAY_MS || id_ms + DAY_MS < now_ms) {
         return HTTP_BAD(request, "an Idempotency-Key is a new UUID of version 7: 12 hexadecimal "
                                  "digits of Unix milliseconds, then 20 random ones");
     }

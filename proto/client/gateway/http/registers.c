@@ -22,7 +22,7 @@ static uint64_t version_of(struct bytes digits)
 {
     int64_t version;
 
-    return http_decode_integer(digits, &version) && digits.data[0] > '0' &&
+    return text_to_integer(digits, &version) && digits.data[0] > '0' &&
                    (uint64_t)version <= RPC_TIME_MAX
                ? (uint64_t)version
                : 0;
@@ -42,8 +42,8 @@ static struct tags read_tags(const struct http_request *request, enum http_field
 
         if (!inside.data || memchr(before.data, ',', before.size)) {
             before = http_trim(http_split(&rest, ','));
-            tags.any |= http_equal_fold(before, "*");
-            tags.malformed |= before.size > 0 && !http_equal_fold(before, "*");
+            tags.any |= text_is(before, "*");
+            tags.malformed |= before.size > 0 && !text_is(before, "*");
             continue;
         }
         weak = bytes_equal(http_trim(before), bytes_of_string("W/"));

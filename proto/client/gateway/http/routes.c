@@ -45,20 +45,6 @@ static const struct route {
 };
 static const char without_key[] = " list scan batch ";
 
-static int lower(uint8_t byte)
-{
-    return byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte;
-}
-
-bool http_equal_fold(struct bytes text, const char *word)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        if (!word[i] || lower(text.data[i]) != lower((uint8_t)word[i]))
-            return false;
-    }
-    return !word[text.size];
-}
-
 struct bytes http_split(struct bytes *rest, char separator)
 {
     const uint8_t *at = rest->data ? memchr(rest->data, separator, rest->size) : NULL;
@@ -101,7 +87,7 @@ static bool is_own_host(const struct gateway_settings *settings, struct bytes au
         for (struct bytes rest = bytes_of_string(lists[i] ? lists[i] : ""); rest.size > 0;) {
             struct bytes name = http_trim(http_split(&rest, ','));
 
-            if (http_equal_fold(http_split(&name, ':'), text))
+            if (text_is(http_split(&name, ':'), text))
                 return true;
         }
     }
@@ -131,7 +117,7 @@ static bool log_in(struct http_request *request)
     struct bytes token = request->fields[FIELD_AUTHORIZATION];
     enum gateway_login login = GATEWAY_LOGIN_MALFORMED;
 
-    if (!token.data || http_equal_fold(http_split(&token, ' '), "Bearer"))
+    if (!token.data || text_is(http_split(&token, ' '), "Bearer"))
         login = gateway_login(request->call.connection, http_trim(token));
     if (login == GATEWAY_LOGIN_FULL)
         return http_refuse(request, 503, "overloaded", "too many different tokens are in use");
@@ -173,7 +159,7 @@ static const struct route *find_route(struct http_request *request, struct bytes
         if (route->method == method)
             return route;
         buffer_append(&allowed, ", ", allowed.size ? 2 : 0);
-        buffer_append(&allowed, name, strlen(name));
+        text_add(&allowed, name);
     }
     if (allowed.size == 0) {
         http_refuse(request, 404, "unknown_path",
@@ -206,8 +192,7 @@ static bool read_body(struct http_request *request, const struct route *route)
 {
     const struct bytes coding = request->fields[FIELD_CONTENT_ENCODING];
 
-    if ((coding.data && !http_equal_fold(coding, "identity")) ||
-        request->fields[FIELD_CONTENT_RANGE].data)
+    if ((coding.data && !text_is(coding, "identity")) || request->fields[FIELD_CONTENT_RANGE].data)
         return http_refuse(request, 415, "bad_request", "send the body whole and not encoded");
     if (route->method == HTTP_POST && route->handler != http_lock)
         return http_read_json(request);

@@ -82,7 +82,7 @@ static int listen_at(struct server *server, const struct addrinfo *at,
 static bool listen_on(struct server *server, const char *text, enum gateway_protocol_id protocol)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-    const char *port, *name = protocol == GATEWAY_HTTP ? "http" : "redis";
+    const char *port, *name = gateway_protocol(protocol)->name;
     const unsigned before = server->listener_count;
     char host[SHOAL_NODE_SIZE];
     struct addrinfo *found;

@@ -22,12 +22,6 @@ struct client_socket {
     size_t sent; /* of `wire` */
 };
 
-static void say(struct client_socket *socket, const char *text)
-{
-    if (text)
-        buffer_append(&socket->wire, text, strlen(text));
-}
-
 /* The alert or sentence in `wire` is still sent. */
 static void give_up_tls(struct client_socket *socket)
 {
@@ -43,7 +37,7 @@ static void take_records(struct client_socket *socket, struct bytes arrived)
     int r = 0;
 
     if (!socket->greeted && !tls_begins(arrived)) {
-        say(socket, connection->protocol->needs_tls);
+        text_add(&socket->wire, connection->protocol->needs_tls);
         give_up_tls(socket);
         return;
     }

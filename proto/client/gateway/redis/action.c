@@ -85,36 +85,18 @@ static const char *append(struct redis_state *state, struct bytes more)
     return NULL;
 }
 
-/* As register_add, which accepts leading zeroes. */
-static bool stored_integer(struct bytes text, int64_t *ret_number)
-{
-    const bool negative = text.size > 0 && text.data[0] == '-';
-    uint8_t digits[RESP_DIGITS_SIZE] = {'-'};
-    size_t at = negative;
-
-    while (at < text.size && text.data[at] == '0')
-        at++;
-    *ret_number = 0;
-    if (at == text.size)
-        return at > negative;
-    if (text.size - at >= sizeof(digits) || !isdigit(text.data[at]))
-        return false;
-    memcpy(digits + negative, text.data + at, text.size - at);
-    return resp_to_integer(bytes_of(digits, negative + text.size - at), ret_number);
-}
-
 static const char *add(struct redis_state *state, int64_t amount, struct buffer *answer)
 {
-    uint8_t room[RESP_DIGITS_SIZE];
+    uint8_t room[TEXT_DIGITS_SIZE];
     int64_t sum = 0;
 
-    if (state->exists && !stored_integer(state->value, &sum))
+    if (state->exists && !text_to_integer(state->value, &sum))
         return RESP_NO_INTEGER;
     if (__builtin_add_overflow(sum, amount, &sum))
         return "ERR increment or decrement would overflow";
     state->value_set |= __builtin_add_overflow(state->added, amount, &state->added);
     state->has_added = true;
-    set_copy(state, resp_digits(sum, room));
+    set_copy(state, text_digits(sum, room));
     resp_integer(answer, sum);
     return NULL;
 }

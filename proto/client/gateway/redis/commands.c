@@ -129,7 +129,7 @@ static const struct option {
 static const struct option *find_option(struct bytes name, bool is_set)
 {
     for (const struct option *at = options; at < options + ARRAY_SIZE(options); at++) {
-        if ((is_set ? at->for_set : at->for_getex) && resp_is(name, at->name))
+        if ((is_set ? at->for_set : at->for_getex) && text_is(name, at->name))
             return at;
     }
     return NULL;
@@ -145,7 +145,7 @@ static bool read_options(const struct redis_command *command, struct redis_actio
     for (unsigned i = is_set ? 3 : 2; i < command->count; i++) {
         const struct option *option = find_option(command->arguments[i], is_set);
 
-        if (is_set && resp_is(command->arguments[i], "get")) {
+        if (is_set && text_is(command->arguments[i], "get")) {
             action->answer = ANSWER_OLD_VALUE;
             continue;
         }
@@ -193,7 +193,7 @@ static void expire(struct redis_command *command)
     for (unsigned i = 3; i < command->count; i++) {
         unsigned k = 0;
 
-        while (k < ARRAY_SIZE(names) && !resp_is(command->arguments[i], names[k]))
+        while (k < ARRAY_SIZE(names) && !text_is(command->arguments[i], names[k]))
             k++;
         if (k == ARRAY_SIZE(names)) {
             resp_error(&command->answer, "ERR Unsupported option %.*s",
@@ -280,7 +280,7 @@ static const struct redis_spec specs[] = {
 const struct redis_spec *redis_find(struct bytes name)
 {
     for (size_t i = 0; i < ARRAY_SIZE(specs); i++) {
-        if (resp_is(name, specs[i].name))
+        if (text_is(name, specs[i].name))
             return &specs[i];
     }
     return NULL;

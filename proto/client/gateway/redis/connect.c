@@ -87,19 +87,19 @@ void redis_client(struct redis_command *command)
     struct redis_session *session = command->session;
     const struct bytes what = command->arguments[1];
 
-    if (resp_is(what, "setname") && command->count == 3) {
+    if (text_is(what, "setname") && command->count == 3) {
         if (!check_name(command, command->arguments[2]))
             return;
         replace(&session->name, command->arguments[2]);
         resp_status(&command->answer, "OK");
-    } else if (resp_is(what, "getname") && command->count == 2) {
+    } else if (text_is(what, "getname") && command->count == 2) {
         if (session->name.size > 0)
             resp_bulk(&command->answer, buffer_bytes(&session->name));
         else
             resp_null(&command->answer, session->resp3);
-    } else if (resp_is(what, "id") && command->count == 2) {
+    } else if (text_is(what, "id") && command->count == 2) {
         resp_integer(&command->answer, (int64_t)session->id);
-    } else if (resp_is(what, "setinfo") && command->count == 4) {
+    } else if (text_is(what, "setinfo") && command->count == 4) {
         resp_status(&command->answer, "OK");
     } else {
         resp_error(&command->answer,
@@ -121,7 +121,7 @@ static bool read_greeting(struct redis_command *command, struct greeting *ret_gr
     const struct bytes *at = command->arguments, *end = at + command->count;
 
     *ret_greeting = (struct greeting){.protocol = command->session->resp3 ? 3 : 2};
-    if (resp_is(command->arguments[0], "auth")) {
+    if (text_is(command->arguments[0], "auth")) {
         ret_greeting->token = end - 1; /* a token includes its name, so the user is ignored */
         if (command->count > 3)
             resp_error(&command->answer, RESP_SYNTAX_ERROR);
@@ -132,10 +132,10 @@ static bool read_greeting(struct redis_command *command, struct greeting *ret_gr
     else if (ret_greeting->protocol != 2 && ret_greeting->protocol != 3)
         resp_error(&command->answer, "NOPROTO unsupported protocol version");
     for (; at < end && command->answer.size == 0; at++) {
-        if (resp_is(*at, "auth") && end - at > 2) {
+        if (text_is(*at, "auth") && end - at > 2) {
             at += 2;
             ret_greeting->token = at;
-        } else if (resp_is(*at, "setname") && end - at > 1) {
+        } else if (text_is(*at, "setname") && end - at > 1) {
             ret_greeting->name = ++at;
             (void)check_name(command, *at);
         } else {
@@ -156,7 +156,7 @@ static void welcome(struct redis_command *command, const struct greeting *greeti
     if (greeting->name)
         replace(&session->name, *greeting->name);
     session->resp3 = greeting->protocol == 3;
-    if (resp_is(command->arguments[0], "auth")) {
+    if (text_is(command->arguments[0], "auth")) {
         resp_status(answer, "OK");
         return;
     }

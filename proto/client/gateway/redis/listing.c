@@ -14,7 +14,6 @@ enum {
     SCAN_COUNT = 10,
     SCAN_PAGES_MAX = 16,
     PATTERN_SIZE_MAX = SHOAL_KEY_SIZE_MAX,
-    REPEAT_PAUSE_MS = 100,
 };
 
 enum job { JOB_SCAN, JOB_KEYS, JOB_COUNT, JOB_FLUSH };
@@ -174,7 +173,7 @@ static bool take_page(struct redis_command *command, const struct shoal_reply *r
 static void write_result(struct redis_command *command)
 {
     const struct redis_listing *listing = command->session->listing;
-    uint8_t room[RESP_DIGITS_SIZE];
+    uint8_t room[TEXT_DIGITS_SIZE];
     uint64_t cursor = 0;
 
     command->wrote = command->may_have_written = false;
@@ -190,7 +189,7 @@ static void write_result(struct redis_command *command)
         if (listing->page.cursor_size > 0)
             cursor = MAX(bytes_load64(listing->page.cursor) >> CURSOR_SHIFT, UINT64_C(1));
         resp_array(&command->answer, 2);
-        resp_bulk(&command->answer, resp_digits((int64_t)cursor, room));
+        resp_bulk(&command->answer, text_digits((int64_t)cursor, room));
     }
     resp_array(&command->answer, listing->found);
     buffer_append(&command->answer, listing->keys.data, listing->keys.size);
@@ -233,7 +232,7 @@ static void call_done(struct gateway_call *call, struct shoal_reply *reply)
         command->may_have_written |= in_doubt;
         if ((reply->retry_after_ms >= 0 || in_doubt) &&
             call->connection->gateway->now_us < session->listing->deadline_us) {
-            gateway_pause(call, REPEAT_PAUSE_MS);
+            gateway_pause(call);
             return;
         }
         redis_fail(command, reply->code, reply->message);
@@ -271,13 +270,13 @@ void redis_scan(struct redis_command *command)
         const bool has_value = i + 1 < command->count;
         const struct bytes name = command->arguments[i], value = command->arguments[i + has_value];
 
-        if (has_value && resp_is(name, "match"))
+        if (has_value && text_is(name, "match"))
             listing.pattern = value;
-        else if (has_value && resp_is(name, "type"))
-            strings = resp_is(value, "string");
-        else if (has_value && resp_is(name, "count") && !resp_to_integer(value, &count))
+        else if (has_value && text_is(name, "type"))
+            strings = text_is(value, "string");
+        else if (has_value && text_is(name, "count") && !resp_to_integer(value, &count))
             resp_error(&command->answer, RESP_NO_INTEGER);
-        else if (!has_value || !resp_is(name, "count") || count < 1)
+        else if (!has_value || !text_is(name, "count") || count < 1)
             resp_error(&command->answer, RESP_SYNTAX_ERROR);
     }
     if (command->answer.size > 0)
@@ -308,7 +307,7 @@ void redis_flushdb(struct redis_command *command)
     const struct bytes last = command->arguments[command->count - 1];
 
     if (command->count == 1 ||
-        (command->count == 2 && (resp_is(last, "sync") || resp_is(last, "async"))))
+        (command->count == 2 && (text_is(last, "sync") || text_is(last, "async"))))
         begin(command, (struct redis_listing){.job = JOB_FLUSH});
     else
         resp_error(&command->answer, RESP_SYNTAX_ERROR);

@@ -6,34 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { HEAD_SIZE_MAX = 1 + RESP_DIGITS_SIZE + 2, ERROR_SIZE = 768 };
-
-bool resp_is(struct bytes argument, const char *lower_case_word)
-{
-    for (size_t i = 0; i < argument.size; i++) {
-        const int byte = argument.data[i], lower = byte >= 'A' && byte <= 'Z' ? byte + 32 : byte;
-
-        if (lower_case_word[i] == '\0' || lower != lower_case_word[i])
-            return false;
-    }
-    return lower_case_word[argument.size] == '\0';
-}
+enum { HEAD_SIZE_MAX = 1 + TEXT_DIGITS_SIZE + 2, ERROR_SIZE = 768 };
 
 bool resp_to_integer(struct bytes text, int64_t *ret_number)
 {
     const bool negative = text.size > 0 && text.data[0] == '-';
 
-    *ret_number = 0;
-    if (text.size == negative || (text.data[negative] == '0' && text.size > 1))
-        return false;
-    for (size_t i = negative; i < text.size; i++) {
-        const int digit = text.data[i] - '0';
-
-        if (digit < 0 || digit > 9 || __builtin_mul_overflow(*ret_number, 10, ret_number) ||
-            __builtin_add_overflow(*ret_number, negative ? -digit : digit, ret_number))
-            return false;
-    }
-    return true;
+    return text_to_integer(text, ret_number) && (text.data[negative] != '0' || text.size == 1);
 }
 
 /* --- inline requests --- */
@@ -107,8 +86,8 @@ static bool is_http(struct bytes line)
 
     while (end > 0 && isspace(line.data[end - 1]))
         end--;
-    return (end >= 9 && resp_is(bytes_of(line.data + end - 9, 6), " http/")) ||
-           resp_is(bytes_of(line.data, MIN(end, (size_t)5)), "host:");
+    return (end >= 9 && text_is(bytes_of(line.data + end - 9, 6), " http/")) ||
+           text_is(bytes_of(line.data, MIN(end, (size_t)5)), "host:");
 }
 
 static int malformed(struct resp_scanner *scanner, const char *problem)
@@ -219,20 +198,6 @@ void resp_arguments(struct bytes request, uint8_t *room, struct bytes *ret_argum
 
 /* --- answers --- */
 
-struct bytes resp_digits(int64_t number, uint8_t room[static RESP_DIGITS_SIZE])
-{
-    uint64_t rest = number < 0 ? -(uint64_t)number : (uint64_t)number;
-    size_t at = RESP_DIGITS_SIZE;
-
-    do {
-        room[--at] = (uint8_t)('0' + rest % 10);
-        rest /= 10;
-    } while (rest > 0);
-    if (number < 0)
-        room[--at] = '-';
-    return bytes_of(room + at, RESP_DIGITS_SIZE - at);
-}
-
 static void write_line(struct buffer *answer, uint8_t type, struct bytes text)
 {
     buffer_append_u8(answer, type);
@@ -242,9 +207,9 @@ static void write_line(struct buffer *answer, uint8_t type, struct bytes text)
 
 static void write_head(struct buffer *answer, uint8_t type, int64_t number)
 {
-    uint8_t room[RESP_DIGITS_SIZE];
+    uint8_t room[TEXT_DIGITS_SIZE];
 
-    write_line(answer, type, resp_digits(number, room));
+    write_line(answer, type, text_digits(number, room));
 }
 
 void resp_status(struct buffer *answer, const char *text)

@@ -4,7 +4,7 @@
  * strings, or an inline request, which is a line of words. */
 #pragma once
 
-#include "proto/base/bytes.h"
+#include "proto/client/gateway/text.h"
 
 enum { RESP_ARGUMENTS_MAX = 1 << 17, RESP_LINE_SIZE_MAX = 64 << 10 };
 
@@ -24,12 +24,8 @@ MUST_CHECK int resp_scan(struct resp_scanner *scanner, struct bytes input);
 /* Copies the arguments of a complete request. `room` has the request's size. */
 void resp_arguments(struct bytes request, uint8_t *room, struct bytes *ret_arguments);
 
-bool resp_is(struct bytes argument, const char *lower_case_word);
 /* Accepts only the shortest decimal form, as Redis does. */
 MUST_CHECK bool resp_to_integer(struct bytes text, int64_t *ret_number);
-
-enum { RESP_DIGITS_SIZE = 20 };
-struct bytes resp_digits(int64_t number, uint8_t room[static RESP_DIGITS_SIZE]);
 
 void resp_status(struct buffer *answer, const char *text);
 void resp_integer(struct buffer *answer, int64_t number);

@@ -16,7 +16,6 @@
 enum {
     TURN_STEPS_MAX = 1024, /* a turn looks so far, and on to the end of that command */
     MIXING_LOAD = 8,
-    REPEAT_PAUSE_MS = 50,
     EXPIRY_GRID_MS = 32,
 };
 
@@ -318,7 +317,7 @@ static void add_amounts(struct redis_turn *turn)
 
 static void take_sum(struct redis_turn *turn, const struct shoal_reply *reply)
 {
-    uint8_t room[RESP_DIGITS_SIZE];
+    uint8_t room[TEXT_DIGITS_SIZE];
     struct bytes old;
 
     if (reply->failed) { /* the value is no number, or near the limits: only a read tells */
@@ -326,7 +325,7 @@ static void take_sum(struct redis_turn *turn, const struct shoal_reply *reply)
         ask(turn, (struct shoal_register_request){.method = SHOAL_REGISTER_GET});
         return;
     }
-    old = resp_digits(shoal_register_of(reply).sum - turn->request.amount, room);
+    old = text_digits(shoal_register_of(reply).sum - turn->request.amount, room);
     apply_steps(turn, &(struct shoal_register){.exists = true, .value = {old.data, old.size}});
     end_turn(turn, END_DONE);
 }
@@ -373,7 +372,7 @@ static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
     turn->failure = *reply;
     *reply = (struct shoal_reply){0};
     if (turn->in_doubt || may_pass)
-        gateway_pause(&turn->call, REPEAT_PAUSE_MS);
+        gateway_pause(&turn->call);
     else
         end_turn(turn, splits ? END_SPLIT : END_FAILED);
 }
