@@ -47,7 +47,8 @@ static void hang_up(struct gateway_connection *connection)
 
 static void serve(struct bytes input, size_t piece, struct buffer *answers)
 {
-    static const struct gateway_driver driver = {open_caller, close_caller, flush, hang_up};
+    static const struct gateway_driver driver = {
+        .open = open_caller, .close = close_caller, .flush = flush, .hang_up = hang_up};
     static const struct gateway_settings settings = {.hosts = "a, b", .connections_max = 1};
     struct gateway_connection *client;
     struct gateway gateway;

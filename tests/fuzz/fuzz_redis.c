@@ -224,7 +224,8 @@ static void feed(struct gateway_connection *connection, struct bytes bytes)
 /* Returns whether the answers can be compared. */
 static bool serve(struct bytes input, size_t piece, bool fails, struct buffer *answers)
 {
-    static const struct gateway_driver driver = {open_caller, close_caller, flush, hang_up};
+    static const struct gateway_driver driver = {
+        .open = open_caller, .close = close_caller, .flush = flush, .hang_up = hang_up};
     const struct gateway_settings settings = {
         .redis_bucket = "redis", .redis_non_atomic = input.size % 2, .connections_max = 2};
     struct gateway_connection *client;

@@ -13,6 +13,7 @@ static void end_call(struct gateway_call *call, struct shoal_reply *reply)
     struct gateway_connection *connection = call->connection;
 
     connection->calls--;
+    connection->wait_id = 0;
     gateway_touch(connection);
     call->done(call, reply);
     shoal_reply_fini(reply);
@@ -57,6 +58,15 @@ void gateway_submitted(struct gateway_call *call, int outcome)
     else
         call->outcome = outcome < 0 || !connection->caller ? SHOAL_E_FULL : outcome;
     STAILQ_INSERT_TAIL(&connection->gateway->refusals, call, link);
+}
+
+void gateway_watch(struct gateway_call *call, struct shoal_watch_request *request)
+{
+    struct gateway_connection *connection = call->connection;
+
+    request->tag = (uintptr_t)call;
+    gateway_submitted(
+        call, shoal_watch_submit(gateway_handle(connection), request, &connection->wait_id));
 }
 
 void gateway_hold(struct gateway_connection *connection)

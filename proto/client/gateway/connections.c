@@ -248,6 +248,9 @@ static void attend(struct gateway_connection *connection)
         gateway_touch(connection);
     set_deadlines(connection);
     count_memory(connection);
+    if (connection->gone && connection->wait_id &&
+        connection->gateway->driver->abandon(connection->caller, connection->wait_id))
+        connection->calls--;
     if (connection->gone && connection->calls == 0)
         connection_free(connection);
 }

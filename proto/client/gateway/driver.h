@@ -27,6 +27,8 @@ struct gateway_driver {
      * ends the stream. False: the connection is broken, or has ended. */
     bool (*flush)(struct gateway_connection *connection);
     void (*hang_up)(struct gateway_connection *connection); /* closes and frees the socket */
+    /* Cancels a wait. False: it is too late, and the reply will come. */
+    bool (*abandon)(struct gateway_caller *caller, uint64_t id);
 };
 
 void gateway_init(struct gateway *gateway, const struct gateway_settings *settings,

@@ -7,9 +7,9 @@
  * the answers that are ready. The core calls it once in a turn if input has arrived, output was
  * sent, a call of the connection has ended, or the gateway has begun to stop.
  *
- * A call is one request to the cluster, or one pause. It cannot be cancelled. Its `done` runs
- * exactly once, and never inside the function that began it. A connection lives until all its calls
- * have ended, even if its client is gone. Only when the process ends, `end` runs with calls left.
+ * A call is one request to the cluster, or one pause. Its `done` runs exactly once, and never
+ * inside the function that began it. A connection lives until all its calls have ended, even if its
+ * client is gone. Only a wait is cancelled then. When the process ends, `end` runs with calls left.
  */
 #pragma once
 
@@ -18,6 +18,7 @@
 #include "proto/client/gateway/settings.h"
 #include "proto/client/gateway/text.h"
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_watch.h"
 
 #include <sys/queue.h>
 
@@ -106,6 +107,7 @@ struct gateway_connection {
     TAILQ_ENTRY(gateway_connection) link, unserved_link, due_link;
     bool is_due, served;
     unsigned progress, calls;
+    uint64_t wait_id;       /* libshoal's, if its call waits for a change; else 0 */
     size_t unsent, counted; /* bytes that the driver holds; its share of gateway->memory */
     uint64_t read_by_us, write_by_us; /* deadlines of a slow client; 0: none */
     uint64_t opened_us, active_us;
@@ -143,6 +145,10 @@ struct shoal *gateway_handle(struct gateway_connection *connection);
     ((request)->tag = (uintptr_t)(call),                                                           \
      gateway_submitted((call), submit(gateway_handle((call)->connection), (request), NULL)))
 void gateway_submitted(struct gateway_call *call, int outcome);
+
+/* Begins a wait for a change, as the connection's only call. If the client leaves, the call may end
+ * without its `done`. */
+void gateway_watch(struct gateway_call *call, struct shoal_watch_request *request);
 
 /* Begins a call that only waits briefly, before a repeat. */
 void gateway_pause(struct gateway_call *call);

@@ -6,6 +6,7 @@ import select
 import signal
 import socket
 import ssl
+import struct
 
 from clients.test_auth import Tokens
 from harness.certificates import Authority
@@ -161,6 +162,28 @@ def test_connections_and_unread_answers_are_bounded(cluster):
     assert silent.recv(1) == b''
     assert gateway.http()(503, 'GET', KEY).json['code'] == 'overloaded'
     assert http.metric('refused_total') >= 1 and http.metric('evicted_total') == 1
+
+
+def test_a_client_that_leaves_its_wait_frees_its_place(cluster):
+    gateway = Gateway(cluster, cluster.start('a'), '--max-connections', 3).start()
+    http, lock = gateway.http(), '/v1/locks/b/l?ttl_ms=600000&wait_ms=60000'
+    lease = wait_until('registers work', lambda: http(None, 'POST', lock).json.get('lease'))
+    wait_until('only one is open', lambda: http.metric('connections') == 1)
+    stays = gateway.http().send('GET', '/v1/wait/b/k?wait_ms=60000')
+    for target in 'GET /v1/wait/b/k?wait_ms=60000', f'POST {lock}':
+        for reset, count in (False, 1), (True, 1), (False, 2):
+            with gateway.dial() as leaves:
+                leaves.sendall(b'HEAD /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n')
+                assert statuses(leaves.recv(1000)) == [200], (target, reset, count)
+                leaves.sendall(f'{target} HTTP/1.1\r\nHost: localhost\r\n\r\n'.encode() * count)
+                wait_until('it has read them', lambda: gateway.unread() == 0)
+                leaves.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', reset, 0))
+            wait_until('it is closed', lambda: http.metric('connections') == 2)
+            http(404, 'GET', KEY)
+    http(204, 'PUT', KEY, 'v')
+    assert stays.receive(200).json['values'] == ['v']
+    http(204, 'DELETE', f'/v1/locks/b/l?lease={lease}')
+    http(200, 'POST', '/v1/locks/b/l')
 
 
 def test_a_stop_finishes_the_requests_in_progress(cluster):

@@ -2,7 +2,6 @@
  *
  * Plain keys, data types and waits. */
 #include "proto/client/gateway/http/http.h"
-#include "proto/client/shoal_watch.h"
 
 #include <stdio.h>
 
@@ -156,7 +155,7 @@ void http_wait(struct http_request *request)
     watch.options.set |= request->options.registers ? SHOAL_OPTION_REGISTERS : SHOAL_OPTION_TYPED;
     request->waits = watch.wait_ms > 0;
     request->call.done = on_wait;
-    GATEWAY_SUBMIT(&request->call, shoal_watch_submit, &watch);
+    gateway_watch(&request->call, &watch);
 }
 
 /* An absent key is an empty set or map, or a counter of 0. */

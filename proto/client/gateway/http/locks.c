@@ -5,7 +5,6 @@
  * The gateway keeps nothing between requests: the holder renews the lock itself. */
 #include "proto/base/memory.h"
 #include "proto/client/gateway/http/http.h"
-#include "proto/client/shoal_watch.h"
 
 enum {
     LEASE_SIZE = 2 * SHOAL_REQUEST_ID_SIZE,
@@ -76,7 +75,7 @@ static void await_release(struct http_request *request, uint64_t version)
     watch.wait_ms = (uint32_t)((until_us - now_us + 999) / 1000);
     request->waits = request->lock->watched = true;
     request->call.done = on_read;
-    GATEWAY_SUBMIT(&request->call, shoal_watch_submit, &watch);
+    gateway_watch(&request->call, &watch);
 }
 
 static void on_read(struct gateway_call *call, struct shoal_reply *reply)

@@ -8,6 +8,7 @@
 enum {
     HEAD_SIZE_MAX = 128 << 10,                       /* the largest context of a plain key fits */
     MESSAGE_SIZE_MAX = 2 * GATEWAY_REQUEST_SIZE_MAX, /* with the framing of chunks */
+    READ_AHEAD_SIZE = 4 << 10, /* so that a close behind pipelined requests is seen */
 };
 
 const char *const http_field_names[FIELD_COUNT] = {
@@ -271,7 +272,7 @@ static unsigned work(struct gateway_connection *connection, struct bytes *input)
         if (request->waits && !request->answered)
             end_wait_early(request);
         if (!request->answered)
-            return GATEWAY_WORKING | (input->size > 0 ? GATEWAY_PAUSED : 0);
+            return GATEWAY_WORKING | (input->size > READ_AHEAD_SIZE ? GATEWAY_PAUSED : 0);
         if (!request->keep_alive)
             return GATEWAY_CLOSE;
         assert(connection->calls == 0);

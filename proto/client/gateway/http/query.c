@@ -5,7 +5,6 @@
 #include "proto/base/base64.h"
 #include "proto/client/gateway/http/http.h"
 #include "proto/client/shoal_scan.h"
-#include "proto/client/shoal_watch.h"
 #include "proto/wire/rpc.h"
 
 #include <inttypes.h>

@@ -4,6 +4,8 @@
  * without a token. Its pings tell whether the node answers, and whether it asks for tokens. */
 #include "proto/base/memory.h"
 #include "proto/client/gateway/io/server.h"
+#include "proto/client/io/handle.h"
+#include "proto/client/lib/watch/waits.h"
 
 enum { PROBE_PAUSE_US = 2000 * 1000 };
 
@@ -48,6 +50,11 @@ bool handles_open(struct gateway *gateway, struct gateway_caller *caller, const 
 void handles_close(struct gateway *gateway, struct gateway_caller *caller)
 {
     handle_free(server_of(gateway), caller->watcher);
+}
+
+bool handles_abandon(struct gateway_caller *caller, uint64_t id)
+{
+    return waits_abandon(&caller->shoal->client, id);
 }
 
 static void end_round(struct server *server)

@@ -22,7 +22,8 @@ static const double sweep_s = 0.5, stop_sweep_s = 0.05;
 static const struct gateway_driver driver = {.open = handles_open,
                                              .close = handles_close,
                                              .flush = sockets_flush,
-                                             .hang_up = sockets_hang_up};
+                                             .hang_up = sockets_hang_up,
+                                             .abandon = handles_abandon};
 
 static void on_listener(struct ev_loop *loop, ev_io *watcher, int events)
 {

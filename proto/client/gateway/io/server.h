@@ -66,6 +66,7 @@ void sockets_hang_up(struct gateway_connection *connection);
 
 bool handles_open(struct gateway *gateway, struct gateway_caller *caller, const char *token);
 void handles_close(struct gateway *gateway, struct gateway_caller *caller);
+bool handles_abandon(struct gateway_caller *caller, uint64_t id);
 /* Steps those that have work. Returns the milliseconds until one has more; -1: never. */
 int handles_step(struct server *server);
 MUST_CHECK bool probes_open(struct server *server); /* false: the cause was printed */

@@ -57,7 +57,7 @@ void waits_set_options(struct pending *pending, const struct link *link, uint64_
         options->set |= RPC_OPTION_WAIT_MS | RPC_OPTION_VERSION;
 }
 
-void waits_abandon(struct client *client, uint64_t id)
+bool waits_abandon(struct client *client, uint64_t id)
 {
     for (unsigned i = 0; i < client->pending.capacity; i++) {
         struct pending *pending = &client->pending.at[i];
@@ -67,7 +67,9 @@ void waits_abandon(struct client *client, uint64_t id)
         pending->hidden |= pending->state != PENDING_DONE;
         pending->deadline_us = pending->submitted_us;
         client->wake_us = MIN(client->wake_us, pending->deadline_us);
+        return pending->hidden;
     }
+    return false;
 }
 
 /* The packed entry of that name in the reply's result; empty: there is none. */

@@ -16,8 +16,9 @@ MUST_CHECK int waits_add_pending(struct pending_table *table,
                                  struct pending **ret_pending);
 /* Sets the options of an attempt, after its `timeout_ms`. */
 void waits_set_options(struct pending *pending, const struct link *link, uint64_t now_us);
-/* The caller has given up: the request ends within CLIENT_GRACE_US, and its reply is dropped. */
-void waits_abandon(struct client *client, uint64_t id);
+/* The caller has given up: the request ends within CLIENT_GRACE_US, and its reply is dropped.
+ * False: there is no such wait, or its reply is ready to be taken. */
+bool waits_abandon(struct client *client, uint64_t id);
 
 /* A digest of the values in a reply, for nodes that tell no version. */
 uint64_t waits_digest(const struct shoal_reply *reply);

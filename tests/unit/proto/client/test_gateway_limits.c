@@ -51,7 +51,8 @@ static void hang_up(struct gateway_connection *connection)
 
 static int set_up(void **state)
 {
-    static const struct gateway_driver driver = {open_caller, close_caller, flush, hang_up};
+    static const struct gateway_driver driver = {
+        .open = open_caller, .close = close_caller, .flush = flush, .hang_up = hang_up};
     static const struct gateway_settings settings = {.connections_max = 1000};
 
     (void)state;
