@@ -45,7 +45,7 @@ def test_each_request_has_only_the_rights_of_its_own_token(cluster):
     http(403, 'GET', '/v1/keys/other/k', **bearer('app'))
     http(403, 'POST', '/v1/batch/other', {'get': [{'key': 'k'}]}, **bearer('app'))
     for wrong in tokens.tokens['app'][:-1], 'x' * 300:
-        http(401, 'GET', KEY, **bearer(wrong))
+        assert 'the token is missing or unknown' in http(401, 'GET', KEY, **bearer(wrong)).json['message']
     http(401, 'GET', KEY, Authorization='Basic ' + tokens.tokens['app'])
 
     strangers = [gateway.http(f'guess.{i}').send('GET', KEY) for i in range(60)]

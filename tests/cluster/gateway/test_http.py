@@ -79,6 +79,8 @@ def test_what_would_be_ignored_is_refused(cluster):
     for path in 'keys/b', 'keys/b/', 'keys//k', 'keys/b/' + 'k' * 1025, 'keys/b/%zz', 'list/b/k':
         http(400, 'GET', '/v1/' + path)
     assert http(405, 'POST', key).headers['Allow'] == 'GET, HEAD, PUT, DELETE'
+    assert '/v1/keys' in http(405, 'DELETE', '/v1/sets/b/s').json['message']
+    assert '/v1/registers' in http(400, 'POST', '/v1/counters/b/c', {'add': -1, 'min': 0}).json['message']
     assert http(404, 'GET', '/v2/keys/b/k').json['code'] == 'unknown_path'
     for body in ('', '[]', '{"add":1.5}', '{"add":1,"add":2}', '{"add":"9223372036854775808"}', '{"ad":1}',
                  '{"add":99999999999999999999}', b'{"\xff":1}', '[' * 5000, '{"add":1}'.encode('utf-16')):

@@ -206,11 +206,15 @@ static unsigned status_of(const struct shoal_reply *reply)
     return 502;
 }
 
-void http_fail(struct http_request *request, unsigned status, const struct shoal_reply *reply)
+void http_fail(struct http_request *request, const struct shoal_reply *reply)
 {
-    if (status == 0)
-        status = status_of(reply);
+    json_t *failure = http_json_failure(reply);
+    const unsigned status = status_of(reply);
+
+    /* For a wrong token, libshoal would say that no node can be reached. */
+    if (status == 401 && !*shoal_reason_of(reply))
+        json_object_set_new(failure, "message", json_string(HTTP_TOKEN_ADVICE));
     if (status >= 503)
         http_header_number(request, "Retry-After", (MAX(reply->retry_after_ms, 1) + 999) / 1000);
-    http_answer_json(request, status, http_json_failure(reply));
+    http_answer_json(request, status, failure);
 }

@@ -74,7 +74,7 @@ static void on_item(struct gateway_call *call, struct shoal_reply *reply)
         return;
     if (reply->failed && strcmp(reply->code, "unauthorized") == 0 && batch->size == 0 &&
         !batch->in_doubt)
-        http_fail(item->request, 0, reply);
+        http_fail(item->request, reply);
     else
         answer(item->request);
 }

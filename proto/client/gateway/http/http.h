@@ -17,6 +17,10 @@
 #define HTTP_JSON  "application/json"
 #define HTTP_BYTES "application/octet-stream"
 
+#define HTTP_TOKEN_ADVICE                                                                          \
+    "the token is missing or unknown; send the last word of its file as Authorization: Bearer "    \
+    "TOKEN"
+
 /* The headers that the gateway reads. */
 enum http_field {
     FIELD_HOST,
@@ -130,8 +134,7 @@ void http_answer_json(struct http_request *request, unsigned status, json_t *jso
 bool http_refuse(struct http_request *request, unsigned status, const char *code,
                  const char *format, ...) __attribute__((format(printf, 4, 5)));
 #define HTTP_BAD(request, ...) http_refuse(request, 400, "bad_request", __VA_ARGS__)
-/* `status` 0: that of the reply's code. */
-void http_fail(struct http_request *request, unsigned status, const struct shoal_reply *reply);
+void http_fail(struct http_request *request, const struct shoal_reply *reply);
 json_t *http_json_error(const char *code, const char *message);
 json_t *http_json_failure(const struct shoal_reply *reply);
 

@@ -57,12 +57,12 @@ bool http_read_json(struct http_request *request)
 bool http_read_object(struct http_request *request, json_t *object, const char *members)
 {
     if (!json_is_object(object))
-        return HTTP_BAD(request, "an object is expected, with the members%s", members);
+        return HTTP_BAD(request, "an object is expected, with the members:%s", members);
     for (void *at = json_object_iter(object); at; at = json_object_iter_next(object, at)) {
         const char *name = json_object_iter_key(at);
 
         if (!http_lists(members, bytes_of_string(name)))
-            return HTTP_BAD(request, "'%.64s' is none of the members%s", name, members);
+            return HTTP_BAD(request, "'%.64s' is unknown here; the members are:%s", name, members);
     }
     return true;
 }

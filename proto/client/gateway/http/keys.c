@@ -28,7 +28,7 @@ static bool succeeded(struct http_request *request, const struct shoal_reply *re
         http_header(request, "Shoal-Explain", bytes_of_string(text));
     }
     if (reply->failed)
-        http_fail(request, 0, reply);
+        http_fail(request, reply);
     return !reply->failed;
 }
 
@@ -40,7 +40,7 @@ static void on_get(struct gateway_call *call, struct shoal_reply *reply)
         return;
     http_header_context(request, reply->context);
     if (reply->value_count == 0)
-        http_refuse(request, 404, "not_found", "the key has no value");
+        http_refuse(request, 404, "not_found", "the key has no value (registers are separate)");
     else if (reply->value_count == 1)
         http_answer(request, 200, HTTP_BYTES, reply->values[0]);
     else if (request->parser.method == HTTP_HEAD)
@@ -270,6 +270,11 @@ void http_typed_change(struct http_request *request)
 
     if (http_has_option(request, "ttl_ms") && (key_expires || change.has_expiry)) {
         HTTP_BAD(request, "ttl_ms excludes key_ttl_ms and expires_ms");
+        return;
+    }
+    if (change.type == SHOAL_TYPE_COUNTER &&
+        (json_object_get(request->json, "min") || json_object_get(request->json, "max"))) {
+        HTTP_BAD(request, "a counter has no min or max; count under /v1/registers for those");
         return;
     }
     if (key_expires) {

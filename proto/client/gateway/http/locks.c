@@ -88,7 +88,7 @@ static void on_read(struct gateway_call *call, struct shoal_reply *reply)
 
     request->lock->watched = false;
     if (reply->failed) {
-        http_fail(request, 0, reply);
+        http_fail(request, reply);
     } else if (request->answered || call->connection->gone) {
         http_refuse(request, 409, "locked", "the client has stopped waiting for the lock");
     } else if (is_mine(request->lock, found)) {
@@ -132,7 +132,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     } else if (strcmp(reply->code, "conflict") != 0) {
         /* The lease names the attempt: a repeat with it finds a lock that was stored. */
         memcpy(reply->request_id, request->options.plain.request_id, SHOAL_REQUEST_ID_SIZE);
-        http_fail(request, 0, reply);
+        http_fail(request, reply);
     } else if (puts && !http_is_named(request)) {
         await_release(request, version);
     } else if ((puts && request->gateway->now_us < request->lock->until_us) ||

@@ -45,7 +45,7 @@ static void on_page(struct gateway_call *call, struct shoal_reply *reply)
     json_t *entries, *json;
 
     if (reply->failed) {
-        http_fail(request, 0, reply);
+        http_fail(request, reply);
         return;
     }
     if (!shoal_scan_open(reply, &page)) {

@@ -122,7 +122,7 @@ static void on_get(struct gateway_call *call, struct shoal_reply *reply)
     if (found.expires_ms)
         http_header_number(request, "Shoal-Expires-Ms", found.expires_ms);
     if (reply->failed)
-        http_fail(request, 0, reply);
+        http_fail(request, reply);
     else if (!found.exists)
         http_refuse(request, 404, "not_found", "the register has no value");
     else if (!if_match_holds(request, found.version))
@@ -175,7 +175,7 @@ static void write_if_unchanged(struct http_request *request, uint64_t version)
 static void on_read(struct gateway_call *call, struct shoal_reply *reply)
 {
     if (reply->failed)
-        http_fail(http_request_of(call), 0, reply);
+        http_fail(http_request_of(call), reply);
     else
         write_if_unchanged(http_request_of(call), shoal_register_of(reply).version);
 }
@@ -197,7 +197,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     if (method != SHOAL_REGISTER_DELETE)
         add_etag(request, result.version);
     if (reply->failed) {
-        http_fail(request, 0, reply);
+        http_fail(request, reply);
     } else if (method == SHOAL_REGISTER_ADD) {
         http_answer_json(request, 200,
                          json_pack("{s:o,s:I}", "count", http_json_count(result.sum), "version",

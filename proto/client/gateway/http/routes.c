@@ -122,7 +122,7 @@ static bool log_in(struct http_request *request)
     if (login == GATEWAY_LOGIN_FULL)
         return http_refuse(request, 503, "overloaded", "too many different tokens are in use");
     return login == GATEWAY_LOGIN_OK ||
-           http_refuse(request, 401, "unauthorized", "send a token as Authorization: Bearer TOKEN");
+           http_refuse(request, 401, "unauthorized", HTTP_TOKEN_ADVICE);
 }
 
 /* These show no data, and need no token. */
@@ -168,8 +168,11 @@ static const struct route *find_route(struct http_request *request, struct bytes
         return NULL;
     }
     http_header(request, "Allow", buffer_bytes(&allowed));
-    http_refuse(request, 405, "bad_request", "this path takes %.*s", (int)allowed.size,
-                (const char *)allowed.data);
+    http_refuse(request, 405, "bad_request", "this path takes %.*s%s", (int)allowed.size,
+                (const char *)allowed.data,
+                method == HTTP_DELETE && http_lists(" counters sets maps ", collection)
+                    ? "; delete the key under /v1/keys"
+                    : "");
     return NULL;
 }
 
