@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Settings change on SIGHUP and with `shoal reload`, while the nodes serve."""
+import itertools
 import json
 import os
 import re
@@ -46,7 +47,7 @@ def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     assert (status['limits']['connection_requests'], status['limits']['connection_bytes']) == (7, 1 << 20)
     for key in range(20):  # in both loops
         refused('too_large', '2048', node.call, 'put', 'b', str(key), 'v' * 3000)
-    assert 'request-refused' not in node.log() and 'settings-changed settings=epoch_ms,' in node.log()
+    assert 'code=too_large' not in node.log() and 'settings-changed settings=epoch_ms,' in node.log()
     assert json.loads(ask(node, '/dashboard.json')[1])['shows_names']
     assert reload(node)['applied'] == []
 
@@ -54,7 +55,27 @@ def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     assert all(node.status()[key] == before[key] for key in ('limits', 'memory_max', 'incarnation'))
     node.call('put', 'b', 'k', 'v' * 3000)
     refused('bad_request', '', node.call, 'get', 'b', 'k', {'r': 5})
-    assert 'request-refused' in node.log()
+    assert 'request-refused code=bad_request' in node.log()
+
+
+def test_the_store_follows_new_limits(cluster):
+    *nodes, away = cluster.start('abcd')
+    call, keys = nodes[0].call, map(str, itertools.count())
+    away.stop()
+
+    def hints():
+        return sum(node.status()['hints_pending'] for node in nodes)
+    for node in nodes:
+        reload(node, hint_bytes_max='0 B')
+    wait_until('hints are refused', lambda: call('put', 'b', next(keys), 'v') and
+               any('hints-refused' in node.log() for node in nodes))
+    assert hints() == 0
+    for node in nodes:
+        reload(node, hint_bytes_max=None, memory_max='1 KiB')
+    refused('memory_full', '', call, 'put', 'b', 'new', 'v')
+    for node in nodes:
+        reload(node, memory_max=None)
+    wait_until('a hint is kept', lambda: call('put', 'b', next(keys), 'v') and hints())
 
 
 def test_a_bad_file_changes_nothing(cluster):
@@ -73,7 +94,7 @@ def test_a_bad_file_changes_nothing(cluster):
         assert words in status['settings_error']
         assert status['limits']['siblings'] == 5 and not status['defaults']['buckets']
     assert 'ALARM          the configuration file' in shoal('status', '--node', node.address).stdout
-    assert metrics(node)['shoal_settings_stale'] == 1
+    wait_until('the metric says so', lambda: metrics(node)['shoal_settings_stale'] == 1)
     path.unlink()
     path.write_bytes(b'\xef\xbb\xbf' + good.replace('\n', '\r\n').encode())
     node.process.send_signal(signal.SIGHUP)

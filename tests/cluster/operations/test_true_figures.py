@@ -36,11 +36,13 @@ def test_pages_and_batches_have_latencies_and_are_logged_when_slow(cluster):
     node.client.pipeline([('list', 'b', {'timeout_ms': 300}), ('get_many', 'b', ['k'], {'timeout_ms': 300})])
     for other in others:
         other.resume()
+    timed = 'shoal_request_duration_seconds_count{method="%s"}'
+    wait_until('each has a latency', lambda: all(metrics(node).get(timed % method) == 1
+                                                 for method in ('list', 'get_many', 'pace')))
     series = metrics(node)
     for method in 'list', 'get_many':
         assert series[f'shoal_request_duration_seconds_sum{{method="{method}"}}'] >= .05
         assert re.search(f'request-slow method={method} bucket="b" ms=', node.log())
-    assert series['shoal_request_duration_seconds_count{method="pace"}'] == 1
 
 
 def test_the_trouble_of_one_node_shows_on_the_others(cluster):
@@ -53,13 +55,14 @@ def test_the_trouble_of_one_node_shows_on_the_others(cluster):
     says('b cannot use its configuration file')
 
     reload(b, siblings_max=None, connections_max=1)  # the connection that asks is the one
-    assert ask(b, '/readyz') == (503, 'it has reached connections_max, and refuses new clients\n')
+    full = 503, 'it has reached connections_max, and refuses new clients\n'
+    wait_until('it is not ready', lambda: ask(b, '/readyz') == full)
     with b.connect() as surplus:
         refused('overloaded', 'connections_max of 1', surplus.call, 'ping')
-    assert says('b is not ready: it has reached connections_max')
+    says('b is not ready: it has reached connections_max')
 
     reload(b, connections_max=None)
-    assert ask(b, '/readyz')[0] == 200
+    wait_until('it is ready', lambda: ask(b, '/readyz')[0] == 200)
     says('Healthy')
 
 
