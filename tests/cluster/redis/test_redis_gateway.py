@@ -95,6 +95,8 @@ def test_watch_sees_every_other_writer(cluster):
         assert redis('get', 'k') == b'2' and other('del', 'k') == 1
         assert redis.pipeline(*change, 'get k')[2:] == [None, None]
     assert redis.pipeline('watch k', *change)[-1] == ['OK']
+    elsewhere = redis.pipeline('watch new', 'set new 1', 'del new', 'select 1', 'multi', 'exec', 'select 0')
+    assert 'another database' in elsewhere[-2], elsewhere
 
     def add(client):
         for _ in range(30):

@@ -63,7 +63,7 @@ static bool item_matches(struct reader *pattern, uint8_t byte)
 }
 
 /* After a mismatch only the last star takes one more byte, so the time is not exponential. */
-bool redis_matches(struct bytes pattern, struct bytes key)
+static bool redis_matches(struct bytes pattern, struct bytes key)
 {
     struct reader rest = {.rest = pattern}, after_star = {.failed = true};
     size_t at = 0, star_end = 0;

@@ -169,4 +169,3 @@ void redis_list_keys(struct redis_command *command);
 void redis_dbsize(struct redis_command *command);
 void redis_flushdb(struct redis_command *command);
 void redis_listing_end(struct redis_session *session);
-bool redis_matches(struct bytes pattern, struct bytes key);

@@ -111,6 +111,8 @@ static const char *check_steps(const struct redis_command *exec, enum redis_plan
     const struct redis_command *command;
 
     *ret_plan = session->watch.key.size > 0 ? PLAN_MODIFY : PLAN_READ;
+    if (session->watch.key.size > 0 && session->watch.database != session->database)
+        return "the watched key is in another database";
     TAILQ_FOREACH(command, &exec->queued, link)
     {
         for (unsigned i = 0; i < command->step_count; i++) {
