@@ -257,6 +257,25 @@ def test_a_named_write_takes_effect_once_at_any_gateway(cluster):
     assert ('idempotency_key' in failed.json) == failed.json['may_apply'], failed
 
 
+def test_another_write_with_the_same_name_is_no_repeat(cluster):
+    (node,), _, http = start(cluster)
+    path, named = '/v1/registers/b/k', {'Idempotency_Key': uuid7()}
+    for value in '4', '5', '4':
+        http(204, 'PUT', path, value, **named)
+    for amount, count in (1, '6'), (2, '8'), (1, '6'):
+        assert http(200, 'POST', path, {'add': amount}, **named).json['count'] == count
+    assert http(200, 'GET', path).body == b'8'
+    for value in 'a', 'b', 'a':
+        http(200, 'POST', '/v1/batch/b?registers=true', {'put': [{'key': 'k', 'value': value}]}, **named)
+    assert http(200, 'GET', path).body == b'b'
+    http(204, 'DELETE', path, **named)
+    http(404, 'GET', path)
+    node.pause()
+    failed = http(None, 'PUT', path + '?timeout_ms=100', 'v', **named).json
+    node.resume()
+    assert failed['idempotency_key'] == named['Idempotency_Key'], failed
+
+
 def test_the_file_names_exactly_the_parameters_that_are_accepted(cluster):
     _, _, http = start(cluster)
     for template, item in specification()['paths'].items():

@@ -141,6 +141,7 @@ static void submit(struct http_request *request, struct item *item)
     one.value = item->plain.value;
     one.options.condition = item->has_version ? SHOAL_IF_MATCH : SHOAL_ALWAYS;
     one.options.version = (uint64_t)item->version;
+    http_toggle_id(&one, one.options.retry_of);
     GATEWAY_SUBMIT(&item->call, shoal_register_batch_submit, &one);
 }
 

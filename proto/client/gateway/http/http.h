@@ -178,3 +178,8 @@ MUST_CHECK bool http_complete_write(struct http_request *request, struct shoal_r
 /* With the request's bucket, key, timeout_ms, ttl_ms and Idempotency-Key. */
 struct shoal_register_request http_register_request(const struct http_request *request,
                                                     enum shoal_method method);
+/* Turns an Idempotency-Key into the write's request id, or back; zeroes stay. A register takes any
+ * write with a known id for a repeat, so the id must depend on what is written. Gateways of all
+ * versions must compute the same. */
+void http_toggle_id(const struct shoal_register_request *write,
+                    uint8_t id[static SHOAL_REQUEST_ID_SIZE]);

@@ -3,6 +3,7 @@
  * Registers, with the conditions of RFC 9110, section 13. A register's version is its ETag. The
  * usual conditions are those of the nodes. For any other, the gateway reads the version, judges it,
  * and writes only if it is still the same. */
+#include "proto/base/hash.h"
 #include "proto/client/gateway/http/http.h"
 #include "proto/wire/rpc.h"
 
@@ -113,6 +114,19 @@ struct shoal_register_request http_register_request(const struct http_request *r
     return made;
 }
 
+void http_toggle_id(const struct shoal_register_request *write,
+                    uint8_t id[static SHOAL_REQUEST_ID_SIZE])
+{
+    const uint64_t number =
+        write->method == SHOAL_REGISTER_TOUCH ? write->options.ttl_ms : (uint64_t)write->amount;
+    uint64_t digest;
+
+    if (sodium_is_zero(id, SHOAL_REQUEST_ID_SIZE))
+        return;
+    digest = prng_mix(digest64(http_bytes(write->value)) ^ write->method);
+    bytes_store64(id + 8, bytes_load64(id + 8) ^ prng_mix(digest ^ number));
+}
+
 static void on_get(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct http_request *request = http_request_of(call);
@@ -197,6 +211,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     if (method != SHOAL_REGISTER_DELETE)
         add_etag(request, result.version);
     if (reply->failed) {
+        http_toggle_id(&request->write, reply->request_id);
         http_fail(request, reply);
     } else if (method == SHOAL_REGISTER_ADD) {
         http_answer_json(request, 200,
@@ -250,6 +265,7 @@ void http_register_write(struct http_request *request)
     if (!conditions_are_well_formed(request) ||
         (write->method == SHOAL_REGISTER_ADD && !read_addition(request, write)))
         return;
+    http_toggle_id(write, write->options.retry_of);
     if (write->method == SHOAL_REGISTER_TOUCH && !http_has_option(request, "ttl_ms"))
         HTTP_BAD(request, "PATCH sets the expiry, and needs ttl_ms; 0 is never");
     else if (translate(request, &write->options))
