@@ -118,7 +118,10 @@ static void answer_hello(struct node *node, struct client_call *call)
 
 static void answer_ping(struct node *node, struct client_call *call)
 {
-    if (call->request->options.backup_done)
+    const struct auth_token *token = client_token(&node->clients, call->client);
+
+    /* One team's backup of its own buckets must not silence the alert for the cluster. */
+    if (call->request->options.backup_done && (!token || auth_is_for_cluster(token)))
         node->env.backup_done_ms = node->env.now_ms;
     pack_map(result_of(call), call->request->options.clock ? 2 : 0);
     if (call->request->options.clock)

@@ -159,9 +159,13 @@ def admitted(client, requests):
     return len(answers) - len(errors), time.monotonic() - begun
 
 
-def metric(port, name, token):
+def metrics(port):
     with urllib.request.urlopen(f'http://127.0.0.1:{port}/metrics') as page:
-        found = re.search(rf'^shoal_token_{name}{{token="{token}"}} (\d+)', page.read().decode(), re.M)
+        return page.read().decode()
+
+
+def metric(port, name, token):
+    found = re.search(rf'^shoal_token_{name}{{token="{token}"}} (\d+)', metrics(port), re.M)
     return found and int(found[1])
 
 
@@ -183,7 +187,7 @@ def test_a_rate_holds_for_all_loops_and_only_for_its_token(cluster):
             answer, = other.pipeline([('get', 'shop', 'k')])
             return isinstance(answer, Refused) and answer.details['retry_after_ms'] > 5000
         wait_until('the other loop to learn of the batch', is_in_debt)
-        assert shop.call('ping') == {}
+        assert shop.call('ping', {'backup_done': True}) == {}
         tokens.lines['shop'] = tokens.lines['shop'].replace('requests_per_s=20', 'bytes_per_s=10KiB')
         tokens.write()
         reload(node)
@@ -199,6 +203,7 @@ def test_a_rate_holds_for_all_loops_and_only_for_its_token(cluster):
         tokens.write()
         reload(node)
         wait_until('the shared series', lambda: metric(port, 'connections', 'other.tokens') == 0)
+        assert not re.search(r'(?m)^shoal_backup_age_seconds \d', metrics(port))
         assert metric(port, 'connections', 'many96') == 0 and metric(port, 'connections', 'many97') is None
 
 
