@@ -264,11 +264,12 @@ void survey_wake(struct listing *listing)
         survey_fini(listing);
         return;
     }
-    if (!survey->counted)
+    if (!survey->counted) {
         survey->counted = !store_tally(listing->replica->store, &survey->cursor, survey->votes,
                                        listing->env->config.partitions, survey->tallies);
-    else if (survey->waiting == 0)
+    } else if (survey->waiting == 0) {
         survey->done = !read_next_tag(listing, survey);
+    }
     listing->survey_ms = now_ms + (survey->waiting > 0 ? DISK_CHECK_MS : STEP_MS);
     if (survey->done)
         listing->survey_ms = now_ms + REST_TIMES * (now_ms - survey->begun_ms);

@@ -136,14 +136,16 @@ static bool waits_for_delivery(struct requests *requests, struct request *reques
 /* REQUEST_WAITS: the request goes on as a read. */
 static enum request_next take_outcome(struct requests *requests, struct request *request)
 {
-    if (request->read_quorum.outcome == READ_E_TOO_LARGE)
+    if (request->read_quorum.outcome == READ_E_TOO_LARGE) {
         request_fail(
             requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
             "the replicas together have more of this key than an object may hold (4,096 "
             "siblings or actors); resolve its siblings: get with r=1, put one value with the "
             "context, and again until all can be read");
-    else if ((!request->regions.relays || !wide_read_fails(requests, request)) && !request->writes)
+    } else if ((!request->regions.relays || !wide_read_fails(requests, request)) &&
+               !request->writes) {
         request->operation->answer_read(requests, request);
+    }
     regions_end(requests, request);
     return request->answered || !request->writes ? REQUEST_WAITS : REQUEST_HAS_READ;
 }
