@@ -97,18 +97,25 @@ static void make_room(struct names *names, unsigned index)
     leaf_compact(leaf, kept);
 }
 
+static struct names_cursor seek_in_leaf(const struct names *names, unsigned index, struct bytes key)
+{
+    const struct names_leaf *leaf = names->leaves[index];
+
+    return (struct names_cursor){
+        index, LOWER_BOUND(i, leaf->count, bytes_compare(key_at(leaf, i), key) < 0)};
+}
+
+static bool begins_by(const struct names *names, unsigned index, struct bytes key)
+{
+    return index < names->leaf_count && bytes_compare(key_at(names->leaves[index], 0), key) <= 0;
+}
+
 struct names_cursor names_seek(const struct names *names, struct bytes key)
 {
-    const struct names_leaf *leaf;
-    struct names_cursor cursor = {0};
-
     if (names->leaf_count == 0)
-        return cursor;
-    cursor.leaf = LOWER_BOUND(i, names->leaf_count - 1,
-                              bytes_compare(key_at(names->leaves[i + 1], 0), key) <= 0);
-    leaf = names->leaves[cursor.leaf];
-    cursor.slot = LOWER_BOUND(i, leaf->count, bytes_compare(key_at(leaf, i), key) < 0);
-    return cursor;
+        return (struct names_cursor){0};
+    return seek_in_leaf(names, LOWER_BOUND(i, names->leaf_count - 1, begins_by(names, i + 1, key)),
+                        key);
 }
 
 struct names_cursor names_end(const struct names *names)
@@ -122,18 +129,9 @@ static bool is_at(const struct names *names, struct names_cursor cursor, struct 
            bytes_equal(key_at(names->leaves[cursor.leaf], cursor.slot), key);
 }
 
-void names_add(struct names *names, struct bytes key, bool deleted)
+static void insert(struct names *names, struct names_cursor cursor, struct bytes key, bool deleted)
 {
-    struct names_cursor cursor = names_seek(names, key);
-
     assert(key.size > 0 && key.size <= KEY_SIZE_MAX);
-    if (is_at(names, cursor, key)) {
-        struct names_leaf *leaf = names->leaves[cursor.leaf];
-
-        leaf->deleted = (uint16_t)(leaf->deleted - leaf->slots[cursor.slot].deleted + deleted);
-        leaf->slots[cursor.slot].deleted = deleted;
-        return;
-    }
     if (names->leaf_count == 0)
         (void)add_leaf(names, 0);
     while (!leaf_has_room(names->leaves[cursor.leaf], key)) {
@@ -142,6 +140,54 @@ void names_add(struct names *names, struct bytes key, bool deleted)
     }
     leaf_insert(names->leaves[cursor.leaf], cursor.slot, key, deleted);
     names->count++;
+}
+
+void names_add(struct names *names, struct bytes key, bool deleted)
+{
+    const struct names_cursor cursor = names_seek(names, key);
+    struct names_leaf *leaf;
+
+    if (!is_at(names, cursor, key)) {
+        insert(names, cursor, key, deleted);
+        return;
+    }
+    leaf = names->leaves[cursor.leaf];
+    leaf->deleted = (uint16_t)(leaf->deleted - leaf->slots[cursor.slot].deleted + deleted);
+    leaf->slots[cursor.slot].deleted = deleted;
+}
+
+/* Binary searches in step with each other. `ret_leaves` begins with zeroes. */
+static void find_leaves(const struct names *names, const struct bytes *keys, unsigned count,
+                        unsigned *ret_leaves)
+{
+    for (unsigned span = names->leaf_count; span > 1; span -= span / 2) {
+        for (unsigned i = 0; i < count; i++)
+            __builtin_prefetch(key_at(names->leaves[ret_leaves[i] + span / 2], 0).data);
+        for (unsigned i = 0; i < count; i++)
+            ret_leaves[i] += begins_by(names, ret_leaves[i] + span / 2, keys[i]) * (span / 2);
+    }
+}
+
+void names_include(struct names *names, const struct bytes *keys, unsigned count)
+{
+    const unsigned before = names->leaf_count;
+    unsigned leaves[NAMES_TOGETHER] = {0};
+
+    assert(count <= NAMES_TOGETHER);
+    find_leaves(names, keys, count, leaves);
+    for (unsigned i = 0; i < count; i++) {
+        struct names_cursor cursor = {leaves[i], 0};
+
+        if (i + 1 < count && leaves[i + 1] != leaves[i])
+            mem_prefetch(names->leaves[leaves[i + 1]], sizeof(struct names_leaf));
+        /* A split moves the later leaves up by one. */
+        while (names->leaf_count > before && begins_by(names, cursor.leaf + 1, keys[i]))
+            cursor.leaf++;
+        if (names->leaf_count > 0)
+            cursor = seek_in_leaf(names, cursor.leaf, keys[i]);
+        if (!is_at(names, cursor, keys[i]))
+            insert(names, cursor, keys[i], false);
+    }
 }
 
 void names_append(struct names *names, struct bytes key, bool deleted)

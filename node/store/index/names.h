@@ -23,6 +23,10 @@ struct names_cursor {
 void names_add(struct names *names, struct bytes key, bool deleted);
 /* The same, but faster if the key lies behind all others. It fills the leaves. */
 void names_append(struct names *names, struct bytes key, bool deleted);
+/* Adds those of the keys that are missing, without marks. In a large set that is faster than one by
+ * one, because the searches wait for memory together. */
+enum { NAMES_TOGETHER = 16 }; /* at most */
+void names_include(struct names *names, const struct bytes *keys, unsigned count);
 void names_remove(struct names *names, struct bytes key);
 
 /* The place before the first key that is not below `key`, which may have any size. */

@@ -5,8 +5,6 @@
  * that are damaged, or that compaction moves meanwhile; `struct sorted_known` tells them apart. */
 #include "node/store/private.h"
 
-enum { TAKEN_TOGETHER = 16 }; /* records whose entries are fetched from memory at the same time */
-
 /* Returns how many sets it has moved on. */
 static unsigned move_sets(struct store_sorted *sorted, enum sorted_pass from, enum sorted_pass to)
 {
@@ -96,52 +94,70 @@ uint64_t store_sorted_read_log(struct store *store, uint64_t bytes_max, struct e
     return read.size;
 }
 
-struct found {
+/* Keys of one set that wait to be added together. They look into the scan's buffer. */
+struct collected {
     struct sorted_set *set;
-    struct store_record record;
-    uint64_t offset;
+    struct bytes keys[NAMES_TOGETHER];
+    unsigned count;
 };
 
-static void take_found(struct store *store, const struct found *found, unsigned count)
+static void add_collected(struct sorted_sets *sets, struct collected *collected)
 {
-    for (; count > 0; count--, found++) {
-        const struct entry *entry = store_index_find_at(&store->index, found->record.key.position,
-                                                        store->sorted.scan.segment, found->offset);
+    if (collected->count == 0)
+        return;
+    sets->bytes -= names_memory(&collected->set->names);
+    names_include(&collected->set->names, collected->keys, collected->count);
+    sets->bytes += names_memory(&collected->set->names);
+    collected->count = 0;
+}
 
-        if (entry)
-            store_sorted_put(store, found->set, &found->record, entry);
+/* A look at the store's index takes as long as all the rest, and a set may have keys whose records
+ * are gone. So it is needed only to mark a tombstone, or where many records are dead. */
+static void take_record(struct store *store, const struct segment *segment,
+                        const struct scan_item *item, struct collected *collected)
+{
+    const struct store_record *record = &item->record.record;
+    struct sorted_set *set = sorted_sets_find(store->sorted.sets, record->key.bucket);
+    struct object_outlook outlook;
+    bool deleted;
+
+    if (!set || set->pass != SORTED_PASS_RUNS || record->key.space != STORE_OWN ||
+        item->record.kind != LOG_PUT)
+        return;
+    deleted = object_outlook(record->object, &outlook) && outlook.deleted;
+    if (deleted || segment->live < segment->size - segment->size / 4) {
+        const struct entry *entry =
+            store_index_find_at(&store->index, record->key.position, segment->id, item->offset);
+
+        if (entry && deleted)
+            store_sorted_put(store, set, record, entry);
+        if (!entry || deleted)
+            return;
     }
+    if (collected->set != set || collected->count == NAMES_TOGETHER)
+        add_collected(store->sorted.sets, collected);
+    collected->set = set;
+    collected->keys[collected->count++] = record->key.key;
 }
 
 /* False: the segment is done. */
-static bool take_bytes(struct store *store, struct bytes bytes)
+static bool take_bytes(struct store *store, const struct segment *segment, struct bytes bytes)
 {
     struct store_sorted *sorted = &store->sorted;
     const uint64_t size = sorted->scan.size;
-    struct found found[TAKEN_TOGETHER];
+    struct collected collected = {0};
     struct scan_item item;
-    unsigned count = 0;
 
     store_scan_feed(&sorted->scan, bytes, 0);
     for (store_scan_salvage(&sorted->scan, &item); item.kind == SCAN_RECORD;
          store_scan_salvage(&sorted->scan, &item)) {
-        const struct store_key *key = &item.record.record.key;
-        struct sorted_set *set = sorted_sets_find(sorted->sets, key->bucket);
-
         sorted->sets->records++;
         if (item.object_damaged)
             note_flaw(sorted);
-        if (!set || set->pass != SORTED_PASS_RUNS || key->space != STORE_OWN ||
-            item.record.kind != LOG_PUT || item.object_damaged)
-            continue;
-        store_index_expect(&store->index, key->position);
-        found[count++] = (struct found){set, item.record.record, item.offset};
-        if (count == TAKEN_TOGETHER) {
-            take_found(store, found, count);
-            count = 0;
-        }
+        else
+            take_record(store, segment, &item, &collected);
     }
-    take_found(store, found, count);
+    add_collected(sorted->sets, &collected);
     if (item.whole_to < (item.kind == SCAN_END ? size : item.offset) || sorted->scan.size < size)
         note_flaw(sorted);
     return item.kind == SCAN_MORE;
@@ -162,6 +178,6 @@ void store_sorted_read(struct store *store, const struct event *event)
         note_flaw(sorted);
         sorted->in_segment = false;
     } else {
-        sorted->in_segment = take_bytes(store, event->bytes);
+        sorted->in_segment = take_bytes(store, segment, event->bytes);
     }
 }

@@ -70,6 +70,29 @@ static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state
     names_fini(&names);
 }
 
+static void test_keys_that_come_together_find_their_places(void **state)
+{
+    static uint8_t rooms[NAMES_TOGETHER][KEY_SIZE_MAX];
+    struct prng prng = {.state = 1};
+    struct names names = {0};
+    bool has[KEYS] = {0};
+
+    (void)state;
+    for (unsigned round = 0; round < KEYS / 8; round++) {
+        struct bytes keys[NAMES_TOGETHER];
+
+        for (unsigned i = 0; i < NAMES_TOGETHER; i++) {
+            const unsigned number = (unsigned)prng_below(&prng, KEYS);
+
+            keys[i] = key_of(number, rooms[i]);
+            has[number] = true;
+        }
+        names_include(&names, keys, NAMES_TOGETHER);
+    }
+    assert_steps(&names, has, 0, false);
+    names_fini(&names);
+}
+
 static void assert_next_live(const struct names *names, bool reverse, unsigned number)
 {
     struct names_cursor cursor = reverse ? names_end(names) : (struct names_cursor){0};
@@ -106,6 +129,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_keys_stay_in_order_while_the_set_grows_and_shrinks),
+        cmocka_unit_test(test_keys_that_come_together_find_their_places),
         cmocka_unit_test(test_a_run_of_deleted_keys_is_skipped_up_to_a_live_one),
     };
 
