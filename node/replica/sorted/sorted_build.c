@@ -17,7 +17,7 @@ enum {
     RANDOM_READ_BYTES =
         16 << 10,         /* reading so much in order takes as long as one record elsewhere */
     RANDOM_READ_COST = 8, /* in records of the budget */
-    NAMES_PER_RECORD = 4, /* adding or checking so many costs as much as one of those */
+    NAMES_PER_RECORD = 3, /* adding or checking so many costs as much as one of those */
     SAMPLE_RECORDS = 4,   /* from which the size of a bucket is estimated, at least */
     LOG_READ_BYTES_MIN = 8 << 10,
     SWEEP_KEYS = 256,
