@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+enum { RECORDS_USUAL = 64 }; /* in all parts of a small page */
+
 static bool is_register_with_state(struct bytes bytes)
 {
     struct register_record record;
@@ -177,6 +179,7 @@ static struct bytes collect_parts(struct merge_parts parts, struct buffer *ret_r
     for (const struct scan_part *part = parts.at; part < parts.at + parts.count; part++)
         if (part->last.size > 0 && !is_behind(part->last, last, parts.reverse))
             last = part->last;
+    buffer_reserve(ret_records, RECORDS_USUAL * sizeof(record));
     for (const struct scan_part *part = parts.at; part < parts.at + parts.count; part++) {
         for (struct reader reader = slice_records(part->slice); slice_next(&reader, &record);) {
             if (!is_behind(record.key, last, parts.reverse) &&
@@ -213,6 +216,7 @@ bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
     const struct slice_record *all = (const struct slice_record *)collected.data;
     const size_t count = collected.size / sizeof(*all);
 
+    buffer_reserve(&slice, parts.at[0].slice.size);
     buffer_append_u64(&slice, UINT64_MAX);
     for (size_t at = 0, end = 0; at < count; at = end) {
         struct slice_record record = all[at];

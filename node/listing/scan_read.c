@@ -239,6 +239,8 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
     buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
     check_partitions(listing, read, index);
     begin_ops(listing, read, index, &query);
+    if (query.values) /* it is charged for the records */
+        buffer_reserve(&read->slice, read->charged);
     if (read->waiting == 0)
         read_end(listing, read);
 }

@@ -159,7 +159,8 @@ def row_cpu(_data: pathlib.Path, _keys: int) -> None:
     """Both kinds of request come 16 at a time, so that the nodes seldom wait."""
     with new_cluster() as cluster:
         nodes = cluster.start(data_set.NAMES, **data_set.SETTINGS)
-        bench(nodes, '--mode=insert', '--keys=100000', '--requests=100000', '--depth=128')
+        bench(nodes, '--mode=insert', '--keys=100000', '--requests=100000', '--depth=128',
+              '--timeout-ms=60000')
         keys = [entry['key'] for entry in nodes[0].call('list', 'bench')['entries']]
         wait_until('the first scan', lambda: scans(nodes[0]))
         with nodes[0].connect() as client:
