@@ -52,12 +52,12 @@ class Tokens:
         return client
 
 
-def start(cluster, names='abc'):
+def start(cluster, names='abc', **settings):
     tokens = Tokens(cluster)
     tokens.make('reader', 'read')
     tokens.make('app', 'write', 'carts.', 'sessions.')
     tokens.make('chief', 'admin')
-    nodes = cluster.add_group(names, client_auth_file=tokens.path)
+    nodes = cluster.add_group(names, client_auth_file=tokens.path, **settings)
     for node in nodes:
         node.token = tokens.tokens['chief']
         node.start()
