@@ -152,11 +152,13 @@ static void join_copies(struct merge_parts parts, struct buffer *answer)
     struct changes_copy copy;
     size_t count;
 
-    for (unsigned i = 0; i < parts.count; i++)
-        for (struct reader reader = {.rest = changes_body(parts.at[i].slice)};
-             changes_copy_next(&reader, &copy);)
+    for (unsigned i = 0; i < parts.count; i++) {
+        struct reader reader = {.rest = changes_body(parts.at[i].slice)};
+
+        while (changes_copy_next(&reader, &copy))
             if (copy.position <= last)
                 buffer_append(&collected, &copy, sizeof(copy));
+    }
     all = (const struct changes_copy *)(void *)collected.data;
     count = collected.size / sizeof(copy);
     if (count > 0)

@@ -8,7 +8,7 @@
 #include "proto/model/typed.h"
 #include "proto/wire/rpc_options.h"
 
-enum { RECORDS_PER_MOVE = 4 }; /* merging and packing so many costs as much as moving one */
+enum { RECORDS_PER_MOVE = 2 }; /* merging and packing so many costs as much as moving one */
 
 struct changes_page {
     struct changes_query query; /* looks into `question` */

@@ -201,13 +201,12 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         end_read(owner, read);
 }
 
-/* Returns the pause. Reading a record costs about half as much as moving it. */
+/* Returns the pause. */
 static unsigned spend(struct env *env, const struct plan *plan)
 {
     const uint64_t searched = plan->selection.visited / BUDGET_VISITED_PER_RECORD;
 
-    return budget_spend(&env->budget, env->now_ms, plan->count / 2 + (unsigned)searched,
-                        plan->bytes);
+    return budget_spend(&env->budget, env->now_ms, plan->count + (unsigned)searched, plan->bytes);
 }
 
 static void begin_read(struct listing *listing, uint64_t link, const struct message *message,
