@@ -219,10 +219,11 @@ static bool has_same_prefixes(const struct backup_scope *scope, struct bytes tol
 {
     struct reader reader = {.rest = told};
 
-    for (unsigned i = 0; i < scope->prefix_count; i++)
+    for (unsigned i = 0; i < scope->prefix_count; i++) {
         if (!bytes_equal(reader_bytes(&reader, reader_u8(&reader)),
                          backup_name_bytes(&scope->prefixes[i])))
             return false;
+    }
     return reader.rest.size == 0;
 }
 

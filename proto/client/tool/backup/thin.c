@@ -47,7 +47,7 @@ bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *r
     CLEANUP(mem_freep) struct manifest *manifest = mem_alloc(sizeof(*manifest));
     CLEANUP(number_table_fini) struct number_table scopes = {0};
     CLEANUP(number_table_fini) struct number_table found = {0};
-    CLEANUP(buffer_fini) struct buffer states = {0};
+    CLEANUP(mem_freep) struct keep_state *states = mem_alloc(dir->count * sizeof(*states));
 
     for (size_t i = dir->count; i-- > 0;) {
         const struct backup_info *info = &manifest->info;
@@ -58,11 +58,9 @@ bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *r
         if (!dir_load(dir, i, manifest))
             return false;
         scope = scope_key(&info->scope);
-        if (!number_table_get(&scopes, scope)) {
-            buffer_append(&states, &(struct keep_state){0}, sizeof(*state));
+        if (!number_table_get(&scopes, scope))
             number_table_set(&scopes, scope, (uint32_t)scopes.count + 1);
-        }
-        state = (struct keep_state *)(void *)states.data + number_table_get(&scopes, scope) - 1;
+        state = &states[number_table_get(&scopes, scope) - 1];
         had_whole = state->has_whole;
         ret_kept[i] = keep_decide(rules, state, info->ended_ms, info->damaged == 0);
         if (ret_kept[i] && !had_whole && !has_all_files(dir, manifest, &found))
@@ -137,6 +135,18 @@ static bool merge_span(struct thinning *thinning, struct layer_span span, bool b
     return true;
 }
 
+static bool merge_part(struct thinning *thinning, unsigned number)
+{
+    for (unsigned first = 0; first < thinning->manifest.parts[number].layer_count;) {
+        const struct layer_span span = span_at(thinning, number, first);
+
+        if (!merge_span(thinning, span, first == 0))
+            return false;
+        first += span.count;
+    }
+    return true;
+}
+
 static bool merge_all(struct thinning *thinning)
 {
     struct backup_dir *dir = thinning->dir;
@@ -145,13 +155,8 @@ static bool merge_all(struct thinning *thinning)
         if (!dir_load(dir, i, &thinning->manifest))
             return false;
         for (unsigned number = 0; number < PARTS; number++) {
-            for (unsigned first = 0; first < thinning->manifest.parts[number].layer_count;) {
-                const struct layer_span span = span_at(thinning, number, first);
-
-                if (!merge_span(thinning, span, first == 0))
-                    return false;
-                first += span.count;
-            }
+            if (!merge_part(thinning, number))
+                return false;
             progress_show(thinning->progress, i * PARTS + number, i, shoal_now_us());
         }
     }

@@ -116,23 +116,28 @@ static bool check_backup(struct check *check, size_t index)
     return true;
 }
 
+/* Returns the weight of the layers that no earlier backup has. */
+static uint64_t note_layers(struct check *check, const struct part *part)
+{
+    uint64_t weight = 0;
+
+    for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
+        weight += number_table_get(&check->verdicts, layer_key(at)) ? 0 : at->weight;
+        number_table_set(&check->verdicts, layer_key(at), UNREAD);
+    }
+    return weight;
+}
+
 /* For the progress bar. */
 static uint64_t total_weight(struct check *check)
 {
-    const struct part *parts = check->manifest.parts;
     uint64_t weight = 0;
 
     for (size_t i = 0; i < check->dir->count; i++) {
         if (!dir_load(check->dir, i, &check->manifest))
             continue;
-        for (const struct part *part = parts; part < parts + PARTS; part++) {
-            for (unsigned at = 0; at < part->layer_count; at++) {
-                const uint64_t key = layer_key(&part->layers[at]);
-
-                weight += number_table_get(&check->verdicts, key) ? 0 : part->layers[at].weight;
-                number_table_set(&check->verdicts, key, UNREAD);
-            }
-        }
+        for (unsigned part = 0; part < PARTS; part++)
+            weight += note_layers(check, &check->manifest.parts[part]);
     }
     return weight;
 }

@@ -476,10 +476,11 @@ static bool make_folders(struct backup_dir *dir)
     static const char *const folders[] = {DATA, UNFINISHED, MANIFESTS};
     struct path path;
 
-    for (unsigned i = 0; i < ARRAY_SIZE(folders); i++)
+    for (unsigned i = 0; i < ARRAY_SIZE(folders); i++) {
         if (!succeeded(dir, directory_make(path_of(dir, folders[i], NULL, &path)), "make",
                        path.text))
             return false;
+    }
     return true;
 }
 
