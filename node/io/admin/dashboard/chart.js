@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A line chart of the last minutes, or of the last day. The pointer or the arrow keys choose the time that its legend shows.
+// A line chart of the last minutes or day. The pointer or the arrow keys choose the time that its legend shows.
 
 const MINUTES_MS = 300_000;
 const DAY_MS = 86_400_000;

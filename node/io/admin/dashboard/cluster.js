@@ -101,7 +101,8 @@ const because = (cause) => (typeof cause === 'string' ? `: ${cause}` : '');
 function memberAlarms(answer, member, self) {
   const [{ name }, has] = [member, gaugesOf(answer, member)];
   return applying([
-    [has?.not_ready && !isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`, command('status', member)],
+    [has?.not_ready && !isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`,
+      command('status', member)],
     [has?.alone, `No other machine answers ${name}: it is probably cut off. Check its network.`,
       command('status', member)],
     [has?.no_majority && !has.alone && !answer.status.advice.some(({ about }) => about === 'majority'),
@@ -214,7 +215,8 @@ function memberWarnings(answer, member, self) {
       'shoald --print-config'],
     [member.differs.includes('bucket'), `${name} has other defaults for buckets, so results depend on the node that `
       + 'is asked. Give all nodes the same [bucket] sections, then:', command('reload', self)],
-    [has?.not_ready && isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`, command('status', member)],
+    [has?.not_ready && isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`,
+      command('status', member)],
     [has?.settings_stale, `${name} cannot use its configuration file${because(has?.settings_stale)}. `
       + 'Its next start would fail. Correct the file, then:', command('reload', self)],
     [has?.needs_restart, `${name} needs a restart for some settings. See which:`, command('status', member)],

@@ -57,7 +57,8 @@ type Figures = Interval & Texts<'admin' | 'not_ready'> & Flags<'present'> & { id
   & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max' | 'hints'>
   & Numbers<'purge_waiting_ms' | 'move_still_ms' | 'hints_still_ms' | 'registers_waiting'>
   & Numbers<'disk_full' | 'disk_failed' | 'damaged' | 'tokens_stale' | 'layout_version'>
-  & Numbers<'partitions_degraded' | 'partitions_below_quorum' | 'registers_stopped' | 'memory_left_ms' | 'tls_days_left'>
+  & Numbers<'partitions_degraded' | 'partitions_below_quorum' | 'registers_stopped'>
+  & Numbers<'memory_left_ms' | 'tls_days_left'>
   & Flags<'alone' | 'no_majority' | 'tls_unusable' | 'tls_overdue' | 'settings_stale' | 'needs_restart'>
   & { links: LinkReport[] };
 
