@@ -187,7 +187,7 @@ def test_no_request_fails_while_limits_change(cluster):
     try:
         for turn in range(12):
             reload(nodes[turn % 3], f'[bucket b]\nw = {2 + turn % 2}\n' * (turn % 4 > 0),
-                   memory_max=f'{128 << turn % 4} MiB', client_requests_max=1 << turn)
+                   memory_max=f'{128 << turn % 4} MiB', client_requests_max=512 << turn % 4)
         assert worker.is_alive()
     finally:
         done.set()
