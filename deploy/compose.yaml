@@ -37,6 +37,7 @@ x-tls: &tls
 x-certify: &certify
   SHOAL_TLS: ${SHOAL_TLS:-off}
   SHOAL_CERTIFICATE_NAMES: ${SHOAL_CERTIFICATE_NAMES:-}   # more names, as DNS:db.example.com,IP:10.0.0.5
+  CERTIFICATE_COPIES: /var/lib/shoal   # for the gateway, which must not see the key and the tokens
 
 x-settings: &settings
   <<: *tls
@@ -98,7 +99,7 @@ services:
       dockerfile: deploy/Dockerfile
       args: [SOURCE_COMMIT]
     network_mode: none
-    volumes: ["key:/etc/shoal"]
+    volumes: ["key:/etc/shoal", "gateway:/var/lib/shoal"]
     environment: *certify
     command: [shoal-secrets, /etc/shoal, init]
 
@@ -110,7 +111,7 @@ services:
       keygen:
         condition: service_completed_successfully
     network_mode: none
-    volumes: ["key:/etc/shoal"]
+    volumes: ["key:/etc/shoal", "gateway:/var/lib/shoal"]
     environment: *certify
     command: [shoal-secrets, /etc/shoal, tls]
 
@@ -148,7 +149,7 @@ services:
         exec shoal gateway --no-route --insecure --hosts gateway --http 0.0.0.0:7480
         --redis 0.0.0.0:7479 "$$@"
     ports: ["127.0.0.1:${SHOAL_PORT_HTTP:-7480}:7480", "127.0.0.1:${SHOAL_PORT_REDIS:-7479}:7479"]
-    volumes: ["key:/etc/shoal:ro"]
+    volumes: ["gateway:/etc/shoal:ro"]
 
   # A backup every ten minutes (BACKUP.md): docker compose --profile backup up -d backup
   # The nodes advertise addresses for the host, which this container cannot reach; hence --no-route.
@@ -329,6 +330,7 @@ services:
 
 volumes:
   key:
+  gateway:
   backups:
   data1:
   data2:

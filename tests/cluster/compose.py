@@ -16,6 +16,8 @@ import json
 import os
 import re
 import signal
+import socket
+import ssl
 import subprocess
 import sys
 import tarfile
@@ -319,6 +321,24 @@ def test_down_with_volumes_leaves_nothing(composed):
         assert not left.strip(), f'{kind}: {left}'
 
 
+def check_gateway(composed, authority):
+    """It serves both protocols with the nodes' certificate, and has no secret of theirs."""
+    context = ssl.create_default_context(cafile=authority)
+
+    def ask(port, request):
+        with context.wrap_socket(socket.create_connection(('127.0.0.1', port), 30),
+                                 server_hostname='localhost') as connection:
+            connection.sendall(request)
+            return connection.recv(4096)
+    composed.compose('--profile', 'gateway', 'up', '-d', '--no-deps', 'gateway')
+    wait_until('the gateway serves', lambda: ask(7479, b'SET greeting hello\r\n') == b'+OK\r\n')
+    answer = ask(7480, b'GET /v1/keys/compose/key HTTP/1.1\r\nHost: localhost\r\n\r\n')
+    assert answer.startswith(b'HTTP/1.1 200') and answer.endswith(b'value'), answer
+    files = run('docker', 'exec', *composed.ids_of(['gateway']), 'sh', '-c', 'cd /etc/shoal; echo *').stdout
+    assert files.split() == ['ca.pem', 'node.pem'], files
+    composed.compose('--profile', 'gateway', 'rm', '-sf', 'gateway')
+
+
 def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
     """The commands are those of deploy/TLS.md."""
     os.environ.update(SHOAL_TLS='required', SHOAL_CLIENT_AUTH_FILE='', SHOAL_PORT_1='7401')
@@ -331,6 +351,7 @@ def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
         authority.flush()
         put = shoal('put', 'compose', 'key', 'value', '--w', 'all', '--ca-file', authority.name)
         assert put.returncode == 0, put.stderr
+        check_gateway(composed, authority.name)
     assert 'requires TLS' in shoal('get', 'compose', 'key').stderr
     wait_until('the renewed certificate is in use',
                lambda: 'certificate-loaded' in run('docker', 'logs', ids[0]).stdout)
@@ -385,8 +406,8 @@ def run_all(tests):
     finally:
         for writer in composed.writers:
             writer.over = True
-        composed.compose('--profile', 'grow', '--profile', 'tls', '--profile', 'regions', 'down', '-v',
-                         '--remove-orphans', check=False)
+        composed.compose('--profile', 'grow', '--profile', 'tls', '--profile', 'regions',
+                         '--profile', 'gateway', 'down', '-v', '--remove-orphans', check=False)
     return passed
 
 
