@@ -17,7 +17,6 @@ enum {
     RANDOM_READ_BYTES =
         16 << 10,         /* reading so much in order takes as long as one record elsewhere */
     RANDOM_READ_COST = 8, /* in records of the budget */
-    NAMES_PER_RECORD = 3, /* adding or checking so many costs as much as one of those */
     SAMPLE_RECORDS = 4,   /* from which the size of a bucket is estimated, at least */
     LOG_READ_BYTES_MIN = 8 << 10,
     SWEEP_KEYS = 256,
@@ -234,7 +233,7 @@ static void step_log(struct replica *replica)
         replica->store, MAX(budget_bytes(&env->budget), (uint64_t)LOG_READ_BYTES_MIN),
         env->effects);
 
-    spend(replica, replica->sorted.sets.records / NAMES_PER_RECORD, bytes);
+    spend(replica, replica->sorted.sets.records, bytes);
 }
 
 static void step_sweep(struct replica *replica, struct sorted_index *index)
@@ -242,7 +241,7 @@ static void step_sweep(struct replica *replica, struct sorted_index *index)
     struct buffer *present = &index->sweep_key;
     struct names_cursor cursor = names_seek(&index->set.names, buffer_bytes(present));
 
-    spend(replica, SWEEP_KEYS / NAMES_PER_RECORD, 0);
+    spend(replica, SWEEP_KEYS, 0);
     for (unsigned i = 0; i < SWEEP_KEYS; i++) {
         struct store_key record;
         struct bytes key;
