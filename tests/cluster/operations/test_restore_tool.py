@@ -11,8 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import yaml
 from clients.test_auth import start as start_with_tokens
-from harness.changes import repeating
-from harness.cluster import SHOAL, environment, run, shoal, wait_until
+from harness.changes import command, newcomers, repeating
+from harness.cluster import SHOAL, environment, run, shoal, wait_until, wait_whole
 from harness.proxy import Proxy
 from harness.restoring import HOUR_MS, KINDS, content, each_kind, restored, send, started, tool, versions
 from operations.test_admin import metrics, started as started_with_admin
@@ -165,6 +165,25 @@ def test_restores_run_beside_each_other_and_beside_an_application(cluster):
         wait_until('it goes on', lambda: counts[0] > since + 10)
     added = nodes[0].call('get', 'b', 'hot', {'typed': True, 'r': 'all'})['value'] + 10 ** 9
     assert counts[0] - since <= added <= counts[0] - 10
+
+
+def test_a_node_dies_during_a_restore_into_two_regions(cluster):
+    old, = started(cluster, 'o')
+    send(old, [request for name in range(300) for request in each_kind('b', f'{name}-')])
+    before, directory = content(old), saved(cluster, old)
+    node, victim, _ = started(cluster, 'abc')
+    far, = newcomers(cluster, node, 'w', loops=2, region='west')
+    command(node, 'region add west --copies 1 w --wait')
+    with ThreadPoolExecutor() as pool:
+        restoring = pool.submit(restored, node, directory, '--r', 'each_quorum', '--w', 'each_quorum')
+        wait_until('it has begun', lambda: victim.status()['keys'] > 100)
+        victim.kill()
+        assert sum(restoring.result().values()) == len(before)
+    victim.start()
+    wait_whole([node, victim])
+    command(node, 'repair --wait')
+    assert content(node) == content(far) == before
+    assert restored(far, directory, '--exact') == {'unchanged': len(before)}
 
 
 def test_keys_past_the_size_of_one_request_and_past_the_limits(cluster):

@@ -46,8 +46,6 @@ static bool next_position(struct backup_reader *reader)
                         true))
             return false;
     }
-    if (reader->entries.capacity > STREAM_FRAME_SIZE)
-        buffer_fini(&reader->entries);
     buffer_clear(&reader->entries);
     for (struct bytes piece; (piece = stack_entries(&reader->stack)).size > 0;)
         buffer_append(&reader->entries, piece.data, piece.size);
@@ -70,6 +68,8 @@ bool backup_read(struct backup_reader *reader, struct backup_record *ret_record)
         .position = reader->position, .key = backup_entry_key(&entry), .damaged = entry.damaged};
     if (!ret_record->key)
         return stack_fail(&reader->stack);
+    if (reader->rest.size == 0 && reader->entries.capacity > STREAM_FRAME_SIZE)
+        buffer_fini(&reader->entries); /* a restore needs the room for this large key */
     ret_record->key->line = ++reader->count;
     ret_record->key->source = reader->manifest.info.limits;
     return true;

@@ -53,12 +53,12 @@ static void pack_live_parts(const struct export_key *key, uint64_t now_ms, struc
         rpc_whole_pack(&lifetime, buffer);
 }
 
-static bool may_fit(const struct export_key *key)
+static bool may_fit(const struct export_key *key, uint64_t now_ms)
 {
     size_t size = 0;
 
     for (unsigned i = 0; i < key->value_count; i++)
-        size += key->values[i].bytes.size;
+        size += is_live(key->values[i].expires_ms, now_ms) ? key->values[i].bytes.size : 0;
     return size <= SHOAL_VALUE_SIZE_MAX;
 }
 
@@ -79,9 +79,11 @@ static void submit_whole(struct import *import, struct job *job)
 
 bool import_begin_whole(struct import *import, struct job *job)
 {
-    if (!may_fit(job->key))
+    const uint64_t now_ms = unix_now_ms();
+
+    if (!may_fit(job->key, now_ms))
         return false;
-    pack_live_parts(job->key, unix_now_ms(), &job->whole);
+    pack_live_parts(job->key, now_ms, &job->whole);
     if (job->whole.size > SHOAL_VALUE_SIZE_MAX)
         return false;
     job->fate = job->whole.size > 0 ? FATE_STORED : FATE_EXPIRED;
@@ -133,6 +135,20 @@ static bool force(struct import *import, struct job *job)
     return job->forced;
 }
 
+/* A newer node may have taken an earlier attempt, and any one owner may have its counters. */
+static void turn_to_steps(struct import *import, struct job *job, const struct shoal_reply *reply)
+{
+    struct shoal_options *options = &job->request.options;
+    const bool in_doubt = reply->may_apply == 1 || options->retry;
+
+    import->stepwise = true;
+    import_begin_steps(import, job);
+    if (in_doubt && job->key->item_count > 0) {
+        options->set |= SHOAL_OPTION_R | SHOAL_OPTION_PR;
+        options->r = options->pr = SHOAL_ALL;
+    }
+}
+
 bool import_take_whole(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     if (!reply->failed) {
@@ -142,8 +158,7 @@ bool import_take_whole(struct import *import, struct job *job, const struct shoa
     } else if (strcmp(reply->code, "conflict") == 0) {
         take_conflict(import, job, reply);
     } else if (reply_has_reason(reply, REASON_LACKS_FEATURE) && !import_restores(import)) {
-        import->stepwise = true;
-        import_begin_steps(import, job);
+        turn_to_steps(import, job, reply);
     } else {
         return !job->forced &&
                (strcmp(reply->code, "too_large") == 0 ||
