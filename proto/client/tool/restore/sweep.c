@@ -135,14 +135,15 @@ static bool may_go_on(const struct sweep *sweep)
 {
     const int error = sweep->saved.error;
 
-    if (error == EINVAL)
+    if (error == EINVAL) {
         tool_complain("a node has listed its keys out of order");
-    else if (error)
+    } else if (error) {
         tool_complain("cannot use a temporary file in %s: %s; set TMPDIR to a directory with room "
                       "for 8 bytes a key",
                       temporary_directory(), strerror(error));
-    else if (sweep->too_damaged)
+    } else if (sweep->too_damaged) {
         tool_complain("the backup lacks too many damaged keys to tell which keys are newer");
+    }
     return !error && !sweep->too_damaged;
 }
 

@@ -15,6 +15,15 @@
 
 enum { RANGE = 20000 };
 
+static void ask_each(struct positions *set, const bool *added, unsigned step)
+{
+    positions_rewind(set);
+    for (uint64_t position = 0; position < RANGE; position += step) {
+        assert_int_equal(positions_lack(set, position << 49), !added[position]);
+        assert_int_equal(positions_lack(set, position << 49), !added[position]);
+    }
+}
+
 static void test_positions_are_found_in_memory_and_in_every_run(void **state)
 {
     static const size_t run_sizes[] = {RANGE, 1500, 1024, 7};
@@ -31,13 +40,8 @@ static void test_positions_are_found_in_memory_and_in_every_run(void **state)
             added[position] = true;
             positions_add(&set, position << 49);
         }
-        for (unsigned step = 1; step < 2000; step *= 11) {
-            positions_rewind(&set);
-            for (uint64_t position = 0; position < RANGE; position += step) {
-                assert_int_equal(positions_lack(&set, position << 49), !added[position]);
-                assert_int_equal(positions_lack(&set, position << 49), !added[position]);
-            }
-        }
+        for (unsigned step = 1; step < 2000; step *= 11)
+            ask_each(&set, added, step);
         assert_int_equal(set.error, 0);
         assert_int_equal(set.file != NULL, i > 0);
     }
