@@ -171,9 +171,8 @@ class Killer:
         self.seconds, self.kills = {}, {}
 
     def run(self, node, name, *words, after_kill):
-        limit = self.seconds.get(name, .01)
         for attempt in itertools.count():
-            begun = time.monotonic()
+            limit, begun = self.seconds.get(name, .01 * 3 ** attempt), time.monotonic()
             with subprocess.Popen([SHOAL, '--node', node.address, name, *map(str, words)], env=environment(),
                                   stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
                 with contextlib.suppress(subprocess.TimeoutExpired):
