@@ -10,10 +10,10 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-import data_set
-from backups import Bench, Run
-
-from harness.cluster import Cluster
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import data_set  # noqa: E402
+from backups import Bench, Run  # noqa: E402
+from harness.cluster import Cluster  # noqa: E402
 
 
 @contextlib.contextmanager
