@@ -35,7 +35,8 @@ struct unlink_job {
     struct job job;
     struct disk *disk;
     uint64_t id;
-    int slot; /* of the spare that it becomes; -1: none is wanted */
+    struct segment *held; /* open until the name is gone; may be NULL */
+    int slot;             /* of the spare that it becomes; -1: none is wanted */
     bool kept;
     int error;
 };
@@ -67,7 +68,10 @@ int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loo
     r = worker_start(&disk->syncer, loop);
     if (r < 0)
         return r;
-    return worker_start(&disk->reader, loop);
+    r = worker_start(&disk->reader, loop);
+    if (r < 0)
+        return r;
+    return worker_start(&disk->closer, loop);
 }
 
 /* The descriptor's write, or why it cannot be carried out. */
@@ -198,12 +202,30 @@ static void done_unlink(struct job *job)
         log_write(LOG_ERROR, "unlink-failed segment=%" PRIx64 " error=\"%s\"", unlinking->id,
                   strerror(unlinking->error));
     }
+    if (unlinking->held)
+        segment_release(unlinking->held);
     mem_free(unlinking);
+}
+
+/* An unlink is fast while the file is open, because only the last close frees its blocks. On a disk
+ * that is short of space the unlink does that, so that the space is there before the next sync. */
+static struct segment *hold_for_closer(struct disk *disk, uint64_t file)
+{
+    struct segment *segment;
+    bool created;
+
+    if (disk->segments.space != SEGMENTS_AMPLE ||
+        segments_open(&disk->segments, file, false, &segment, &created) < 0)
+        return NULL;
+    segment->closer = &disk->closer;
+    segment->users++;
+    return segment;
 }
 
 void disk_unlink(struct disk *disk, const struct effect *effect)
 {
     struct unlink_job *unlinking = mem_alloc(sizeof(*unlinking));
+    struct segment *held = hold_for_closer(disk, effect->file);
     bool again = segments_forget(&disk->segments, effect->file) &&
                  effect->file < STORE_CHECKPOINT && disk_wants_spare(disk);
 
@@ -211,6 +233,7 @@ void disk_unlink(struct disk *disk, const struct effect *effect)
         (struct unlink_job){.job = {.run = run_unlink, .done = done_unlink},
                             .disk = disk,
                             .id = effect->file,
+                            .held = held,
                             .slot = again ? segment_pool_reserve(&disk->segments.spares) : -1};
     worker_add(&disk->syncer, &unlinking->job);
     /* Compaction drops records because this file is gone. The next sync runs behind this job, and
@@ -329,6 +352,7 @@ bool disk_fini(struct disk *disk)
 
     disk_drop_reads(disk);
     stopped = worker_stop(&disk->reader, STOP_S) && stopped;
+    stopped = worker_stop(&disk->closer, STOP_S) && stopped; /* the others give it work */
     ev_timer_stop(disk->loop, &disk->background);
     ev_timer_stop(disk->loop, &disk->space);
     if (!stopped)

@@ -6,7 +6,8 @@
  * Writes go to the page cache at once, on the loop. Syncs, unlinks and the making of spare files
  * (segment_pool.h) run one after the other on a helper thread. Reads are tried without waiting -
  * through a mapping where the bytes are known to be in memory - and go to a second helper thread
- * when they are not, or when a turn has read its share. */
+ * when they are not, or when a turn has read its share. A third one closes the files that are
+ * given up, so that neither the loop nor a sync waits while the kernel frees them. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"
@@ -71,7 +72,7 @@ struct disk {
     uint64_t helper_bytes;
     uint64_t helper_bytes_max; /* the caller may set it, to save memory; 0: no lower limit */
     struct buffer scratch;
-    struct worker syncer, reader;
+    struct worker syncer, reader, closer;
     ev_timer background, space;
 };
 

@@ -106,10 +106,15 @@ void mapped_segment_forget(struct mapped_segment *mapped)
         memset(mapped->known, 0, word_count(mapped->size) * sizeof(uint64_t));
 }
 
-void mapped_segment_close(struct mapped_segment *mapped)
+void mapped_segment_unmap(struct mapped_segment *mapped)
 {
     if (mapped->data)
-        (void)munmap((void *)mapped->data, mapped->size);
+        (void)munmap((void *)TAKE(mapped->data), mapped->size);
+}
+
+void mapped_segment_close(struct mapped_segment *mapped)
+{
+    mapped_segment_unmap(mapped);
     mem_free(mapped->known);
     *mapped = (struct mapped_segment){0};
 }

@@ -34,4 +34,6 @@ void mapped_segment_expect(const struct mapped_segment *mapped, uint64_t offset,
 MUST_CHECK bool mapped_segment_read(const struct mapped_segment *mapped, uint64_t offset,
                                     uint64_t size, uint8_t *into);
 void mapped_segment_forget(struct mapped_segment *mapped); /* what was noted */
+/* The slow part of mapped_segment_close, which must follow. */
+void mapped_segment_unmap(struct mapped_segment *mapped);
 void mapped_segment_close(struct mapped_segment *mapped);

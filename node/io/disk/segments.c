@@ -11,9 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
-enum { ID_DIGITS = 16 };
+enum { ID_DIGITS = 16, BLOCK_SIZE = 4096 };
 
 void segment_name(uint64_t id, char ret_name[static SEGMENT_NAME_SIZE])
 {
@@ -142,12 +143,13 @@ static struct segment *add(struct segments *segments, uint64_t id, int fd)
 
 /* A segment with its blocks allocated syncs faster, and cannot run out of room half written. A
  * checkpoint is not preallocated, because its size is unknown. */
-static int create_file(struct segments *segments, uint64_t id, const char *name)
+static int create_file(struct segments *segments, uint64_t id, const char *name, bool *ret_spare)
 {
     int fd, r;
 
-    if (id < STORE_CHECKPOINT && segments->space != SEGMENTS_SHORT &&
-        segment_pool_take(&segments->spares, name) == 0) {
+    *ret_spare = id < STORE_CHECKPOINT && segments->space != SEGMENTS_SHORT &&
+                 segment_pool_take(&segments->spares, name) == 0;
+    if (*ret_spare) {
         fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
         return fd < 0 ? -errno : fd;
     }
@@ -183,7 +185,7 @@ int segments_open(struct segments *segments, uint64_t id, bool create, struct se
 {
     char name[SEGMENT_NAME_SIZE];
     unsigned at = position(segments, id);
-    bool created = false;
+    bool created = false, spare = false;
     int fd;
 
     if (at < segments->count && segments->at[at]->id == id) {
@@ -196,7 +198,7 @@ int segments_open(struct segments *segments, uint64_t id, bool create, struct se
     segment_name(id, name);
     fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT && create) {
-        fd = create_file(segments, id, name);
+        fd = create_file(segments, id, name, &spare);
         if (fd < 0)
             return fd;
         created = true;
@@ -204,19 +206,47 @@ int segments_open(struct segments *segments, uint64_t id, bool create, struct se
     if (fd < 0)
         return -errno;
     *ret_segment = add(segments, id, fd);
+    (*ret_segment)->spare_size = spare ? segments->size : 0;
     *ret_created = created;
     return 0;
 }
 
-int segment_write(const struct segment *segment, uint64_t offset, struct bytes bytes)
+/* Before it changes part of a block that is not in the page cache, the kernel reads that block, and
+ * the loop would wait for the disk. So the first write to a block fills it. Returns how many zeroes
+ * that takes. */
+static size_t claim_padding(struct segment *segment, uint64_t end)
 {
+    const uint64_t block_end = end + -end % BLOCK_SIZE;
+
+    if (end <= segment->filled_to)
+        return 0;
+    segment->filled_to = block_end;
+    return block_end <= segment->spare_size ? (size_t)(block_end - end) : 0;
+}
+
+static ssize_t write_padded(int fd, struct bytes bytes, size_t padding, uint64_t offset)
+{
+    static const uint8_t zeroes[BLOCK_SIZE];
+    const struct iovec parts[] = {{(void *)bytes.data, bytes.size}, {(void *)zeroes, padding}};
+
+    if (padding == 0)
+        return pwrite(fd, bytes.data, bytes.size, (off_t)offset);
+    return pwritev(fd, parts, ARRAY_SIZE(parts), (off_t)offset);
+}
+
+int segment_write(struct segment *segment, uint64_t offset, struct bytes bytes)
+{
+    const size_t padding = claim_padding(segment, offset + bytes.size);
+
     while (bytes.size > 0) {
-        ssize_t written = pwrite(segment->fd, bytes.data, bytes.size, (off_t)offset);
+        const ssize_t written = write_padded(segment->fd, bytes, padding, offset);
 
         if (written < 0 && errno == EINTR)
             continue;
         if (written <= 0)
             return written < 0 ? -errno : -EIO;
+        if ((size_t)written >= bytes.size)
+            break;
         bytes.data += written;
         bytes.size -= (size_t)written;
         offset += (size_t)written;
@@ -224,11 +254,33 @@ int segment_write(const struct segment *segment, uint64_t offset, struct bytes b
     return 0;
 }
 
+/* Unmapping a segment takes milliseconds. Closing a removed file frees its pages and blocks, which
+ * takes far longer. */
+static void run_close(struct job *job)
+{
+    struct segment *segment = CONTAINER_OF(job, struct segment, closing);
+
+    mapped_segment_unmap(&segment->window);
+    (void)close(segment->fd);
+}
+
+static void done_close(struct job *job)
+{
+    struct segment *segment = CONTAINER_OF(job, struct segment, closing);
+
+    mapped_segment_close(&segment->window);
+    mem_free(segment);
+}
+
 static void close_segment(struct segment *segment)
 {
-    mapped_segment_close(&segment->window);
-    (void)close(segment->fd);
-    mem_free(segment);
+    segment->closing = (struct job){.run = run_close, .done = done_close};
+    if (segment->closer) {
+        worker_add(segment->closer, &segment->closing);
+        return;
+    }
+    run_close(&segment->closing);
+    done_close(&segment->closing);
 }
 
 void segment_release(struct segment *segment)

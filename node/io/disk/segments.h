@@ -7,6 +7,7 @@
 
 #include "node/io/disk/mapped_segment.h"
 #include "node/io/disk/segment_pool.h"
+#include "node/io/loop/worker.h"
 #include "node/store/store.h"
 
 #include <sys/types.h>
@@ -20,8 +21,12 @@ struct segment {
     bool unsynced;    /* written since its last sync began */
     bool sync_failed; /* the file is never written or synced again */
     bool unlinked;
-    uint64_t read_to; /* end of its last large read */
+    uint64_t read_to;    /* end of its last large read */
+    uint64_t spare_size; /* of its file, if that was a spare when it was opened; else 0 */
+    uint64_t filled_to;  /* the end of the last block that was written since */
     struct mapped_segment window;
+    struct worker *closer; /* the thread that closes its file; NULL: the last user does */
+    struct job closing;
 };
 
 /* How much space the disk has decides how the file of a new segment is made. */
@@ -61,8 +66,8 @@ MUST_CHECK int segments_open(struct segments *segments, uint64_t id, bool create
  * may be under way. */
 MUST_CHECK int segments_open_alone(struct segments *segments, uint64_t id, bool create,
                                    struct segment **ret_segment, bool *ret_created);
-/* All of it or -errno. */
-MUST_CHECK int segment_write(const struct segment *segment, uint64_t offset, struct bytes bytes);
+/* All of it or -errno. In a file that was a spare, zeroes follow up to the end of the block. */
+MUST_CHECK int segment_write(struct segment *segment, uint64_t offset, struct bytes bytes);
 /* Drops one use of a segment. */
 void segment_release(struct segment *segment);
 /* Takes the segment out, if it is open; its file is closed when nobody uses it. False: a sync of it

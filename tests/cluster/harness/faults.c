@@ -93,6 +93,13 @@ ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
     return syscall(SYS_pwrite64, fd, data, size, offset);
 }
 
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset)
+{
+    wait_for_disk(true);
+    return syscall(SYS_pwritev, fd, parts, count, offset, 0);
+}
+
 int connect(int fd, const struct sockaddr *addr, socklen_t len)
 {
     struct sockaddr_in to = {0};

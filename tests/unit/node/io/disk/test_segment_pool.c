@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/node/io/disk/disk_rig.h"
 
+enum { BLOCK_SIZE = 4096 };
+
 static unsigned spare_files(const struct fixture *fixture)
 {
     unsigned count = 0;
@@ -80,9 +82,11 @@ static void test_what_others_took_of_the_reserve_is_passed_over_and_made_again(v
 static void test_the_files_of_given_up_segments_are_used_again(void **state)
 {
     struct fixture *fixture = *state;
+    char old[2 * BLOCK_SIZE] = "";
 
+    memset(old, 'o', sizeof(old) - 1);
     for (uint64_t write = 1; write <= 12; write++) {
-        write_at(fixture, write, write, "old content");
+        write_at(fixture, write, write, old);
         expect(fixture, EVENT_WRITTEN, write);
     }
     expect_spares(fixture, SPARES_READY);
@@ -94,9 +98,30 @@ static void test_the_files_of_given_up_segments_are_used_again(void **state)
         write_at(fixture, write, write, "new");
         expect(fixture, EVENT_WRITTEN, write);
     }
-    /* The last of them was one of those: behind what was written lies what was there. */
-    read_at(fixture, 18, 0, 11);
-    expect_read(fixture, "new content");
+    /* The last of them was one of those. The old content begins with the next block. */
+    read_at(fixture, 18, BLOCK_SIZE - 2, 4);
+    assert_memory_equal(next(fixture)->bytes.data, "\0\0oo", 4);
+}
+
+static void test_the_zeroes_that_fill_a_block_replace_no_earlier_write(void **state)
+{
+    const uint64_t offsets[] = {0, BLOCK_SIZE + 4, BLOCK_SIZE, SEGMENT_SIZE};
+    struct fixture *fixture = *state;
+
+    write_at(fixture, 1, 1, "a");
+    expect(fixture, EVENT_WRITTEN, 1);
+    expect_spares(fixture, SPARES_READY);
+    for (unsigned i = 0; i < ARRAY_SIZE(offsets); i++) {
+        const struct effect effect = {
+            .kind = EFFECT_DISK_WRITE, .write = 2 + i, .file = 2, .offset = offsets[i]};
+
+        disk_write(&fixture->disk, &effect, bytes_of_string("four"));
+        expect(fixture, EVENT_WRITTEN, effect.write);
+    }
+    read_at(fixture, 2, BLOCK_SIZE, 8);
+    expect_read(fixture, "fourfour");
+    read_at(fixture, 2, SEGMENT_SIZE, 100); /* past a spare's size, the file ends with the log */
+    expect_read(fixture, "four");
 }
 
 static void test_a_file_that_could_not_be_synced_is_not_used_again(void **state)
@@ -156,6 +181,7 @@ int main(void)
         TEST(test_a_full_disk_takes_as_many_segments_as_were_made_in_advance),
         TEST(test_what_others_took_of_the_reserve_is_passed_over_and_made_again),
         TEST(test_the_files_of_given_up_segments_are_used_again),
+        TEST(test_the_zeroes_that_fill_a_block_replace_no_earlier_write),
         TEST(test_a_file_that_could_not_be_synced_is_not_used_again),
         TEST(test_a_number_that_comes_again_finds_nothing_of_its_first_use),
         TEST(test_a_file_of_another_size_is_not_kept),
