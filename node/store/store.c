@@ -445,7 +445,7 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
         store_mend_tick(store, effects);
     if (!store->recovery)
         store_index_shrink(&store->index, store->now_ms);
-    store_writer_trim(&store->writer, store->now_ms);
+    store_writer_trim(&store->writer, store->now_ms, store->loaded);
     store_held_tick(store);
     if (!store->reads_wait)
         return;

@@ -171,7 +171,8 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     buffer_reserve(buffer, size);
     bytes = buffer->data + buffer->size;
     memset(bytes + size - LOG_ALIGN, 0, LOG_ALIGN); /* the padding */
-    store_integer(bytes + RECORD_OBJECT_CRC, crc32c(0, stored->object), 4);
+    store_integer(bytes + RECORD_OBJECT_CRC,
+                  record->keeps_crc ? record->object_crc : crc32c(0, stored->object), 4);
     store_integer(bytes + RECORD_SEQUENCE, record->sequence, 8);
     store_integer(bytes + RECORD_POSITION, key->position, 8);
     store_integer(bytes + RECORD_MINT_RUN, stored->mint.run, 8);

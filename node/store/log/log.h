@@ -60,6 +60,7 @@ struct log_record {
     uint64_t sequence;          /* orders the records of one key; compaction preserves it */
     struct store_record record; /* LOG_SEGMENTS, LOG_VOID: only the object */
     uint32_t object_crc;        /* decoded, not yet verified */
+    bool keeps_crc;             /* a copy of a verified record: `object_crc` is appended as it is */
     uint32_t header_size;       /* decoded: the object begins there */
     uint32_t object_size;       /* decoded */
     uint32_t size;              /* decoded: with padding */
@@ -67,7 +68,7 @@ struct log_record {
 
 size_t log_record_size(const struct store_record *record);
 
-/* Both lie at `place`. The record's object checksum is computed here. */
+/* Both lie at `place`. The object's checksum is computed here, unless the record keeps it. */
 void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_place place,
                       const struct log_chunk *chunk);
 void log_append_record(struct buffer *buffer, struct log_place place,

@@ -9,7 +9,9 @@ enum { BUFFER_KEPT_MAX = 64 << 10 };
 /* A record that would take a chunk past this size begins the next one, so no large buffer grows. */
 enum { CHUNK_SIZE_MAX = 256 << 10 };
 
-enum { TRIM_MS = 10000, TRIM_BYTES = 1 << 20 }; /* between two trims, at least */
+/* Between two trims, at least. A trim stops the loop for milliseconds, and under load the pages are
+ * needed again at once. */
+enum { TRIM_MS = 10000, TRIM_LOADED_MS = 60000, TRIM_BYTES = 1 << 20 };
 
 /* A segment is at least so many times as large as the list that opens it. */
 enum { LIST_FACTOR = 16 };
@@ -42,9 +44,10 @@ static struct buffer take_spare(struct store_writer *writer)
     return spare;
 }
 
-void store_writer_trim(struct store_writer *writer, uint64_t now_ms)
+void store_writer_trim(struct store_writer *writer, uint64_t now_ms, bool loaded)
 {
-    if (now_ms < writer->trimmed_ms + TRIM_MS || writer->untrimmed_bytes < TRIM_BYTES)
+    if (now_ms < writer->trimmed_ms + (loaded ? TRIM_LOADED_MS : TRIM_MS) ||
+        writer->untrimmed_bytes < TRIM_BYTES)
         return;
     writer->trimmed_ms = now_ms;
     writer->untrimmed_bytes = 0;
@@ -196,8 +199,9 @@ static struct write *open_write(struct store_writer *writer, size_t size)
     if (writer->count > 1) { /* as large as the last one: growing would copy it several times */
         const size_t last = nth(writer, writer->count - 2)->bytes.size;
 
-        buffer_reserve(&write->bytes, MIN(last, last > BUFFER_KEPT_MAX ? (size_t)CHUNK_SIZE_MAX
-                                                                       : BUFFER_KEPT_MAX / 2));
+        buffer_reserve(&write->bytes, last > BUFFER_KEPT_MAX
+                                          ? MIN(last + size, (size_t)CHUNK_SIZE_MAX)
+                                          : MIN(last, (size_t)BUFFER_KEPT_MAX / 2));
     }
     writer->open = true;
     return write;

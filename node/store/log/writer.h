@@ -46,7 +46,7 @@ struct store_writer {
 
 void store_writer_fini(struct store_writer *writer);
 /* Now and then, returns the buffers of a slow sync or of a compaction to the system. */
-void store_writer_trim(struct store_writer *writer, uint64_t now_ms);
+void store_writer_trim(struct store_writer *writer, uint64_t now_ms, bool loaded);
 
 /* Appends a record; *ret_segment and *ret_offset say where it will lie. Returns the number of the
  * write to wait for. A record with sequence 0 gets the next one, which is stored there. */

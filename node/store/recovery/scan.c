@@ -333,3 +333,17 @@ void store_scan_salvage(struct store_scan *scan, struct scan_item *ret_item)
     while (!salvage_here(scan, ret_item));
     ret_item->whole_to = scan->hunting ? scan->hunt_from : ret_item->offset;
 }
+
+bool store_scan_peek(const struct store_scan *scan, struct log_record *ret_record,
+                     uint64_t *ret_offset)
+{
+    *ret_offset = scan->at;
+    return log_read_header(scan_place(scan), unscanned(scan), ret_record) == 0;
+}
+
+void store_scan_drop(struct store_scan *scan, const struct log_record *record)
+{
+    assert(scan->at + record->size > scan->fed);
+    buffer_clear(&scan->buffer);
+    scan->at = scan->fed = MIN(scan->at + record->size, scan->size);
+}

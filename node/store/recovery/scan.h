@@ -60,6 +60,13 @@ void store_scan_next(struct store_scan *scan, struct scan_item *ret_item);
  * RECORD, MORE and END. It finds every valid header, also in a damaged chunk. */
 void store_scan_salvage(struct store_scan *scan, struct scan_item *ret_item);
 
+/* After SCAN_MORE of store_scan_salvage: the header of the record that is not complete yet, and
+ * where that record lies. False: no valid header is there. */
+bool store_scan_peek(const struct store_scan *scan, struct log_record *ret_record,
+                     uint64_t *ret_offset);
+/* Goes on behind that record, whose rest is never read. */
+void store_scan_drop(struct store_scan *scan, const struct log_record *record);
+
 /* After SCAN_RECORD: the record's bytes, as far as the file has them; they live as its views. */
 struct bytes store_scan_bytes(const struct store_scan *scan, const struct scan_item *item);
 

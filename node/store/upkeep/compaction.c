@@ -4,19 +4,19 @@
 #include "node/store/memory.h"
 #include "node/store/private.h"
 #include "node/store/upkeep/held.h"
+#include "node/store/upkeep/pace.h"
 #include "proto/base/memory.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
 enum {
-    REST_MS = 60 * 1000, /* of a segment that the disk refuses to read */
-    PACE = 8, /* bytes read or copied for each byte put; 2 would do if no sync took time */
-    BUDGET_MAX = 32 << 20,
-    PACED_SIZE = 32 << 10,        /* of a step under load */
-    PACED_BYTES_PER_MS = 8 << 10, /* under load, even if nothing is put */
-    COUNT_AHEAD = 8,              /* records whose places in the index are fetched meanwhile */
-    BYTES_AHEAD = 320,            /* of each record, likewise */
+    REST_MS = 60 * 1000,        /* of a segment that the disk refuses to read */
+    COUNT_AHEAD = 8,            /* records whose places in the index are fetched meanwhile */
+    LARGE_SIZE = 16 << 10,      /* the value of a dead record of this size is not read */
+    HEADER_READ_SIZE = 2 << 10, /* reaches past the next record's header */
+    READ_COST = 8 << 10,        /* in the budget, of a short read beyond its bytes */
+    BYTES_AHEAD = 320,          /* of each record, likewise */
 };
 
 void store_compaction_fini(struct store_compaction *compaction)
@@ -26,56 +26,6 @@ void store_compaction_fini(struct store_compaction *compaction)
     buffer_fini(&compaction->held);
     mem_free(compaction->items);
     mem_free(compaction->sorted);
-}
-
-/* --- The pace --- */
-
-static uint64_t debt_of(const struct store *store)
-{
-    assert(store->compaction.paid <= store->writer.appended);
-    return store->writer.appended - store->compaction.paid;
-}
-
-/* Clients' writes come first, unless compaction has fallen behind. */
-static bool may_copy(const struct store *store)
-{
-    const uint64_t unsynced = store_writer_unsynced(&store->writer);
-    const uint64_t limit = store->options.unsynced_bytes_max;
-
-    return (unsynced <= limit / 2 || debt_of(store) > limit / 2) &&
-           store_memory_allows_own_writes(store);
-}
-
-/* At full speed compaction takes a whole core, and each request waits for several of its steps. */
-static bool is_paced(const struct store *store)
-{
-    return store->loaded && store_space_limit(store) == SPACE_LIMIT_NONE;
-}
-
-static uint64_t step_size(const struct store *store)
-{
-    return is_paced(store) ? PACED_SIZE : SCAN_TURN_SIZE;
-}
-
-static void renew_budget(struct store *store)
-{
-    struct store_compaction *compaction = &store->compaction;
-    const uint64_t by_time = (store->now_ms - compaction->renewed_ms) * PACED_BYTES_PER_MS;
-    const uint64_t earned =
-        MAX(PACE * compaction->put_bytes, MIN(by_time, (uint64_t)SCAN_TURN_SIZE));
-
-    assert(compaction->renewed_ms <= store->now_ms);
-    compaction->budget = 0;
-    if (is_paced(store) && earned < PACED_SIZE)
-        return;
-    compaction->budget = MIN(MAX(earned, step_size(store)), (uint64_t)BUDGET_MAX);
-    compaction->put_bytes = 0;
-    compaction->renewed_ms = store->now_ms;
-}
-
-static void spend(struct store_compaction *compaction, uint64_t bytes)
-{
-    compaction->budget -= MIN(compaction->budget, bytes);
 }
 
 /* --- Copies --- */
@@ -95,6 +45,7 @@ static void copy_live(struct store *store, const struct log_record *record, bool
     uint64_t segment, offset;
 
     assert(!log_is_removal(record->kind));
+    copy.keeps_crc = !damaged;
     if (damaged) {
         store_state_unreadable(store, entry);
         copy.kind = LOG_UNREADABLE;
@@ -126,10 +77,8 @@ static void copy_item(struct store *store, const struct compaction_item *item)
     assert(r == 0);
     r = log_decode_header(place, bytes, &record);
     assert(r == 0);
-    if (!damaged) {
-        r = log_decode_object(bytes, &record);
-        assert(r == 0);
-    }
+    if (!damaged) /* the scan has verified it */
+        record.record.object = bytes_of(bytes.data + record.header_size, record.object_size);
     if (log_is_removal(record.kind)) {
         if (item->salvaged)
             store_state_renew_removal(store, &record);
@@ -296,7 +245,7 @@ static void copy_on(struct store *store, struct effects *effects)
         } else {
             copy_removal(store);
         }
-        spend(compaction, store_writer_unsynced(&store->writer) - before);
+        store_pace_spend(compaction, store_writer_unsynced(&store->writer) - before);
     }
     if (compaction->more_to_read) {
         store_held_clear(compaction);
@@ -350,6 +299,7 @@ static void begin_victim(struct store *store)
 
     assert(segment && segment->id != store->writer.segment);
     compaction->damaged_at = UINT64_MAX;
+    compaction->short_read = 0;
     store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
                      SCAN_TURN_SIZE);
 }
@@ -380,6 +330,27 @@ static struct scan_item take_records(struct store *store)
     }
 }
 
+/* Most of a victim is dead, so among large records the reads go from header to header. A disk would
+ * take longer for those many reads than for all bytes. True: a dead record was skipped. */
+static bool skip_dead_value(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct log_record record;
+    uint64_t offset;
+
+    if (!compaction->cached || !store_scan_peek(&compaction->scan, &record, &offset) ||
+        record.kind != LOG_PUT || record.size < LARGE_SIZE)
+        return false;
+    compaction->short_read = HEADER_READ_SIZE;
+    if (store_index_find_at(&store->index, record.record.key.position, compaction->scan.segment,
+                            offset)) {
+        compaction->short_read += offset + record.size - compaction->scan.fed;
+        return false;
+    }
+    store_scan_drop(&compaction->scan, &record);
+    return true;
+}
+
 /* Takes what was read; at the end of a segment goes on to the next. */
 static void scan_victims(struct store *store, struct effects *effects)
 {
@@ -392,6 +363,8 @@ static void scan_victims(struct store *store, struct effects *effects)
         if (item.kind == SCAN_RECORD && item.record.kind == LOG_VOID) {
             take_void(store, &item);
         } else if (item.kind == SCAN_MORE) {
+            if (skip_dead_value(store))
+                continue;
             if (store_held_is_full(store))
                 break;
             compaction->state = COMPACTION_READ;
@@ -421,14 +394,15 @@ static void begin_compaction(struct store *store, struct effects *effects)
         return;
     compaction->look = false;
     store_victims_plan_sweep(store);
-    store_victims_choose(store, debt_of(store), victims);
-    compaction->paid += victims->more ? MIN(victims->room, debt_of(store)) : debt_of(store);
+    store_victims_choose(store, store_pace_debt(store), victims);
+    compaction->paid +=
+        victims->waiting > 0 ? MIN(victims->room, store_pace_debt(store)) : store_pace_debt(store);
     if (compaction->first_passes > 0)
-        compaction->first_passes = debt_of(store) > 0 ? compaction->first_passes - 1 : 0;
+        compaction->first_passes = store_pace_debt(store) > 0 ? compaction->first_passes - 1 : 0;
     if (victims->count == 0)
         return;
     store_held_reserve(store);
-    compaction->budget = step_size(store); /* the choice took the rest of this turn */
+    compaction->budget = store_pace_step(store); /* the choice took the rest of this turn */
     compaction->victim = 0;
     compaction->write = 0;
     begin_victim(store);
@@ -444,9 +418,14 @@ static void read_victim(struct store *store, struct effects *effects)
     compaction->tag = STORE_TAG_OWN | ++store->next_tag;
     read.to = compaction->tag;
     compaction->scan.read_size =
-        MIN(MAX(compaction->budget, step_size(store)), (uint64_t)SCAN_READ_SIZE);
+        MIN(MAX(compaction->budget, store_pace_step(store)), (uint64_t)SCAN_READ_SIZE);
+    if (compaction->short_read > 0)
+        compaction->scan.read_size = MIN(compaction->scan.read_size, compaction->short_read);
     store_scan_want(&compaction->scan, &read.offset, &read.size);
-    spend(compaction, MAX(read.size, step_size(store)));
+    store_pace_spend(compaction, compaction->short_read > 0
+                                     ? read.size + READ_COST
+                                     : MAX(read.size, store_pace_step(store)));
+    compaction->short_read = 0;
     effects_add(effects, &read, bytes_of(NULL, 0));
     compaction->state = COMPACTION_WAIT;
 }
@@ -455,7 +434,7 @@ static void work_on(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
-    if (compaction->budget == 0 || !may_copy(store) || store_stalled(store))
+    if (compaction->budget == 0 || !store_pace_may_copy(store) || store_stalled(store))
         return;
     if (compaction->state == COMPACTION_COPY)
         copy_on(store, effects);
@@ -519,8 +498,8 @@ bool store_compaction_has_work(const struct store *store)
         return store->compaction.look && !store_checkpoint_wanted(store);
     if (state == COMPACTION_COPIED)
         return store->compaction.write <= store->writer.synced;
-    return (state == COMPACTION_READ || state == COMPACTION_COPY) && may_copy(store) &&
-           !is_paced(store);
+    return (state == COMPACTION_READ || state == COMPACTION_COPY) && store_pace_may_copy(store) &&
+           !store_pace_applies(store);
 }
 
 void store_compaction_turn(struct store *store, struct effects *effects)
@@ -529,7 +508,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     bool synced = compaction->write <= store->writer.synced;
 
     assert(!store->recovery && !store->failed);
-    renew_budget(store);
+    store_pace_renew(store);
     if (compaction->state == COMPACTION_READ && store->stopping)
         abandon(compaction);
     if (compaction->state == COMPACTION_COPIED && synced)
@@ -561,6 +540,7 @@ void store_compaction_read(struct store *store, const struct event *event, struc
         let_rest(store);
         return;
     }
+    compaction->cached = event->took_us == 0;
     store_scan_feed(&compaction->scan, event->bytes, 0);
     scan_victims(store, effects);
     work_on(store, effects);

@@ -53,8 +53,11 @@ struct store_compaction {
     uint64_t write;
     uint64_t tag;
     uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
-    bool look;           /* something changed since no segment was found worth it */
-    bool more_to_read;   /* COMPACTION_COPY began because no more records can be held */
+    uint64_t
+        short_read;    /* the size of the next read, among large records; 0: as the budget allows */
+    bool cached;       /* the last read came from the page cache */
+    bool look;         /* something changed since no segment was found worth it */
+    bool more_to_read; /* COMPACTION_COPY began because no more records can be held */
     struct store_scan scan;
     struct buffer ids; /* the object of a LOG_VOID record */
     struct buffer held, read;

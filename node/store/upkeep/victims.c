@@ -159,5 +159,5 @@ void store_victims_choose(const struct store *store, uint64_t debt,
         ret_victims->live += candidates[i].live;
         ret_victims->room += candidates[i].room;
     }
-    ret_victims->more = ret_victims->count > 0 && ret_victims->count < count;
+    ret_victims->waiting = ret_victims->count > 0 ? count - ret_victims->count : 0;
 }

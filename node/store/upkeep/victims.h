@@ -10,7 +10,7 @@ enum { STORE_VICTIMS_MAX = 1024 };
 struct store_victims {
     unsigned count;
     uint64_t live, room; /* sums, when they were chosen */
-    bool more;           /* other segments are worth it, too */
+    unsigned waiting;    /* other segments that are worth it, too */
     uint64_t at[STORE_VICTIMS_MAX];
 };
 

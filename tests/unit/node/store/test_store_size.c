@@ -201,6 +201,52 @@ static void test_compaction_yields_to_requests_unless_the_disk_is_full(void **st
     assert_int_equal(turns_under_load(8, 0), MIB);
 }
 
+static void test_compaction_skips_large_dead_values_and_keeps_all_others(void **state)
+{
+    enum { KEYS = 40, LARGE = 60 * KIB };
+
+    (void)state;
+    start(4 * MIB);
+    for (unsigned key = 0; key < KEYS; key++) {
+        assert_int_equal(rig_put(&rig, STORE_OWN, key, key % 8 ? 100 + key : LARGE + key), 0);
+        for (unsigned dead = 0; dead < 2; dead++)
+            assert_int_equal(rig_put(&rig, STORE_OWN, KEYS, LARGE + key), 0);
+        if (key % 5 == 1)
+            assert_int_equal(rig_erase(&rig, STORE_OWN, key), 0);
+    }
+    rig.log_bytes_read = 0;
+    rig_settle(&rig, 1000);
+    assert_int_equal(rig_status(&rig).compactions, 1);
+    assert_in_range(rig.log_bytes_read, 4 * LARGE, MIB);
+    assert_null(rig_check(&rig));
+    restart();
+    assert_null(rig_check_opened(&rig));
+}
+
+/* Returns the bytes that compaction reads for 320 KiB of puts, when so many segments are due. */
+static uint64_t paced_reads(unsigned segments)
+{
+    start(4 * MIB);
+    for (unsigned i = 0; i < segments * 4000; i++)
+        assert_int_equal(put(i % 100, KIB), 0);
+    rig_turn(&rig);
+    rig_sync(&rig);
+    (void)turns_under_load(2, 0);
+    rig.log_bytes_read = 0;
+    for (unsigned i = 0; i < 20; i++) {
+        assert_int_equal(put(0, 16 * KIB), 0);
+        (void)turns_under_load(1, 0);
+    }
+    return rig.log_bytes_read;
+}
+
+static void test_the_pace_of_compaction_rises_with_the_segments_that_are_due(void **state)
+{
+    assert_in_range(paced_reads(1), 900 * KIB, 1000 * KIB);
+    (void)teardown(state);
+    assert_in_range(paced_reads(3), 1500 * KIB, 1700 * KIB);
+}
+
 static void test_compaction_comes_to_rest_on_a_nearly_full_disk(void **state)
 {
     (void)state;
@@ -226,6 +272,8 @@ int main(void)
         TEST(test_paced_compaction_keeps_up_though_turns_are_small),
         TEST(test_compaction_in_little_memory_copies_a_segment_in_parts),
         TEST(test_compaction_yields_to_requests_unless_the_disk_is_full),
+        TEST(test_compaction_skips_large_dead_values_and_keeps_all_others),
+        TEST(test_the_pace_of_compaction_rises_with_the_segments_that_are_due),
         TEST(test_compaction_comes_to_rest_on_a_nearly_full_disk),
 #undef TEST
     };

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/upkeep/pace.h"
+
+#include "node/store/memory.h"
+#include "node/store/private.h"
+
+enum {
+    PACE_MIN = 2, /* bytes read or copied for each byte put: enough if no sync took time */
+    PACE_MAX = 8,
+    BUDGET_MAX = 32 << 20,
+    PACED_SIZE = 32 << 10,        /* of a step under load */
+    PACED_BYTES_PER_MS = 8 << 10, /* under load, even if nothing is put */
+};
+
+uint64_t store_pace_debt(const struct store *store)
+{
+    assert(store->compaction.paid <= store->writer.appended);
+    return store->writer.appended - store->compaction.paid;
+}
+
+/* Clients' writes come first, unless compaction has fallen behind. */
+bool store_pace_may_copy(const struct store *store)
+{
+    const uint64_t unsynced = store_writer_unsynced(&store->writer);
+    const uint64_t limit = store->options.unsynced_bytes_max;
+
+    return (unsynced <= limit / 2 || store_pace_debt(store) > limit / 2) &&
+           store_memory_allows_own_writes(store);
+}
+
+/* At full speed compaction takes a whole core, and each request waits for several of its steps. */
+bool store_pace_applies(const struct store *store)
+{
+    return store->loaded && store_space_limit(store) == SPACE_LIMIT_NONE;
+}
+
+uint64_t store_pace_step(const struct store *store)
+{
+    return store_pace_applies(store) ? PACED_SIZE : SCAN_TURN_SIZE;
+}
+
+/* A burst of compaction delays all requests beside it. So the pace rises only with the number of
+ * segments that are due. */
+static uint64_t pace_of(const struct store_victims *victims)
+{
+    return MIN(PACE_MIN + victims->count + victims->waiting, (unsigned)PACE_MAX);
+}
+
+void store_pace_renew(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const uint64_t by_time = (store->now_ms - compaction->renewed_ms) * PACED_BYTES_PER_MS;
+    const uint64_t earned = MAX(pace_of(&compaction->victims) * compaction->put_bytes,
+                                MIN(by_time, (uint64_t)SCAN_TURN_SIZE));
+
+    assert(compaction->renewed_ms <= store->now_ms);
+    compaction->budget = 0;
+    if (store_pace_applies(store) && earned < PACED_SIZE)
+        return;
+    compaction->budget = MIN(MAX(earned, store_pace_step(store)), (uint64_t)BUDGET_MAX);
+    compaction->put_bytes = 0;
+    compaction->renewed_ms = store->now_ms;
+}
+
+void store_pace_spend(struct store_compaction *compaction, uint64_t bytes)
+{
+    compaction->budget -= MIN(compaction->budget, bytes);
+}

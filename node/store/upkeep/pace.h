@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How fast compaction works. Each turn gets a budget of bytes to read or copy, which grows with
+ * what was put. Private to node/store. */
+#pragma once
+
+#include "proto/base/base.h"
+
+struct store;
+struct store_compaction;
+
+/* Bytes that the log has grown by, and that compaction has yet to give back. */
+uint64_t store_pace_debt(const struct store *store);
+bool store_pace_may_copy(const struct store *store);
+/* False: compaction runs at full speed, because the load is low or the disk is short of space. */
+bool store_pace_applies(const struct store *store);
+uint64_t store_pace_step(const struct store *store); /* the smallest budget */
+void store_pace_renew(struct store *store);          /* once a turn */
+void store_pace_spend(struct store_compaction *compaction, uint64_t bytes);
