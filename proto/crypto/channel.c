@@ -366,7 +366,9 @@ int channel_send(struct channel *channel, struct bytes plaintext, struct buffer 
     if (channel->failed)
         return CHANNEL_E_FAILED;
     assert(channel_is_open(channel));
-    buffer_reserve(wire, plaintext.size); /* at once, not record by record */
+    /* At once, not record by record. A switch of keys may take one more record. */
+    buffer_reserve(wire, plaintext.size + (plaintext.size / CHANNEL_RECORD_PLAIN_MAX + 2) *
+                                              (CHANNEL_HEAD_SIZE + NOISE_TAG_SIZE));
     for (size_t at = 0; at < plaintext.size;) {
         size_t size = MIN(plaintext.size - at, (size_t)CHANNEL_RECORD_PLAIN_MAX);
 

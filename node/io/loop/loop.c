@@ -385,9 +385,11 @@ static void close_stalled_clients(struct loop *loop)
 static void limit_buffers(struct loop *loop)
 {
     const struct buffer_limits *limits = node_buffer_limits(loop->node);
+    struct connections *links = &loop->links.connections; /* each has three buffers */
 
     client_port_limit(&loop->clients, limits->unsent, limits->partial);
     client_tls_limit(&loop->clients.tls, limits);
+    links->spare_max = MAX(limits->spare / 3, (uint64_t)links->count * STREAM_SWEPT_SIZE_MAX);
     loop->disk.helper_bytes_max = limits->reads;
     deferred_shrink(&loop->deferred, limits->spare);
     if (loop->machine == MACHINE_LOOP)

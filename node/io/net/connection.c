@@ -205,6 +205,14 @@ static bool hand_on(struct connection *connection, struct bytes arrived)
 
 void connection_receive(struct connection *connection, struct bytes content)
 {
+    const size_t kept = connection->input.kept.size, need = connection->input.need;
+
+    /* A begun message is completed first, so that much content behind it is not copied. */
+    if (connection->state == CONNECTION_OPEN && kept > 0 && need > kept &&
+        content.size >= need - kept + LARGE_SIZE) {
+        (void)hand_on(connection, bytes_of(content.data, need - kept));
+        content = bytes_of(content.data + (need - kept), content.size - (need - kept));
+    }
     if (connection->state == CONNECTION_OPEN)
         (void)hand_on(connection, content);
 }

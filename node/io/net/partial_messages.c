@@ -89,6 +89,13 @@ static bool overdue(const struct connection *connection, uint64_t now)
     return false;
 }
 
+static void sweep_buffer(const struct connections *set, struct buffer *buffer)
+{
+    if (buffer->size == 0 && buffer->capacity > STREAM_SWEPT_SIZE_MAX)
+        buffer_fini(buffer);
+    connections_shrink(set, buffer);
+}
+
 static void sweep_buffers(struct connection *connection)
 {
     struct connections *set = connection->set;
@@ -96,9 +103,9 @@ static void sweep_buffers(struct connection *connection)
     connection->stalled = !connection->taking && ev_is_active(&connection->writer);
     connection->taking = false;
     set->stalled += connection->stalled ? connection->counted : 0;
-    connections_shrink(set, &connection->output.queue);
-    connections_shrink(set, &connection->content.queue);
-    connections_shrink(set, &connection->input.kept);
+    sweep_buffer(set, &connection->output.queue);
+    sweep_buffer(set, &connection->content.queue);
+    sweep_buffer(set, &connection->input.kept);
     connection_count_kept(connection);
 }
 

@@ -7,8 +7,9 @@
 #include "proto/base/bytes.h"
 
 enum stream_limits {
-    FRAME_HEAD_SIZE = 4,          /* the length of a frame's content, big-endian */
-    STREAM_KEPT_SIZE_MAX = 65536, /* an empty buffer that grew larger is given back */
+    FRAME_HEAD_SIZE = 4,              /* the length of a frame's content, big-endian */
+    STREAM_KEPT_SIZE_MAX = 512 << 10, /* an empty buffer that grew larger is given back at once, */
+    STREAM_SWEPT_SIZE_MAX = 64 << 10, /* and above this size by the next sweep */
 };
 
 /* Where the first message in `bytes` ends, in the terms of message_size (proto/msgpack/write.h). */
