@@ -25,6 +25,7 @@ struct proposers {
     struct map table; /* by position: struct proposer */
     struct timers timers;
     TAILQ_HEAD(, proposer) unsynced; /* they wait until their own record is synced */
+    uint64_t synced;                 /* the write at which that list was last looked through */
     uint64_t held;                   /* their part of env->request_bytes */
 
     /* Memory that each step uses anew. */

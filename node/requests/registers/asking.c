@@ -172,6 +172,9 @@ void proposers_durable(struct requests *requests)
     const struct replica *replica = requests->replica;
     struct proposer *next = TAILQ_FIRST(&requests->proposers.unsynced), *proposer;
 
+    if (!replica->disk_failed && requests->proposers.synced == replica->synced)
+        return;
+    requests->proposers.synced = replica->synced;
     while ((proposer = next)) {
         next = TAILQ_NEXT(proposer, in_unsynced);
         if (!replica->disk_failed && proposer->own_write > replica->synced)
