@@ -3,7 +3,31 @@
 
 #include "proto/base/memory.h"
 
-enum { SERIAL_BITS = 16, AHEAD_MS_MAX = 1000 };
+enum { SERIAL_BITS = 16, AHEAD_MS_MAX = 1000, GROUP_BITS = 12 };
+
+struct idle_caller {
+    struct idle_caller *next;
+    struct caller caller;
+};
+
+static uint32_t group_of(struct bytes key)
+{
+    uint64_t hash = 0;
+
+    for (size_t i = 0; i < key.size; i++)
+        hash = (hash + key.data[i]) * UINT64_C(0x9e3779b97f4a7c15);
+    return (uint32_t)(hash >> (64 - GROUP_BITS));
+}
+
+static struct caller take_idle(struct callers *callers, uint32_t group)
+{
+    CLEANUP(mem_freep) struct idle_caller *idle = callers->idle ? callers->idle[group] : NULL;
+
+    if (!idle)
+        return (struct caller){.group = group};
+    callers->idle[group] = idle->next;
+    return idle->caller;
+}
 
 void callers_init(struct callers *callers, uint64_t entropy, uint64_t epoch_us)
 {
@@ -12,21 +36,26 @@ void callers_init(struct callers *callers, uint64_t entropy, uint64_t epoch_us)
 
 void callers_fini(struct callers *callers)
 {
+    for (uint32_t group = 0; callers->idle && group < 1U << GROUP_BITS; group++) {
+        while (callers->idle[group])
+            (void)take_idle(callers, group);
+    }
     mem_free(callers->idle);
     *callers = (struct callers){0};
 }
 
-struct request_id callers_draw(struct callers *callers, struct caller *caller, uint64_t now_us)
+struct request_id callers_draw(struct callers *callers, struct caller *caller, struct bytes key,
+                               uint64_t now_us)
 {
     const uint64_t unix_ms =
         MAX(callers->epoch_us + now_us, callers->told_epoch_us + now_us) / 1000;
     struct request_id id;
 
-    if (caller->last == 0 && callers->count > 0)
-        *caller = callers->idle[--callers->count];
+    if (caller->last == 0)
+        *caller = take_idle(callers, group_of(key));
     /* After the clock was set back, an old caller's ids would stay ahead of it. */
     if (caller->last == 0 || caller->last >> SERIAL_BITS > unix_ms + AHEAD_MS_MAX)
-        *caller = (struct caller){.name = callers->next_name++};
+        *caller = (struct caller){.name = callers->next_name++, .group = caller->group};
     caller->last = MAX(caller->last + 1, unix_ms << SERIAL_BITS);
     bytes_store_big64(id.bytes, caller->last);
     bytes_store_big64(id.bytes + 8, caller->name);
@@ -35,13 +64,14 @@ struct request_id callers_draw(struct callers *callers, struct caller *caller, u
 
 void callers_return(struct callers *callers, struct caller *caller)
 {
+    struct idle_caller idle = {.caller = *caller};
+
     if (caller->last == 0)
         return;
-    if (callers->count == callers->capacity) {
-        callers->capacity = MAX(callers->capacity * 2, 16U);
-        callers->idle = mem_resize(callers->idle, callers->capacity, sizeof(*callers->idle));
-    }
-    callers->idle[callers->count++] = *caller;
+    if (!callers->idle)
+        callers->idle = mem_alloc(sizeof(struct idle_caller *) << GROUP_BITS);
+    idle.next = callers->idle[caller->group];
+    callers->idle[caller->group] = mem_copy(&idle, sizeof(idle));
     *caller = (struct caller){0};
 }
 

@@ -2,9 +2,12 @@
  *
  * The request ids of writes to registers: 48 bits of Unix milliseconds, 16 bits of serial number,
  * and 8 bytes that name a caller. A caller has one write under way at a time, and its ids grow. A
- * register keeps the last outcome of few callers only, so they are reused, the last freed first. */
+ * register keeps the last outcome of each of its callers, and each one makes its record larger. So
+ * the callers form groups, a register's name chooses the group, and the last freed is reused first.
+ */
 #pragma once
 
+#include "proto/base/bytes.h"
 #include "proto/model/request_id.h"
 
 #define CALLERS_TIME_MS_MAX (UINT64_C(1) << 47) /* so that later times still fit into an id */
@@ -12,22 +15,23 @@
 struct caller {
     uint64_t name;
     uint64_t last; /* the first half of its last id; 0: this is no caller */
+    uint32_t group;
 };
 
 struct callers {
     uint64_t next_name;
     uint64_t epoch_us; /* the Unix time at which `now_us` was 0 */
     bool from_node;    /* it is the cluster's time, and no longer follows this machine's clock */
-    uint64_t told_epoch_us; /* the same, at least, as registers have demanded it */
-    unsigned count, capacity;
-    struct caller *idle;
+    uint64_t told_epoch_us;    /* the same, at least, as registers have demanded it */
+    struct idle_caller **idle; /* a stack for each group; NULL before the first write */
 };
 
 void callers_init(struct callers *callers, uint64_t entropy, uint64_t epoch_us);
 void callers_fini(struct callers *callers);
 
-/* The next id of `caller`. If that is all zeros, one is taken from the pool first. */
-struct request_id callers_draw(struct callers *callers, struct caller *caller, uint64_t now_us);
+/* The next id of `caller`. If that is all zeros, one is taken from the group of `key` first. */
+struct request_id callers_draw(struct callers *callers, struct caller *caller, struct bytes key,
+                               uint64_t now_us);
 /* Its write has ended. Leaves `caller` all zeros, which it may be already. */
 void callers_return(struct callers *callers, struct caller *caller);
 

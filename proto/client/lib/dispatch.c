@@ -84,7 +84,8 @@ static void give_caller_id(struct client *client, struct pending *pending, uint6
     struct rpc_options *options = &pending->request.options;
 
     if (!(options->set & RPC_OPTION_REQUEST_ID))
-        options->request_id = callers_draw(&client->callers, &pending->caller, now_us);
+        options->request_id =
+            callers_draw(&client->callers, &pending->caller, pending->request.key, now_us);
     options->set |= RPC_OPTION_REQUEST_ID;
 }
 

@@ -103,6 +103,23 @@ static void test_a_caller_has_one_write_at_a_time_and_growing_ids(void **state)
     finish(&f);
 }
 
+/* Each further caller would leave a receipt in the register's record. */
+static void test_a_register_keeps_its_caller_beside_writes_to_others(void **state)
+{
+    struct heard one, other;
+    struct fixture f;
+
+    (void)state;
+    (void)start_with_one(&f);
+    one = send_add(&f, "k");
+    other = send_add(&f, "other");
+    answer_sum(&f, &one, 1);
+    answer_sum(&f, &other, 1);
+    other = send_add(&f, "k");
+    assert_int_equal(caller_of(&other), caller_of(&one));
+    finish(&f);
+}
+
 static void test_a_slow_clock_is_corrected_until_a_node_refuses_that(void **state)
 {
     const uint64_t now_ms = (epoch_us + SECOND) / 1000, after_ms = now_ms + 3600000;
@@ -120,7 +137,7 @@ static void test_a_slow_clock_is_corrected_until_a_node_refuses_that(void **stat
     heard = send_add(&f, "other");
     assert_int_equal(request_id_unix_ms(id_of(&heard)), after_ms + 51);
     answer_detail(&f, &heard, RPC_BAD_REQUEST, NULL, 0);
-    heard = send_add(&f, "other");
+    heard = send_add(&f, "k");
     assert_int_equal(request_id_unix_ms(id_of(&heard)), now_ms + 50);
     assert_int_not_equal(caller_of(&heard), caller_of(&first));
     finish(&f);
@@ -331,6 +348,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_request_goes_to_the_first_owner_of_the_stored_name),
+        cmocka_unit_test(test_a_register_keeps_its_caller_beside_writes_to_others),
         cmocka_unit_test(test_a_caller_has_one_write_at_a_time_and_growing_ids),
         cmocka_unit_test(test_a_slow_clock_is_corrected_until_a_node_refuses_that),
         cmocka_unit_test(test_a_silent_node_is_left_early_and_its_late_answer_ignored),
