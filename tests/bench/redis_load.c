@@ -32,6 +32,7 @@ static struct {
     bool gets;
     struct client clients[CONNECTIONS_MAX];
     struct prng prng;
+    uint8_t value[VALUE_SIZE_MAX]; /* random letters, because some servers compress */
     struct buffer commands;
     struct histogram latencies;
 } load;
@@ -39,7 +40,6 @@ static struct {
 static void send_commands(struct client *client)
 {
     static const char wait[] = "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n";
-    static const uint8_t value[VALUE_SIZE_MAX];
     struct buffer *commands = &load.commands;
     char head[128];
 
@@ -59,7 +59,7 @@ static void send_commands(struct client *client)
                        "*3\r\n$3\r\nSET\r\n$16\r\nkey%013" PRIu64 "\r\n$%" PRIu64 "\r\n",
                        prng_below(&load.prng, load.keys), load.value_size);
         buffer_append(commands, head, strlen(head));
-        buffer_append(commands, value, load.value_size);
+        buffer_append(commands, load.value, load.value_size);
         buffer_append(commands, "\r\n", 2);
     }
     if (!load.gets)
@@ -140,6 +140,8 @@ int main(int argc, char **argv)
         errx(EXIT_FAILURE,
              "usage: redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS [get]");
     load.prng.state = begun_us;
+    for (uint64_t i = 0; i < load.value_size; i++)
+        load.value[i] = (uint8_t)('A' + prng_below(&load.prng, 'z' - 'A'));
     run(begun_us + load.seconds * 1000000);
     requests = load.latencies.count * load.depth;
     printf("{\"requests\": %" PRIu64 ", \"per_second\": %" PRIu64 ", \"p50_us\": %" PRIu64

@@ -78,7 +78,7 @@ class System:
     """Servers and the generator that drives them."""
 
     def __init__(self, pids, shoal, ports, flags):
-        self.pids = pids
+        self.pids, self.errors = pids, 0
         nodes = [f'--node=127.0.0.1:{port}' for port in ports]
         self.generator = subprocess.Popen(
             [shoal, 'bench', '--runs', f'--connections={CONNECTIONS}', *nodes, *flags],
@@ -94,6 +94,7 @@ class System:
         if not line:
             sys.exit('the generator ended')
         result = json.loads(line)['all']
+        self.errors += sum(result['errors'].values())
         if result['errors']:
             print(f'errors: {result["errors"]}', file=sys.stderr)
         return figures(result, after - before, cpu_s([self.generator.pid]) - own)
