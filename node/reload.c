@@ -80,7 +80,8 @@ static void answer_reload(struct node *node, const struct event *event)
         rpc_error_encode(&buffer, (uint32_t)event->write, RPC_REFUSED, why, &RPC_NO_DETAILS);
     } else {
         rpc_answer_begin(&buffer, (uint32_t)event->write);
-        pack_map(&buffer, 4);
+        pack_map(&buffer, 5);
+        pack_entry_bool(&buffer, "tokens_changed", node->clients.tokens_changed);
         status_pack_settings("applied", node->env.reload.applied, &buffer);
         status_pack_settings("needs_restart", node->env.reload.needs_restart, &buffer);
         status_pack_settings("overridden", node->env.reload.overridden, &buffer);

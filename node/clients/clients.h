@@ -39,6 +39,8 @@ struct clients {
     struct tenant tokenless;
     uint64_t tokens_checked_ms;
     char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
+    uint64_t tokens_digest;             /* of the file in use */
+    bool tokens_changed;                /* at its last loading */
     uint64_t overloaded_us;             /* when a client was last told so; 0: never */
     uint64_t refused_log_ms[RPC_ERROR_COUNT]; /* by error: not before */
     struct {

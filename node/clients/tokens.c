@@ -3,6 +3,7 @@
  * Checks clients' tokens, if client_auth_file is set. A forwarded request was already checked by
  * the node that has its client. */
 #include "node/clients/clients.h"
+#include "proto/base/hash.h"
 
 #include <stdio.h>
 
@@ -21,6 +22,8 @@ bool tokens_load(struct clients *clients, struct bytes text)
     if (auth_decode(text, &auth, &line) != 0)
         return false;
     tenants_replace(clients, auth);
+    clients->tokens_changed = digest64(text) != clients->tokens_digest;
+    clients->tokens_digest = digest64(text);
     return true;
 }
 

@@ -64,13 +64,16 @@ static void pack_limits(const struct node *node, struct buffer *buffer)
 }
 
 /* The options whose bit is in `which`, beginning with the quorums. */
-static void pack_options(const struct rpc_options *options, uint64_t which, struct buffer *buffer)
+static void pack_options(const struct rpc_options *options, uint64_t which, bool sorted,
+                         struct buffer *buffer)
 {
     const uint64_t quorums = RPC_OPTION_SLOPPY - RPC_OPTION_R; /* the bits from r to dw */
 
-    pack_map(buffer, (uint32_t)__builtin_popcountll(which));
+    pack_map(buffer, (uint32_t)__builtin_popcountll(which) + sorted);
     rpc_options_encode(options, which & quorums, buffer);
     rpc_options_encode(options, which & ~quorums, buffer);
+    if (sorted)
+        pack_entry_bool(buffer, "sorted", true);
 }
 
 static void pack_defaults(const struct node *node, const struct auth_token *token,
@@ -85,7 +88,7 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
     rpc_options_default(&options);
     pack_entry_map(buffer, "defaults", 2);
     pack_str(buffer, "options");
-    pack_options(&options, shown, buffer);
+    pack_options(&options, shown, false, buffer);
     for (unsigned i = 0; i < node->env.config.bucket_count; i++)
         visible += auth_sees(token, bytes_of_string(node->env.config.buckets[i].name));
     pack_entry_map(buffer, "buckets", visible);
@@ -95,7 +98,7 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
         if (!auth_sees(token, bytes_of_string(bucket->name)))
             continue;
         pack_str(buffer, bucket->name);
-        pack_options(&bucket->options, bucket->options.set, buffer);
+        pack_options(&bucket->options, bucket->options.set, bucket->sorted, buffer);
     }
 }
 

@@ -147,6 +147,7 @@
  * - `applied`: the names of the settings that have changed; "bucket" stands for all sections.
  * - `needs_restart`: those that differ from the values in use, and change only at a start.
  * - `overridden`: those whose value in the file is replaced by a variable or a flag.
+ * - `tokens_changed`: the token file differs from the one that was in use.
  * - `keys`: the ids of the cluster keys now in use, the primary first. */
 #pragma once
 

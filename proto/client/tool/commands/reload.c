@@ -146,6 +146,8 @@ static void print_result(const json_t *result)
     const json_t *applied = json_object_get(result, "applied");
 
     printf("%s: ", json_get_string(result, "node"));
+    if (json_get_bool(result, "tokens_changed"))
+        printf("took the changed token file; ");
     if (!applied)
         printf("has read its keys and tokens, but its version takes settings only at a start");
     else if (json_array_size(applied) == 0)
