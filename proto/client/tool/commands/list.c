@@ -33,6 +33,7 @@ struct walk {
     bool uncounted;     /* a failed delete or write of the output may have taken effect */
     bool counted_first; /* drop: `first_count` keys were there before it began */
     uint64_t first_count;
+    bool denied;    /* the token does not allow it */
     json_t *report; /* drop --json: takes the error in place of standard output */
 };
 
@@ -72,6 +73,7 @@ static enum exit_code fetch(struct walk *walk, const struct shoal_request *reque
         return tool_refused(r);
     if (!ret_reply->failed)
         return TOOL_OK;
+    walk->denied = strcmp(ret_reply->code, "unauthorized") == 0;
     if (walk->plain_follows && request->value.size == 0 && lacks_registers(ret_reply))
         return TOOL_NOT_FOUND;
     if (!walk->report)
@@ -144,9 +146,9 @@ static enum exit_code walk_pages(struct walk *walk)
     progress.quiet = !walk->doing || arguments->json || (walk->take && terminal_is(stdout));
     do {
         if (next_page(walk, &page) != TOOL_OK) {
-            (void)fprintf(stderr,
-                          "shoal: stopped early, after %s%" PRIu64 " keys; run the command again\n",
-                          walk->uncounted ? "at least " : "", walk->count);
+            (void)fprintf(stderr, "shoal: stopped early, after %s%" PRIu64 " keys%s\n",
+                          walk->uncounted ? "at least " : "", walk->count,
+                          walk->denied ? "" : "; run the command again");
             return TOOL_ERROR;
         }
         progress_show(&progress, page.done_ppm, walk->count, shoal_now_us());
