@@ -204,9 +204,13 @@ static const char *flag_name(const char *word)
 
 typedef __uint128_t flag_set; /* a bit for each row of help_flags */
 
+struct seen {
+    flag_set once, again;
+};
+
 /* Parses the flag at argv[*at], and its value; moves *at to what it used last. */
 static bool parse_flag(struct arguments *arguments, int argc, char *const *argv, int *at,
-                       flag_set *seen)
+                       struct seen *seen)
 {
     const char *name = flag_name(argv[*at]);
     const size_t size = strcspn(name, "=");
@@ -222,7 +226,8 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     }
     if (!takes_value(flag) && value)
         return complain("--%s takes no value", flag->name);
-    *seen |= (flag_set)1 << (flag - help_flags);
+    seen->again |= seen->once & (flag_set)1 << (flag - help_flags);
+    seen->once |= (flag_set)1 << (flag - help_flags);
     return set_value(arguments, flag, value);
 }
 
@@ -266,20 +271,33 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
     return (arguments->positional_count > at) + !!arguments->value + !!arguments->file == 1;
 }
 
+/* Elsewhere the last value counts. Here that would remove backups, or leave keys unrestored. */
+static bool check_repeated(enum command command, const struct flag *flag)
+{
+    if (strcmp(flag->name, "keep") == 0)
+        return complain("give --keep once, with commas between its rules");
+    if (command == COMMAND_RESTORE &&
+        (strcmp(flag->name, "bucket") == 0 || strcmp(flag->name, "prefix") == 0))
+        return complain("restore takes one --%s; run it once for each", flag->name);
+    return true;
+}
+
 /* What only makes sense once everything was read. */
-static bool check(struct arguments *arguments, flag_set seen)
+static bool check(struct arguments *arguments, struct seen seen)
 {
     const struct command_text *command = &help_commands[arguments->command];
 
     for (unsigned i = 0; i < help_flag_count; i++) {
         const struct flag *flag = &help_flags[i];
 
-        if ((seen & (flag_set)1 << i) && !help_takes(arguments->command, flag)) {
+        if ((seen.once & (flag_set)1 << i) && !help_takes(arguments->command, flag)) {
             return complain("--%s has no meaning for %s%s", flag->name, command->name,
                             is_only_for_registers(flag)
                                 ? "; only registers have it: see shoal help register"
                                 : "");
         }
+        if ((seen.again & (flag_set)1 << i) && !check_repeated(arguments->command, flag))
+            return false;
     }
     if (arguments->positional_count < command->min ||
         (arguments->command == COMMAND_LOCK && !arguments->program))
@@ -367,7 +385,7 @@ static void warn_of_missing_key(const struct arguments *arguments, const char *a
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
 {
     bool flags_over = false;
-    flag_set seen = 0;
+    struct seen seen = {0};
 
     set_defaults(arguments);
     arguments->positional = mem_alloc(((size_t)argc + OPTIONAL_MAX) * sizeof(const char *));

@@ -209,13 +209,20 @@ static void print_note(uint64_t count, const char *what)
         (void)fprintf(stderr, "shoal: %s: %" PRIu64 "\n", what, count);
 }
 
-static void print_notes(const struct restore *restore)
+static void print_notes(const struct restore *restore, bool complete)
 {
+    const struct arguments *arguments = &restore->tool->arguments;
     const struct import_counts *counts = &restore->import.counts;
     const struct backup_scope *scope = &restore->backup.scope;
 
     if (!restore->selection.bucket.size && scope->bucket_count + scope->prefix_count > 0)
         tool_complain("this backup was taken of some buckets only; --bucket finds the others");
+    if (complete && arguments->prefix && restore->selected == 0)
+        tool_complain("this backup has no key with the prefix '%s'", arguments->prefix);
+    if (complete && !arguments->at && backup_count(restore->dir) > 1 &&
+        counts->fates[FATE_STORED] + counts->deleted == 0)
+        tool_complain(
+            "this is the newest backup; to undo an earlier mistake, choose one with --at");
     print_note(counts->fates[FATE_KEPT], "keys that keep other content, which --exact replaces");
     print_note(counts->lower_versions,
                "of these, registers whose versions and fencing tokens are below the backup's");
@@ -256,7 +263,7 @@ static void report(const struct restore *restore, bool complete)
         json_print(json);
         return;
     }
-    print_notes(restore);
+    print_notes(restore, complete);
     printf("%sbackup %" PRIu64 " of %s:", arguments->plan ? "plan for " : "",
            restore->backup.number, utc_text(restore->backup.ended_ms, time));
     for (unsigned i = 0; strcmp(rows[i].name, "refused") != 0; i++)
