@@ -52,6 +52,7 @@ tool_lib = static_library('shoal_tool',
   'tool/io/directory.c', 'tool/io/utc.c',
   'tool/backup/diff.c', 'tool/backup/keep.c', 'tool/backup/numbers.c', 'tool/backup/reader.c',
   'tool/backup/thin.c', 'tool/backup/files/dir.c', 'tool/backup/files/entry.c',
+  'tool/backup/files/damage.c',
   'tool/backup/files/layer.c', 'tool/backup/files/manifest.c', 'tool/backup/files/stream.c',
   include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack,
     dep_zstd])

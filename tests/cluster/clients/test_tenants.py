@@ -9,7 +9,8 @@ import urllib.request
 from clients import test_node_client
 from clients.test_auth import Tokens, needs
 from clients.test_python_client import shoal as package
-from harness.cluster import Client, Refused, free_port, refused, run, shoal, shoald, wait_until, wait_whole
+from harness.cluster import (Client, Refused, free_port, patiently, refused, run, shoal, shoald, wait_until,
+                             wait_whole)
 
 WAIT = {'wait_ms': 60000}
 COMMANDS = (('reload',), ('repair',), ('pace', 'gentle'), ('hold', 0, {'plan': True}),
@@ -220,6 +221,27 @@ def test_clients_wait_for_their_turn(cluster):
     assert said.returncode == 0 and said.stdout.startswith('300 stored'), said
     assert node.call('get', 'shop', 'count')['values'] == [b'2']
     assert len(node.call('get', 'shop', 'k599')['values']) == 2
+
+
+def test_the_tool_shows_what_holds_for_a_team(cluster):
+    (node,), tokens = start(cluster)
+
+    def tool(name, *words):
+        return shoal(*words, '--node', node.address, '--token-file', tokens.file(name))
+
+    tokens.make('late', 'read')
+    node.settings['[bucket shop]\nsorted'] = 'true'
+    node.write_config()
+    assert tool('chief', 'reload').stdout == 'a: took the changed token file; applied bucket\n'
+    assert not patiently(node.call, 'reload')['tokens_changed']
+    for bucket in 'shop', 'shop-old':
+        node.call('put', bucket, 'k', b'v')
+    assert 'shop  (sorted = true)' in tool('shop', 'buckets').stdout
+    assert tool('shop', 'list', 'blog').stderr.endswith('after 0 keys\n')
+    directory = cluster.directory / 'backups'
+    for name in 'chief', 'shop':
+        assert tool(name, 'backup', directory).returncode == 0
+    assert tool('chief', 'restore', directory, '--bucket', 'shop-old').stdout.startswith('backup 1 ')
 
 
 def test_buckets_are_listed_with_sizes_rates_and_settings(cluster):

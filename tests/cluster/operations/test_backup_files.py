@@ -101,6 +101,41 @@ def test_damaged_files_are_named_with_their_backups_and_replaced(cluster):
     assert backups.numbers('--keep', 1) == backups.numbers('--verify') == [4]
 
 
+def test_the_last_intact_backup_stays_and_found_damage_is_not_inherited(cluster):
+    node, backups = started(cluster)
+    backups.take()
+    for check in ('--keep', 1), ('--keep', 2, '--plan'), ('--verify',):
+        before = set(backups.files())
+        overwrite(node, range(50))
+        backups.take()
+        path = next(path for path in backups.files() if path.suffix == '.data' and path not in before)
+        path.write_bytes(path.read_bytes()[:-8] + bytes(8))
+        backups.take()
+        numbers = backups.numbers()
+        backups.refuses(f'{path} is damaged', 'backups', *check)
+        assert backups.numbers() == numbers
+        newest = backups.take_exact()['number']
+        assert backups.numbers('--keep', 2) == [newest - 1, newest]
+        assert backups.numbers('--keep', 1) == backups.numbers('--verify') == [newest]
+        assert not list((backups.path / 'unfinished').iterdir())
+
+
+def test_mistyped_commands_are_noticed(cluster):
+    node, backups = started(cluster, 20)
+    (backups.path / 'lost+found').mkdir(parents=True)
+    warned = backups.run('backup', 'bucket', 'bukcet')
+    assert warned.stderr == "shoal: warning: the bucket 'bukcet' has no keys\n", warned
+    backups.take()
+    for wrong in node.data, backups.path / 'manifests', backups.path.parent:
+        Backups(cluster, node, name=wrong).refuses('but other files', 'backup')
+        assert not (wrong / 'manifests').exists()
+    backups.refuses('--keep once', 'backups', '--keep', 'daily=30', '--keep', 1)
+    backups.refuses('one --bucket', 'restore', '--bucket', 'other', '--bucket', 'bucket')
+    assert backups.numbers() == [1, 2]
+    assert 'choose one with --at' in backups.run('restore', '--bucket', 'bucket').stderr
+    assert 'no key with the prefix' in backups.run('restore', '--bucket', 'bucket', '--prefix', 'x').stderr
+
+
 def test_a_backup_goes_on_after_a_full_disk(cluster):
     node, backups = started(cluster, 100)
     backups.take()

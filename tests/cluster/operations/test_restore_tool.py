@@ -254,6 +254,8 @@ def test_the_shipped_jobs_take_backups_whose_age_is_a_metric(cluster):
     nodes = started_with_admin(cluster, 'ab', partitions=16)
     wait_until('a put', lambda: nodes[0].call('put', 'b', 'k', 'v', {'overwrite': True}))
     assert not any('shoal_backup_age_seconds' in metrics(node) for node in nodes)
+    tool(nodes[0], 'backup', cluster.directory / 'mistyped', 'c')
+    assert not any('shoal_backup_age_seconds' in metrics(node) for node in nodes)
     directory, begun = cluster.directory / 'backups', time.monotonic()
     for number, (variables, script) in zip(itertools.count(1), jobs()):
         variables = {name: value for name, value in variables.items() if name.startswith('BACKUP_')}

@@ -5,6 +5,7 @@
  * will do, also that of an unfinished run. */
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
+#include "proto/client/tool/backup/files/damage.h"
 #include "proto/client/tool/backup/report.h"
 #include "proto/client/tool/backup/run.h"
 #include "proto/client/tool/io/interrupt.h"
@@ -28,27 +29,33 @@ static int compare_names(const void *left, const void *right)
     return bytes_compare(backup_name_bytes(left), backup_name_bytes(right));
 }
 
+/* False: there are too many. */
+static bool add_bucket(struct backup_scope *scope, struct bytes name)
+{
+    for (unsigned i = 0; i < scope->bucket_count; i++)
+        if (bytes_equal(name, backup_name_bytes(&scope->buckets[i])))
+            return true;
+    if (scope->bucket_count == BACKUP_BUCKETS_MAX)
+        return false;
+    backup_name_set(&scope->buckets[scope->bucket_count++], name);
+    qsort(scope->buckets, scope->bucket_count, sizeof(*scope->buckets), compare_names);
+    return true;
+}
+
 static bool take_buckets(const struct arguments *arguments, struct backup_scope *scope)
 {
     for (unsigned i = 1; i < arguments->positional_count; i++) {
         const struct bytes name = bytes_of_string(arguments->positional[i]);
-        unsigned at = 0;
 
         if (name.size == 0 || name.size > SHOAL_BUCKET_SIZE_MAX) {
             tool_complain("the name of a bucket has 1 to %d bytes", SHOAL_BUCKET_SIZE_MAX);
             return false;
         }
-        while (at < scope->bucket_count &&
-               !bytes_equal(name, backup_name_bytes(&scope->buckets[at])))
-            at++;
-        if (at == BACKUP_BUCKETS_MAX) {
+        if (!add_bucket(scope, name)) {
             tool_complain("name at most %d buckets, or none to save all", BACKUP_BUCKETS_MAX);
             return false;
         }
-        if (at == scope->bucket_count)
-            backup_name_set(&scope->buckets[scope->bucket_count++], name);
     }
-    qsort(scope->buckets, scope->bucket_count, sizeof(*scope->buckets), compare_names);
     return true;
 }
 
@@ -66,10 +73,14 @@ static json_t *ask_node(struct run *run, enum shoal_method method)
                : NULL;
 }
 
-/* The prefixes of the token's buckets say what a backup without named buckets has. */
+/* The token's buckets say what a backup without named buckets has. If all are exact, they count as
+ * named, so that a restore of carts-old does not choose a backup of carts. */
 static bool take_prefixes(const json_t *hello, struct backup_scope *scope)
 {
-    const json_t *prefixes = json_object_get(json_object_get(hello, "client"), "buckets");
+    const json_t *client = json_object_get(hello, "client");
+    const json_t *prefixes = json_object_get(client, "buckets");
+    const bool names = scope->bucket_count == 0 &&
+                       json_get_number(client, "exact") == (json_int_t)json_array_size(prefixes);
 
     JSON_EACH (prefix, prefixes) {
         const size_t size = json_string_length(prefix);
@@ -78,6 +89,8 @@ static bool take_prefixes(const json_t *hello, struct backup_scope *scope)
             return false;
         backup_name_set(&scope->prefixes[scope->prefix_count++],
                         bytes_of(json_string_value(prefix), size));
+        if (names && !add_bucket(scope, bytes_of(json_string_value(prefix), size)))
+            return false;
     }
     return true;
 }
@@ -160,6 +173,17 @@ static bool choose_base(struct run *run)
     return true;
 }
 
+static void avoid_noted_damage(struct run *run)
+{
+    for (unsigned number = 0; number < PARTS; number++) {
+        const struct part *part = &run->manifest.parts[number];
+
+        for (unsigned i = 0; i < part->layer_count; i++)
+            if (!damage_check(run->dir, &part->layers[i]) && run_restart_part(run, number))
+                break;
+    }
+}
+
 /* --- merging: it bounds the files and bytes that a backup or a restore must read --- */
 
 /* The first layer to merge with those above it; layer_count: none. The limits differ among the
@@ -234,6 +258,7 @@ static bool take_backup(struct run *run)
 {
     if (!ask_cluster(run) || !choose_base(run))
         return false;
+    avoid_noted_damage(run);
     if (!save_parts(run)) {
         run_save_progress(run);
         return false;
@@ -244,6 +269,44 @@ static bool take_backup(struct run *run)
     dir_remove_progress(run->dir);
     remove_merged(run);
     return true;
+}
+
+/* Reads the new backup until it has seen a key of each named bucket. */
+static void warn_of_empty_buckets(const struct run *run)
+{
+    const struct backup_info *info = &run->manifest.info;
+    const struct backup_scope *scope = &info->scope;
+    char error[BACKUP_ERROR_SIZE];
+    struct backup_dir *dir = backup_dir_open(
+        run->dir->path, run->tool->arguments.encryption_key_file, BACKUP_READ, error);
+    struct backup_reader *reader = dir ? backup_reader_new(dir, info) : NULL;
+    bool seen[BACKUP_BUCKETS_MAX] = {0};
+    unsigned unseen = scope->bucket_count;
+
+    for (struct backup_record record; reader && unseen > 0 && backup_read(reader, &record);) {
+        const struct bytes bucket = bytes_of(record.key->bucket.data, record.key->bucket.size);
+
+        for (unsigned i = 0; i < scope->bucket_count; i++) {
+            if (!seen[i] && bytes_equal(bucket, backup_name_bytes(&scope->buckets[i]))) {
+                seen[i] = true;
+                unseen--;
+            }
+        }
+        mem_free(record.key);
+    }
+    for (unsigned i = 0; reader && !dir->error[0] && i < scope->bucket_count; i++) {
+        if (!seen[i])
+            tool_complain("warning: the bucket '%.*s' has no keys", scope->buckets[i].size,
+                          (const char *)scope->buckets[i].data);
+    }
+    backup_reader_free(reader);
+    backup_dir_close(dir);
+}
+
+/* A mistyped name must not silence the alert for old backups. */
+static bool named_nothing(const struct run *run)
+{
+    return run->manifest.info.keys == 0 && run->tool->arguments.positional_count > 1;
 }
 
 static void report_success(struct run *run)
@@ -273,8 +336,10 @@ static void report_success(struct run *run)
     if (info->damaged > 0) {
         tool_complain("this backup lacks %" PRIu64 " damaged key%s; earlier backups may have them",
                       info->damaged, info->damaged == 1 ? "" : "s");
-    } else if (info->keys == 0 && info->scope.bucket_count > 0) {
+    } else if (named_nothing(run)) {
         tool_complain("warning: the named buckets have no keys");
+    } else if (run->tool->arguments.positional_count > 2 && changed >= info->keys) {
+        warn_of_empty_buckets(run); /* only after a full run, which has cost far more */
     }
 }
 
@@ -311,7 +376,7 @@ enum exit_code tool_backup(struct tool *tool)
     interrupt_defer();
     if (take_backup(run)) {
         report_success(run);
-        if (run->manifest.info.damaged == 0)
+        if (run->manifest.info.damaged == 0 && !named_nothing(run))
             backup_announce(tool);
         code = run->manifest.info.damaged > 0 ? TOOL_INCOMPLETE : TOOL_OK;
     } else {

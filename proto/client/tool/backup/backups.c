@@ -53,17 +53,28 @@ static bool verify(struct survey *survey)
     return true;
 }
 
+/* Adds to the directory's error what the thinning has done, and what to do next. */
+static bool fail_thinning(struct backup_dir *dir, size_t removed)
+{
+    const char *advice = dir->error_is_damage ? "; run 'shoal backups --verify'" : "";
+    char error[BACKUP_ERROR_SIZE];
+
+    memcpy(error, dir->error, sizeof(error));
+    if (removed == 0)
+        return dir_fail(dir, "%.900s, so nothing was removed%s", error, advice);
+    return dir_fail(dir, "%.900s; the thinning stopped while or after it removed %zu backup%s%s",
+                    error, removed, removed == 1 ? "" : "s", advice);
+}
+
 static bool thin(struct survey *survey, const struct keep_rules *rules)
 {
     struct progress progress = progress_for(survey, "thinning");
     CLEANUP(mem_freep) bool *kept = mem_alloc(survey->dir->count);
-    char error[BACKUP_ERROR_SIZE];
+    const size_t count = survey->dir->count;
     bool good;
 
-    if (!thin_choose(survey->dir, rules, kept)) {
-        memcpy(error, survey->dir->error, sizeof(error));
-        return dir_fail(survey->dir, "%.900s, so nothing was removed", error);
-    }
+    if (!thin_choose(survey->dir, rules, kept))
+        return fail_thinning(survey->dir, 0);
     for (size_t i = 0; i < survey->dir->count; i++)
         survey->removed += !kept[i];
     if (survey->arguments->plan) {
@@ -73,7 +84,7 @@ static bool thin(struct survey *survey, const struct keep_rules *rules)
     good = thin_out(survey->dir, kept, &progress);
     if (progress.shown_us > 0)
         terminal_erase_line();
-    return good;
+    return good || fail_thinning(survey->dir, count - survey->dir->count);
 }
 
 static void print_names(const struct backup_name *names, unsigned count, const char *suffix)

@@ -2,8 +2,10 @@
 #include "proto/client/tool/backup/thin.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/tool/backup/files/damage.h"
 #include "proto/client/tool/backup/files/layer.h"
 #include "proto/client/tool/backup/numbers.h"
+#include "proto/client/tool/backup/verify.h"
 
 enum {
     FREED_SHARE = 10, /* a merge is worth its writes if it frees a tenth */
@@ -40,33 +42,102 @@ static bool has_all_files(struct backup_dir *dir, const struct manifest *manifes
     return true;
 }
 
+struct choice {
+    struct backup_dir *dir;
+    struct manifest manifest, heir;
+    struct number_table intact; /* by layer_key: the layer was read */
+};
+
+/* The backups of one set of buckets. */
+struct series {
+    struct keep_state state;
+    size_t newest, next_kept; /* indexes of backups */
+};
+
+static bool has_layer(const struct part *part, const struct layer *layer)
+{
+    for (unsigned i = 0; i < part->layer_count; i++)
+        if (layer_key(&part->layers[i]) == layer_key(layer))
+            return true;
+    return false;
+}
+
+/* Reads the layers that the backup at `index` has and choice->manifest lacks. If these are intact,
+ * any damage of that backup is also in this one, so the last intact backup is never removed. */
+static bool can_replace(struct choice *choice, size_t index)
+{
+    if (!dir_load(choice->dir, index, &choice->heir))
+        return false;
+    for (unsigned number = 0; number < PARTS; number++) {
+        const struct part *part = &choice->heir.parts[number];
+
+        for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
+            if (has_layer(&choice->manifest.parts[number], at) ||
+                number_table_get(&choice->intact, layer_key(at)))
+                continue;
+            if (!verify_layer(choice->dir, &choice->heir.info, number, at))
+                return false;
+            number_table_set(&choice->intact, layer_key(at), 1);
+        }
+    }
+    return true;
+}
+
+/* The next backup that stays has the fewest layers to read. */
+static bool has_heir(struct choice *choice, struct series *series)
+{
+    if (can_replace(choice, series->next_kept))
+        return true;
+    if (series->next_kept == series->newest)
+        return false;
+    series->next_kept = series->newest;
+    return can_replace(choice, series->newest);
+}
+
 /* Each set of buckets is thinned by itself, so backups of one bucket never displace those of all.
  */
-bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept)
+static bool choose(struct choice *choice, const struct keep_rules *rules, bool *ret_kept)
 {
-    CLEANUP(mem_freep) struct manifest *manifest = mem_alloc(sizeof(*manifest));
+    struct backup_dir *dir = choice->dir;
     CLEANUP(number_table_fini) struct number_table scopes = {0};
     CLEANUP(number_table_fini) struct number_table found = {0};
-    CLEANUP(mem_freep) struct keep_state *states = mem_alloc(dir->count * sizeof(*states));
+    CLEANUP(mem_freep) struct series *all = mem_alloc(dir->count * sizeof(*all));
 
     for (size_t i = dir->count; i-- > 0;) {
-        const struct backup_info *info = &manifest->info;
-        struct keep_state *state;
+        const struct backup_info *info = &choice->manifest.info;
+        struct series *series;
         uint64_t scope;
         bool had_whole;
 
-        if (!dir_load(dir, i, manifest))
+        if (!dir_load(dir, i, &choice->manifest))
             return false;
         scope = scope_key(&info->scope);
-        if (!number_table_get(&scopes, scope))
+        if (!number_table_get(&scopes, scope)) {
+            all[scopes.count].newest = i;
             number_table_set(&scopes, scope, (uint32_t)scopes.count + 1);
-        state = &states[number_table_get(&scopes, scope) - 1];
-        had_whole = state->has_whole;
-        ret_kept[i] = keep_decide(rules, state, info->ended_ms, info->damaged == 0);
-        if (ret_kept[i] && !had_whole && !has_all_files(dir, manifest, &found))
+        }
+        series = &all[number_table_get(&scopes, scope) - 1];
+        had_whole = series->state.has_whole;
+        ret_kept[i] = keep_decide(rules, &series->state, info->ended_ms, info->damaged == 0);
+        if (ret_kept[i] && !had_whole && !has_all_files(dir, &choice->manifest, &found))
+            return false;
+        if (ret_kept[i])
+            series->next_kept = i;
+        else if (!has_heir(choice, series))
             return false;
     }
     return true;
+}
+
+bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept)
+{
+    CLEANUP(mem_freep) struct choice *choice = mem_alloc(sizeof(*choice));
+    bool good;
+
+    choice->dir = dir;
+    good = choose(choice, rules, ret_kept);
+    number_table_fini(&choice->intact);
+    return good;
 }
 
 /* --- removing --- */
@@ -124,6 +195,9 @@ static bool merge_span(struct thinning *thinning, struct layer_span span, bool b
     if (span.count == 1 || number_table_get(&thinning->merged, key))
         return true;
     number_table_set(&thinning->merged, key, NOT_WORTH);
+    for (unsigned i = 0; i < span.count; i++)
+        if (!damage_check(thinning->dir, &span.layers[i]))
+            return true; /* it waits for the removal of its backups */
     if (!layers_weigh(thinning->dir, span, bottom, &after))
         return false;
     if (after > before - before / FREED_SHARE)

@@ -10,7 +10,7 @@
 #include "proto/client/tool/cli/progress.h"
 
 /* Fills `ret_kept`, which has an element for each backup. It fails if the newest backup lacks a
- * file, because a removed one might have been the last good one. */
+ * file, or if a backup that would go might be the last intact one. */
 MUST_CHECK bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept);
 /* The directory was opened with BACKUP_THIN. */
 MUST_CHECK bool thin_out(struct backup_dir *dir, const bool *kept, struct progress *progress);

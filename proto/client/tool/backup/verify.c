@@ -2,6 +2,7 @@
 #include "proto/client/tool/backup/verify.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/tool/backup/files/damage.h"
 #include "proto/client/tool/backup/files/entry.h"
 #include "proto/client/tool/backup/files/layer.h"
 #include "proto/client/tool/backup/numbers.h"
@@ -50,10 +51,32 @@ static bool read_layer(struct check *check, unsigned part, const struct layer *l
             return stack_fail(&stack);
         check->weight += item_weight(item);
         check->keys += item->keys;
-        if (check->keys % PROGRESS_KEYS == 0 || item->size > STREAM_FRAME_SIZE)
+        if (check->progress && (check->keys % PROGRESS_KEYS == 0 || item->size > STREAM_FRAME_SIZE))
             progress_show(check->progress, check->weight, check->keys, shoal_now_us());
     }
     return stack_check_end(&stack);
+}
+
+static bool read_and_note(struct check *check, unsigned part, const struct layer *layer)
+{
+    const bool good = read_layer(check, part, layer);
+
+    if (good || check->dir->error_is_damage)
+        damage_note(check->dir, layer, !good);
+    return good;
+}
+
+bool verify_layer(struct backup_dir *dir, const struct backup_info *info, unsigned part,
+                  const struct layer *layer)
+{
+    CLEANUP(mem_freep) struct check *check = mem_alloc(sizeof(*check));
+    bool good;
+
+    check->dir = dir;
+    check->manifest.info = *info;
+    good = read_and_note(check, part, layer);
+    buffer_fini(&check->entries);
+    return good;
 }
 
 /* Makes a problem of the directory's error. 0: there are too many. */
@@ -87,7 +110,7 @@ static bool check_layer(struct check *check, size_t index, unsigned part, const 
     uint32_t verdict = number_table_get(&check->verdicts, layer_key(layer));
 
     if (verdict == UNREAD || verdict == 0) {
-        verdict = read_layer(check, part, layer) ? GOOD : add_problem(check);
+        verdict = read_and_note(check, part, layer) ? GOOD : add_problem(check);
         if (verdict == 0)
             return false;
         number_table_set(&check->verdicts, layer_key(layer), verdict);

@@ -201,7 +201,7 @@ COMMAND(BACKUPS, tool_backups, 0, "backups", "DIR", 1, 1, "verify keep plan encr
     "  daily=30    the last one of each of 30 days (UTC); also hourly, weekly, monthly\n"
     "The rules count for each set of buckets by itself. The newest backup always stays,\n"
     "and so does the newest without damaged keys. --plan only shows what would go.\n"
-    "With --verify, --keep removes nothing unless all files are intact.\n"
+    "The last intact backup is never removed; with --verify, any damage stops --keep.\n"
     "Exit code 0: done; 2: error, or a file is damaged or missing.\n")
 COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
     "at bucket prefix as exact plan r w pw dw force retry-seconds encryption-key-file",

@@ -2,6 +2,7 @@
 #include "proto/client/tool/backup/files/dir.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/tool/backup/files/damage.h"
 #include "proto/client/tool/io/directory.h"
 #include "proto/client/tool/io/secret_file.h"
 #include "proto/client/tool/io/utc.h"
@@ -16,7 +17,7 @@
 /* A program that copies in the order of the names takes the layers before their manifests. */
 #define DATA       "data"
 #define MANIFESTS  "manifests"
-#define UNFINISHED "unfinished"
+#define UNFINISHED DIR_UNFINISHED
 #define PROGRESS   "progress"
 
 enum { NAME_SIZE = 64, HEX_SIZE = 2 * STREAM_ID_SIZE };
@@ -365,9 +366,11 @@ static void sweep_by_id(void *context, const char *name)
     struct layer layer;
     struct path path;
 
-    if (id_of_name(name, layer.id) &&
-        !(sweep->is_needed && sweep->is_needed(sweep->context, layer_key(&layer))))
-        sweep->failed |= !remove_file(sweep->dir, path_of(sweep->dir, sweep->folder, name, &path));
+    if (!id_of_name(name, layer.id) ||
+        (sweep->is_needed && sweep->is_needed(sweep->context, layer_key(&layer))))
+        return;
+    sweep->failed |= !remove_file(sweep->dir, path_of(sweep->dir, sweep->folder, name, &path));
+    damage_note(sweep->dir, &layer, false);
 }
 
 static bool run_sweep(struct sweep sweep, void (*visit)(void *context, const char *name))
@@ -484,6 +487,27 @@ static bool make_folders(struct backup_dir *dir)
     return true;
 }
 
+/* File systems put lost+found and hidden names into a new volume. */
+static void note_stranger(void *context, const char *name)
+{
+    if (name[0] != '.' && strcmp(name, "lost+found") != 0 && strcmp(name, DATA) != 0 &&
+        strcmp(name, UNFINISHED) != 0)
+        (void)snprintf(context, NAME_SIZE, "%s", name);
+}
+
+/* A wrong path must not start a second series of backups among other files. */
+static bool check_unused(struct backup_dir *dir)
+{
+    char stranger[NAME_SIZE] = "";
+
+    if (directory_each(dir->path, note_stranger, stranger) != 0 || !stranger[0])
+        return true;
+    return dir_fail(dir,
+                    "%.800s has no backups, but other files, such as '%s'; name a new or "
+                    "empty directory for the first backup",
+                    dir->path, stranger);
+}
+
 /* A reader of a copy without the lock file has nobody to wait for. */
 static bool lock(struct backup_dir *dir, enum backup_access access)
 {
@@ -494,8 +518,12 @@ static bool lock(struct backup_dir *dir, enum backup_access access)
         dir->reader_lock = file_lock_shared(path_of(dir, "readers.lock", NULL, &path));
         return true;
     }
-    if (access == BACKUP_THIN && file_size(path_of(dir, MANIFESTS, NULL, &path), &size) == -ENOENT)
-        return dir_fail(dir, "%.800s is no directory of backups", dir->path);
+    if (file_size(path_of(dir, MANIFESTS, NULL, &path), &size) == -ENOENT) {
+        if (access == BACKUP_THIN)
+            return dir_fail(dir, "%.800s is no directory of backups", dir->path);
+        if (!check_unused(dir))
+            return false;
+    }
     if (!make_folders(dir) ||
         !take_lock(dir, "writers.lock", "another backup or a thinning", &dir->writer_lock))
         return false;

@@ -9,6 +9,8 @@
 
 #include "proto/client/tool/backup/files/manifest.h"
 
+#define DIR_UNFINISHED "unfinished"
+
 enum { DIR_PATH_SIZE = 4096, BACKUPS_MAX = 100000 };
 
 struct backup_file {
