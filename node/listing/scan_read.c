@@ -134,11 +134,12 @@ static void begin_ops(struct listing *listing, struct owner_read *read, struct s
             return;
         buffer_clear(&read->last);
         buffer_append(&read->last, name.data, name.size);
-        if (size > 0)
+        if (size > 0) {
             owner_read_fetch(listing, read, (struct replica_op){.key = key, .run = take_record},
                              size);
-        else if (asked)
+        } else if (asked) {
             cursor = sorted_forget(replica, index, buffer_bytes(&read->last));
+        }
         bytes += size;
     }
     buffer_clear(&read->last);

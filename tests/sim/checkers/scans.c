@@ -155,22 +155,26 @@ static const char *index_fault(const struct replica *replica, const struct sorte
     return NULL;
 }
 
+static void check_index(struct checker *checker, const struct node *node,
+                        const struct sorted_index *index)
+{
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        const char *fault = bytes_equal(ledger_bucket(key), index->set.bucket)
+                                ? index_fault(&node->replica, index, ledger_key_bytes(key))
+                                : NULL;
+
+        if (fault) {
+            checker_broken(checker, 8, (int)key, "the sorted index of %s %s a key of its store",
+                           node->env.config.name, fault);
+        }
+    }
+}
+
 void checker_sorted_indexes(struct checker *checker, const struct node *node)
 {
     const struct sorted_indexes *sorted = &node->replica.sorted;
 
-    for (unsigned i = 0; i < sorted->sets.count && node->cluster.layout; i++) {
-        const struct sorted_index *index = sorted_at(sorted, i);
-
-        for (unsigned key = 0; key < LEDGER_KEYS && index->state == SORTED_READY; key++) {
-            const char *fault = bytes_equal(ledger_bucket(key), index->set.bucket)
-                                    ? index_fault(&node->replica, index, ledger_key_bytes(key))
-                                    : NULL;
-
-            if (fault) {
-                checker_broken(checker, 8, (int)key, "the sorted index of %s %s a key of its store",
-                               node->env.config.name, fault);
-            }
-        }
-    }
+    for (unsigned i = 0; i < sorted->sets.count && node->cluster.layout; i++)
+        if (sorted_at(sorted, i)->state == SORTED_READY)
+            check_index(checker, node, sorted_at(sorted, i));
 }
