@@ -29,12 +29,21 @@ static int compare_names(const void *left, const void *right)
     return bytes_compare(backup_name_bytes(left), backup_name_bytes(right));
 }
 
+/* bucket_count: it is not named. */
+static unsigned find_bucket(const struct backup_scope *scope, struct bytes name)
+{
+    unsigned at = 0;
+
+    while (at < scope->bucket_count && !bytes_equal(name, backup_name_bytes(&scope->buckets[at])))
+        at++;
+    return at;
+}
+
 /* False: there are too many. */
 static bool add_bucket(struct backup_scope *scope, struct bytes name)
 {
-    for (unsigned i = 0; i < scope->bucket_count; i++)
-        if (bytes_equal(name, backup_name_bytes(&scope->buckets[i])))
-            return true;
+    if (find_bucket(scope, name) < scope->bucket_count)
+        return true;
     if (scope->bucket_count == BACKUP_BUCKETS_MAX)
         return false;
     backup_name_set(&scope->buckets[scope->bucket_count++], name);
@@ -285,12 +294,11 @@ static void warn_of_empty_buckets(const struct run *run)
 
     for (struct backup_record record; reader && unseen > 0 && backup_read(reader, &record);) {
         const struct bytes bucket = bytes_of(record.key->bucket.data, record.key->bucket.size);
+        const unsigned at = find_bucket(scope, bucket);
 
-        for (unsigned i = 0; i < scope->bucket_count; i++) {
-            if (!seen[i] && bytes_equal(bucket, backup_name_bytes(&scope->buckets[i]))) {
-                seen[i] = true;
-                unseen--;
-            }
+        if (at < scope->bucket_count && !seen[at]) {
+            seen[at] = true;
+            unseen--;
         }
         mem_free(record.key);
     }
