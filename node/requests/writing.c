@@ -461,8 +461,10 @@ void writing_plan_read(struct requests *requests, struct request *request,
                        struct read_options *options)
 {
     (void)requests;
-    options->want_full = true;
     options->ask_all = request->options.retry || request->writing.found_damage;
+    /* An overwrite reads like a get, so that owners with an equal copy need not read their disks.
+     */
+    options->want_full = options->ask_all || !request->options.overwrite;
     if (options->ask_all) /* any owner may have the first attempt, or a readable copy */
         options->n = request->place.list.owner_count;
     options->notfound_ok = request->operation->mints(request);

@@ -24,6 +24,7 @@ static void whole_plan_read(struct requests *requests, struct request *request,
 {
     writing_plan_read(requests, request, options);
     options->notfound_ok = false;
+    options->want_full = true;
 }
 
 static uint64_t whole_hash_content(const struct request *request)
