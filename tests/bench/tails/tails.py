@@ -172,7 +172,7 @@ def cold(arguments: argparse.Namespace) -> None:
 
 def compare(arguments: argparse.Namespace, title: str, shoals: dict[str, Shoal], flags: str,
             peers: dict[str, Peer], depth: int, *words: str) -> None:
-    seconds = arguments.seconds or 5
+    seconds = arguments.seconds or 8
 
     def of_shoal(shoal: Shoal) -> Measure:
         return lambda: with_aftermath(lambda: shoal.run(f'{flags} --depth {depth} --seconds {seconds}'),
