@@ -147,6 +147,11 @@ def overwrites(arguments: argparse.Namespace) -> None:
                   *(f'{each / OVERWRITE_KEYS / OVERWRITE_SIZE:.2f}' for each in disk), flush=True)
 
 
+def stolen_ms() -> float:
+    """The time for which the host has withheld the cores of this virtual machine."""
+    return int(pathlib.Path('/proc/stat').read_text().split()[8]) * 1000 / os.sysconf('SC_CLK_TCK')
+
+
 def cold(arguments: argparse.Namespace) -> None:
     """The nodes restart before each round, because the pages that they have mapped cannot be evicted."""
     for name, program in arguments.programs.items():
@@ -165,8 +170,11 @@ def cold(arguments: argparse.Namespace) -> None:
                     wait_whole(nodes, 300)
                     data_set.evict(nodes)
                     shoal = Shoal(nodes, keys, SMALL_SIZE)
-                    rounds.append(shoal.run(f'--depth 16 --rate 8000 --seconds {arguments.seconds or 10}'))
+                    before = stolen_ms()
+                    result = shoal.run(f'--depth 16 --rate 8000 --seconds {arguments.seconds or 10}')
+                    rounds.append({**result, 'stolen': stolen_ms() - before})
                 middle.append(show(f'{keys:,} keys', rounds))
+                print('    ms that the host took from the cores:', *(round(one['stolen']) for one in rounds))
         show_ratios('ten million over a million', middle[1], middle[0])
 
 
