@@ -41,6 +41,12 @@ static void take_progress(struct node *node, struct bytes bytes)
     memcpy(&node->progress, bytes.data, bytes.size);
 }
 
+static void forget_member(struct node *node, uint64_t id)
+{
+    cluster_forget(&node->cluster, id);
+    peers_forget(&node->peers, id);
+}
+
 void receive_control(struct node *node, const struct event *event)
 {
     struct bytes bytes;
@@ -54,8 +60,7 @@ void receive_control(struct node *node, const struct event *event)
             node_open_store(node, &note);
         break;
     case NOTE_FORGET:
-        cluster_forget(&node->cluster, note.id);
-        peers_forget(&node->peers, note.id);
+        forget_member(node, note.id);
         break;
     case NOTE_MEMBER:
         peers_member(&node->peers, cluster_update(&node->cluster, &note, bytes));

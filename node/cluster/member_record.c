@@ -23,27 +23,30 @@ unsigned member_differs(const struct member_meta *mine, const struct member_meta
     return differs;
 }
 
+/* What the token allows in its k-th bucket or prefix. */
+static uint64_t grant_digest(const struct auth_token *token, unsigned k, struct buffer *grant)
+{
+    buffer_clear(grant);
+    buffer_append(grant, token->digest, sizeof(token->digest));
+    buffer_append_u8(grant, (uint8_t)token->role);
+    buffer_append_text(grant, token->prefix_count ? token->prefixes[k] : "");
+    if (token->exact >> k & 1)
+        buffer_append_u8(grant, 1);
+    if (token->per_s[AUTH_REQUESTS] || token->per_s[AUTH_BYTES]) {
+        buffer_append_u64(grant, token->per_s[AUTH_REQUESTS]);
+        buffer_append_u64(grant, token->per_s[AUTH_BYTES]);
+    }
+    return digest64(buffer_bytes(grant));
+}
+
 uint64_t member_tokens_digest(const struct auth *auth)
 {
     CLEANUP(buffer_fini) struct buffer grant = {0};
     uint64_t sum = MEMBER_NO_TOKENS;
 
     for (unsigned i = 0; i < auth->count; i++) {
-        const struct auth_token *token = &auth->at[i];
-
-        for (unsigned k = 0; k < MAX(token->prefix_count, 1U); k++) {
-            buffer_clear(&grant);
-            buffer_append(&grant, token->digest, sizeof(token->digest));
-            buffer_append_u8(&grant, (uint8_t)token->role);
-            buffer_append_text(&grant, token->prefix_count ? token->prefixes[k] : "");
-            if (token->exact >> k & 1)
-                buffer_append_u8(&grant, 1);
-            if (token->per_s[AUTH_REQUESTS] || token->per_s[AUTH_BYTES]) {
-                buffer_append_u64(&grant, token->per_s[AUTH_REQUESTS]);
-                buffer_append_u64(&grant, token->per_s[AUTH_BYTES]);
-            }
-            sum += digest64(buffer_bytes(&grant));
-        }
+        for (unsigned k = 0; k < MAX(auth->at[i].prefix_count, 1U); k++)
+            sum += grant_digest(&auth->at[i], k, &grant);
     }
     return sum;
 }

@@ -123,8 +123,8 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
 
     if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    operation_of(request)
-        ->place(requests->cluster, requests->cluster->epoch, request->bucket, request->key, &place);
+    operation_of(request)->place(requests->cluster, requests->cluster->epoch, request->bucket,
+                                 request->key, &place);
     return other_loop_for(requests->peers, place.partition);
 }
 

@@ -193,10 +193,10 @@ enum shoal_method {
     SHOAL_REGISTER_TOUCH,  /* bucket, key: sets the expiry of a register that exists */
     SHOAL_REGISTER_ADD,    /* bucket, key, amount: adds to decimal digits, or to 0 if absent */
     SHOAL_CHANGE,          /* for struct shoal_change_request only (shoal_types.h) */
-    SHOAL_REGION, /* adds, changes or removes a region; `value` is packed, as for SHOAL_ADD */
-    SHOAL_SCAN,   /* for struct shoal_scan_request only (shoal_scan.h) */
+    SHOAL_REGION,  /* adds, changes or removes a region; `value` is packed, as for SHOAL_ADD */
+    SHOAL_SCAN,    /* for struct shoal_scan_request only (shoal_scan.h) */
     SHOAL_CHANGES, /* finds changed keys for backups; `value` is packed, as for SHOAL_ADD */
-    SHOAL_BUCKETS /* the sizes and requests of the buckets of one loop */
+    SHOAL_BUCKETS  /* the sizes and requests of the buckets of one loop */
 };
 
 /* A view of bytes that belong to somebody else. */

@@ -89,11 +89,12 @@ int auth_file_make(const struct auth_file_order *order, struct buffer *line, str
     if (made.role == AUTH_OPERATE && order->bucket_count > 0)
         return node_refuse(ret_error, "%s", auth_error_text(AUTH_E_OPERATOR));
     for (unsigned i = 0; i < AUTH_RATES; i++) {
-        if (order->per_s[i] && !auth_rate_of(bytes_of_string(order->per_s[i]), &made.per_s[i]))
+        if (order->per_s[i] && !auth_rate_of(bytes_of_string(order->per_s[i]), &made.per_s[i])) {
             return node_refuse(ret_error,
                                "%s = %.100s: must be a whole number from 1 to 2^40, which may end "
                                "in KiB, MiB or GiB",
                                auth_rate_names[i], order->per_s[i]);
+        }
     }
     random_fill(secret, sizeof(secret));
     auth_token_text(made.name, secret, token);

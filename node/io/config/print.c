@@ -147,7 +147,7 @@ void config_help(struct buffer *text)
           "  --make-key FILE                make a new cluster key in FILE\n"
           "  --make-token NAME              draw a token for clients: prints a line for\n"
           "                                 client_auth_file, and on standard error the token\n"
-          "    --allow PERMISSION           read (the default), write, admin; or operate:\n"
+          "    --allow read|write|admin|operate  what it is for (read). operate allows\n"
           "                                 commands to the cluster, and no data\n"
           "    --exact-bucket NAME          only for this bucket; may be repeated\n"
           "    --bucket PREFIX              only for buckets that begin so; may be repeated\n"

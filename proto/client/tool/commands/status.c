@@ -86,10 +86,11 @@ static void print_alarms(const json_t *status, const json_t *layout)
     if (json_get_string(status, "tokens_error")[0])
         printf("  ALARM          revoked tokens still work: %s\n",
                json_get_string(status, "tokens_error"));
-    if (json_get_string(status, "settings_error")[0])
+    if (json_get_string(status, "settings_error")[0]) {
         printf(
             "  ALARM          the configuration file cannot be used, nor by the next start: %s\n",
             json_get_string(status, "settings_error"));
+    }
     tool_print_settings("  needs restart  for ", json_object_get(status, "needs_restart"), "\n");
     if (json_get_bool(status, "disk_full"))
         puts("  ALARM          the disk is nearly full (under 10 %, or its reserve, is free): this "

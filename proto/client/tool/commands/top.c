@@ -118,10 +118,11 @@ static void print_rows(const char *heading, const json_t *rows, double seconds)
         }
         (void)fputc('\n', stdout);
     }
-    if (json_array_size(rows) == 0)
+    if (json_array_size(rows) == 0) {
         printf("%41s%s\n", "",
                rows ? "none stands out"
                     : "they take an admin or operate token for the whole cluster");
+    }
 }
 
 static void print_rankings(const struct rankings *all)
