@@ -146,6 +146,12 @@ def test_what_has_expired_since_stays_expired(cluster):
     assert restored(new, directory, '--exact') == {'deleted': 2, 'expired': 2, 'unchanged': 1}
 
 
+def without_repeats(keys):
+    """Two nodes that store a plain key at the same moment leave its values twice, as siblings."""
+    return {name: entry if name[2] else {**entry, 'values': set(map(repr, entry['values']))}
+            for name, entry in keys.items()}
+
+
 def test_restores_run_beside_each_other_and_beside_an_application(cluster):
     nodes = started(cluster, 'abc')
     send(nodes[0], [request for name in range(100) for request in each_kind('b', f'{name}-')])
@@ -153,7 +159,9 @@ def test_restores_run_beside_each_other_and_beside_an_application(cluster):
     before, directory = content(nodes[0]), saved(cluster, nodes[0])
     drop(nodes[0], 'b')
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda node: restored(node, directory), nodes))
+        list(pool.map(lambda node: restored(node, directory, '--no-route'), nodes))
+    assert without_repeats(content(nodes[0])) == without_repeats(before)
+    restored(nodes[0], directory, '--exact')
     assert content(nodes[0]) == before
 
     nodes[0].call('change', 'b', 'hot', 'counter', {'add': 10 ** 9})
