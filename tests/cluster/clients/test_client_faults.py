@@ -243,7 +243,11 @@ def test_a_client_with_a_wrong_clock_takes_the_time_of_the_nodes(cluster):
     clock = Faults(machine)
     variables = {**machine.variables, 'SHOAL_NODES': proxy.address, 'PYTHONDONTWRITEBYTECODE': '1',
                  'ASAN_OPTIONS': 'verify_asan_link_order=0'}
+
+    def expiry():
+        return node.call('list', 'brief', {'return_body': True})['entries'][0]['values'][0]['expires_ms']
     node.call('put', 'brief', 'k', 'v', {'ttl_ms': 1_800_000})
+    expires_ms = expiry()
     execute(cluster.directory, 'sh', '-c', '"$0" export brief >export', SHOAL, **variables)
     for clock.clock_s in 3600, -3600:
         proxy.requests.clear()
@@ -255,7 +259,7 @@ def test_a_client_with_a_wrong_clock_takes_the_time_of_the_nodes(cluster):
         execute(cluster.directory, SHOAL, 'import', 'export', **variables)
         sent = [params[-1] for params in proxy.heard('put') + proxy.heard('register_put')]
         sent += [element[-1] for params in proxy.heard('put_many') for element in params[1]]
-        assert 1_200_000 < sent[-1]['ttl_ms'] <= 1_800_000, 'the import keeps the expiry'
+        assert abs(expiry() - expires_ms) < 60_000, 'the import keeps the expiry'
         assert len(sent) == 7, sent
         assert all(is_now(int.from_bytes(each['request_id'][:6], 'big')) for each in sent), sent
 

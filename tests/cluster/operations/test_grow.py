@@ -93,7 +93,7 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
 
     away.stop()
     wait_away(first, 'c')
-    assert re.search(r'\n  c .* left +\S+ +\S+ +routed around; ', command(first, 'status'))
+    assert re.search(r'\n  c .* left +\S+ +\S+ +[\d.]+ +routed around; ', command(first, 'status'))
     assert re.findall(r'(\w+) is away: the change waits', command(first, 'add d --plan')) == ['c']
     late = command(first, 'add d --seconds 1 --json', code=2)
     assert not late['done'] and 'is away: start it' in late['waiting_for']['c'], late
