@@ -18,6 +18,7 @@ from harness.changes import command, newcomers  # noqa: E402
 from harness.cluster import Cluster, Node, wait_whole  # noqa: E402
 
 PATIENCE_S = 3600
+NOISE_S = 0.1  # the CPU time of ended processes is counted in ticks
 FEW = 500
 CHECKPOINTS = '*.index'
 Costs = dict[tuple[str, bool], tuple[float, float]]  # by (what, its work grows with the keys): CPU, time
@@ -127,7 +128,7 @@ def main() -> int:
     met = True
     for (what, grows), (small, _) in results[0].items():
         large = results[1][what, grows][0]
-        met &= large <= 2 * small * (10 if grows else 1)
+        met &= large <= 2 * small * (10 if grows else 1) + NOISE_S
         print(f'| {what} | {small:.2f} | {large:.2f} | {large / small:.1f} |')
     return 0 if met else 1
 
