@@ -142,9 +142,10 @@ static void test_a_file_that_could_not_be_synced_is_not_used_again(void **state)
 static void test_a_number_that_comes_again_finds_nothing_of_its_first_use(void **state)
 {
     struct fixture *fixture = *state;
-    char name[SEGMENT_NAME_SIZE];
+    char name[SEGMENT_NAME_SIZE], old[4200] = {0};
 
-    write_at(fixture, 1, 3, "acknowledged by nobody");
+    memset(old, 'o', sizeof(old) - 1); /* longer than the block that a write fills with zeroes */
+    write_at(fixture, 1, 3, old);
     expect(fixture, EVENT_WRITTEN, 1);
     expect_spares(fixture, SPARES_READY);
     assert_true(disk_fini(&fixture->disk));
@@ -157,6 +158,8 @@ static void test_a_number_that_comes_again_finds_nothing_of_its_first_use(void *
     expect(fixture, EVENT_WRITTEN, 1);
     read_at(fixture, 3, 0, 5);
     assert_memory_equal(next(fixture)->bytes.data, "new\0\0", 5);
+    read_at(fixture, 3, 4096, 5);
+    assert_memory_equal(next(fixture)->bytes.data, "\0\0\0\0\0", 5);
 }
 
 static void test_a_file_of_another_size_is_not_kept(void **state)
