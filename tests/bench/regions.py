@@ -12,30 +12,18 @@ import pathlib
 import signal
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 
 from steady_load import Load  # first, because it adds the folder of the harness to the path
 from harness.changes import repeating
-from harness.cluster import Cluster, Node, Skipped, wait_until, wait_whole
+from harness.cluster import Node, Skipped, temporary_cluster, wait_until, wait_whole
 from harness.regions import Wan, delaying, lag_ms, routed_around
 from links import Links
 from repair import PATIENCE_S, figure
 
 ROUND_TRIP_S = 0.15
 KEY_SIZE, VALUE_SIZE = 16, 1000  # `shoal bench` makes keys of that size
-
-
-@contextlib.contextmanager
-def temporary_cluster() -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
-        cluster = Cluster(directory)
-        try:
-            yield cluster
-        finally:
-            faults = cluster.end()
-        assert not faults, faults
 
 
 class Bench:

@@ -9,7 +9,6 @@ Three nodes start on a copy of a data set (data_set.py), and their files are not
   queue    scan(limit=1) behind 50,000 deleted keys, also while a member is away
   cpu      a scan of 20 keys over a get"""
 import argparse
-import contextlib
 import json
 import pathlib
 import random
@@ -17,26 +16,15 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import data_set
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from harness.cluster import Cluster, Node, Refused, shoal, wait_until  # noqa: E402
+from harness.cluster import Cluster, Node, Refused, shoal, temporary_cluster, wait_until  # noqa: E402
 
 PATIENCE_S = 600
 RATE = 3000
-
-
-@contextlib.contextmanager
-def new_cluster() -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
-        cluster = Cluster(directory)
-        try:
-            yield cluster
-        finally:
-            faults = cluster.end()
-        assert not faults, faults
 
 
 def start_cold(cluster: Cluster, data: pathlib.Path, keys: int) -> list[Node]:
@@ -81,7 +69,7 @@ def restart(nodes: list[Node], end: Callable[[Node], None]) -> str:
 def row_first(data: pathlib.Path, keys: int) -> None:
     taken = []
     for count in keys // 10, keys:
-        with new_cluster() as cluster:
+        with temporary_cluster() as cluster:
             nodes = start_cold(cluster, data, count)
             taken.append(seconds_until('the first scan', lambda: scans(nodes[0])))
             print(f'first scan of {count:,} keys: {taken[-1]:.1f} s', flush=True)
@@ -103,7 +91,7 @@ def percent_built(node: Node) -> int:
 
 def row_loaded(data: pathlib.Path, keys: int) -> None:
     seconds = max(1, keys // 1_250_000)
-    with new_cluster() as cluster:
+    with temporary_cluster() as cluster:
         nodes = start_cold(cluster, data, keys)
         flags = f'--keys={keys}', f'--rate={RATE}', f'--seconds={seconds}'
         usual = bench(nodes, *flags)
@@ -132,7 +120,7 @@ def cpu_us(nodes: list[Node], job: Callable[[], object], count: int) -> float:
 
 def row_queue(_data: pathlib.Path, _keys: int) -> None:
     jobs = [f'job/{i:012}' for i in range(50_001)]
-    with new_cluster() as cluster:
+    with temporary_cluster() as cluster:
         nodes = cluster.start(data_set.NAMES, **data_set.SETTINGS)
 
         def head() -> float:
@@ -157,7 +145,7 @@ def row_queue(_data: pathlib.Path, _keys: int) -> None:
 
 def row_cpu(_data: pathlib.Path, _keys: int) -> None:
     """Both kinds of request come 16 at a time, so that the nodes seldom wait."""
-    with new_cluster() as cluster:
+    with temporary_cluster() as cluster:
         nodes = cluster.start(data_set.NAMES, **data_set.SETTINGS)
         bench(nodes, '--mode=insert', '--keys=100000', '--requests=100000', '--depth=128',
               '--timeout-ms=60000')

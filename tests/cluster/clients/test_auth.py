@@ -52,17 +52,22 @@ class Tokens:
         return client
 
 
-def start(cluster, names='abc', **settings):
-    tokens = Tokens(cluster)
-    tokens.make('reader', 'read')
-    tokens.make('app', 'write', 'carts.', 'sessions.')
-    tokens.make('chief', 'admin')
+def start_with(cluster, names, tokens, **settings):
+    """The harness talks to the nodes with the token `chief`."""
     nodes = cluster.add_group(names, client_auth_file=tokens.path, **settings)
     for node in nodes:
         node.token = tokens.tokens['chief']
         node.start()
     wait_whole(nodes)
     return nodes, tokens
+
+
+def start(cluster, names='abc', **settings):
+    tokens = Tokens(cluster)
+    tokens.make('reader', 'read')
+    tokens.make('app', 'write', 'carts.', 'sessions.')
+    tokens.make('chief', 'admin')
+    return start_with(cluster, names, tokens, **settings)
 
 
 def needs(what, call, *arguments):

@@ -7,10 +7,9 @@ import time
 import urllib.request
 
 from clients import test_node_client
-from clients.test_auth import Tokens, needs
+from clients.test_auth import Tokens, needs, start_with
 from clients.test_python_client import shoal as package
-from harness.cluster import (Client, Refused, free_port, patiently, refused, run, shoal, shoald, wait_until,
-                             wait_whole)
+from harness.cluster import (Client, Refused, free_port, patiently, refused, run, shoal, shoald, wait_until)
 
 WAIT = {'wait_ms': 60000}
 COMMANDS = (('reload',), ('repair',), ('pace', 'gentle'), ('hold', 0, {'plan': True}),
@@ -22,12 +21,7 @@ def start(cluster, names='a', shop=(), **settings):
     tokens.make('chief', 'admin')
     tokens.make('shop', 'admin', exact_bucket='shop', **dict(shop))
     tokens.make('blog', 'write', 'blog')
-    nodes = cluster.add_group(names, client_auth_file=tokens.path, **settings)
-    for node in nodes:
-        node.token = tokens.tokens['chief']
-        node.start()
-    wait_whole(nodes)
-    return nodes, tokens
+    return start_with(cluster, names, tokens, **settings)
 
 
 def reload(node):

@@ -458,6 +458,18 @@ class Cluster:
         return faults
 
 
+@contextlib.contextmanager
+def temporary_cluster():
+    """For benchmarks. It fails at its end if a node has ended by itself."""
+    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
+        cluster = Cluster(directory)
+        try:
+            yield cluster
+        finally:
+            faults = cluster.end()
+        assert not faults, faults
+
+
 def wait_whole(nodes, seconds=SLOW_S):
     """Until all serve and no one of them routes around another."""
     names = {node.name for node in nodes}
