@@ -36,7 +36,7 @@ static struct tls_context *read_files(struct certificates *certificates, char *r
     return NULL;
 }
 
-/* Whether clients accept it now, whatever name they ask for. */
+/* Whether clients accept the certificate now. Its names are not checked here. */
 static bool is_valid(const struct node_config *config, const struct tls_verdict *verdict,
                      char *ret_error)
 {

@@ -388,7 +388,7 @@ static void test_a_log_that_lost_its_end_is_noticed(void **state)
     }
 }
 
-/* Down to whole chunks: what is left looks sound. */
+/* The cut lies between two chunks, so the remaining log looks sound. */
 static void test_a_log_that_was_cut_short_is_noticed(void **state)
 {
     struct rig rig;
