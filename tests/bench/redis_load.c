@@ -6,10 +6,10 @@
  * sends only GETs, of keys that all have a value of that size.
  *
  *     redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS [get] */
+#include "deploy/tool/cli/histogram.h"
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
-#include "proto/client/tool/cli/histogram.h"
 
 #include <arpa/inet.h>
 #include <err.h>

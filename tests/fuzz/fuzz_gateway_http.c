@@ -3,7 +3,7 @@
  * The gateway's HTTP port: messages, paths, queries, conditions and JSON. It has no handle, so each
  * request that is admitted fails. A client gets the same answers whether its bytes arrive at once
  * or in pieces, and no memory stays behind. */
-#include "proto/client/gateway/driver.h"
+#include "proto/gateway/driver.h"
 
 #include <stdlib.h>
 

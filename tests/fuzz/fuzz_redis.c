@@ -4,8 +4,8 @@
  * bytes arrive at once, so that commands share turns, or one by one. Then two clients send them
  * while requests fail, and no memory may stay behind. The linker replaces libshoal's requests. */
 #include "proto/base/memory.h"
-#include "proto/client/gateway/driver.h"
 #include "proto/client/lib/reply.h"
+#include "proto/gateway/driver.h"
 #include "proto/model/register_state.h"
 #include "proto/msgpack/write.h"
 

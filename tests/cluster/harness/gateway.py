@@ -14,7 +14,7 @@ import urllib.parse
 
 from harness.cluster import SHOAL, SLOW_S, Node, environment, free_port, wait_until
 
-SPECIFICATION = pathlib.Path(__file__).parents[3] / 'proto/client/gateway/openapi.yaml'
+SPECIFICATION = pathlib.Path(__file__).parents[3] / 'proto/gateway/openapi.yaml'
 METHODS = 'get', 'put', 'post', 'patch', 'delete'
 # Those that an answer may have although the file does not name them.
 GENERAL_HEADERS = {'content-type', 'content-length', 'connection', 'date', 'cache-control', 'allow',

@@ -6,9 +6,9 @@
  *     print_keys <EXPORT
  *
  * Each key is a MessagePack array: bucket, key, version, key_ttl_ms, damaged, values, items. */
+#include "deploy/tool/backup/reader.h"
+#include "deploy/tool/io/wait.h"
 #include "proto/base/memory.h"
-#include "proto/client/tool/backup/reader.h"
-#include "proto/client/tool/io/wait.h"
 #include "proto/msgpack/write.h"
 
 #include <stdlib.h>

@@ -1,0 +1,397 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * shoal backup: chooses an earlier backup to build on, adds a layer to each part that has changed,
+ * and writes the manifest. Changes are found by hashes, so any earlier state of the same cluster
+ * will do, also that of an unfinished run. */
+#include "deploy/tool/backup/files/damage.h"
+#include "deploy/tool/backup/report.h"
+#include "deploy/tool/backup/restore/announce.h"
+#include "deploy/tool/backup/run.h"
+#include "deploy/tool/io/interrupt.h"
+#include "deploy/tool/io/wait.h"
+#include "proto/base/base64.h"
+#include "proto/base/memory.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum {
+    SEARCHED_MAX = 256, /* manifests, for one of the same buckets */
+    MERGED_MIN = 8,     /* layers that are merged when a part has too many */
+};
+
+static_assert((int)BACKUP_BUCKETS_MAX == (int)CHANGES_BUCKETS_MAX, "a request has all buckets");
+
+/* --- what is to be saved --- */
+
+static int compare_names(const void *left, const void *right)
+{
+    return bytes_compare(backup_name_bytes(left), backup_name_bytes(right));
+}
+
+/* bucket_count: it is not named. */
+static unsigned find_bucket(const struct backup_scope *scope, struct bytes name)
+{
+    unsigned at = 0;
+
+    while (at < scope->bucket_count && !bytes_equal(name, backup_name_bytes(&scope->buckets[at])))
+        at++;
+    return at;
+}
+
+/* False: there are too many. */
+static bool add_bucket(struct backup_scope *scope, struct bytes name)
+{
+    if (find_bucket(scope, name) < scope->bucket_count)
+        return true;
+    if (scope->bucket_count == BACKUP_BUCKETS_MAX)
+        return false;
+    backup_name_set(&scope->buckets[scope->bucket_count++], name);
+    qsort(scope->buckets, scope->bucket_count, sizeof(*scope->buckets), compare_names);
+    return true;
+}
+
+static bool take_buckets(const struct arguments *arguments, struct backup_scope *scope)
+{
+    for (unsigned i = 1; i < arguments->positional_count; i++) {
+        const struct bytes name = bytes_of_string(arguments->positional[i]);
+
+        if (name.size == 0 || name.size > SHOAL_BUCKET_SIZE_MAX) {
+            tool_complain("the name of a bucket has 1 to %d bytes", SHOAL_BUCKET_SIZE_MAX);
+            return false;
+        }
+        if (!add_bucket(scope, name)) {
+            tool_complain("name at most %d buckets, or none to save all", BACKUP_BUCKETS_MAX);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* NULL: it has failed. */
+static json_t *ask_node(struct run *run, enum shoal_method method)
+{
+    const struct shoal_options *given = &run->tool->arguments.options;
+    const struct shoal_request request = {
+        .method = method,
+        .options = {.set = given->set & SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = given->timeout_ms}};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    return run_check_reply(run, retry_call(&run->patience, run->tool, &request, &reply), &reply)
+               ? json_of_packed(reply.result)
+               : NULL;
+}
+
+/* The token's buckets say what a backup without named buckets has. If all are exact, they count as
+ * named, so that a restore of carts-old does not choose a backup of carts. */
+static bool take_prefixes(const json_t *hello, struct backup_scope *scope)
+{
+    const json_t *client = json_object_get(hello, "client");
+    const json_t *prefixes = json_object_get(client, "buckets");
+    const bool names = scope->bucket_count == 0 &&
+                       json_get_number(client, "exact") == (json_int_t)json_array_size(prefixes);
+
+    JSON_EACH (prefix, prefixes) {
+        const size_t size = json_string_length(prefix);
+
+        if (size == 0 || size > SHOAL_BUCKET_SIZE_MAX || prefix_at == BACKUP_PREFIXES_MAX)
+            return false;
+        backup_name_set(&scope->prefixes[scope->prefix_count++],
+                        bytes_of(json_string_value(prefix), size));
+        if (names && !add_bucket(scope, bytes_of(json_string_value(prefix), size)))
+            return false;
+    }
+    return true;
+}
+
+static bool ask_cluster(struct run *run)
+{
+    struct backup_info *info = &run->manifest.info;
+    json_auto_t *layout = ask_node(run, SHOAL_LAYOUT);
+    json_auto_t *hello = layout ? ask_node(run, SHOAL_HELLO) : NULL;
+    const json_int_t partitions = json_get_number(layout, "partitions");
+    CLEANUP(buffer_fini) struct buffer seed = {0};
+
+    if (!hello)
+        return false;
+    if (!base64_decode(json_get_string(layout, "seed"), &seed) || seed.size != HASH_KEY_SIZE ||
+        partitions < PARTS || partitions > 1 << 30 || (partitions & (partitions - 1)) ||
+        !take_prefixes(hello, &info->scope))
+        return dir_fail(run->dir, "a node sent a malformed layout or hello");
+    run->partitions = (unsigned)partitions;
+    run->limited = info->scope.prefix_count > 0;
+    if (info->scope.bucket_count > 0)
+        info->scope.prefix_count = 0;
+    memcpy(info->ring_seed, seed.data, HASH_KEY_SIZE);
+    (void)snprintf(info->cluster_id, sizeof(info->cluster_id), "%s",
+                   shoal_cluster_id(run->tool->shoal));
+    info->limits = key_limits_of_json(json_object_get(hello, "limits"));
+    info->begun_ms = unix_now_ms();
+    return true;
+}
+
+/* --- what to build on --- */
+
+static bool is_same_cluster(const struct backup_info *a, const struct backup_info *b)
+{
+    return strcmp(a->cluster_id, b->cluster_id) == 0 &&
+           memcmp(a->ring_seed, b->ring_seed, sizeof(a->ring_seed)) == 0;
+}
+
+static bool adopt(struct run *run, const struct manifest *earlier)
+{
+    if (!is_same_cluster(&earlier->info, &run->manifest.info) ||
+        !scope_equal(&earlier->info.scope, &run->manifest.info.scope))
+        return false;
+    memcpy(run->manifest.parts, earlier->parts, sizeof(earlier->parts));
+    return true;
+}
+
+static bool choose_base(struct run *run)
+{
+    CLEANUP(mem_freep) struct manifest *earlier = mem_alloc(sizeof(*earlier));
+    struct backup_info *info = &run->manifest.info;
+    struct backup_dir *dir = run->dir;
+    bool checked = dir->count == 0;
+
+    if (dir->count >= BACKUPS_MAX)
+        return dir_fail(dir, "%.800s has %d backups; thin them out", dir->path, BACKUPS_MAX);
+    info->number = dir->count > 0 ? dir->files[dir->count - 1].number + 1 : 1;
+    for (size_t i = dir->count; i-- > 0 && dir->count - i <= SEARCHED_MAX;) {
+        if (!dir_load(dir, i, earlier)) {
+            if (!dir->error_is_damage)
+                return false;
+            tool_complain("warning: %s", dir->error);
+            continue;
+        }
+        if (!is_same_cluster(&earlier->info, info)) {
+            return dir_fail(dir,
+                            "%.800s has backups of another cluster (%s, not %s); use a new "
+                            "directory",
+                            dir->path, earlier->info.cluster_id, info->cluster_id);
+        }
+        checked = true;
+        if (adopt(run, earlier))
+            break;
+    }
+    if (!checked)
+        return dir_fail(dir, "no backup in %.800s can be read; use a new directory", dir->path);
+    if (dir_load_progress(dir, earlier))
+        (void)adopt(run, earlier);
+    dir_forget_error(dir);
+    return true;
+}
+
+static void avoid_noted_damage(struct run *run)
+{
+    for (unsigned number = 0; number < PARTS; number++) {
+        const struct part *part = &run->manifest.parts[number];
+
+        for (unsigned i = 0; i < part->layer_count; i++)
+            if (!damage_check(run->dir, &part->layers[i]) && run_restart_part(run, number))
+                break;
+    }
+}
+
+/* --- merging: it bounds the files and bytes that a backup or a restore must read --- */
+
+/* The first layer to merge with those above it; layer_count: none. The limits differ among the
+ * parts, so that few of them are merged in one run. */
+static unsigned first_to_merge(const struct part *part, unsigned number, uint64_t live_weight)
+{
+    const unsigned count = part->layer_count;
+    unsigned first = count - MERGED_MIN;
+
+    if (layers_weight((struct layer_span){number, count, part->layers}) >
+        live_weight * 2 + live_weight / PARTS * number)
+        return 0;
+    if (count < LAYERS_MAX - number)
+        return count;
+    while (first > 1 &&
+           part->layers[first - 1].weight <=
+               layers_weight((struct layer_span){number, count - first, part->layers + first}))
+        first--;
+    return first;
+}
+
+static bool merge_part(struct run *run, unsigned number)
+{
+    struct part *part = &run->manifest.parts[number];
+    const unsigned first = first_to_merge(part, number, run->parts[number].weight);
+    const unsigned count = part->layer_count - first;
+    struct layer merged;
+
+    if (count == 0)
+        return true;
+    if (!layers_merge(run->dir, (struct layer_span){number, count, part->layers + first},
+                      first == 0, &merged))
+        return run_restart_part(run, number);
+    part_replace(part, first, count, &merged);
+    run->unsaved_bytes += merged.index_size + merged.data_size;
+    return true;
+}
+
+static bool save_parts(struct run *run)
+{
+    for (bool again = true; again;) {
+        if (!run_ask(run))
+            return false;
+        run->manifest.info.ended_ms = MAX(unix_now_ms(), run->manifest.info.begun_ms);
+        again = false;
+        for (unsigned i = 0; i < PARTS; i++) {
+            if (!merge_part(run, i))
+                return false;
+            again |= run->parts[i].state == PART_WAITS;
+        }
+    }
+    return true;
+}
+
+/* No backup has a layer that this run has added and then merged. */
+static void remove_merged(struct run *run)
+{
+    for (unsigned i = 0; i < PARTS; i++) {
+        const struct part *part = &run->manifest.parts[i];
+        const struct layer *added = &run->parts[i].added;
+
+        if (added->weight > 0 &&
+            (part->layer_count == 0 ||
+             layer_key(&part->layers[part->layer_count - 1]) != layer_key(added)))
+            dir_remove_layer(run->dir, added);
+    }
+}
+
+/* --- the command --- */
+
+static bool take_backup(struct run *run)
+{
+    if (!ask_cluster(run) || !choose_base(run))
+        return false;
+    avoid_noted_damage(run);
+    if (!save_parts(run)) {
+        run_save_progress(run);
+        return false;
+    }
+    manifest_count(&run->manifest);
+    if (!dir_add(run->dir, &run->manifest))
+        return false;
+    dir_remove_progress(run->dir);
+    remove_merged(run);
+    return true;
+}
+
+/* Reads the new backup until it has seen a key of each named bucket. */
+static void warn_of_empty_buckets(const struct run *run)
+{
+    const struct backup_info *info = &run->manifest.info;
+    const struct backup_scope *scope = &info->scope;
+    char error[BACKUP_ERROR_SIZE];
+    struct backup_dir *dir = backup_dir_open(
+        run->dir->path, run->tool->arguments.encryption_key_file, BACKUP_READ, error);
+    struct backup_reader *reader = dir ? backup_reader_new(dir, info) : NULL;
+    bool seen[BACKUP_BUCKETS_MAX] = {0};
+    unsigned unseen = scope->bucket_count;
+
+    for (struct backup_record record; reader && unseen > 0 && backup_read(reader, &record);) {
+        const struct bytes bucket = bytes_of(record.key->bucket.data, record.key->bucket.size);
+        const unsigned at = find_bucket(scope, bucket);
+
+        if (at < scope->bucket_count && !seen[at]) {
+            seen[at] = true;
+            unseen--;
+        }
+        mem_free(record.key);
+    }
+    for (unsigned i = 0; reader && !dir->error[0] && i < scope->bucket_count; i++) {
+        if (!seen[i])
+            tool_complain("warning: the bucket '%.*s' has no keys", scope->buckets[i].size,
+                          (const char *)scope->buckets[i].data);
+    }
+    backup_reader_free(reader);
+    backup_dir_close(dir);
+}
+
+/* A mistyped name must not silence the alert for old backups. */
+static bool named_nothing(const struct run *run)
+{
+    return run->manifest.info.keys == 0 && run->tool->arguments.positional_count > 1;
+}
+
+static void report_success(struct run *run)
+{
+    const struct backup_info *info = &run->manifest.info;
+    const uint64_t added = run->dir->bytes_added - run->dir->bytes_removed;
+    const double seconds = (double)(shoal_now_us() - run->progress.begun_us) / 1e6;
+    char size[SIZE_TEXT_SIZE];
+    uint64_t changed = 0;
+
+    for (unsigned i = 0; i < PARTS; i++)
+        changed += run->parts[i].changed;
+    if (run->progress.terminal)
+        progress_end(&run->progress, info->keys, shoal_now_us());
+    if (run->tool->arguments.json) {
+        json_t *json = backup_json(&run->manifest);
+
+        (void)json_object_update_new(
+            json, json_pack("{s:I, s:I, s:f, s:O}", "changed", (json_int_t)changed, "bytes_added",
+                            (json_int_t)added, "seconds", seconds, "damaged_keys", run->damaged));
+        json_print(json);
+    } else {
+        printf("backup %" PRIu64 ": %" PRIu64 " key%s, %" PRIu64 " changed, %s added, %.1f s\n",
+               info->number, info->keys, info->keys == 1 ? "" : "s", changed,
+               size_text(added, size), seconds);
+    }
+    if (info->damaged > 0) {
+        tool_complain("this backup lacks %" PRIu64 " damaged key%s; earlier backups may have them",
+                      info->damaged, info->damaged == 1 ? "" : "s");
+    } else if (named_nothing(run)) {
+        tool_complain("warning: the named buckets have no keys");
+    } else if (run->tool->arguments.positional_count > 2 && changed >= info->keys) {
+        warn_of_empty_buckets(run); /* only after a full run, which has cost far more */
+    }
+}
+
+static void report_failure(struct run *run)
+{
+    const char *code = json_get_string(json_object_get(run->failure, "error"), "code");
+
+    if (!run->failure)
+        (void)backup_complain(run->tool, run->dir->error);
+    else if (run->tool->arguments.json)
+        json_print(json_incref(run->failure));
+    if (strcmp(code, "unknown_method") == 0)
+        tool_complain("backups need nodes of version 0.4 or later; until then use 'shoal export'");
+    else if (run->progress.shown_us > 0 || run->dir->bytes_added > 0)
+        tool_complain("the backup is not finished; the next one goes on from here");
+}
+
+enum exit_code tool_backup(struct tool *tool)
+{
+    CLEANUP(mem_freep) struct run *run = mem_alloc(sizeof(*run));
+    char error[BACKUP_ERROR_SIZE];
+    enum exit_code code = TOOL_ERROR;
+
+    if (!take_buckets(&tool->arguments, &run->manifest.info.scope))
+        return TOOL_ERROR;
+    run->tool = tool;
+    run->dir = backup_dir_open(tool->arguments.positional[0], tool->arguments.encryption_key_file,
+                               BACKUP_WRITE, error);
+    if (!run->dir)
+        return backup_complain(tool, error);
+    run->damaged = json_array();
+    progress_begin(&run->progress, "saving", UINT32_MAX, shoal_now_us());
+    run->progress.quiet = tool->arguments.json;
+    interrupt_defer();
+    if (take_backup(run)) {
+        report_success(run);
+        if (run->manifest.info.damaged == 0 && !named_nothing(run))
+            backup_announce(tool);
+        code = run->manifest.info.damaged > 0 ? TOOL_INCOMPLETE : TOOL_OK;
+    } else {
+        report_failure(run);
+    }
+    json_decref(run->damaged);
+    json_decref(run->failure);
+    backup_dir_close(run->dir);
+    return code;
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds what has changed in one part since an earlier backup, and writes that as a layer. It walks
+ * the earlier indexes in windows, so its memory is fixed. In each window the nodes compare wide
+ * ranges, then narrow ones where those differ, and then they read what still differs.
+ *
+ * The caller sends each question as the method `changes`, and hands in the answer. */
+#pragma once
+
+#include "deploy/tool/backup/files/layer.h"
+#include "proto/wire/changes.h"
+
+struct diff_question {
+    struct bytes ranges;
+    struct bytes sums; /* empty: the ranges are to be read */
+};
+
+/* To begin, set the members up to `limited`. */
+struct diff {
+    struct backup_dir *dir;
+    unsigned number;     /* of the part */
+    unsigned partitions; /* of the ring */
+    bool limited;        /* the token is for some buckets only */
+
+    struct part part; /* the earlier one; when it has ended, the new one */
+    uint64_t weight;  /* of the part's present items */
+    uint64_t changed; /* keys */
+    uint64_t kept;    /* items of the earlier layers */
+    uint64_t done;    /* the last position of the windows that are finished */
+    bool ended;
+
+    struct stack earlier;
+    const struct layer_item *ahead; /* the first item behind the window */
+    struct layer_writer writer;
+    uint64_t last;            /* of the window */
+    struct layer_item *known; /* the window's earlier items */
+    unsigned known_count, passed;
+    unsigned level;
+    struct buffer ranges, sums, differing;
+    size_t answered; /* ranges */
+};
+
+/* After false, see backup_dir_error. */
+MUST_CHECK bool diff_begin(struct diff *diff, const struct part *earlier);
+struct diff_question diff_question(const struct diff *diff);
+MUST_CHECK bool diff_take_comparison(struct diff *diff, struct bytes differs);
+MUST_CHECK bool diff_take_records(struct diff *diff, uint64_t last, struct bytes records);
+void diff_fini(struct diff *diff);

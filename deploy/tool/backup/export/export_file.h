@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes and reads the file of `shoal export`: JSON Lines with a header, a line for each key, and
+ * an end line (deploy/tool/README.md, "The export file"). */
+#pragma once
+
+#include "deploy/tool/cli/lines.h"
+#include "deploy/tool/commands/key_limits.h"
+#include "proto/client/shoal.h"
+#include "proto/client/shoal_types.h"
+
+struct export_totals {
+    uint64_t keys;
+    uint64_t check; /* the sum of the keys' checksums */
+};
+
+/* `registers`: some follow. Tools that do not know them then refuse the file at its first line. */
+void export_write_header(FILE *file, const struct key_limits *limits, bool registers);
+void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
+                      struct shoal_typed typed, uint64_t key_ttl_ms);
+void export_write_end(FILE *file, const struct export_totals *totals);
+
+enum shoal_type export_item_type(const struct shoal_item *item);
+
+struct export_item {
+    struct shoal_item item;
+    bool taken, done; /* for import/items.h */
+};
+
+/* One key of the file, in one piece of memory. */
+struct export_key {
+    uint64_t line;
+    size_t size; /* of that memory */
+    struct shoal_bytes bucket, key;
+    uint64_t version;         /* of a register, which has one value or none; 0: a plain key */
+    uint64_t key_ttl_ms;      /* of a counter, set or map; 0: none */
+    uint64_t key_expires_ms;  /* when that time is over; 0: it begins anew */
+    bool unedited;            /* it has its checksum */
+    struct key_limits source; /* of the cluster that exported it */
+    enum shoal_type type;     /* set by import_items_arrange */
+    unsigned item_count;
+    struct export_item *items;
+    unsigned value_count;
+    struct shoal_value values[];
+};
+
+struct export_reader {
+    struct lines lines;
+    struct export_totals totals;
+    bool begun, inside; /* a header was read; and its end line was not */
+    bool may_repeat;    /* exports were joined or edited, so a key may come twice */
+    struct key_limits source;
+    char error[384]; /* "": none */
+};
+
+void export_reader_init(struct export_reader *reader, FILE *file);
+/* The caller frees the key with mem_free. NULL: the file has ended, or `error`. */
+struct export_key *export_read(struct export_reader *reader);
+void export_reader_fini(struct export_reader *reader); /* leaves the file open */

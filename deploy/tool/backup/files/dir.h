@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The directory of backups: its locks, the names of its files, and its manifests. A file is written
+ * in unfinished/, synced, and then moved to its place. A manifest moves only when all its layers
+ * are synced in theirs, so a crash leaves at most files that no backup needs.
+ *
+ * Functions that return false have left a sentence for backup_dir_error. */
+#pragma once
+
+#include "deploy/tool/backup/files/manifest.h"
+
+#define DIR_UNFINISHED "unfinished"
+
+enum { DIR_PATH_SIZE = 4096, BACKUPS_MAX = 100000 };
+
+struct backup_file {
+    uint64_t number, generation; /* a thinning writes a manifest anew, with the next generation */
+};
+
+struct backup_dir {
+    char *path;
+    struct stream_codec codec;
+    int writer_lock, reader_lock;
+    struct backup_file *files; /* the highest generation of each number, ascending */
+    size_t count;
+    uint64_t bytes_added, bytes_removed;
+    char error[BACKUP_ERROR_SIZE];
+    bool error_is_damage; /* of a file that was read: it is damaged, missing or unreadable */
+};
+
+struct path {
+    char text[DIR_PATH_SIZE];
+};
+
+/* These return false. */
+bool dir_fail(struct backup_dir *dir, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+bool dir_fail_reading(struct backup_dir *dir, const struct path *path, int outcome);
+void dir_forget_error(struct backup_dir *dir);
+
+void dir_layer_path(const struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
+                    enum stream_kind kind, struct path *ret_path);
+/* The first 64 bits of a layer's id, which tell layers apart. */
+uint64_t layer_key(const struct layer *layer);
+
+/* Begins a stream in unfinished/. It needs dir_finish or dir_discard, also after a failure. */
+MUST_CHECK bool dir_create(struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
+                           enum stream_kind kind, struct stream *ret_stream);
+MUST_CHECK bool dir_check_writing(struct backup_dir *dir, const struct stream *stream);
+MUST_CHECK bool dir_finish(struct backup_dir *dir, struct stream *stream, const struct path *to);
+void dir_discard(struct backup_dir *dir, struct stream *stream); /* harmless after dir_finish */
+MUST_CHECK bool dir_draw_id(struct backup_dir *dir, uint8_t ret_id[static STREAM_ID_SIZE]);
+
+MUST_CHECK bool dir_load(struct backup_dir *dir, size_t index, struct manifest *ret_manifest);
+MUST_CHECK bool dir_add(struct backup_dir *dir, const struct manifest *manifest);
+MUST_CHECK bool dir_replace(struct backup_dir *dir, size_t index, const struct manifest *manifest);
+
+/* What an unfinished backup has saved so far, for the next one to build on. */
+MUST_CHECK bool dir_load_progress(struct backup_dir *dir, struct manifest *ret_manifest);
+MUST_CHECK bool dir_save_progress(struct backup_dir *dir, const struct manifest *manifest);
+void dir_remove_progress(struct backup_dir *dir);
+
+/* Keeps the backups for which `kept` (NULL: all) is true, and only their last generation. */
+MUST_CHECK bool dir_remove_manifests(struct backup_dir *dir, const bool *kept);
+void dir_remove_layer(struct backup_dir *dir, const struct layer *layer);
+MUST_CHECK bool dir_remove_layers(struct backup_dir *dir,
+                                  bool (*is_needed)(const void *context, uint64_t key),
+                                  const void *context);

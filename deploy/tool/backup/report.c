@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "deploy/tool/backup/report.h"
+
+#include "deploy/tool/io/terminal.h"
+#include "proto/base/memory.h"
+
+const char *size_text(uint64_t bytes, char text[static SIZE_TEXT_SIZE])
+{
+    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+    double size = (double)bytes;
+    unsigned unit = 0;
+
+    for (; size >= 1024 && unit + 1 < ARRAY_SIZE(units); unit++)
+        size /= 1024;
+    (void)snprintf(text, SIZE_TEXT_SIZE, "%.*f %s", unit > 0, size, units[unit]);
+    return text;
+}
+
+static json_t *json_of_names(const struct backup_name *names, unsigned count)
+{
+    json_t *array = json_array();
+
+    for (unsigned i = 0; i < count; i++)
+        (void)json_array_append_new(array, json_bytes(backup_name_bytes(&names[i])));
+    return array;
+}
+
+json_t *backup_json(const struct manifest *manifest)
+{
+    const struct backup_info *info = &manifest->info;
+    const struct backup_scope *scope = &info->scope;
+
+    return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o}", "number",
+                     (json_int_t)info->number, "begun_ms", (json_int_t)info->begun_ms, "ended_ms",
+                     (json_int_t)info->ended_ms, "cluster_id", info->cluster_id, "keys",
+                     (json_int_t)info->keys, "damaged", (json_int_t)info->damaged, "bytes",
+                     (json_int_t)manifest_bytes(manifest), "buckets",
+                     json_of_names(scope->buckets, scope->bucket_count), "bucket_prefixes",
+                     json_of_names(scope->prefixes, scope->prefix_count));
+}
+
+json_t *backup_json_text(const char *text)
+{
+    CLEANUP(mem_freep) char *copy = mem_string(text);
+
+    text_make_readable(copy, strlen(copy));
+    return json_string(copy);
+}
+
+enum exit_code backup_complain(const struct tool *tool, const char *sentence)
+{
+    if (tool->arguments.json) {
+        json_print(json_pack("{s:{s:s, s:o}}", "error", "code", "failed", "message",
+                             backup_json_text(sentence)));
+    }
+    if (terminal_is(stderr))
+        terminal_erase_line();
+    return tool_complain("%s", sentence);
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What `shoal backup` and `shoal backups` both print. */
+#pragma once
+
+#include "deploy/tool/backup/files/manifest.h"
+#include "deploy/tool/cli/tool.h"
+
+enum { SIZE_TEXT_SIZE = 32 };
+
+const char *size_text(uint64_t bytes, char text[static SIZE_TEXT_SIZE]); /* "1.5 MiB" */
+json_t *backup_json(const struct manifest *manifest);
+json_t *backup_json_text(const char *text); /* it may have a path, which may be no UTF-8 */
+/* Prints the sentence, and with --json also an error object. Returns TOOL_ERROR. */
+enum exit_code backup_complain(const struct tool *tool, const char *sentence);

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The second half of `restore --exact`: lists the cluster, and deletes the keys that are newer than
+ * the backup. It spares buckets of which the backup has no key, and keys that the backup could not
+ * read. */
+#pragma once
+
+#include "deploy/tool/backup/import/jobs.h"
+#include "deploy/tool/backup/reader.h"
+#include "deploy/tool/backup/restore/positions.h"
+
+/* Which keys a restore takes. Empty names stand for all. */
+struct selection {
+    struct shoal_bytes bucket, prefix;
+    struct shoal_bytes target; /* the bucket's name in the cluster */
+};
+
+struct sweep {
+    const struct backup_info *backup;
+    struct selection selection;
+    uint8_t ring_seed[HASH_KEY_SIZE]; /* of the cluster */
+    struct positions saved;           /* of the selected keys, in that ring */
+    struct key_set buckets;           /* of which the backup has a key */
+    struct buffer damaged;            /* positions in the backup's ring, ascending */
+    bool too_damaged;                 /* they are too many to keep */
+    uint64_t foreign;                 /* keys that were spared for their bucket */
+};
+
+/* False: the cause was printed. It needs sweep_fini in either case. */
+MUST_CHECK bool sweep_init(struct sweep *sweep, struct tool *tool, const struct backup_info *backup,
+                           struct selection selection);
+/* Call these while the backup is read. The first two take names as they are in the cluster. */
+void sweep_note_bucket(struct sweep *sweep, struct shoal_bytes bucket);
+void sweep_note_key(struct sweep *sweep, const struct export_key *key);
+void sweep_note_damage(struct sweep *sweep, uint64_t backup_position);
+/* Only after all of the backup was read. False: it has stopped, and printed the cause. */
+MUST_CHECK bool sweep_run(struct sweep *sweep, struct import *import);
+void sweep_fini(struct sweep *sweep);

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One run of `shoal backup`. backup.c prepares and finishes it, and asking.c talks to the nodes. */
+#pragma once
+
+#include "deploy/tool/backup/diff.h"
+#include "deploy/tool/cli/progress.h"
+#include "deploy/tool/cli/retry.h"
+
+enum { DAMAGED_NAMED_MAX = 1000 };
+
+struct run {
+    struct tool *tool;
+    struct backup_dir *dir;
+    struct patience patience;
+    struct progress progress;
+    unsigned partitions;
+    bool limited; /* the token is for some buckets only */
+
+    struct manifest manifest; /* it begins with the parts of an earlier backup */
+    struct run_part {
+        enum { PART_WAITS, PART_ASKED, PART_SAVED } state;
+        uint64_t weight, changed; /* as in struct diff */
+        struct layer added;       /* by this run */
+    } parts[PARTS];
+    uint64_t unsaved_bytes; /* of layers that no manifest names yet */
+
+    json_t *damaged; /* the first keys that could not be read */
+    json_t *failure; /* the answer that has ended the run; NULL: see backup_dir_error */
+};
+
+/* Brings all waiting parts up to date. */
+MUST_CHECK bool run_ask(struct run *run);
+/* If the directory's error is the damage of a file of this part, its keys will all be read again.
+ * False: it is another error. */
+MUST_CHECK bool run_restart_part(struct run *run, unsigned number);
+/* Takes the outcome of a call to libshoal, and its reply. False: it has failed. */
+MUST_CHECK bool run_check_reply(struct run *run, int outcome, const struct shoal_reply *reply);
+void run_save_progress(struct run *run);

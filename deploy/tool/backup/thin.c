@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "deploy/tool/backup/thin.h"
+
+#include "deploy/tool/backup/files/damage.h"
+#include "deploy/tool/backup/files/layer.h"
+#include "deploy/tool/backup/numbers.h"
+#include "deploy/tool/backup/verify.h"
+#include "proto/base/memory.h"
+
+enum {
+    FREED_SHARE = 10, /* a merge is worth its writes if it frees a tenth */
+    NOT_WORTH = INT32_MAX,
+};
+
+struct thinning {
+    struct backup_dir *dir;
+    struct progress *progress;
+    struct manifest manifest;
+    struct number_table users;  /* by layer_key: how many backups name the layer */
+    struct number_table merged; /* by span_key: 1 + the index in `merges`, or NOT_WORTH */
+    struct buffer merges;       /* struct layer */
+};
+
+/* --- choosing --- */
+
+static uint64_t scope_key(const struct backup_scope *scope)
+{
+    return digest64(bytes_of(scope->buckets, scope->bucket_count * sizeof(*scope->buckets))) ^
+           digest64(bytes_of(scope->prefixes, scope->prefix_count * sizeof(*scope->prefixes))) * 3;
+}
+
+static bool has_all_files(struct backup_dir *dir, const struct manifest *manifest,
+                          struct number_table *found)
+{
+    for (const struct part *part = manifest->parts; part < manifest->parts + PARTS; part++) {
+        for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
+            if (!number_table_get(found, layer_key(at)) && !layer_is_there(dir, at))
+                return false;
+            number_table_set(found, layer_key(at), 1);
+        }
+    }
+    return true;
+}
+
+struct choice {
+    struct backup_dir *dir;
+    struct manifest manifest, heir;
+    struct number_table intact; /* by layer_key: the layer was read */
+};
+
+/* The backups of one set of buckets. */
+struct series {
+    struct keep_state state;
+    size_t newest, next_kept; /* indexes of backups */
+};
+
+static bool has_layer(const struct part *part, const struct layer *layer)
+{
+    for (unsigned i = 0; i < part->layer_count; i++)
+        if (layer_key(&part->layers[i]) == layer_key(layer))
+            return true;
+    return false;
+}
+
+/* Reads the layers that the backup at `index` has and choice->manifest lacks. If these are intact,
+ * any damage of that backup is also in this one, so the last intact backup is never removed. */
+static bool can_replace(struct choice *choice, size_t index)
+{
+    if (!dir_load(choice->dir, index, &choice->heir))
+        return false;
+    for (unsigned number = 0; number < PARTS; number++) {
+        const struct part *part = &choice->heir.parts[number];
+
+        for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
+            if (has_layer(&choice->manifest.parts[number], at) ||
+                number_table_get(&choice->intact, layer_key(at)))
+                continue;
+            if (!verify_layer(choice->dir, &choice->heir.info, number, at))
+                return false;
+            number_table_set(&choice->intact, layer_key(at), 1);
+        }
+    }
+    return true;
+}
+
+/* The next backup that stays has the fewest layers to read. */
+static bool has_heir(struct choice *choice, struct series *series)
+{
+    if (can_replace(choice, series->next_kept))
+        return true;
+    if (series->next_kept == series->newest)
+        return false;
+    series->next_kept = series->newest;
+    return can_replace(choice, series->newest);
+}
+
+/* Each set of buckets is thinned by itself, so backups of one bucket never displace those of all.
+ */
+static bool choose(struct choice *choice, const struct keep_rules *rules, bool *ret_kept)
+{
+    struct backup_dir *dir = choice->dir;
+    CLEANUP(number_table_fini) struct number_table scopes = {0};
+    CLEANUP(number_table_fini) struct number_table found = {0};
+    CLEANUP(mem_freep) struct series *all = mem_alloc(dir->count * sizeof(*all));
+
+    for (size_t i = dir->count; i-- > 0;) {
+        const struct backup_info *info = &choice->manifest.info;
+        struct series *series;
+        uint64_t scope;
+        bool had_whole;
+
+        if (!dir_load(dir, i, &choice->manifest))
+            return false;
+        scope = scope_key(&info->scope);
+        if (!number_table_get(&scopes, scope)) {
+            all[scopes.count].newest = i;
+            number_table_set(&scopes, scope, (uint32_t)scopes.count + 1);
+        }
+        series = &all[number_table_get(&scopes, scope) - 1];
+        had_whole = series->state.has_whole;
+        ret_kept[i] = keep_decide(rules, &series->state, info->ended_ms, info->damaged == 0);
+        if (ret_kept[i] && !had_whole && !has_all_files(dir, &choice->manifest, &found))
+            return false;
+        if (ret_kept[i])
+            series->next_kept = i;
+        else if (!has_heir(choice, series))
+            return false;
+    }
+    return true;
+}
+
+bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept)
+{
+    CLEANUP(mem_freep) struct choice *choice = mem_alloc(sizeof(*choice));
+    bool good;
+
+    choice->dir = dir;
+    good = choose(choice, rules, ret_kept);
+    number_table_fini(&choice->intact);
+    return good;
+}
+
+/* --- removing --- */
+
+static bool is_used(const void *users, uint64_t key)
+{
+    return number_table_get(users, key) > 0;
+}
+
+static bool remove_unused(struct thinning *thinning, const bool *kept)
+{
+    struct backup_dir *dir = thinning->dir;
+    struct number_table *users = &thinning->users;
+    const struct part *parts = thinning->manifest.parts;
+
+    number_table_fini(users);
+    if (!dir_remove_manifests(dir, kept))
+        return false;
+    for (size_t i = 0; i < dir->count; i++) {
+        if (!dir_load(dir, i, &thinning->manifest))
+            return false;
+        for (const struct part *part = parts; part < parts + PARTS; part++)
+            for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++)
+                number_table_set(users, layer_key(at), number_table_get(users, layer_key(at)) + 1);
+    }
+    return dir_remove_layers(dir, is_used, users);
+}
+
+/* --- merging --- */
+
+/* From `first` on, the layers that the same backups use. */
+static struct layer_span span_at(const struct thinning *thinning, unsigned number, unsigned first)
+{
+    const struct part *part = &thinning->manifest.parts[number];
+    const uint32_t users = number_table_get(&thinning->users, layer_key(&part->layers[first]));
+    struct layer_span span = {number, 1, &part->layers[first]};
+
+    while (first + span.count < part->layer_count &&
+           number_table_get(&thinning->users, layer_key(&span.layers[span.count])) == users)
+        span.count++;
+    return span;
+}
+
+static uint64_t span_key(struct layer_span span, bool bottom)
+{
+    return digest64(bytes_of(span.layers, span.count * sizeof(*span.layers))) + bottom;
+}
+
+static bool merge_span(struct thinning *thinning, struct layer_span span, bool bottom)
+{
+    const uint64_t key = span_key(span, bottom), before = layers_weight(span);
+    struct layer layer;
+    uint64_t after;
+
+    if (span.count == 1 || number_table_get(&thinning->merged, key))
+        return true;
+    number_table_set(&thinning->merged, key, NOT_WORTH);
+    for (unsigned i = 0; i < span.count; i++)
+        if (!damage_check(thinning->dir, &span.layers[i]))
+            return true; /* it waits for the removal of its backups */
+    if (!layers_weigh(thinning->dir, span, bottom, &after))
+        return false;
+    if (after > before - before / FREED_SHARE)
+        return true;
+    if (!layers_merge(thinning->dir, span, bottom, &layer))
+        return false;
+    buffer_append(&thinning->merges, &layer, sizeof(layer));
+    number_table_set(&thinning->merged, key, (uint32_t)(thinning->merges.size / sizeof(layer)));
+    return true;
+}
+
+static bool merge_part(struct thinning *thinning, unsigned number)
+{
+    for (unsigned first = 0; first < thinning->manifest.parts[number].layer_count;) {
+        const struct layer_span span = span_at(thinning, number, first);
+
+        if (!merge_span(thinning, span, first == 0))
+            return false;
+        first += span.count;
+    }
+    return true;
+}
+
+static bool merge_all(struct thinning *thinning)
+{
+    struct backup_dir *dir = thinning->dir;
+
+    for (size_t i = 0; i < dir->count; i++) {
+        if (!dir_load(dir, i, &thinning->manifest))
+            return false;
+        for (unsigned number = 0; number < PARTS; number++) {
+            if (!merge_part(thinning, number))
+                return false;
+            progress_show(thinning->progress, i * PARTS + number, i, shoal_now_us());
+        }
+    }
+    return true;
+}
+
+/* False: no span of the part was merged. */
+static bool use_merges(struct thinning *thinning, unsigned number)
+{
+    const struct layer *merges = (const struct layer *)(void *)thinning->merges.data;
+    struct part *part = &thinning->manifest.parts[number];
+    struct part result = *part;
+    bool used = false;
+
+    for (unsigned first = 0; first < part->layer_count;) {
+        const struct layer_span span = span_at(thinning, number, first);
+        const uint32_t merge = number_table_get(&thinning->merged, span_key(span, first == 0));
+
+        if (merge != 0 && merge != NOT_WORTH) {
+            part_replace(&result, result.layer_count - (part->layer_count - first), span.count,
+                         &merges[merge - 1]);
+            used = true;
+        }
+        first += span.count;
+    }
+    *part = result;
+    return used;
+}
+
+static bool replace_manifests(struct thinning *thinning)
+{
+    for (size_t i = 0; i < thinning->dir->count; i++) {
+        bool used = false;
+
+        if (!dir_load(thinning->dir, i, &thinning->manifest))
+            return false;
+        for (unsigned number = 0; number < PARTS; number++)
+            used |= use_merges(thinning, number);
+        if (used && !dir_replace(thinning->dir, i, &thinning->manifest))
+            return false;
+    }
+    return true;
+}
+
+/* If the disk is full, the merges so far free space for the next round. */
+static bool merge_in_rounds(struct thinning *thinning)
+{
+    for (;;) {
+        const bool complete = merge_all(thinning);
+        bool replaced;
+
+        if (thinning->merges.size == 0)
+            return complete;
+        replaced = replace_manifests(thinning);
+        number_table_fini(&thinning->merged);
+        buffer_clear(&thinning->merges);
+        if (!replaced) {
+            char error[BACKUP_ERROR_SIZE];
+
+            memcpy(error, thinning->dir->error, sizeof(error));
+            return remove_unused(thinning, NULL) && dir_fail(thinning->dir, "%s", error);
+        }
+        if (!remove_unused(thinning, NULL))
+            return false;
+        if (complete)
+            return true;
+    }
+}
+
+bool thin_out(struct backup_dir *dir, const bool *kept, struct progress *progress)
+{
+    CLEANUP(mem_freep) struct thinning *thinning = mem_alloc(sizeof(*thinning));
+    bool good;
+
+    thinning->dir = dir;
+    thinning->progress = progress;
+    dir_remove_progress(dir);
+    good = remove_unused(thinning, kept);
+    progress->total = dir->count * PARTS;
+    good = good && merge_in_rounds(thinning);
+    number_table_fini(&thinning->users);
+    number_table_fini(&thinning->merged);
+    buffer_fini(&thinning->merges);
+    return good;
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Thins out a directory of backups. It first removes manifests and the layers that no other one
+ * names, which needs no free space. Then it merges the layers that no remaining backup tells apart,
+ * which drops the values that only removed backups had. */
+#pragma once
+
+#include "deploy/tool/backup/files/dir.h"
+#include "deploy/tool/backup/keep.h"
+#include "deploy/tool/cli/progress.h"
+
+/* Fills `ret_kept`, which has an element for each backup. It fails if the newest backup lacks a
+ * file, or if a backup that would go might be the last intact one. */
+MUST_CHECK bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept);
+/* The directory was opened with BACKUP_THIN. */
+MUST_CHECK bool thin_out(struct backup_dir *dir, const bool *kept, struct progress *progress);

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "deploy/tool/cli/retry.h"
+
+#include "deploy/tool/io/interrupt.h"
+#include "deploy/tool/io/terminal.h"
+#include "deploy/tool/io/wait.h"
+
+enum { TELL_US = 10 * 1000 * 1000 };
+
+bool retry_repeats(struct patience *patience, const struct tool *tool,
+                   const struct shoal_reply *reply, uint64_t *failing_us)
+{
+    uint64_t now_us;
+
+    patience->reached |= reply->attempts > 0; /* a wrong address fails at once */
+    if (!reply->failed) {
+        *failing_us = 0;
+        return false;
+    }
+    now_us = shoal_now_us();
+    if (*failing_us == 0)
+        *failing_us = now_us;
+    if (!patience->reached || !reply_may_pass(reply) || interrupted() ||
+        now_us >= *failing_us + tool->arguments.retry_seconds * 1000000)
+        return false;
+    if (patience->told_us == 0 || now_us >= patience->told_us + TELL_US) {
+        patience->told_us = now_us;
+        if (terminal_is(stderr))
+            terminal_erase_line();
+        tool_complain("%s: %s; trying again", reply->code, reply->message);
+    }
+    return true;
+}
+
+int retry_call(struct patience *patience, const struct tool *tool,
+               const struct shoal_request *request, struct shoal_reply *ret_reply)
+{
+    for (uint64_t failing_us = 0;; wait_readable(-1, RETRY_PAUSE_US)) {
+        const int r = shoal_call(tool->shoal, request, ret_reply);
+
+        if (r)
+            return r;
+        patience->may_have_applied |= ret_reply->may_apply == 1;
+        if (!retry_repeats(patience, tool, ret_reply, &failing_us))
+            return 0;
+        shoal_reply_fini(ret_reply);
+    }
+}
+
+bool retry_ask_limits(struct patience *patience, const struct tool *tool,
+                      struct key_limits *ret_limits)
+{
+    const struct shoal_options *given = &tool->arguments.options;
+    const struct shoal_request request = {
+        .method = SHOAL_HELLO,
+        .options = {.set = given->set & SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = given->timeout_ms}};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    json_auto_t *hello = NULL;
+    int r;
+
+    r = retry_call(patience, tool, &request, &reply);
+    if (r)
+        (void)tool_refused(r);
+    else if (reply.failed)
+        tool_print_failure(&reply);
+    if (r || reply.failed)
+        return false;
+    hello = json_of_packed(reply.result);
+    *ret_limits = key_limits_of_json(json_object_get(hello, "limits"));
+    return true;
+}

@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * list, drop and export: each asks for page after page, and keeps only the present one. A page
+ * has either plain keys or registers, so an export walks the ring twice. */
+#include "deploy/tool/backup/export/export_file.h"
+#include "deploy/tool/cli/progress.h"
+#include "deploy/tool/cli/retry.h"
+#include "deploy/tool/io/interrupt.h"
+#include "deploy/tool/io/terminal.h"
+#include "deploy/tool/reads/hints.h"
+#include "proto/client/lib/reply.h"
+
+#include <inttypes.h>
+
+enum { REGISTER_OPTIONS = SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED };
+
+struct listed {
+    struct shoal_entry entry;
+    struct shoal_typed typed;
+    uint64_t key_ttl_ms;
+};
+
+struct walk {
+    struct tool *tool;
+    enum shoal_method method;
+    const char *doing; /* for the progress bar; NULL: none */
+    void (*take)(struct walk *walk, const struct listed *listed); /* NULL: only count */
+    struct patience patience;
+    struct key_limits limits; /* export: for the header */
+    struct export_totals exported;
+    bool plain_follows; /* export: this is the walk through the registers */
+    uint64_t count;
+    bool uncounted;     /* a failed delete or write of the output may have taken effect */
+    bool counted_first; /* drop: `first_count` keys were there before it began */
+    uint64_t first_count;
+    bool denied;    /* the token does not allow it */
+    json_t *report; /* drop --json: takes the error in place of standard output */
+};
+
+static struct shoal_request page_request(const struct arguments *arguments,
+                                         enum shoal_method method, const struct shoal_page *before)
+{
+    return (struct shoal_request){.method = method,
+                                  .bucket = shoal_text(arguments->positional[0]),
+                                  .key = shoal_text(arguments->prefix),
+                                  .value = {before->cursor, before->cursor_size},
+                                  .options = arguments->options};
+}
+
+static const char *kind_of_keys(const struct arguments *arguments, uint64_t count)
+{
+    if (arguments->options.set & SHOAL_OPTION_REGISTERS)
+        return count == 1 ? "register" : "registers";
+    return count == 1 ? "key" : "keys";
+}
+
+/* An older node does not know the option, and a newer one refuses it while a member is older. */
+static bool lacks_registers(const struct shoal_reply *reply)
+{
+    return reply_has_reason(reply, REASON_LACKS_FEATURE) &&
+           (strcmp(reply->code, "bad_request") == 0 || strcmp(reply->code, "refused") == 0);
+}
+
+/* On TOOL_OK the reply is a result. TOOL_NOT_FOUND: an export's cluster cannot have registers. */
+static enum exit_code fetch(struct walk *walk, const struct shoal_request *request,
+                            struct shoal_reply *ret_reply)
+{
+    const int r = retry_call(&walk->patience, walk->tool, request, ret_reply);
+    json_auto_t *answer = r == 0 && walk->method == SHOAL_DROP ? json_of_reply(ret_reply) : NULL;
+
+    walk->uncounted |= walk->patience.may_have_applied || json_get_bool(answer, "uncounted");
+    if (r)
+        return tool_refused(r);
+    if (!ret_reply->failed)
+        return TOOL_OK;
+    walk->denied = strcmp(ret_reply->code, "unauthorized") == 0;
+    if (walk->plain_follows && request->value.size == 0 && lacks_registers(ret_reply))
+        return TOOL_NOT_FOUND;
+    if (!walk->report)
+        return tool_failed(walk->tool, ret_reply);
+    (void)json_object_update(walk->report, answer);
+    return TOOL_ERROR;
+}
+
+/* Replaces `page` with the one behind it. */
+static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
+{
+    const struct shoal_request request = page_request(&walk->tool->arguments, walk->method, page);
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    struct listed listed;
+    const enum exit_code code = interrupted() ? TOOL_ERROR : fetch(walk, &request, &reply);
+    uint64_t count;
+
+    if (code == TOOL_NOT_FOUND && strcmp(reply.code, "refused") == 0)
+        tool_complain("this export has only plain keys: %s", reply.message);
+    if (code != TOOL_OK)
+        return code == TOOL_NOT_FOUND ? TOOL_OK : TOOL_ERROR;
+    if (!shoal_page_open(&reply, page))
+        return tool_complain("%s sent a malformed page", reply.node);
+    count = page->count;
+    while (walk->take) {
+        listed.key_ttl_ms = shoal_page_key_ttl_ms(page);
+        if (!shoal_page_next_typed(page, &listed.entry, &listed.typed))
+            break;
+        walk->take(walk, &listed);
+    }
+    if (fflush(stdout) != 0 || ferror(stdout)) {
+        walk->uncounted = true;
+        return TOOL_ERROR;
+    }
+    walk->count += count;
+    return TOOL_OK;
+}
+
+/* An unset shell variable must not stand for all buckets, or drop all keys. */
+static enum exit_code check_names(const struct arguments *arguments)
+{
+    if (arguments->positional_count > 0 && !arguments->positional[0][0])
+        return tool_complain("the name of the bucket is empty");
+    if (arguments->command == COMMAND_DROP && arguments->prefix && !arguments->prefix[0])
+        return tool_complain("--prefix is empty; leave it out to drop all keys");
+    return TOOL_OK;
+}
+
+/* An export begins with the registers, because its header must say whether there are any. False:
+ * the walk is over. */
+static bool turn_to_plain_keys(struct walk *walk, struct progress *progress)
+{
+    if (!walk->plain_follows)
+        return false;
+    walk->plain_follows = false;
+    walk->tool->arguments.options.set &= ~(uint32_t)REGISTER_OPTIONS;
+    progress->shown_us = 0; /* the bar begins again */
+    if (walk->exported.keys == 0)
+        export_write_header(stdout, &walk->limits, false);
+    return true;
+}
+
+static enum exit_code walk_pages(struct walk *walk)
+{
+    const struct arguments *arguments = &walk->tool->arguments;
+    struct shoal_page page = {0};
+    struct progress progress;
+
+    progress_begin(&progress, walk->doing, 1000000, shoal_now_us());
+    progress.quiet = !walk->doing || arguments->json || (walk->take && terminal_is(stdout));
+    do {
+        if (next_page(walk, &page) != TOOL_OK) {
+            (void)fprintf(stderr, "shoal: stopped early, after %s%" PRIu64 " keys%s\n",
+                          walk->uncounted ? "at least " : "", walk->count,
+                          walk->denied ? "" : "; run the command again");
+            return TOOL_ERROR;
+        }
+        progress_show(&progress, page.done_ppm, walk->count, shoal_now_us());
+    } while (page.cursor_size > 0 || turn_to_plain_keys(walk, &progress));
+    if (walk->uncounted && walk->counted_first) {
+        walk->count = MAX(walk->count, walk->first_count);
+        walk->uncounted = false;
+    }
+    progress_end(&progress, walk->count, shoal_now_us());
+    return TOOL_OK;
+}
+
+static void print_key(struct walk *walk, const struct listed *listed)
+{
+    const struct shoal_bytes key = listed->entry.key;
+    const enum shoal_type type = listed->typed.type;
+    const uint64_t version = shoal_entry_version(&listed->entry);
+
+    if (walk->tool->arguments.json) {
+        json_print(json_pack("{s:o, s:s*, s:o*}", "key", json_bytes(bytes_of(key.data, key.size)),
+                             "type", type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type),
+                             "version", version ? json_integer((json_int_t)version) : NULL));
+        return;
+    }
+    (void)fwrite(key.data, 1, key.size, stdout);
+    (void)fputc('\n', stdout);
+}
+
+enum exit_code tool_list(struct tool *tool)
+{
+    struct walk walk = {.tool = tool,
+                        .method = SHOAL_LIST,
+                        .doing = tool->arguments.count && terminal_is(stderr) ? "counting" : NULL,
+                        .take = tool->arguments.count ? NULL : print_key};
+
+    if (check_names(&tool->arguments) != TOOL_OK || walk_pages(&walk) != TOOL_OK)
+        return TOOL_ERROR;
+    if (tool->arguments.count && tool->arguments.json)
+        json_print(json_pack("{s:I}", "count", (json_int_t)walk.count));
+    else if (tool->arguments.count)
+        printf("%" PRIu64 "\n", walk.count);
+    if (walk.count == 0)
+        hint_at_registers(tool, tool->arguments.prefix, "--registers lists them");
+    return TOOL_OK;
+}
+
+/* If a node fails during a drop, nobody knows how many of its deletes took effect. The number of
+ * keys before the drop then gives the count. False: they could not be counted. */
+static bool count_first(const struct tool *tool, uint64_t *ret_count)
+{
+    struct shoal_page page = {0};
+    struct progress progress;
+
+    progress_begin(&progress, "counting", 1000000, shoal_now_us());
+    progress.quiet = tool->arguments.json;
+    do {
+        struct shoal_request request = page_request(&tool->arguments, SHOAL_LIST, &page);
+        CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+        request.options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_REGISTERS;
+        if (interrupted() || shoal_call(tool->shoal, &request, &reply) != 0 ||
+            !shoal_page_open(&reply, &page))
+            return false;
+        *ret_count += page.count;
+        progress_show(&progress, page.done_ppm, *ret_count, shoal_now_us());
+    } while (page.cursor_size > 0);
+    return true;
+}
+
+enum exit_code tool_drop(struct tool *tool)
+{
+    json_auto_t *report = tool->arguments.json ? json_object() : NULL;
+    struct walk walk = {.tool = tool, .method = SHOAL_DROP, .doing = "dropping", .report = report};
+    enum exit_code code;
+
+    if (check_names(&tool->arguments) != TOOL_OK)
+        return TOOL_ERROR;
+    interrupt_defer();
+    walk.counted_first = count_first(tool, &walk.first_count);
+    code = walk_pages(&walk);
+    if (report) {
+        (void)json_object_set_new(report, "dropped", json_integer((json_int_t)walk.count));
+        if (walk.uncounted)
+            (void)json_object_set_new(report, "at_least", json_true());
+        if (code != TOOL_OK)
+            (void)json_object_set_new(report, "complete", json_false());
+        json_print(json_incref(report));
+    } else {
+        printf("%s%" PRIu64 " %s dropped%s\n", walk.uncounted ? "at least " : "", walk.count,
+               kind_of_keys(&tool->arguments, walk.count),
+               code == TOOL_OK ? "" : "; stopped early");
+    }
+    if (code == TOOL_OK && walk.count == 0)
+        hint_at_registers(tool, tool->arguments.prefix, "--registers drops them");
+    return code;
+}
+
+static void export_key(struct walk *walk, const struct listed *listed)
+{
+    if (walk->plain_follows && walk->exported.keys == 0)
+        export_write_header(stdout, &walk->limits, true);
+    export_write_key(stdout, &walk->exported, listed->entry, listed->typed, listed->key_ttl_ms);
+}
+
+enum exit_code tool_export(struct tool *tool)
+{
+    struct walk walk = {.tool = tool,
+                        .method = SHOAL_LIST,
+                        .doing = "exporting",
+                        .take = export_key,
+                        .plain_follows = true};
+
+    tool->arguments.json = false; /* errors do not belong into the file */
+    tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY | REGISTER_OPTIONS;
+    tool->arguments.options.return_body = true;
+    if (check_names(&tool->arguments) != TOOL_OK ||
+        !retry_ask_limits(&walk.patience, tool, &walk.limits) || walk_pages(&walk) != TOOL_OK)
+        return TOOL_ERROR;
+    export_write_end(stdout, &walk.exported);
+    if (walk.count == 0 && tool->arguments.positional_count > 0) {
+        tool_complain("found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets",
+                      tool->arguments.positional[0]);
+    }
+    return TOOL_OK;
+}

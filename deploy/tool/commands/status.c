@@ -1,0 +1,460 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * status and health. */
+#include "deploy/tool/cli/progress.h"
+#include "deploy/tool/cli/tool.h"
+#include "deploy/tool/io/terminal.h"
+#include "deploy/tool/members/change_view.h"
+#include "deploy/tool/members/region_view.h"
+
+enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
+enum { DAY_MS = 86400 * 1000 };
+
+static void print_damaged_keys(const json_t *status)
+{
+    const json_t *keys = json_object_get(status, "damaged_keys");
+    const long long more =
+        json_get_number(status, "unreadable_keys") - (long long)json_array_size(keys);
+
+    JSON_EACH (key, keys) {
+        printf("  %-14s", "damaged key");
+        tool_print_name(json_get_string(key, "bucket"));
+        tool_print_name(json_get_string(key, "key"));
+        puts(json_is_true(json_object_get(key, "register")) ? " (register)" : "");
+    }
+    if (keys && more > 0) {
+        printf("  damaged keys   %lld without a name here; where names were destroyed, a partition "
+               "may count as one\n",
+               more);
+    }
+}
+
+static void print_tls(const json_t *tls)
+{
+    if (!tls || json_has_string(tls, "mode", "off"))
+        return;
+    printf("  TLS            %s: %lld connections, and %lld plain ones; the certificate has %lld "
+           "days left\n",
+           json_get_string(tls, "mode"), json_get_number(tls, "connections"),
+           json_get_number(tls, "plain_connections"), json_get_number(tls, "days_left"));
+    if (json_get_string(tls, "refusal")[0])
+        printf("  ALARM          not ready, because TLS handshakes fail: %s\n",
+               json_get_string(tls, "refusal"));
+    if (json_get_string(tls, "error")[0] &&
+        !json_has_string(tls, "refusal", json_get_string(tls, "error")))
+        printf("  ALARM          the certificate's files cannot be used: %s\n",
+               json_get_string(tls, "error"));
+}
+
+static void print_alarms(const json_t *status, const json_t *layout)
+{
+    const char *catching_up = json_get_string(status, "catching_up");
+    const char *waiting_for = json_get_string(status, "waiting_for");
+    const json_t *refused = json_object_get(status, "refused");
+
+    if (waiting_for[0]) {
+        printf("  %-14s %s\n",
+               json_has_string(status, "state", "joining") ? "not serving" : "waiting for",
+               waiting_for);
+    }
+    if (json_is_object(refused)) {
+        printf("  refused        %s, %lld s ago: %s\n", json_get_string(refused, "address"),
+               json_get_number(refused, "ago_ms") / 1000, json_get_string(refused, "reason"));
+    }
+    if (catching_up[0])
+        printf("  catching up    %s\n", catching_up);
+    else if (json_get_bool(status, "building_indexes"))
+        puts("  catching up    it builds sorted indexes for scans");
+    if (json_get_number(status, "register_partitions_waiting")) {
+        printf("  registers      %lld partitions do not vote yet: %s\n",
+               json_get_number(status, "register_partitions_waiting"),
+               json_get_string(status, "registers_wait"));
+    }
+    if (json_get_number(status, "partitions_degraded"))
+        printf("  degraded       %lld partitions have an owner that is unreachable or behind\n",
+               json_get_number(status, "partitions_degraded"));
+    if (json_get_number(status, "partitions_below_quorum")) {
+        printf(
+            "  ALARM          %lld partitions have good copies on less than a quorum of owners\n",
+            json_get_number(status, "partitions_below_quorum"));
+    }
+    if (json_get_bool(status, "alone"))
+        puts("  ALARM          no machine of the others answers: probably this node is cut off; "
+             "look at its network");
+    if (json_get_bool(status, "disk_failed"))
+        puts("  ALARM          the disk failed: this node writes nothing any more");
+    if (json_get_string(status, "tokens_error")[0])
+        printf("  ALARM          revoked tokens still work: %s\n",
+               json_get_string(status, "tokens_error"));
+    if (json_get_string(status, "settings_error")[0]) {
+        printf(
+            "  ALARM          the configuration file cannot be used, nor by the next start: %s\n",
+            json_get_string(status, "settings_error"));
+    }
+    tool_print_settings("  needs restart  for ", json_object_get(status, "needs_restart"), "\n");
+    if (json_get_bool(status, "disk_full"))
+        puts("  ALARM          the disk is nearly full (under 10 %, or its reserve, is free): this "
+             "node forwards puts; make room");
+    if (json_get_number(status, "unreadable_keys") || json_get_number(status, "corrupt_bytes")) {
+        printf("  ALARM          %lld unreadable keys, %lld corrupt bytes in the store\n",
+               json_get_number(status, "unreadable_keys"),
+               json_get_number(status, "corrupt_bytes"));
+        print_damaged_keys(status);
+    }
+    if (json_get_bool(layout, "zones_shared"))
+        puts("  ALARM          too few zones: some partition has two owners in one");
+    print_tls(json_object_get(status, "tls"));
+    if (json_get_bool(status, "insecure"))
+        puts("  insecure       no cluster key: anyone who reaches the node ports can join");
+}
+
+/* Older nodes give none. */
+static void print_advice(const json_t *status)
+{
+    JSON_EACH (each, json_object_get(status, "advice")) {
+        const char *command = json_get_string(each, "command");
+
+        printf("  %-14s %s%s%s\n", json_get_bool(each, "alarm") ? "ALARM" : "advice",
+               json_get_string(each, "text"), command[0] ? ": shoal " : "", command);
+    }
+}
+
+static bool differs_in(const json_t *member, const char *setting)
+{
+    JSON_EACH (name, json_object_get(member, "differs")) {
+        if (json_is_string(name) && strcmp(json_string_value(name), setting) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void print_member_alarms(const json_t *member)
+{
+    const char *name = json_get_string(member, "name");
+    const double offset_s = (double)json_get_number(member, "clock_offset_ms") / 1000;
+
+    if (json_get_bool(member, "stray") || !json_has_string(member, "state", "alive"))
+        return;
+    if (json_get_bool(member, "clock_differs"))
+        printf("  ALARM          the clock of %s is %.1f s %s this node's: check NTP\n", name,
+               MAX(offset_s, -offset_s), offset_s > 0 ? "ahead of" : "behind");
+    if (differs_in(member, "client_auth_file")) {
+        printf("  ALARM          either %s or this node has no client_auth_file, and serves all "
+               "data without a token\n",
+               name);
+    }
+    if (differs_in(member, "bucket")) {
+        printf("  ALARM          %s has other defaults for buckets, so results depend on the node "
+               "that is asked: give both the same sections, and reload\n",
+               name);
+    }
+    if (differs_in(member, "tokens")) {
+        printf("  ALARM          %s has other tokens than this node: give both the same file, and "
+               "reload\n",
+               name);
+    }
+}
+
+static void begin_note(unsigned *count, const char *text)
+{
+    printf("%s%s", (*count)++ ? "; " : "  ", text);
+}
+
+static void print_member_notes(const json_t *member)
+{
+    unsigned count = 0;
+
+    if (json_get_bool(member, "stray"))
+        begin_note(&count, "stray");
+    else if (json_get_bool(member, "routed_around"))
+        begin_note(&count, "routed around");
+    if (json_get_number(member, "weight") != WEIGHT_DEFAULT) {
+        begin_note(&count, "weight");
+        printf(" %lld", json_get_number(member, "weight"));
+    }
+    if (json_get_bool(member, "catching_up"))
+        begin_note(&count, "catching up");
+    JSON_EACH (each, json_object_get(member, "differs")) {
+        if (each_at == 0)
+            begin_note(&count, "differs in");
+        printf("%s %s", each_at ? "," : "", json_string_value(each));
+    }
+    JSON_EACH (each, json_object_get(member, "keys")) {
+        if (each_at == 0)
+            begin_note(&count, "cluster key");
+        printf("%s%08llx", each_at ? "," : " ", (unsigned long long)json_integer_value(each));
+    }
+    if (json_get_string(member, "refusal")[0]) {
+        begin_note(&count, "no link");
+        printf(": %s", json_get_string(member, "refusal"));
+    }
+}
+
+static void print_member(const json_t *member, bool regions)
+{
+    const json_int_t latency_us = json_get_number(member, "latency_us");
+
+    printf("  %-12s ", json_get_string(member, "name"));
+    region_print_cell(regions, member);
+    printf("%-8s %-8s %-22s %-22s ", json_get_string(member, "zone"),
+           json_get_string(member, "state"), json_get_string(member, "address"),
+           json_get_string(member, "node_address"));
+    if (latency_us > 0 &&
+        (json_has_string(member, "state", "alive") || json_has_string(member, "state", "suspect")))
+        printf("%7.1f ms", (double)latency_us / 1000);
+    else
+        printf("%10s", "");
+    printf("  %-7s", json_get_string(member, "version"));
+    print_member_notes(member);
+    (void)fputc('\n', stdout);
+}
+
+static void print_purge(const json_t *purge)
+{
+    const char *member = json_get_string(purge, "waits_for");
+    const long long left_ms = json_get_number(purge, "memory_left_ms");
+    char waited[DURATION_SIZE];
+
+    if (json_get_number(purge, "waiting") == 0)
+        return;
+    printf("  to be purged   %lld deleted or expired keys, for %s%s%s\n",
+           json_get_number(purge, "waiting"),
+           tool_duration(json_get_number(purge, "waiting_ms"), waited),
+           member[0] ? "; waits for " : "", member);
+    if (left_ms > 0) {
+        printf("  %-14s at this rate of new keys, memory lasts %s while purging waits\n",
+               left_ms < DAY_MS ? "ALARM" : "memory", tool_duration(left_ms, waited));
+    }
+}
+
+/* Older nodes have no regions. */
+static long long most_owners(const json_t *status)
+{
+    long long sum = 0;
+
+    JSON_EACH (region, json_object_get(status, "regions"))
+        sum += json_get_number(region, "copies");
+    return sum ? sum : json_get_number(json_object_get(status, "layout"), "n_max");
+}
+
+static void print_status(const json_t *status)
+{
+    const json_t *layout = json_object_get(status, "layout");
+    json_auto_t *members = region_sorted(json_object_get(status, "members"));
+    const bool regions = region_is_shown(members);
+    char uptime[DURATION_SIZE];
+
+    printf("%s of cluster %s", json_get_string(status, "node"), json_get_string(status, "cluster"));
+    if (regions)
+        printf(", in region %s", json_get_string(status, "region"));
+    if (json_get_string(status, "zone")[0])
+        printf(", in zone %s", json_get_string(status, "zone"));
+    printf(": %s, version %s, up %s", json_get_string(status, "state"),
+           json_get_string(status, "version"),
+           tool_duration(json_get_number(status, "uptime_ms"), uptime));
+    if (json_get_string(status, "commit")[0])
+        printf("\n  commit         %s", json_get_string(status, "commit"));
+    printf("\n  keys           %lld (%lld bytes live, log %lld bytes in %lld segments)\n",
+           json_get_number(status, "keys"), json_get_number(status, "bytes"),
+           json_get_number(status, "log_bytes"), json_get_number(status, "segments"));
+    if (json_has_string(status, "state", "removed")) { /* its view of the cluster is outdated */
+        printf("  %s\n", json_get_string(status, "waiting_for"));
+        return;
+    }
+    print_purge(json_object_get(status, "purge"));
+    printf("  hints pending  %lld\n", json_get_number(status, "hints_pending"));
+    if (json_is_object(layout)) {
+        printf("  layout         version %lld, %s, %lld partitions, up to %lld owners each\n",
+               json_get_number(layout, "version"), json_get_string(layout, "digest"),
+               json_get_number(layout, "partitions"), most_owners(status));
+    }
+    region_print_status(status);
+    change_print_status(status, members);
+    print_advice(status);
+    print_alarms(status, layout);
+    JSON_EACH (member, members)
+        print_member_alarms(member);
+    printf("\n  %-12s ", "member");
+    region_print_cell(regions, NULL);
+    printf("%-8s %-8s %-22s %-22s %10s  version\n", "zone", "state", "clients", "nodes",
+           "answers in");
+    JSON_EACH (member, members)
+        print_member(member, regions);
+    if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
+        !json_has_string(status, "state", "joining"))
+        tool_print_replicas(members);
+}
+
+/* The status of this node, or a map with `error`. NULL: the request could not be made. */
+static json_t *ask_status(const struct tool *tool, const char *node)
+{
+    const struct shoal_options *given = &tool->arguments.options;
+    struct shoal_request request = {
+        .method = SHOAL_STATUS,
+        .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
+                    .timeout_ms = given->timeout_ms ? given->timeout_ms : HEALTH_TIMEOUT_MS}};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    struct shoal *shoal;
+    json_t *status = NULL;
+
+    if (tool_open_node(tool, node, &shoal))
+        return NULL;
+    if (shoal_call(shoal, &request, &reply) == 0)
+        status = json_of_reply(&reply);
+    shoal_close(shoal);
+    return status;
+}
+
+/* A removed node cannot show its cluster, so another named node is asked. Takes the reference. */
+static json_t *prefer_member(const struct tool *tool, json_t *status)
+{
+    for (unsigned i = 0;
+         json_has_string(status, "state", "removed") && i < tool->arguments.node_count; i++) {
+        json_auto_t *other = ask_status(tool, tool->arguments.nodes[i]);
+
+        if (json_equal(json_object_get(other, "cluster_id"),
+                       json_object_get(status, "cluster_id"))) {
+            json_decref(status);
+            status = json_incref(other);
+        }
+    }
+    return status;
+}
+
+static enum exit_code show_status(struct tool *tool)
+{
+    json_auto_t *status = prefer_member(tool, tool_ask(tool, SHOAL_STATUS));
+
+    if (!status)
+        return TOOL_ERROR;
+    if (tool->arguments.json) {
+        json_print(json_incref(status));
+    } else {
+        if (tool->arguments.watch)
+            terminal_new_page();
+        print_status(status);
+    }
+    return TOOL_OK;
+}
+
+/* A node that does not answer may be restarting, so an error does not end it. */
+static enum exit_code watch_status(struct tool *tool)
+{
+    const uint64_t end_us = shoal_now_us() + tool->arguments.seconds * 1000000;
+
+    for (;;) {
+        const enum exit_code code = show_status(tool);
+        const uint64_t next_us = shoal_now_us() + WATCH_MS * UINT64_C(1000);
+
+        if (fflush(stdout) != 0 || ferror(stdout) || (tool->arguments.seconds && next_us > end_us))
+            return code;
+        while (shoal_now_us() < next_us) {
+            const int r = shoal_step(tool->shoal, HEALTH_PAUSE_MS);
+
+            if (r)
+                return tool_refused(r);
+        }
+    }
+}
+
+static enum exit_code wait_for_change(struct tool *tool)
+{
+    json_auto_t *result = json_object(), *status = NULL;
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    if (tool_call(tool, &(struct shoal_request){.method = SHOAL_STATUS}, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    status = json_of_packed(reply.result);
+    if (!json_object_get(status, "epoch"))
+        return tool_complain("%s runs a version that cannot change members", reply.node);
+    return tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result, NULL);
+}
+
+enum exit_code tool_status(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+
+    if (arguments->watch)
+        return watch_status(tool);
+    return arguments->wait || arguments->seconds ? wait_for_change(tool) : show_status(tool);
+}
+
+json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving)
+{
+    json_auto_t *status = ask_status(tool, node);
+    json_t *json = json_object(), *error = json_object_get(status, "error");
+    json_t *tls = json_object_get(status, "tls");
+
+    *ret_serving = json_has_string(status, "state", "serving") &&
+                   !json_get_string(status, "waiting_for")[0] &&
+                   !json_get_bool(status, "disk_failed") && !json_get_string(tls, "refusal")[0] &&
+                   !json_get_bool(status, "building_indexes");
+    (void)json_object_set_new(json, "node", json_text(bytes_of_string(node)));
+    if (error) {
+        (void)json_object_set(json, "error", error);
+    } else if (status) {
+        (void)json_object_set(json, "name", json_object_get(status, "node"));
+        (void)json_object_set(json, "state", json_object_get(status, "state"));
+        (void)json_object_set(json, "waiting_for", json_object_get(status, "waiting_for"));
+        (void)json_object_set(json, "disk_failed", json_object_get(status, "disk_failed"));
+        if (json_get_string(tls, "refusal")[0])
+            (void)json_object_set(json, "tls_refusal", json_object_get(tls, "refusal"));
+        (void)json_object_set_new(json, "building_indexes",
+                                  json_boolean(json_get_bool(status, "building_indexes")));
+    }
+    return json;
+}
+
+static void print_health(const json_t *health)
+{
+    JSON_EACH (node, health) {
+        const json_t *error = json_object_get(node, "error");
+
+        printf("%-22s %-12s %s", json_get_string(node, "node"), json_get_string(node, "name"),
+               error ? json_get_string(error, "message") : json_get_string(node, "state"));
+        if (json_get_string(node, "waiting_for")[0])
+            printf(": %s", json_get_string(node, "waiting_for"));
+        if (json_get_bool(node, "disk_failed"))
+            printf(", but its disk failed");
+        else if (json_get_bool(node, "building_indexes"))
+            printf(", but still builds sorted indexes for scans");
+        if (json_get_string(node, "tls_refusal")[0])
+            printf(", but TLS handshakes fail: %s", json_get_string(node, "tls_refusal"));
+        (void)fputc('\n', stdout);
+    }
+}
+
+static json_t *ask_all(const struct tool *tool, bool *ret_serving)
+{
+    json_t *health = json_array();
+
+    *ret_serving = true;
+    for (unsigned i = 0; i < tool->arguments.node_count; i++) {
+        bool serving;
+
+        (void)json_array_append_new(health,
+                                    tool_ask_health(tool, tool->arguments.nodes[i], &serving));
+        *ret_serving = *ret_serving && serving;
+    }
+    return health;
+}
+
+enum exit_code tool_health(struct tool *tool)
+{
+    const uint64_t end_us = shoal_now_us() + tool->arguments.seconds * 1000000;
+    bool serving;
+    json_auto_t *health = ask_all(tool, &serving);
+
+    while (!serving && shoal_now_us() < end_us) {
+        /* Nothing is under way, so this only waits. */
+        if (shoal_step(tool->shoal, HEALTH_PAUSE_MS))
+            break;
+        json_decref(health);
+        health = ask_all(tool, &serving);
+    }
+    if (tool->arguments.json)
+        json_print(json_incref(health));
+    else
+        print_health(health);
+    return serving ? TOOL_OK : TOOL_ERROR;
+}

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+
+#include "deploy/tool/cli/json.h"
+
+void change_print_plan(const json_t *plan);
+void change_print_status(const json_t *status, const json_t *members); /* these in their order */
+
+/* What holds up the epoch and needs an operator, as a new map: "node3": "is away: start it". */
+json_t *change_obstacles(const json_t *status);

@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+client_lib = static_library('shoal_client',
+  'batches/gather.c',
+  'answers/regions.c', 'regions/regions.c',
+  'callers.c', 'client.c', 'dispatch.c', 'endpoint.c', 'greeting.c',
+  'scan.c', 'wire/numbers.c',
+  'lock/lease.c', 'lock/locks.c', 'watch/waits.c', 'outcome.c',
+  'answers/page.c', 'pending.c', 'pick.c', 'read_first.c', 'refresh.c', 'reply.c',
+  'route.c', 'timing.c', 'types/edits.c', 'answers/items.c', 'answers/wanted.c',
+  include_directories: root, dependencies: [proto_dep, dep_msgpack],
+  gnu_symbol_visibility: 'hidden')
+client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Calls: requests to the cluster, and pauses. A request that libshoal refuses waits in a queue,
+ * so that its `done` runs later like any other. */
+#include "proto/client/lib/reply.h"
+#include "proto/gateway/driver.h"
+
+enum { REFUSED_UNGUARDED = -1, REFUSED_NO_TOKEN = -2 }; /* beside libshoal's outcomes */
+enum { PAUSE_US = 50 * 1000 };
+
+static void end_call(struct gateway_call *call, struct shoal_reply *reply)
+{
+    struct gateway_connection *connection = call->connection;
+
+    connection->calls--;
+    connection->wait_id = 0;
+    gateway_touch(connection);
+    call->done(call, reply);
+    shoal_reply_fini(reply);
+}
+
+void gateway_take_replies(struct gateway_caller *caller)
+{
+    struct shoal_reply reply;
+
+    while (shoal_next(caller->shoal, &reply)) {
+        /* NOLINTNEXTLINE(performance-no-int-to-ptr): GATEWAY_SUBMIT made the tag. */
+        struct gateway_call *call = (struct gateway_call *)(uintptr_t)reply.tag;
+
+        if (!reply.failed || strcmp(reply.code, "conflict") == 0) {
+            caller->proven = true;
+            connection_note_served(call->connection);
+        }
+        end_call(call, &reply);
+    }
+}
+
+void gateway_pause(struct gateway_call *call)
+{
+    struct gateway *gateway = call->connection->gateway;
+
+    call->connection->calls++;
+    call->due_us = gateway->now_us + PAUSE_US;
+    STAILQ_INSERT_TAIL(&gateway->pauses, call, link);
+}
+
+void gateway_submitted(struct gateway_call *call, int outcome)
+{
+    struct gateway_connection *connection = call->connection;
+
+    connection->calls++;
+    if (outcome == 0)
+        return;
+    if (connection->gateway->needs_guard && !connection->gateway->guarded)
+        call->outcome = REFUSED_UNGUARDED;
+    else if (callers_lack_token(connection))
+        call->outcome = REFUSED_NO_TOKEN;
+    else
+        call->outcome = outcome < 0 || !connection->caller ? SHOAL_E_FULL : outcome;
+    STAILQ_INSERT_TAIL(&connection->gateway->refusals, call, link);
+}
+
+void gateway_watch(struct gateway_call *call, struct shoal_watch_request *request)
+{
+    struct gateway_connection *connection = call->connection;
+
+    request->tag = (uintptr_t)call;
+    gateway_submitted(
+        call, shoal_watch_submit(gateway_handle(connection), request, &connection->wait_id));
+}
+
+void gateway_hold(struct gateway_connection *connection)
+{
+    connection->calls++;
+}
+
+void gateway_release(struct gateway_connection *connection, bool served)
+{
+    if (served)
+        connection_note_served(connection);
+    connection->calls--;
+    gateway_touch(connection);
+}
+
+static void refuse(struct gateway_call *call)
+{
+    static const struct {
+        int outcome, retry_after_ms;
+        const char *code, *message;
+    } rows[] = {
+        {REFUSED_UNGUARDED, 100, "not_ready", "no node has told yet that it asks for tokens"},
+        {REFUSED_NO_TOKEN, -1, "unauthorized", "this cluster serves only clients with a token"},
+        {SHOAL_E_FULL, 100, "overloaded", "the gateway has too many requests in progress"},
+        {SHOAL_E_SIZE, -1, "too_large", NULL},
+        {0, -1, "bad_request", NULL},
+    };
+    struct shoal_reply reply;
+    unsigned i = 0;
+
+    while (rows[i].outcome && rows[i].outcome != call->outcome)
+        i++;
+    reply_init(&reply, SHOAL_PING);
+    reply_fail(&reply, rows[i].code, REASON_NONE, "",
+               rows[i].message ? rows[i].message : shoal_outcome_text(call->outcome));
+    reply.may_apply = 0;
+    reply.retry_after_ms = rows[i].retry_after_ms;
+    end_call(call, &reply);
+}
+
+/* A call that begins here ends in a later turn. */
+void calls_end_due(struct gateway *gateway)
+{
+    struct gateway_call *call = STAILQ_FIRST(&gateway->refusals), *next;
+
+    STAILQ_INIT(&gateway->refusals);
+    for (; call; call = next) {
+        next = STAILQ_NEXT(call, link);
+        refuse(call);
+    }
+    while ((call = STAILQ_FIRST(&gateway->pauses)) && call->due_us <= gateway->now_us) {
+        STAILQ_REMOVE_HEAD(&gateway->pauses, link);
+        end_call(call, NULL);
+    }
+}
+
+uint64_t gateway_wake_us(const struct gateway *gateway)
+{
+    if (!TAILQ_EMPTY(&gateway->due) || !STAILQ_EMPTY(&gateway->refusals))
+        return 0;
+    return STAILQ_EMPTY(&gateway->pauses) ? UINT64_MAX : STAILQ_FIRST(&gateway->pauses)->due_us;
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The core of the gateway, as its driver sees it: io/, or a fuzzer. In each turn the driver sets
+ * `now_us`, reports what has happened, and calls gateway_run. */
+#pragma once
+
+#include "proto/gateway/gateway.h"
+#include "proto/wire/auth.h"
+
+/* All clients with one token. */
+struct gateway_caller {
+    TAILQ_ENTRY(gateway_caller) link;
+    uint8_t digest[AUTH_DIGEST_SIZE];
+    struct shoal *shoal;
+    void *watcher; /* the driver's */
+    unsigned connections;
+    bool has_token;
+    bool proven; /* a node has served it, or it has no token */
+    uint64_t opened_us, used_us;
+};
+
+struct gateway_driver {
+    /* Sets caller->shoal. `token` may be NULL. */
+    bool (*open)(struct gateway *gateway, struct gateway_caller *caller, const char *token);
+    void (*close)(struct gateway *gateway, struct gateway_caller *caller);
+    /* Takes `output` as far as it can, and reads on if gateway_wants_input. After GATEWAY_CLOSE it
+     * ends the stream. False: the connection is broken, or has ended. */
+    bool (*flush)(struct gateway_connection *connection);
+    void (*hang_up)(struct gateway_connection *connection); /* closes and frees the socket */
+    /* Cancels a wait. False: it is too late, and the reply will come. */
+    bool (*abandon)(struct gateway_caller *caller, uint64_t id);
+};
+
+void gateway_init(struct gateway *gateway, const struct gateway_settings *settings,
+                  const struct gateway_driver *driver);
+void gateway_fini(struct gateway *gateway);
+
+/* NULL: there are too many connections. */
+struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_protocol_id id,
+                                          void *socket);
+const struct gateway_protocol *gateway_protocol(enum gateway_protocol_id id);
+
+/* These report that bytes were read or written; `size` may be 0. */
+void gateway_received(struct gateway_connection *connection, size_t size);
+void gateway_sent(struct gateway_connection *connection, size_t size);
+void gateway_touch(struct gateway_connection *connection); /* gateway_run will attend to it */
+bool gateway_wants_input(const struct gateway_connection *connection);
+void gateway_hang_up(struct gateway_connection *connection);
+
+void gateway_take_replies(struct gateway_caller *caller); /* after shoal_step */
+void gateway_run(struct gateway *gateway);
+uint64_t gateway_wake_us(const struct gateway *gateway); /* of gateway_run; UINT64_MAX: never */
+/* Closes slow clients and unused handles. It is due each second, and more often during a stop. */
+void gateway_sweep(struct gateway *gateway);
+void gateway_stop(struct gateway *gateway);
+bool gateway_has_stopped(const struct gateway *gateway);
+
+/* Between the core's files. */
+void calls_end_due(struct gateway *gateway);
+bool callers_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
+void callers_leave(struct gateway_connection *connection);
+void callers_sweep(struct gateway *gateway, bool all);
+void connection_note_served(struct gateway_connection *connection);

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The core of `shoal gateway`, as its protocols see it. It has no sockets: the driver (driver.h)
+ * fills each connection's `input`, and sends its `output`. All runs in one thread.
+ *
+ * A protocol has one callback that does work, `advance`. It parses input, begins calls, and appends
+ * the answers that are ready. The core calls it once in a turn if input has arrived, output was
+ * sent, a call of the connection has ended, or the gateway has begun to stop.
+ *
+ * A call is one request to the cluster, or one pause. Its `done` runs exactly once, and never
+ * inside the function that began it. A connection lives until all its calls have ended, even if its
+ * client is gone. Only a wait is cancelled then. When the process ends, `end` runs with calls left.
+ */
+#pragma once
+
+#include "proto/base/bytes.h"
+#include "proto/base/prng.h"
+#include "proto/client/shoal.h"
+#include "proto/client/shoal_watch.h"
+#include "proto/gateway/settings.h"
+#include "proto/gateway/text.h"
+
+#include <sys/queue.h>
+
+enum {
+    GATEWAY_REQUEST_SIZE_MAX = 16 << 20, /* a protocol refuses a larger request, and closes */
+    GATEWAY_PIPELINE_MAX = 512,          /* with so many requests unanswered, it pauses */
+    GATEWAY_OUTPUT_MAX = 1 << 20,        /* with so much unsent, `advance` is not called */
+    GATEWAY_MEMORY_MAX = 256 << 20,      /* `input`, `output` and `held` of all connections */
+    GATEWAY_CALLERS_MAX = 128,           /* tokens in use at a time; each has a libshoal handle */
+};
+
+/* What `advance` returns, as bits. 0: the connection is idle. */
+enum gateway_progress {
+    GATEWAY_PARTIAL = 1 << 0, /* a request has arrived in part, and the rest must come soon */
+    GATEWAY_WORKING = 1 << 1, /* requests are unanswered; a stop or half-close waits for them */
+    GATEWAY_PAUSED = 1 << 2,  /* read no more for now; only together with GATEWAY_WORKING */
+    GATEWAY_CLOSE = 1 << 3,   /* send `output` and close; `advance` is not called again */
+};
+
+struct gateway_connection;
+
+struct gateway_protocol {
+    const char *name;      /* the label in metrics */
+    size_t state_size;     /* of connection->state, which begins as zeroes; idle ones have it too */
+    const char *refusal;   /* is sent to a client that finds too many connections */
+    const char *needs_tls; /* is sent to a client that omits TLS */
+    size_t output_max;     /* if it needs more than GATEWAY_OUTPUT_MAX */
+    /* If it leaves input unparsed because `output` is full, it returns GATEWAY_WORKING. */
+    unsigned (*advance)(struct gateway_connection *connection);
+    void (*end)(struct gateway_connection *connection); /* frees what the state points to */
+};
+
+enum gateway_protocol_id { GATEWAY_HTTP, GATEWAY_REDIS, GATEWAY_PROTOCOLS };
+extern const struct gateway_protocol http_protocol, redis_protocol;
+
+enum { GATEWAY_LATENCY_BUCKETS = 8 };
+
+/* Of one protocol. */
+struct gateway_counters {
+    uint64_t connections, accepted, refused, evicted;
+    uint64_t requests, client_errors, server_errors;
+    uint64_t latency[GATEWAY_LATENCY_BUCKETS], latency_us;
+};
+
+/* Protocols read the first group, and may draw from `prng`. */
+struct gateway {
+    const struct gateway_settings *settings;
+    uint64_t now_us; /* shoal_now_us at the start of this turn */
+    char date[32];   /* the time, as HTTP writes it */
+    struct prng prng;
+    bool stopping;
+    bool nodes_answer;            /* one has answered lately */
+    bool guarded;                 /* those that answered last ask for tokens */
+    uint64_t certificate_until_s; /* Unix time; 0: no TLS */
+    bool certificate_unusable;    /* the files have changed, and cannot be used */
+    struct gateway_counters counters[GATEWAY_PROTOCOLS];
+    size_t memory;
+    unsigned connection_count, caller_count;
+
+    struct redis_keys *redis; /* what the Redis connections share */
+
+    const struct gateway_driver *driver;
+    bool needs_guard; /* it listens beyond loopback, so it serves only if `guarded` */
+    uint64_t stop_us;
+    /* `unserved`: those for which no node has done anything yet, oldest first. */
+    TAILQ_HEAD(, gateway_connection) connections, unserved, due;
+    TAILQ_HEAD(gateway_callers, gateway_caller) callers;       /* the one used last is first */
+    STAILQ_HEAD(gateway_calls, gateway_call) pauses, refusals; /* oldest first */
+};
+
+/* Protocols use the first group. */
+struct gateway_connection {
+    struct gateway *gateway;
+    void *state;
+    struct buffer input;  /* take from it with buffer_consume, once in each `advance` */
+    struct buffer output; /* append to it, in `advance` or in a `done` */
+    size_t held;          /* bytes that the protocol keeps elsewhere; it updates this itself */
+    bool encrypted;
+    bool input_ended; /* the client has half-closed, and still gets its answers */
+    bool gone;        /* the socket is closed: `advance` is not called again */
+
+    const struct gateway_protocol *protocol;
+    struct gateway_counters *counters;
+    struct gateway_caller *caller;
+    void *socket; /* the driver's */
+    TAILQ_ENTRY(gateway_connection) link, unserved_link, due_link;
+    bool is_due, served;
+    unsigned progress, calls;
+    uint64_t wait_id;       /* libshoal's, if its call waits for a change; else 0 */
+    size_t unsent, counted; /* bytes that the driver holds; its share of gateway->memory */
+    uint64_t read_by_us, write_by_us; /* deadlines of a slow client; 0: none */
+    uint64_t opened_us, active_us;
+};
+
+/* The protocol embeds it in its request, and fills the first group. It may be used again as soon
+ * as `done` is called, also from there, and `done` may free it. */
+struct gateway_call {
+    struct gateway_connection *connection;
+    /* `reply` is NULL after a pause. The core ends the reply afterwards; to keep it, copy the
+     * struct and zero the original. */
+    void (*done)(struct gateway_call *call, struct shoal_reply *reply);
+
+    STAILQ_ENTRY(gateway_call) link;
+    uint64_t due_us; /* of a pause */
+    int outcome;     /* of a refusal */
+};
+
+/* Later calls of the connection use this token's rights; empty: no token, as at the start. Only the
+ * nodes judge a token, so its first call may fail as `unauthorized`: SHOAL_HELLO tests it. If
+ * it cannot be a token, or too many are in use, the connection is left without a token. */
+enum gateway_login { GATEWAY_LOGIN_OK, GATEWAY_LOGIN_MALFORMED, GATEWAY_LOGIN_FULL };
+MUST_CHECK enum gateway_login gateway_login(struct gateway_connection *connection,
+                                            struct bytes token);
+
+/* The handle with the connection's rights, also for shoal_unix_ms. Do not keep it. NULL: there is
+ * none now; libshoal's functions accept that. */
+struct shoal *gateway_handle(struct gateway_connection *connection);
+
+/* Begins a call with any of libshoal's submit functions, such as shoal_register_batch_submit. All
+ * requests of a turn leave together. If libshoal refuses one, `done` gets a failure with
+ * `may_apply` 0 and the code `overloaded`, `not_ready`, `unauthorized`, `too_large` or
+ * `bad_request`. */
+#define GATEWAY_SUBMIT(call, submit, request)                                                      \
+    ((request)->tag = (uintptr_t)(call),                                                           \
+     gateway_submitted((call), submit(gateway_handle((call)->connection), (request), NULL)))
+void gateway_submitted(struct gateway_call *call, int outcome);
+
+/* Begins a wait for a change, as the connection's only call. If the client leaves, the call may end
+ * without its `done`. */
+void gateway_watch(struct gateway_call *call, struct shoal_watch_request *request);
+
+/* Begins a call that only waits briefly, before a repeat. */
+void gateway_pause(struct gateway_call *call);
+
+/* For a connection whose work is done by another's call. Between these two it counts as having a
+ * call of its own. `served`: a node has served the work. */
+void gateway_hold(struct gateway_connection *connection);
+void gateway_release(struct gateway_connection *connection, bool served);
+
+/* Whether a request of this size may be received now; if not, the protocol refuses it. Small ones
+ * always may. Far above GATEWAY_MEMORY_MAX, the core closes the connections that hold most. */
+bool gateway_has_room(const struct gateway_connection *connection, size_t size);
+
+/* Call it for each request that has arrived whole: the next one gets its own time to arrive. */
+void gateway_request_began(struct gateway_connection *connection);
+
+enum gateway_result { GATEWAY_DONE, GATEWAY_CLIENT_ERROR, GATEWAY_SERVER_ERROR };
+/* Counts its answer. `began_us` was gateway->now_us when it began. */
+void gateway_request_ended(struct gateway_connection *connection, enum gateway_result result,
+                           uint64_t began_us);
+
+void gateway_metrics(const struct gateway *gateway, struct buffer *text); /* for Prometheus */

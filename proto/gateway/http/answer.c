@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes answers, and turns failures into statuses. */
+#include "proto/base/base64.h"
+#include "proto/client/lib/answers/wanted.h"
+#include "proto/gateway/http/http.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+/* No browser may guess a type, run a value as a script or a page, or keep it. */
+static const char fixed_headers[] = "Cache-Control: no-store\r\n"
+                                    "X-Content-Type-Options: nosniff\r\n"
+                                    "Cross-Origin-Resource-Policy: same-origin\r\n";
+
+static void add_number(struct buffer *buffer, uint64_t number)
+{
+    uint8_t room[TEXT_DIGITS_SIZE];
+    const struct bytes digits = text_digits((int64_t)number, room);
+
+    buffer_append(buffer, digits.data, digits.size);
+}
+
+static struct buffer *begin_header(struct http_request *request, const char *name)
+{
+    text_add(&request->headers, "\r\n");
+    text_add(&request->headers, name);
+    text_add(&request->headers, ": ");
+    return &request->headers;
+}
+
+void http_header(struct http_request *request, const char *name, struct bytes value)
+{
+    struct buffer *headers = begin_header(request, name);
+
+    for (size_t i = 0; i < value.size; i++)
+        buffer_append_u8(headers,
+                         value.data[i] >= ' ' && value.data[i] < 127 ? value.data[i] : '?');
+}
+
+void http_header_number(struct http_request *request, const char *name, uint64_t number)
+{
+    add_number(begin_header(request, name), number);
+}
+
+void http_header_context(struct http_request *request, struct shoal_bytes context)
+{
+    if (context.size > 0)
+        base64_encode(http_bytes(context), begin_header(request, http_field_names[FIELD_CONTEXT]));
+}
+
+static const char *phrase_of(unsigned status)
+{
+    static const struct {
+        unsigned status;
+        const char *phrase;
+    } phrases[] = {{200, "OK"},
+                   {204, "No Content"},
+                   {300, "Multiple Choices"},
+                   {304, "Not Modified"},
+                   {400, "Bad Request"},
+                   {401, "Unauthorized"},
+                   {403, "Forbidden"},
+                   {404, "Not Found"},
+                   {409, "Conflict"},
+                   {412, "Precondition Failed"},
+                   {503, "Service Unavailable"}};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(phrases); i++) {
+        if (phrases[i].status == status)
+            return phrases[i].phrase;
+    }
+    return status < 500 ? "Refused" : "Failed";
+}
+
+static enum gateway_result result_of(unsigned status)
+{
+    if (status < 400 || status == 404 || status == 409 || status == 412)
+        return GATEWAY_DONE;
+    return status < 500 ? GATEWAY_CLIENT_ERROR : GATEWAY_SERVER_ERROR;
+}
+
+void http_answer(struct http_request *request, unsigned status, const char *type,
+                 struct shoal_bytes body)
+{
+    struct buffer *output = &request->call.connection->output;
+    const bool head = request->parser.method == HTTP_HEAD;
+
+    if (request->answered)
+        return;
+    request->answered = true;
+    request->keep_alive &= !request->gateway->stopping;
+    if (type)
+        text_add(begin_header(request, "Content-Type"), type);
+    if (type && !(head && status == 300)) /* the values were not read */
+        http_header_number(request, "Content-Length", body.size);
+    if (!request->keep_alive || request->parser.http_minor == 0)
+        text_add(begin_header(request, "Connection"), request->keep_alive ? "keep-alive" : "close");
+    if (status == 401)
+        text_add(begin_header(request, "WWW-Authenticate"), "Bearer");
+    text_add(begin_header(request, "Date"), request->gateway->date);
+    buffer_reserve(output, request->headers.size + sizeof(fixed_headers) + 64);
+    text_add(output, "HTTP/1.1 ");
+    add_number(output, status);
+    text_add(output, " ");
+    text_add(output, phrase_of(status));
+    buffer_append(output, request->headers.data, request->headers.size);
+    text_add(output, "\r\n");
+    text_add(output, fixed_headers);
+    text_add(output, "\r\n");
+    if (type && !head)
+        buffer_append(output, body.data, body.size);
+    gateway_request_ended(request->call.connection, result_of(status), request->began_us);
+}
+
+static int collect(const char *text, size_t size, void *buffer)
+{
+    buffer_append(buffer, text, size);
+    return 0;
+}
+
+void http_answer_json(struct http_request *request, unsigned status, json_t *json)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    const int r = json_dump_callback(json, collect, &text, JSON_COMPACT);
+
+    assert(r == 0);
+    json_decref(json);
+    text_add(&text, "\n");
+    http_answer(request, status, HTTP_JSON, http_view(&text));
+}
+
+json_t *http_json_error(const char *code, const char *message)
+{
+    char texts[2][1024];
+
+    (void)snprintf(texts[0], sizeof(texts[0]), "%s", code);
+    (void)snprintf(texts[1], sizeof(texts[1]), "%s", message);
+    text_make_readable(texts[0], strlen(texts[0]));
+    text_make_readable(texts[1], strlen(texts[1]));
+    return json_pack("{s:s,s:s,s:b}", "code", texts[0], "message", texts[1], "may_apply", false);
+}
+
+bool http_refuse(struct http_request *request, unsigned status, const char *code,
+                 const char *format, ...)
+{
+    char message[512];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(message, sizeof(message), format, arguments);
+    va_end(arguments);
+    if (status == 503)
+        http_header_number(request, "Retry-After", 1);
+    http_answer_json(request, status, http_json_error(code, message));
+    return false;
+}
+
+json_t *http_json_failure(const struct shoal_reply *reply)
+{
+    json_t *json = http_json_error(reply->code, reply->message);
+    char id[2 * SHOAL_REQUEST_ID_SIZE + 1];
+
+    json_object_set_new(json, "may_apply", json_boolean(reply->may_apply == 1));
+    if (*shoal_reason_of(reply))
+        json_object_set_new(json, "reason", json_string(shoal_reason_of(reply)));
+    if (reply->retry_after_ms >= 0)
+        http_set_number(json, "retry_after_ms", (uint64_t)reply->retry_after_ms);
+    if (strcmp(reply->code, "conflict") == 0)
+        http_set_number(json, "version", shoal_register_of(reply).version);
+    if (reply->may_apply == 1 && !sodium_is_zero(reply->request_id, SHOAL_REQUEST_ID_SIZE)) {
+        (void)sodium_bin2hex(id, sizeof(id), reply->request_id, SHOAL_REQUEST_ID_SIZE);
+        json_object_set_new(json, "idempotency_key", json_string(id));
+    }
+    return json;
+}
+
+static unsigned status_of(const struct shoal_reply *reply)
+{
+    static const struct {
+        unsigned status;
+        const char *codes;
+    } rows[] = {
+        {400, " bad_request "},
+        {409, " conflict context_expired wrong_type too_many_siblings "},
+        {413, " too_large "},
+        {501, " unknown_method "},
+        {503, " unreachable unavailable incomplete stale overloaded not_ready refused no_room "
+              "disk_failed clock_skew "},
+        {504, " timeout unknown "},
+        {507, " disk_full memory_full "},
+    };
+    struct wanted needs = {.name = "needs", .type = PACKED_STR};
+    struct shoal_bytes details = reply->result;
+
+    if (strcmp(reply->code, "unauthorized") == 0) {
+        const bool known = wanted_read(&details, &needs, 1) && needs.found &&
+                           !bytes_equal(needs.value.bytes, bytes_of_string("token"));
+
+        return known ? 403 : 401;
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(rows); i++) {
+        if (http_lists(rows[i].codes, bytes_of_string(reply->code)))
+            return rows[i].status;
+    }
+    return 502;
+}
+
+void http_fail(struct http_request *request, const struct shoal_reply *reply)
+{
+    json_t *failure = http_json_failure(reply);
+    const unsigned status = status_of(reply);
+
+    /* For a wrong token, libshoal would say that no node can be reached. */
+    if (status == 401 && !*shoal_reason_of(reply))
+        json_object_set_new(failure, "message", json_string(HTTP_TOKEN_ADVICE));
+    if (status >= 503)
+        http_header_number(request, "Retry-After", (MAX(reply->retry_after_ms, 1) + 999) / 1000);
+    http_answer_json(request, status, failure);
+}

@@ -1,0 +1,312 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Receives HTTP/1.1 requests with llhttp. A head is collected whole before it is parsed, so each
+ * header arrives in one piece. */
+#include "proto/base/memory.h"
+#include "proto/gateway/http/http.h"
+
+enum {
+    HEAD_SIZE_MAX = 128 << 10,                       /* the largest context of a plain key fits */
+    MESSAGE_SIZE_MAX = 2 * GATEWAY_REQUEST_SIZE_MAX, /* with the framing of chunks */
+    READ_AHEAD_SIZE = 4 << 10, /* so that a close behind pipelined requests is seen */
+};
+
+const char *const http_field_names[FIELD_COUNT] = {
+    [FIELD_HOST] = "Host",
+    [FIELD_AUTHORIZATION] = "Authorization",
+    [FIELD_ORIGIN] = "Origin",
+    [FIELD_FETCH_SITE] = "Sec-Fetch-Site",
+    [FIELD_EXPECT] = "Expect",
+    [FIELD_CONTENT_TYPE] = "Content-Type",
+    [FIELD_CONTENT_ENCODING] = "Content-Encoding",
+    [FIELD_CONTENT_RANGE] = "Content-Range",
+    [FIELD_TRANSFER_ENCODING] = "Transfer-Encoding",
+    [FIELD_CONTEXT] = "Shoal-Context",
+    [FIELD_IDEMPOTENCY_KEY] = "Idempotency-Key",
+    [FIELD_IF_MATCH] = "If-Match",
+    [FIELD_IF_NONE_MATCH] = "If-None-Match",
+};
+
+struct http_state {
+    struct http_request *request; /* NULL: its head has not arrived */
+    size_t scanned;               /* of that head */
+};
+
+static struct http_request *request_of(llhttp_t *parser)
+{
+    return CONTAINER_OF(parser, struct http_request, parser);
+}
+
+static int on_url(llhttp_t *parser, const char *at, size_t size)
+{
+    request_of(parser)->target = bytes_of(at, size);
+    return 0;
+}
+
+static int on_field(llhttp_t *parser, const char *at, size_t size)
+{
+    struct http_request *request = request_of(parser);
+
+    request->field = -1;
+    for (int i = 0; i < FIELD_COUNT && !request->has_head; i++) { /* trailers do not count */
+        if (text_is(bytes_of(at, size), http_field_names[i]))
+            request->field = i;
+    }
+    if (request->field < 0)
+        return 0;
+    if (request->fields[request->field].data && request->field < FIELD_IF_MATCH)
+        return HTTP_BAD(request, "%s is given twice", http_field_names[request->field]) - 1;
+    request->fields[request->field] = bytes_of(at, 0);
+    return 0;
+}
+
+static int on_value(llhttp_t *parser, const char *at, size_t size)
+{
+    struct http_request *request = request_of(parser);
+
+    if (request->field >= 0)
+        request->fields[request->field] = http_trim(bytes_of(at, size));
+    if (request->field >= FIELD_IF_MATCH) {
+        buffer_append(&request->tags[request->field - FIELD_IF_MATCH], at, size);
+        buffer_append_u8(&request->tags[request->field - FIELD_IF_MATCH], ',');
+    }
+    return 0;
+}
+
+static bool admit_size(struct http_request *request, uint64_t size)
+{
+    if (size > GATEWAY_REQUEST_SIZE_MAX)
+        return http_refuse(request, 413, "too_large", "a body has at most 16 MiB");
+    return gateway_has_room(request->call.connection, size) ||
+           http_refuse(request, 503, "overloaded", "the gateway's buffers are full");
+}
+
+static int on_head(llhttp_t *parser)
+{
+    struct http_request *request = request_of(parser);
+    const struct bytes coding = request->fields[FIELD_TRANSFER_ENCODING];
+
+    request->has_head = true;
+    if (parser->http_major != 1)
+        return http_refuse(request, 505, "bad_request", "the gateway speaks HTTP/1.1") - 1;
+    if (coding.data && (!text_is(coding, "chunked") || parser->http_minor == 0))
+        return HTTP_BAD(request, "the only Transfer-Encoding is chunked, in HTTP/1.1") - 1;
+    if (!admit_size(request, parser->content_length))
+        return -1;
+    if (parser->http_minor > 0 && text_is(request->fields[FIELD_EXPECT], "100-continue"))
+        text_add(&request->call.connection->output, "HTTP/1.1 100 Continue\r\n\r\n");
+    return 0;
+}
+
+static int on_body(llhttp_t *parser, const char *at, size_t size)
+{
+    struct http_request *request = request_of(parser);
+
+    if (!admit_size(request, request->body.size + size))
+        return -1;
+    buffer_append(&request->body, at, size);
+    return 0;
+}
+
+static int on_complete(llhttp_t *parser)
+{
+    request_of(parser)->complete = true;
+    request_of(parser)->keep_alive = llhttp_should_keep_alive(parser);
+    return HPE_PAUSED;
+}
+
+static const llhttp_settings_t callbacks = {.on_url = on_url,
+                                            .on_header_field = on_field,
+                                            .on_header_value = on_value,
+                                            .on_headers_complete = on_head,
+                                            .on_body = on_body,
+                                            .on_message_complete = on_complete};
+
+/* Returns how many bytes belong to this request. */
+static size_t parse(struct http_request *request, struct bytes bytes)
+{
+    const char *data = (const char *)bytes.data;
+    const llhttp_errno_t error = llhttp_execute(&request->parser, data, bytes.size);
+
+    request->length += bytes.size;
+    if (request->complete)
+        return (size_t)(llhttp_get_error_pos(&request->parser) - data);
+    if (error != HPE_OK)
+        HTTP_BAD(request, "this is not HTTP/1.1: %s", llhttp_get_error_reason(&request->parser));
+    else if (request->length > MESSAGE_SIZE_MAX)
+        http_refuse(request, 413, "too_large", "the chunks of this body are too small");
+    return bytes.size;
+}
+
+static struct http_request *request_new(struct gateway_connection *connection, struct bytes head)
+{
+    struct http_request *request = mem_alloc(sizeof(*request) + head.size);
+
+    request->call.connection = connection;
+    request->gateway = connection->gateway;
+    request->began_us = connection->gateway->now_us;
+    request->head_size = head.size;
+    if (head.size > 0)
+        memcpy(request->head, head.data, head.size);
+    llhttp_init(&request->parser, HTTP_REQUEST, &callbacks);
+    return request;
+}
+
+static void end(struct gateway_connection *connection)
+{
+    struct http_state *state = connection->state;
+    struct http_request *request = TAKE(state->request);
+
+    if (!request)
+        return;
+    buffer_fini(&request->tags[0]);
+    buffer_fini(&request->tags[1]);
+    buffer_fini(&request->body);
+    buffer_fini(&request->context);
+    buffer_fini(&request->headers);
+    json_decref(request->json);
+    http_batch_free(request->batch);
+    mem_free(request->lock);
+    mem_free(request);
+}
+
+enum head_scan { HEAD_PARTIAL, HEAD_WHOLE, HEAD_MALFORMED };
+
+/* Some versions of llhttp accept a lone CR or LF, or a folded line. A proxy in front might read
+ * those differently, and so let one client add a request to another's. */
+static enum head_scan scan_head(struct bytes input, size_t *scanned)
+{
+    for (size_t i = *scanned; i < MIN(input.size, (size_t)HEAD_SIZE_MAX); *scanned = ++i) {
+        const uint8_t byte = input.data[i], before = i ? input.data[i - 1] : 0;
+
+        if (byte > ' ' && before != '\r' && i > 0)
+            continue;
+        if ((before == '\r') != (byte == '\n') || (i == 0 && (byte < 'A' || byte > 'Z')) ||
+            (before == '\n' && byte != '\r'))
+            return HEAD_MALFORMED;
+        if (byte == '\n' && i >= 3 && input.data[i - 2] == '\n') {
+            *scanned = i + 1;
+            return HEAD_WHOLE;
+        }
+    }
+    return HEAD_PARTIAL;
+}
+
+static void skip(struct bytes *input, size_t size)
+{
+    *input = bytes_of(input->data + size, input->size - size);
+}
+
+static void take_head(struct gateway_connection *connection, struct bytes *input)
+{
+    struct http_state *state = connection->state;
+    enum head_scan scan;
+
+    while (input->size > 0 && (input->data[0] == '\r' || input->data[0] == '\n'))
+        skip(input, 1);
+    scan = scan_head(*input, &state->scanned);
+    if (scan == HEAD_WHOLE) {
+        state->request = request_new(connection, bytes_of(input->data, state->scanned));
+        skip(input, parse(state->request, bytes_of(state->request->head, state->scanned)));
+        state->scanned = 0;
+        if (!state->request->has_head)
+            HTTP_BAD(state->request, "this is not HTTP/1.1");
+        return;
+    }
+    if (scan == HEAD_PARTIAL && input->size < HEAD_SIZE_MAX &&
+        gateway_has_room(connection, input->size))
+        return;
+    state->request = request_new(connection, bytes_of(NULL, 0));
+    if (scan == HEAD_MALFORMED) {
+        HTTP_BAD(state->request, "this is not plain HTTP/1.1, whose lines end with CR LF and are "
+                                 "not folded");
+    } else if (input->size >= HEAD_SIZE_MAX) {
+        http_refuse(state->request, 431, "too_large", "a request's head has at most 128 KiB");
+    } else {
+        http_refuse(state->request, 503, "overloaded", "the gateway's buffers are full");
+    }
+}
+
+/* Receives until the request is whole, and then begins it. */
+static void receive(struct gateway_connection *connection, struct bytes *input)
+{
+    struct http_state *state = connection->state;
+    struct http_request *request = state->request;
+
+    if (request && request->complete)
+        return;
+    if (!request)
+        take_head(connection, input);
+    request = state->request;
+    if (request && !request->complete && !request->answered && input->size > 0)
+        skip(input, parse(request, *input));
+    if (request && request->complete) {
+        gateway_request_began(connection);
+        request->began_us = connection->gateway->now_us;
+        http_route(request);
+    }
+}
+
+/* The call goes on, so the connection cannot take another request. */
+static void end_wait_early(struct http_request *request)
+{
+    if (request->gateway->stopping) {
+        http_refuse(request, 503, "not_ready", "the gateway stops; ask another");
+    } else if (request->call.connection->input_ended) {
+        request->keep_alive = false;
+        HTTP_BAD(request, "a wait ends when its client closes the connection");
+    }
+}
+
+static unsigned work(struct gateway_connection *connection, struct bytes *input)
+{
+    struct http_state *state = connection->state;
+
+    while (connection->output.size < GATEWAY_OUTPUT_MAX) {
+        struct http_request *request;
+
+        receive(connection, input);
+        request = state->request;
+        if (!request || (!request->complete && !request->answered))
+            return request || input->size > 0 ? GATEWAY_PARTIAL : 0;
+        if (request->waits && !request->answered)
+            end_wait_early(request);
+        if (!request->answered)
+            return GATEWAY_WORKING | (input->size > READ_AHEAD_SIZE ? GATEWAY_PAUSED : 0);
+        if (!request->keep_alive)
+            return GATEWAY_CLOSE;
+        assert(connection->calls == 0);
+        end(connection);
+        (void)!gateway_login(connection, bytes_of(NULL, 0)); /* each request has its own token */
+    }
+    return GATEWAY_WORKING;
+}
+
+static unsigned advance(struct gateway_connection *connection)
+{
+    struct bytes input = buffer_bytes(&connection->input);
+    const unsigned progress = work(connection, &input);
+    const struct http_request *request = ((struct http_state *)connection->state)->request;
+
+    if (input.size < connection->input.size)
+        buffer_consume(&connection->input, connection->input.size - input.size);
+    connection->held =
+        request ? request->head_size + request->body.size + http_batch_size(request->batch) : 0;
+    return progress;
+}
+
+#define CLOSING(status, headers, length, body)                                                     \
+    "HTTP/1.1 " status "\r\n" headers "Connection: close\r\nContent-Type: " HTTP_JSON              \
+    "\r\nContent-Length: " length "\r\n\r\n" body "\n"
+
+const struct gateway_protocol http_protocol = {
+    .name = "http",
+    .state_size = sizeof(struct http_state),
+    .refusal = CLOSING("503 Service Unavailable", "Retry-After: 1\r\n", "73",
+                       "{\"code\":\"overloaded\",\"message\":\"too many connections\","
+                       "\"may_apply\":false}"),
+    .needs_tls = CLOSING("400 Bad Request", "", "66",
+                         "{\"code\":\"bad_request\",\"message\":\"use https://\","
+                         "\"may_apply\":false}"),
+    .advance = advance,
+    .end = end};

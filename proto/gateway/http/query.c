@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the names in a path, the query, and the headers that are options. What a route does not
+ * accept is refused, since a condition or quorum that is silently ignored can lose data. */
+#include "proto/base/base64.h"
+#include "proto/client/shoal.h"
+#include "proto/client/shoal_scan.h"
+#include "proto/gateway/http/http.h"
+#include "proto/wire/rpc.h"
+
+#include <inttypes.h>
+
+enum kind { QUORUM, BOOLEAN, NUMBER32, NUMBER, NAME, TEXT, CURSOR };
+#define DAY_MS UINT64_C(86400000)
+
+#define PLAIN(name, bit) #name, SHOAL_OPTION_##bit, offsetof(struct http_options, plain.name)
+#define OWN(name)        #name, 0, offsetof(struct http_options, name)
+
+static const struct parameter {
+    const char *name;
+    uint32_t option;
+    size_t offset;
+    enum kind kind;
+    uint64_t min, max;
+} parameters[] = {
+    {OWN(base64), BOOLEAN, 0, 0},
+    {PLAIN(timeout_ms, TIMEOUT_MS), NUMBER32, 1, SHOAL_TIMEOUT_MS_MAX},
+    /* Every route accepts those above. */
+    {PLAIN(n, N), NUMBER32, 1, RPC_COPIES_MAX},
+    {PLAIN(r, R), QUORUM, 1, RPC_COPIES_MAX},
+    {PLAIN(w, W), QUORUM, 1, RPC_COPIES_MAX},
+    {PLAIN(pr, PR), QUORUM, 0, RPC_COPIES_MAX},
+    {PLAIN(pw, PW), QUORUM, 0, RPC_COPIES_MAX},
+    {PLAIN(dw, DW), QUORUM, 0, RPC_COPIES_MAX},
+    {PLAIN(sloppy, SLOPPY), BOOLEAN, 0, 0},
+    {PLAIN(lww, LWW), BOOLEAN, 0, 0},
+    {PLAIN(notfound_ok, NOTFOUND_OK), BOOLEAN, 0, 0},
+    {PLAIN(return_body, RETURN_BODY), BOOLEAN, 0, 0},
+    {PLAIN(explain, EXPLAIN), BOOLEAN, 0, 0},
+    {PLAIN(overwrite, OVERWRITE), BOOLEAN, 0, 0},
+    {PLAIN(ttl_ms, TTL_MS), NUMBER, 0, TTL_MS_MAX},
+    {OWN(key_ttl_ms), NUMBER, 0, TTL_MS_MAX},
+    {OWN(expires_ms), NUMBER, 0, RPC_TIME_MAX},
+    {OWN(force), BOOLEAN, 0, 0},
+    {OWN(registers), BOOLEAN, 0, 0},
+    {OWN(wait_ms), NUMBER, 0, SHOAL_WAIT_MS_MAX},
+    {OWN(version), NUMBER, 0, RPC_TIME_MAX},
+    {OWN(prefix), NAME, 0, SHOAL_KEY_SIZE_MAX},
+    {OWN(after), NAME, 0, SHOAL_KEY_SIZE_MAX},
+    {OWN(before), NAME, 0, SHOAL_KEY_SIZE_MAX},
+    {OWN(cursor), CURSOR, 0, SHOAL_KEY_SIZE_MAX},
+    {OWN(reverse), BOOLEAN, 0, 0},
+    {OWN(limit), NUMBER, 1, SHOAL_SCAN_LIMIT_MAX},
+    {OWN(holder), TEXT, 0, 255},
+    {OWN(lease), TEXT, 0, 32},
+};
+enum { COMMON_PARAMETERS = 2 };
+
+static unsigned find_parameter(struct bytes name)
+{
+    unsigned row = 0;
+
+    while (row < ARRAY_SIZE(parameters) &&
+           !bytes_equal(name, bytes_of_string(parameters[row].name)))
+        row++;
+    return row;
+}
+
+bool http_has_option(const struct http_request *request, const char *name)
+{
+    return request->options.given >> find_parameter(bytes_of_string(name)) & 1;
+}
+
+/* It takes both alphabets of RFC 4648, with or without padding. */
+bool http_decode_base64(struct bytes text, struct buffer *ret_bytes)
+{
+    CLEANUP(buffer_fini) struct buffer usual = {0};
+
+    buffer_append(&usual, text.data, text.size);
+    for (size_t i = 0; i < usual.size; i++) {
+        if (usual.data[i] == 0)
+            return false;
+        if (usual.data[i] == '-' || usual.data[i] == '_')
+            usual.data[i] = usual.data[i] == '-' ? '+' : '/';
+    }
+    buffer_append(&usual, "===", -usual.size % 4);
+    buffer_append_u8(&usual, 0);
+    return base64_decode((const char *)usual.data, ret_bytes);
+}
+
+/* These two decode in place: the text lies in the request's own copy of its head. */
+static bool unescape(struct http_request *request, struct bytes *text, bool plus_is_space)
+{
+    uint8_t *to = (uint8_t *)text->data;
+    size_t size = 0;
+
+    for (size_t i = 0; i < text->size; i++) {
+        uint8_t byte = plus_is_space && to[i] == '+' ? ' ' : to[i];
+
+        if (byte == '%') {
+            if (i + 2 >= text->size ||
+                sodium_hex2bin(&byte, 1, (const char *)to + i + 1, 2, NULL, NULL, NULL) != 0)
+                return HTTP_BAD(request, "a %% in a URL begins two hexadecimal digits; write %%25");
+            i += 2;
+        }
+        to[size++] = byte;
+    }
+    text->size = size;
+    return true;
+}
+
+static bool unwrap(struct http_request *request, const char *name, struct shoal_bytes *text)
+{
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+
+    if (!http_decode_base64(http_bytes(*text), &bytes))
+        return HTTP_BAD(request, "%s is not base64url", name);
+    if (bytes.size > 0)
+        memcpy((void *)text->data, bytes.data, bytes.size);
+    text->size = bytes.size;
+    return true;
+}
+
+bool http_read_name(struct http_request *request, struct bytes text, struct shoal_bytes *ret_name)
+{
+    if (!unescape(request, &text, false))
+        return false;
+    *ret_name = shoal_view(text.data, text.size);
+    return !request->options.base64 || unwrap(request, "the bucket or key", ret_name);
+}
+
+static bool set_value(struct http_request *request, const struct parameter *row, struct bytes text)
+{
+    void *field = (char *)&request->options + row->offset;
+    int64_t number;
+
+    if (row->kind >= NAME) {
+        *(struct shoal_bytes *)field = shoal_view(text.data, text.size);
+        return true;
+    }
+    if (row->kind == BOOLEAN) {
+        *(bool *)field = text_is(text, "true") || text_is(text, "1");
+        return *(bool *)field || text_is(text, "false") || text_is(text, "0") ||
+               HTTP_BAD(request, "%s is true or false", row->name);
+    }
+    if (row->kind == QUORUM && rpc_quorum_parse(text, field) &&
+        (row->min == 1 || !rpc_quorum_is_wide(*(int32_t *)field)))
+        return true;
+    if (!text_to_integer(text, &number) || (uint64_t)number < row->min ||
+        (uint64_t)number > row->max) {
+        return HTTP_BAD(request, "%s is a number from %" PRIu64 " to %" PRIu64 "%s", row->name,
+                        row->min, row->max, row->kind == QUORUM ? ", or one, quorum or all" : "");
+    }
+    if (row->kind == NUMBER)
+        *(uint64_t *)field = (uint64_t)number;
+    else
+        *(uint32_t *)field = (uint32_t)number;
+    return true;
+}
+
+static bool read_parameter(struct http_request *request, struct bytes value, const char *accepted)
+{
+    const struct bytes name = http_split(&value, '=');
+    const unsigned row = find_parameter(name);
+
+    if (row == ARRAY_SIZE(parameters) ||
+        (row >= COMMON_PARAMETERS && !http_lists(accepted, name))) {
+        return HTTP_BAD(request,
+                        "this request has no parameter '%.*s'; it takes%stimeout_ms base64",
+                        (int)MIN(name.size, 64U), (const char *)name.data, accepted);
+    }
+    if (request->options.given >> row & 1)
+        return HTTP_BAD(request, "%s is given twice", parameters[row].name);
+    request->options.given |= UINT64_C(1) << row;
+    request->options.plain.set |= parameters[row].option;
+    return unescape(request, &value, true) && set_value(request, &parameters[row], value);
+}
+
+/* `base64` may stand behind the names that it applies to. */
+static bool finish_texts(struct http_request *request)
+{
+    for (uint64_t rest = request->options.given; rest; rest &= rest - 1) {
+        const struct parameter *row = &parameters[__builtin_ctzll(rest)];
+        void *field = (char *)&request->options + row->offset;
+
+        if ((row->kind == CURSOR || (row->kind == NAME && request->options.base64)) &&
+            !unwrap(request, row->name, field))
+            return false;
+        if (row->kind >= NAME && ((struct shoal_bytes *)field)->size > row->max)
+            return HTTP_BAD(request, "%s has at most %" PRIu64 " bytes", row->name, row->max);
+    }
+    return true;
+}
+
+/* The nodes remember writes for a time, so an id must tell its age. */
+static bool read_idempotency_key(struct http_request *request, struct bytes text)
+{
+    struct shoal_options *options = &request->options.plain;
+    const uint64_t now_ms = shoal_unix_ms(NULL);
+    size_t size;
+    const int r = sodium_hex2bin(options->request_id, SHOAL_REQUEST_ID_SIZE,
+                                 (const char *)text.data, text.size, "-\"", &size, NULL);
+    const uint64_t id_ms = bytes_load_big64(options->request_id) >> 16;
+
+    if (r || size != SHOAL_REQUEST_ID_SIZE || id_ms > now_ms + DAY_MS || id_ms + DAY_MS < now_ms) {
+        return HTTP_BAD(request, "an Idempotency-Key is a new UUID of version 7: 12 hexadecimal "
+                                 "digits of Unix milliseconds, then 20 random ones");
+    }
+    options->set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
+    options->retry = true; /* another gateway may have sent it */
+    return true;
+}
+
+static bool read_headers(struct http_request *request, const char *accepted)
+{
+    const struct bytes context = request->fields[FIELD_CONTEXT];
+    const struct bytes key = request->fields[FIELD_IDEMPOTENCY_KEY];
+    const bool reads = request->parser.method == HTTP_GET || request->parser.method == HTTP_HEAD;
+
+    for (unsigned i = FIELD_CONTEXT; i < FIELD_COUNT; i++) {
+        if (request->fields[i].data && !(reads && i == FIELD_IDEMPOTENCY_KEY) &&
+            !http_lists(accepted, bytes_of_string(http_field_names[i]))) {
+            return HTTP_BAD(request, "this request takes no %s%s", http_field_names[i],
+                            i >= FIELD_IF_MATCH ? "; only /v1/registers has conditions" : "");
+        }
+    }
+    if (context.data) {
+        if (!http_decode_base64(context, &request->context) || request->context.size == 0)
+            return HTTP_BAD(request, "Shoal-Context is the text that a GET of this key returned");
+        request->options.plain.context = http_view(&request->context);
+        request->options.plain.set |= SHOAL_OPTION_CONTEXT;
+    }
+    return !key.data || reads || read_idempotency_key(request, key);
+}
+
+bool http_read_options(struct http_request *request, struct bytes query, const char *accepted)
+{
+    while (query.size > 0) {
+        const struct bytes pair = http_split(&query, '&');
+
+        if (pair.size > 0 && !read_parameter(request, pair, accepted))
+            return false;
+    }
+    if (request->options.force)
+        request->options.plain.set |= SHOAL_OPTION_FORCE;
+    return finish_texts(request) && read_headers(request, accepted);
+}

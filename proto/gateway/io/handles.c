@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * libshoal's handles in the event loop. Beside those of the callers, each named node has one
+ * without a token. Its pings tell whether the node answers, and whether it asks for tokens. */
+#include "proto/base/memory.h"
+#include "proto/client/io/handle.h"
+#include "proto/client/lib/watch/waits.h"
+#include "proto/gateway/io/server.h"
+
+enum { PROBE_PAUSE_US = 2000 * 1000 };
+
+static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    (void)loop;
+    (void)events;
+    CONTAINER_OF(watcher, struct handle, watcher)->readable = true;
+}
+
+static struct handle *handle_new(struct server *server, struct shoal *shoal)
+{
+    struct handle *handle = mem_alloc(sizeof(*handle));
+
+    handle->shoal = shoal;
+    ev_io_init(&handle->watcher, on_readable, shoal_fd(shoal), EV_READ);
+    ev_io_start(server->loop, &handle->watcher);
+    LIST_INSERT_HEAD(&server->handles, handle, link);
+    return handle;
+}
+
+static void handle_free(struct server *server, struct handle *handle)
+{
+    LIST_REMOVE(handle, link);
+    ev_io_stop(server->loop, &handle->watcher);
+    shoal_close(handle->shoal);
+    mem_free(handle);
+}
+
+bool handles_open(struct gateway *gateway, struct gateway_caller *caller, const char *token)
+{
+    struct server *server = server_of(gateway);
+    struct handle *handle;
+
+    if (server->program->open_as(server->program->context, token, &caller->shoal) != 0)
+        return false;
+    handle = caller->watcher = handle_new(server, caller->shoal);
+    handle->caller = caller;
+    return true;
+}
+
+void handles_close(struct gateway *gateway, struct gateway_caller *caller)
+{
+    handle_free(server_of(gateway), caller->watcher);
+}
+
+bool handles_abandon(struct gateway_caller *caller, uint64_t id)
+{
+    return waits_abandon(&caller->shoal->client, id);
+}
+
+static void end_round(struct server *server)
+{
+    struct gateway *gateway = &server->gateway;
+
+    server->probe.next_us = gateway->now_us + PROBE_PAUSE_US;
+    gateway->nodes_answer = server->probe.open + server->probe.guarded > 0;
+    if (gateway->nodes_answer)
+        gateway->guarded = server->probe.open == 0;
+    else
+        server->probe.next_us = 0;
+    if (gateway->nodes_answer == server->probe.complained) {
+        server->probe.complained = !gateway->nodes_answer;
+        server_log("%s", gateway->nodes_answer ? "a node answers again" : server->probe.failure);
+    }
+    if (gateway->needs_guard && server->probe.open > 0) {
+        server->failed = true;
+        server_log(
+            "a node asks for no token, so everybody who reaches the gateway could read and write. "
+            "Set client_auth_file on all nodes, listen on 127.0.0.1, or accept it with --insecure");
+        server_stop(server);
+    }
+}
+
+static void take_probe(struct server *server, struct shoal *shoal)
+{
+    struct shoal_reply reply;
+
+    while (shoal_next(shoal, &reply)) {
+        if (!reply.failed)
+            server->probe.open++;
+        else if (strcmp(reply.code, "unauthorized") == 0 && !*shoal_reason_of(&reply))
+            server->probe.guarded++;
+        server->gateway.nodes_answer |= server->probe.open + server->probe.guarded > 0;
+        (void)snprintf(server->probe.failure, sizeof(server->probe.failure), "warning: %s: %s",
+                       reply.code, reply.message);
+        shoal_reply_fini(&reply);
+        if (--server->probe.waiting == 0)
+            end_round(server);
+    }
+}
+
+/* A `done` may close unused handles, so the one that is being read counts as used. */
+int handles_step(struct server *server)
+{
+    struct handle *handle;
+    int wait_ms = -1;
+
+    LIST_FOREACH(handle, &server->handles, link)
+    {
+        if (handle->readable || shoal_wait_ms(handle->shoal) == 0)
+            handle->readable = shoal_step(handle->shoal, 0) != 0;
+        if (!handle->caller) {
+            take_probe(server, handle->shoal);
+            continue;
+        }
+        handle->caller->connections++;
+        gateway_take_replies(handle->caller);
+        handle->caller->connections--;
+    }
+    LIST_FOREACH(handle, &server->handles, link)
+    {
+        const int ms = shoal_wait_ms(handle->shoal);
+
+        if (ms >= 0 && (wait_ms < 0 || ms < wait_ms))
+            wait_ms = ms;
+    }
+    return wait_ms;
+}
+
+bool probes_open(struct server *server)
+{
+    const struct gateway_program *program = server->program;
+
+    for (unsigned i = 0; i < program->node_count; i++) {
+        struct shoal *shoal;
+        const int r = program->open_node(program->context, program->nodes[i], &shoal);
+
+        if (r)
+            return server_log("%s", shoal_outcome_text(r));
+        handle_new(server, shoal);
+    }
+    return true;
+}
+
+void probes_send(struct server *server)
+{
+    const struct shoal_request ping = {.method = SHOAL_PING};
+    struct handle *handle;
+
+    if (server->probe.waiting || server->gateway.now_us < server->probe.next_us ||
+        server->gateway.stopping)
+        return;
+    server->probe.open = server->probe.guarded = 0;
+    LIST_FOREACH(handle, &server->handles, link)
+    {
+        if (!handle->caller && shoal_submit(handle->shoal, &ping, NULL) == 0)
+            server->probe.waiting++;
+    }
+}
+
+void probes_close(struct server *server)
+{
+    struct handle *next = LIST_FIRST(&server->handles);
+
+    for (struct handle *handle; (handle = next);) {
+        next = LIST_NEXT(handle, link);
+        handle_free(server, handle);
+    }
+}

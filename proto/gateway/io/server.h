@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Drives the gateway's core with libev: listeners and signals (server.c), clients' sockets
+ * (sockets.c), libshoal's handles (handles.c) and the certificate (certificate.c). */
+#pragma once
+
+#include "proto/gateway/driver.h"
+#include "proto/gateway/serve.h"
+#include "proto/io/tls.h"
+
+#include <stdio.h>
+
+#include <ev.h>
+
+enum { LISTENERS_MAX = 8 };
+
+struct listener {
+    ev_io watcher;
+    enum gateway_protocol_id protocol;
+};
+
+/* The handle of a caller, or one that probes a node. */
+struct handle {
+    ev_io watcher;
+    LIST_ENTRY(handle) link;
+    struct shoal *shoal;
+    struct gateway_caller *caller; /* NULL: it probes */
+    bool readable;
+};
+
+struct server {
+    struct gateway gateway;
+    struct gateway_settings settings;
+    const struct gateway_program *program;
+    struct ev_loop *loop;
+    bool failed;
+
+    struct listener listeners[LISTENERS_MAX];
+    unsigned listener_count;
+    ev_prepare before_wait;
+    ev_check after_wait;
+    ev_timer wake, sweep;
+    ev_signal signals[3];
+
+    LIST_HEAD(, handle) handles;
+    struct {
+        unsigned waiting, open, guarded; /* nodes, in this round */
+        uint64_t next_us;
+        char failure[SHOAL_ERROR_SIZE];
+        bool complained;
+    } probe;
+
+    struct tls_context *tls;   /* NULL: plain text */
+    uint64_t read_as, seen_as; /* digests of its files' inodes, sizes and times */
+    struct tls_names names;
+};
+
+static inline struct server *server_of(struct gateway *gateway)
+{
+    return CONTAINER_OF(gateway, struct server, gateway);
+}
+
+/* Writes a line to the log. Returns false, so that a function that fails can return its result. */
+bool server_log(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void server_stop(struct server *server);
+
+void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id protocol);
+bool sockets_flush(struct gateway_connection *connection);
+void sockets_hang_up(struct gateway_connection *connection);
+
+bool handles_open(struct gateway *gateway, struct gateway_caller *caller, const char *token);
+void handles_close(struct gateway *gateway, struct gateway_caller *caller);
+bool handles_abandon(struct gateway_caller *caller, uint64_t id);
+/* Steps those that have work. Returns the milliseconds until one has more; -1: never. */
+int handles_step(struct server *server);
+MUST_CHECK bool probes_open(struct server *server); /* false: the cause was printed */
+void probes_send(struct server *server);            /* if a round is due */
+void probes_close(struct server *server);
+
+/* False: the cause was printed, and the old certificate stays in use. */
+bool certificate_load(struct server *server);
+void certificate_watch(struct server *server); /* loads it if its files have changed */

@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The sockets of clients, with or without TLS. */
+#include "proto/base/memory.h"
+#include "proto/gateway/io/server.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { READ_SIZE = 64 << 10, KEEPALIVE_S = 120 };
+
+struct client_socket {
+    ev_io watcher;
+    struct gateway_connection *connection;
+    struct tls_stream *tls;
+    bool greeted, shaking; /* TLS: its first bytes have come; the handshake is not complete */
+    bool shut;             /* the end of the stream was sent */
+    struct buffer wire;
+    size_t sent; /* of `wire` */
+};
+
+/* The alert or sentence in `wire` is still sent. */
+static void give_up_tls(struct client_socket *socket)
+{
+    tls_free(TAKE(socket->tls));
+    buffer_clear(&socket->connection->output);
+    socket->connection->progress = GATEWAY_CLOSE;
+}
+
+static void take_records(struct client_socket *socket, struct bytes arrived)
+{
+    struct gateway_connection *connection = socket->connection;
+    struct server *server = server_of(connection->gateway);
+    int r = 0;
+
+    if (!socket->greeted && !tls_begins(arrived)) {
+        text_add(&socket->wire, connection->protocol->needs_tls);
+        give_up_tls(socket);
+        return;
+    }
+    socket->greeted = true;
+    if (socket->shaking)
+        r = tls_handshake(socket->tls, &arrived, &socket->wire);
+    if (socket->shaking && r == 0)
+        tls_names_note(&server->names, server->tls, socket->tls, socket->watcher.fd);
+    socket->shaking = r != 0;
+    if (r == 0)
+        r = tls_open(socket->tls, arrived, &connection->input, &socket->wire);
+    if (r == TLS_E_CLOSED)
+        connection->input_ended = true;
+    else if (r == TLS_E_FAILED)
+        give_up_tls(socket);
+}
+
+static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    static uint8_t data[READ_SIZE];
+    struct client_socket *socket = CONTAINER_OF(watcher, struct client_socket, watcher);
+    struct gateway_connection *connection = socket->connection;
+    const ssize_t size = events & EV_READ ? recv(watcher->fd, data, sizeof(data), 0) : -1;
+
+    (void)loop;
+    if (size > 0 && socket->tls)
+        take_records(socket, bytes_of(data, (size_t)size));
+    else if (size > 0)
+        buffer_append(&connection->input, data, (size_t)size);
+    else if (size == 0)
+        connection->input_ended = true;
+    else if ((events & EV_READ) && errno != EAGAIN && errno != EINTR)
+        gateway_hang_up(connection);
+    gateway_received(connection, (size_t)MAX(size, 0));
+}
+
+static void set_option(int fd, int level, int name, int value)
+{
+    (void)setsockopt(fd, level, name, &value, sizeof(value));
+}
+
+void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id protocol)
+{
+    struct client_socket *socket = mem_alloc(sizeof(*socket));
+    const char *refusal = gateway_protocol(protocol)->refusal;
+
+    socket->connection = gateway_accept(&server->gateway, protocol, socket);
+    if (!socket->connection) {
+        char request[4096];
+
+        /* Unread input would make the kernel reset the connection, and drop the refusal. */
+        (void)recv(fd, request, sizeof(request), 0);
+        if (!server->tls)
+            (void)send(fd, refusal, strlen(refusal), MSG_NOSIGNAL);
+        (void)close(fd);
+        mem_free(socket);
+        return;
+    }
+    set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S);
+    ev_io_init(&socket->watcher, on_socket, fd, EV_READ);
+    ev_io_start(server->loop, &socket->watcher);
+    if (!server->tls)
+        return;
+    socket->connection->encrypted = socket->shaking = true;
+    socket->tls = tls_accept(server->tls, false);
+    if (!socket->tls)
+        gateway_hang_up(socket->connection);
+}
+
+/* Moves the output to `wire` when that is empty, so that no bytes are ever shifted. */
+static bool fill_wire(struct client_socket *socket)
+{
+    struct gateway_connection *connection = socket->connection;
+
+    buffer_fini(&socket->wire);
+    socket->sent = 0;
+    if (!connection->encrypted) {
+        socket->wire = connection->output;
+        connection->output = (struct buffer){0};
+    } else if (socket->tls && !socket->shaking) {
+        if (connection->output.size &&
+            tls_seal(socket->tls, buffer_bytes(&connection->output), &socket->wire) != 0)
+            return false;
+        if (connection->progress & GATEWAY_CLOSE)
+            tls_close(socket->tls, &socket->wire);
+    }
+    buffer_clear(&connection->output);
+    return true;
+}
+
+static bool send_wire(struct client_socket *socket)
+{
+    for (;;) {
+        ssize_t size;
+
+        if (socket->sent == socket->wire.size && !fill_wire(socket))
+            return false;
+        if (socket->wire.size == 0)
+            return true;
+        size = send(socket->watcher.fd, socket->wire.data + socket->sent,
+                    socket->wire.size - socket->sent, MSG_NOSIGNAL);
+        if (size < 0)
+            return errno == EAGAIN || errno == EINTR;
+        socket->sent += (size_t)size;
+        gateway_sent(socket->connection, (size_t)size);
+    }
+}
+
+bool sockets_flush(struct gateway_connection *connection)
+{
+    struct ev_loop *loop = server_of(connection->gateway)->loop;
+    struct client_socket *socket = connection->socket;
+    int events;
+
+    if (!send_wire(socket))
+        return false;
+    connection->unsent = socket->wire.size - socket->sent;
+    if ((connection->progress & GATEWAY_CLOSE) && connection->unsent == 0) {
+        if (connection->input_ended || (!socket->shut && shutdown(socket->watcher.fd, SHUT_WR) < 0))
+            return false;
+        socket->shut = true;
+    } else if (socket->shaking && connection->progress == 0) {
+        connection->progress = GATEWAY_PARTIAL; /* a handshake has the deadline of a request */
+    }
+    events = (gateway_wants_input(connection) ? EV_READ : 0) | (connection->unsent ? EV_WRITE : 0);
+    if (events != (socket->watcher.events & (EV_READ | EV_WRITE))) {
+        ev_io_stop(loop, &socket->watcher);
+        ev_io_modify(&socket->watcher, events);
+        if (events)
+            ev_io_start(loop, &socket->watcher);
+    }
+    return true;
+}
+
+void sockets_hang_up(struct gateway_connection *connection)
+{
+    struct client_socket *socket = TAKE(connection->socket);
+
+    ev_io_stop(server_of(connection->gateway)->loop, &socket->watcher);
+    (void)close(socket->watcher.fd);
+    tls_free(socket->tls);
+    buffer_fini(&socket->wire);
+    mem_free(socket);
+}

@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: Apache-2.0
+gateway_sources = files('callers.c', 'calls.c', 'connections.c', 'metrics.c', 'text.c')
+gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
+  'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
+
+gateway_sources += files('http/answer.c', 'http/batch.c', 'http/json.c', 'http/keys.c', 'http/locks.c',
+  'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/routes.c')
+
+# Debian 12 ships llhttp as C sources, in the package that provides llhttp-dev.
+dep_llhttp = dependency('libllhttp', version: '>=8.1', method: 'pkg-config', required: false)
+if not dep_llhttp.found()
+  llhttp_include = '/usr/share/include/llhttp'
+  assert(import('fs').exists(llhttp_include), 'llhttp is missing: run deploy/install-packages')
+  dep_llhttp = declare_dependency(compile_args: ['-isystem', llhttp_include],
+    link_with: static_library('llhttp',
+      '/usr/share/llhttp/api.c', '/usr/share/llhttp/http.c', '/usr/share/llhttp/llhttp.c',
+      c_args: ['-w', '-DLLHTTP_STRICT_MODE=1', '-I' + llhttp_include]))
+endif
+
+gateway_lib = static_library('shoal_gateway', gateway_sources,
+  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_sodium])
+gateway_dep = declare_dependency(link_whole: gateway_lib,
+  dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_sodium])
+unit_tests += {'proto/gateway_limits': gateway_dep}
+gateway_io_dep = declare_dependency(dependencies: [gateway_dep, dep_ev],
+  sources: files('io/certificate.c', 'io/handles.c', 'io/server.c', 'io/sockets.c'))

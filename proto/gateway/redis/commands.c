@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The table of commands, and the arguments of those for strings and keys. Errors have Redis's
+ * words, because programs match them. */
+#include "proto/base/memory.h"
+#include "proto/gateway/redis/session.h"
+
+enum { LARGE_VALUE_SIZE = 64 << 10 };
+
+/* The keys are arguments 1, 1 + stride, and so on. With a stride of 2 each has its value behind it.
+ */
+bool redis_add_steps(struct redis_command *command, const struct redis_action *action,
+                     unsigned count, unsigned stride)
+{
+    for (unsigned i = 0; i < count; i++) {
+        const size_t size = command->arguments[1 + i * stride].size;
+
+        if (size == 0 || size > SHOAL_KEY_SIZE_MAX) {
+            resp_error(&command->answer, "ERR a key must have 1 to %d bytes", SHOAL_KEY_SIZE_MAX);
+            return false;
+        }
+    }
+    command->steps = count == 1 ? &command->only_step : mem_alloc(count * sizeof(*command->steps));
+    command->step_count = count;
+    redis_hold_bytes(command, (count - 1) * sizeof(*command->steps));
+    for (unsigned i = 0; i < count; i++) {
+        struct redis_step *step = &command->steps[i];
+
+        step->key = command->arguments[1 + i * stride];
+        step->action = *action;
+        if (stride == 2)
+            step->action.value = command->arguments[2 + i * stride];
+        step->plan = redis_plan_of(action);
+        /* The nodes must see a value that may be too large, even if the next command replaces it.
+         */
+        step->alone = step->action.value.size > LARGE_VALUE_SIZE;
+    }
+    return true;
+}
+
+static void add_step(struct redis_command *command, const struct redis_action *action)
+{
+    (void)redis_add_steps(command, action, 1, 1);
+}
+
+static bool read_integer(struct redis_command *command, struct bytes text, int64_t *ret_number)
+{
+    if (resp_to_integer(text, ret_number))
+        return true;
+    resp_error(&command->answer, RESP_NO_INTEGER);
+    return false;
+}
+
+/* Multiplies action->number, which is the unit, by the argument. */
+static bool read_time(struct redis_command *command, struct bytes text, int64_t least,
+                      struct redis_action *action)
+{
+    const uint64_t now_ms = shoal_unix_ms(gateway_handle(command->session->connection));
+    int64_t units;
+
+    if (!read_integer(command, text, &units))
+        return false;
+    if (units >= least && !__builtin_mul_overflow(units, action->number, &action->number) &&
+        (action->expiry == EXPIRY_AT || action->number <= INT64_MAX - (int64_t)now_ms))
+        return true;
+    resp_error(&command->answer, "ERR invalid expire time in '%s' command", command->spec->name);
+    return false;
+}
+
+static void each_key(struct redis_command *command)
+{
+    (void)redis_add_steps(command, &command->spec->action, command->count - 1, 1);
+}
+
+static void each_pair(struct redis_command *command)
+{
+    if (command->count % 2 == 0)
+        resp_error(&command->answer, "ERR wrong number of arguments for 'mset' command");
+    else
+        (void)redis_add_steps(command, &command->spec->action, command->count / 2, 2);
+}
+
+static void delete_if_equal(struct redis_command *command)
+{
+    struct redis_action action = command->spec->action;
+
+    action.expected = command->arguments[2];
+    add_step(command, &action);
+}
+
+static void add_amount(struct redis_command *command)
+{
+    struct redis_action action = command->spec->action;
+    int64_t amount;
+
+    if (!read_integer(command, command->arguments[2], &amount))
+        return;
+    if (__builtin_mul_overflow(amount, action.number, &action.number))
+        resp_error(&command->answer, "ERR decrement would overflow");
+    else
+        add_step(command, &action);
+}
+
+static void set_expiring(struct redis_command *command)
+{
+    struct redis_action action = command->spec->action;
+
+    action.value = command->arguments[3];
+    if (read_time(command, command->arguments[2], 1, &action))
+        add_step(command, &action);
+}
+
+/* --- the options of SET and GETEX --- */
+
+static const struct option {
+    const char *name;
+    bool for_set, for_getex;
+    unsigned condition; /* 0: the option is about the expiry */
+    enum redis_expiry expiry;
+    int64_t unit_ms;
+} options[] = {
+    {"ex", true, true, 0, EXPIRY_AFTER, 1000},   {"px", true, true, 0, EXPIRY_AFTER, 1},
+    {"exat", true, true, 0, EXPIRY_AT, 1000},    {"pxat", true, true, 0, EXPIRY_AT, 1},
+    {"keepttl", true, false, 0, EXPIRY_KEEP, 0}, {"persist", false, true, 0, EXPIRY_NEVER, 0},
+    {"nx", true, false, IF_ABSENT, 0, 0},        {"xx", true, false, IF_EXISTS, 0, 0},
+    {"ifeq", true, false, IF_EQUAL, 0, 0},
+};
+
+static const struct option *find_option(struct bytes name, bool is_set)
+{
+    for (const struct option *at = options; at < options + ARRAY_SIZE(options); at++) {
+        if ((is_set ? at->for_set : at->for_getex) && text_is(name, at->name))
+            return at;
+    }
+    return NULL;
+}
+
+/* An option may be repeated, but excludes the others of its kind. */
+static bool read_options(const struct redis_command *command, struct redis_action *action,
+                         struct bytes *ret_time)
+{
+    const bool is_set = action->change == CHANGE_SET;
+    const struct option *chosen[2] = {NULL, NULL};
+
+    for (unsigned i = is_set ? 3 : 2; i < command->count; i++) {
+        const struct option *option = find_option(command->arguments[i], is_set);
+
+        if (is_set && text_is(command->arguments[i], "get")) {
+            action->answer = ANSWER_OLD_VALUE;
+            continue;
+        }
+        if (!option || (chosen[!option->condition] && chosen[!option->condition] != option))
+            return false;
+        chosen[!option->condition] = option;
+        if (option->unit_ms || option->condition == IF_EQUAL) {
+            if (++i == command->count || (action->conditions & option->condition))
+                return false;
+            *(option->unit_ms ? ret_time : &action->expected) = command->arguments[i];
+        }
+        action->conditions |= option->condition;
+        if (!option->condition) {
+            action->expiry = option->expiry;
+            action->number = option->unit_ms;
+        }
+    }
+    return true;
+}
+
+static void set_or_getex(struct redis_command *command)
+{
+    struct redis_action action = command->spec->action;
+    struct bytes time = {0};
+
+    if (!read_options(command, &action, &time)) {
+        resp_error(&command->answer, RESP_SYNTAX_ERROR);
+        return;
+    }
+    if (action.change == CHANGE_SET)
+        action.value = command->arguments[2];
+    else if (action.expiry == EXPIRY_KEEP)
+        action.change = CHANGE_NONE;
+    else if (action.expiry == EXPIRY_NEVER)
+        action.conditions |= IF_EXPIRING;
+    if (action.number == 0 || read_time(command, time, 1, &action))
+        add_step(command, &action);
+}
+
+static void expire(struct redis_command *command)
+{
+    static const char *const names[] = {"nx", "xx", "gt", "lt"};
+    struct redis_action action = command->spec->action;
+
+    for (unsigned i = 3; i < command->count; i++) {
+        unsigned k = 0;
+
+        while (k < ARRAY_SIZE(names) && !text_is(command->arguments[i], names[k]))
+            k++;
+        if (k == ARRAY_SIZE(names)) {
+            resp_error(&command->answer, "ERR Unsupported option %.*s",
+                       RESP_SHOWN(command->arguments[i]));
+            return;
+        }
+        action.conditions |= (unsigned[]){IF_PERSISTENT, IF_EXPIRING, IF_LATER, IF_SOONER}[k];
+    }
+    if ((action.conditions & IF_PERSISTENT) &&
+        (action.conditions & (IF_EXPIRING | IF_LATER | IF_SOONER))) {
+        resp_error(&command->answer,
+                   "ERR NX and XX, GT or LT options at the same time are not compatible");
+    } else if ((action.conditions & IF_LATER) && (action.conditions & IF_SOONER)) {
+        resp_error(&command->answer, "ERR GT and LT options at the same time are not compatible");
+    } else if (read_time(command, command->arguments[2], INT64_MIN, &action)) {
+        add_step(command, &action);
+    }
+}
+
+/* --- the table --- */
+
+/* clang-format off */
+#define KEYS(name_, arity_, begin_, shape_, change_, answer_, expiry_, conditions_, number_)       \
+    {.name = (name_), .arity = (arity_), .traits = REDIS_QUEUED, .begin = (begin_),                \
+     .shape = SHAPE_##shape_,                                                                      \
+     .action = {.change = CHANGE_##change_, .answer = ANSWER_##answer_,                            \
+                .expiry = EXPIRY_##expiry_, .conditions = (conditions_), .number = (number_)}}
+#define OTHER(name_, arity_, begin_, traits_)                                                      \
+    {.name = (name_), .arity = (arity_), .traits = (traits_), .begin = (begin_)}
+
+static const struct redis_spec specs[] = {
+    KEYS("get",          2, each_key,        FIRST, NONE,      OLD_VALUE, KEEP,  0,           0),
+    KEYS("set",         -3, set_or_getex,    FIRST, SET,       OK,        NEVER, 0,           0),
+    KEYS("incr",         2, each_key,        FIRST, ADD,       SUM,       KEEP,  0,           1),
+    KEYS("del",         -2, each_key,        COUNT, DELETE,    HELD,      KEEP,  IF_EXISTS,   0),
+    KEYS("exists",      -2, each_key,        COUNT, NONE,      HELD,      KEEP,  IF_EXISTS,   0),
+    KEYS("setex",        4, set_expiring,    FIRST, SET,       OK,        AFTER, 0,           1000),
+    KEYS("psetex",       4, set_expiring,    FIRST, SET,       OK,        AFTER, 0,           1),
+    KEYS("setnx",        3, each_pair,       FIRST, SET,       HELD,      NEVER, IF_ABSENT,   0),
+    KEYS("getset",       3, each_pair,       FIRST, SET,       OLD_VALUE, NEVER, 0,           0),
+    KEYS("mset",        -3, each_pair,       FIRST, SET,       OK,        NEVER, 0,           0),
+    KEYS("mget",        -2, each_key,        ARRAY, NONE,      OLD_VALUE, KEEP,  0,           0),
+    KEYS("getex",       -2, set_or_getex,    FIRST, EXPIRY,    OLD_VALUE, KEEP,  IF_EXISTS,   0),
+    KEYS("getdel",       2, each_key,        FIRST, DELETE,    OLD_VALUE, KEEP,  IF_EXISTS,   0),
+    KEYS("delifeq",      3, delete_if_equal, FIRST, DELETE,    HELD,      KEEP,  IF_EQUAL,    0),
+    KEYS("unlink",      -2, each_key,        COUNT, DELETE,    HELD,      KEEP,  IF_EXISTS,   0),
+    KEYS("append",       3, each_pair,       FIRST, APPEND,    LENGTH,    KEEP,  0,           0),
+    KEYS("strlen",       2, each_key,        FIRST, NONE,      LENGTH,    KEEP,  0,           0),
+    KEYS("type",         2, each_key,        FIRST, NONE,      TYPE,      KEEP,  0,           0),
+    KEYS("decr",         2, each_key,        FIRST, ADD,       SUM,       KEEP,  0,           -1),
+    KEYS("incrby",       3, add_amount,      FIRST, ADD,       SUM,       KEEP,  0,           1),
+    KEYS("decrby",       3, add_amount,      FIRST, ADD,       SUM,       KEEP,  0,           -1),
+    KEYS("incrbyfloat",  3, each_pair,       FIRST, ADD_FLOAT, SUM,       KEEP,  0,           0),
+    KEYS("expire",      -3, expire,          FIRST, EXPIRY,    HELD,      AFTER, IF_EXISTS,   1000),
+    KEYS("pexpire",     -3, expire,          FIRST, EXPIRY,    HELD,      AFTER, IF_EXISTS,   1),
+    KEYS("expireat",    -3, expire,          FIRST, EXPIRY,    HELD,      AT,    IF_EXISTS,   1000),
+    KEYS("pexpireat",   -3, expire,          FIRST, EXPIRY,    HELD,      AT,    IF_EXISTS,   1),
+    KEYS("persist",      2, each_key,        FIRST, EXPIRY,    HELD,      NEVER, IF_EXPIRING, 0),
+    KEYS("ttl",          2, each_key,        FIRST, NONE,      TTL,       KEEP,  0,           1000),
+    KEYS("pttl",         2, each_key,        FIRST, NONE,      TTL,       KEEP,  0,           1),
+    KEYS("expiretime",   2, each_key,        FIRST, NONE,      EXPIRY,    KEEP,  0,           1000),
+    KEYS("pexpiretime",  2, each_key,        FIRST, NONE,      EXPIRY,    KEEP,  0,           1),
+    OTHER("watch",   -2, redis_watch,     REDIS_BARRIER),
+    OTHER("unwatch",  1, redis_unwatch,   REDIS_QUEUED),
+    OTHER("multi",    1, redis_multi,     0),
+    OTHER("exec",     1, redis_exec,      REDIS_NOT_QUEUED),
+    OTHER("discard",  1, redis_discard,   REDIS_NOT_QUEUED),
+    OTHER("scan",    -2, redis_scan,      REDIS_BARRIER),
+    OTHER("keys",     2, redis_list_keys, REDIS_BARRIER),
+    OTHER("dbsize",   1, redis_dbsize,    REDIS_BARRIER),
+    OTHER("flushdb", -1, redis_flushdb,   REDIS_BARRIER),
+    OTHER("ping",    -1, redis_ping,      REDIS_QUEUED),
+    OTHER("echo",     2, redis_echo,      REDIS_QUEUED),
+    OTHER("info",    -1, redis_info,      REDIS_QUEUED),
+    OTHER("client",  -2, redis_client,    0),
+    OTHER("auth",    -2, redis_greet,     REDIS_BARRIER),
+    OTHER("hello",   -1, redis_greet,     REDIS_BARRIER),
+    OTHER("select",   2, redis_select,    REDIS_BARRIER),
+    OTHER("reset",    1, redis_reset,     REDIS_BARRIER | REDIS_NOT_QUEUED),
+    OTHER("quit",    -1, redis_quit,      REDIS_NOT_QUEUED),
+};
+/* clang-format on */
+
+const struct redis_spec *redis_find(struct bytes name)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(specs); i++) {
+        if (text_is(name, specs[i].name))
+            return &specs[i];
+    }
+    return NULL;
+}

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/gateway/redis/keys.h"
+
+#include "proto/base/memory.h"
+
+/* Pipelines and commands with many keys get only so many turns at a time, or they would overload
+ * the nodes. An urgent key does not wait for them. */
+enum { TURNS_MAX = 1024 };
+
+static void move_to_chain(struct redis_key *key, struct redis_chain *chain)
+{
+    LIST_REMOVE(key, in_table);
+    LIST_INSERT_HEAD(chain, key, in_table);
+}
+
+static void resize(struct redis_keys *keys, size_t chain_count)
+{
+    struct redis_chain *chains = mem_alloc(chain_count * sizeof(*chains));
+    struct redis_key *key;
+
+    for (size_t i = 0; i < keys->chain_count; i++) {
+        while ((key = LIST_FIRST(&keys->chains[i])))
+            move_to_chain(key, &chains[key->hash & (chain_count - 1)]);
+    }
+    mem_free(keys->chains);
+    keys->chains = chains;
+    keys->chain_count = chain_count;
+}
+
+void redis_keys_open(struct gateway *gateway)
+{
+    if (!gateway->redis) {
+        gateway->redis = mem_alloc(sizeof(*gateway->redis));
+        gateway->redis->gateway = gateway;
+        bytes_store64(gateway->redis->seed, prng_next(&gateway->prng));
+        bytes_store64(gateway->redis->seed + 8, prng_next(&gateway->prng));
+        TAILQ_INIT(&gateway->redis->line);
+        resize(gateway->redis, 64);
+    }
+    gateway->redis->sessions++;
+}
+
+static void key_free(struct redis_key *key)
+{
+    LIST_REMOVE(key, in_table);
+    key->keys->count--;
+    mem_free(key);
+}
+
+void redis_keys_close(struct gateway *gateway)
+{
+    struct redis_keys *keys = gateway->redis;
+
+    if (--keys->sessions > 0)
+        return;
+    for (size_t i = 0; i < keys->chain_count; i++) {
+        for (struct redis_key *key = LIST_FIRST(&keys->chains[i]), *next; key; key = next) {
+            next = LIST_NEXT(key, in_table);
+            key_free(key);
+        }
+    }
+    redis_turns_free(keys);
+    mem_free(keys->chains);
+    mem_free(TAKE(gateway->redis));
+}
+
+static void line_up(struct redis_key *key, const struct redis_session *session)
+{
+    key->urgent = session->load <= 2; /* one command, and its step */
+    if (key->urgent)
+        TAILQ_INSERT_HEAD(&key->keys->line, key, in_line);
+    else
+        TAILQ_INSERT_TAIL(&key->keys->line, key, in_line);
+}
+
+static struct redis_key *key_of(const struct redis_session *session, struct bytes name)
+{
+    struct redis_keys *keys = session->connection->gateway->redis;
+    const struct gateway_caller *caller = session->token.size ? session->connection->caller : NULL;
+    const uint64_t hash = hash64(keys->seed, name);
+    struct redis_key *key;
+
+    LIST_FOREACH(key, &keys->chains[hash & (keys->chain_count - 1)], in_table)
+    {
+        if (key->caller == caller && key->database == session->database &&
+            bytes_equal(bytes_of(key->name, key->name_size), name))
+            return key;
+    }
+    if (++keys->count > keys->chain_count)
+        resize(keys, 2 * keys->chain_count);
+    key = mem_alloc(sizeof(*key) + name.size);
+    key->keys = keys;
+    key->caller = caller;
+    key->database = session->database;
+    key->hash = hash;
+    key->name_size = name.size;
+    memcpy(key->name, name.data, name.size);
+    TAILQ_INIT(&key->steps);
+    LIST_INSERT_HEAD(&keys->chains[hash & (keys->chain_count - 1)], key, in_table);
+    line_up(key, session);
+    return key;
+}
+
+void redis_keys_queue(struct redis_command *root, struct redis_step *step)
+{
+    step->root = root;
+    root->session->load++;
+    step->queue = key_of(root->session, step->key);
+    TAILQ_INSERT_TAIL(&step->queue->steps, step, link);
+    redis_hold_bytes(root, sizeof(struct redis_key) + step->key.size);
+    redis_wait(root);
+}
+
+void redis_keys_drop(struct redis_step *step)
+{
+    if (step->queue)
+        TAILQ_REMOVE(&step->queue->steps, step, link);
+    step->queue = NULL;
+}
+
+void redis_keys_end_step(struct redis_step *step)
+{
+    redis_keys_drop(step);
+    step->root->session->load--;
+    redis_continue(step->root);
+}
+
+/* While the key or the whole cluster fails, steps that have waited for a timeout get no turn of
+ * their own. Neither do the other keys of a command that has failed. */
+static void drop_hopeless(struct redis_key *key)
+{
+    const uint64_t answered_us = key->failed ? 0 : key->keys->answered_us;
+
+    for (struct redis_step *step = TAILQ_FIRST(&key->steps), *next; step; step = next) {
+        next = TAILQ_NEXT(step, link);
+        if (key->keys->gateway->now_us >= MAX(step->root->began_us, answered_us) + REDIS_TIMEOUT_US)
+            redis_fail(step->root, "timeout", "the cluster has not answered earlier commands");
+        if (step->root->answer.size == 0)
+            return;
+        redis_keys_end_step(step);
+    }
+}
+
+void redis_keys_run(struct gateway *gateway)
+{
+    struct redis_keys *keys = gateway->redis;
+    struct redis_key *key;
+
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed key has left the line. */
+    while ((key = TAILQ_FIRST(&keys->line)) && (key->urgent || keys->turn_count < TURNS_MAX)) {
+        TAILQ_REMOVE(&keys->line, key, in_line);
+        drop_hopeless(key);
+        if (TAILQ_EMPTY(&key->steps))
+            key_free(key);
+        else
+            redis_turn_begin(key);
+    }
+}
+
+void redis_keys_return(struct redis_key *key)
+{
+    struct gateway *gateway = key->keys->gateway;
+
+    if (TAILQ_EMPTY(&key->steps))
+        key_free(key);
+    else
+        line_up(key, TAILQ_FIRST(&key->steps)->root->session);
+    redis_keys_run(gateway);
+}

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * SCAN, KEYS, DBSIZE and FLUSHDB go through the pages of `list` or `drop`.
+ *
+ * A Redis cursor is a number, and JavaScript's clients keep only 53 bits of it. So it has the top
+ * 53 bits of the ring position in the cluster's cursor, and any gateway can continue with it. */
+#include "proto/base/memory.h"
+#include "proto/client/lib/route.h"
+#include "proto/gateway/redis/session.h"
+#include "proto/wire/list_cursor.h"
+
+enum {
+    CURSOR_SHIFT = 64 - 53,
+    SCAN_COUNT = 10,
+    SCAN_PAGES_MAX = 16,
+    PATTERN_SIZE_MAX = SHOAL_KEY_SIZE_MAX,
+};
+
+enum job { JOB_SCAN, JOB_KEYS, JOB_COUNT, JOB_FLUSH };
+
+struct redis_listing {
+    enum job job;
+    struct bytes pattern;
+    uint64_t position; /* SCAN: where it begins, until the cluster's cursor for that is known */
+    uint64_t wanted, found, pages;
+    uint64_t deadline_us; /* for repeating the present page */
+    struct shoal_page page;
+    struct buffer keys;
+};
+
+/* --- patterns --- */
+
+/* Takes a class such as [^a-c] from the pattern, whose '[' has been read. */
+static bool class_matches(struct reader *pattern, uint8_t byte)
+{
+    const bool negated = pattern->rest.size > 0 && pattern->rest.data[0] == '^';
+    bool found = false;
+
+    (void)reader_bytes(pattern, negated);
+    while (pattern->rest.size > 0) {
+        uint8_t first = reader_u8(pattern), last = first;
+
+        if (first == '\\' && pattern->rest.size > 0)
+            first = last = reader_u8(pattern);
+        else if (first == ']')
+            break;
+        else if (pattern->rest.size >= 2 && pattern->rest.data[0] == '-')
+            last = (uint8_t)(reader_u16(pattern) >> 8);
+        found |= byte >= MIN(first, last) && byte <= MAX(first, last);
+    }
+    return found != negated;
+}
+
+static bool item_matches(struct reader *pattern, uint8_t byte)
+{
+    const uint8_t first = reader_u8(pattern);
+
+    if (first == '[')
+        return class_matches(pattern, byte);
+    if (first == '\\' && pattern->rest.size > 0)
+        return reader_u8(pattern) == byte;
+    return first == '?' || first == byte;
+}
+
+/* After a mismatch only the last star takes one more byte, so the time is not exponential. */
+static bool redis_matches(struct bytes pattern, struct bytes key)
+{
+    struct reader rest = {.rest = pattern}, after_star = {.failed = true};
+    size_t at = 0, star_end = 0;
+
+    while (at < key.size || rest.rest.size > 0) {
+        if (rest.rest.size > 0 && rest.rest.data[0] == '*') {
+            (void)reader_u8(&rest);
+            after_star = rest;
+            star_end = at;
+        } else if (at < key.size && rest.rest.size > 0 && item_matches(&rest, key.data[at])) {
+            at++;
+        } else if (!after_star.failed && at < key.size) {
+            rest = after_star;
+            at = ++star_end;
+        } else {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The nodes filter by the start of the pattern that has no special characters. */
+static struct bytes prefix_of(struct bytes pattern)
+{
+    size_t size = 0;
+
+    while (size < pattern.size && !strchr("*?[\\", pattern.data[size]))
+        size++;
+    return bytes_of(pattern.data, size);
+}
+
+/* --- pages --- */
+
+void redis_listing_end(struct redis_session *session)
+{
+    if (session->listing)
+        buffer_fini(&session->listing->keys);
+    mem_free(TAKE(session->listing));
+}
+
+/* A drop whose node was lost fails only after a whole timeout. */
+static void renew_deadline(struct redis_session *session)
+{
+    const uint64_t timeouts = session->listing->job == JOB_FLUSH ? 2 : 1;
+
+    session->listing->deadline_us =
+        session->connection->gateway->now_us + timeouts * REDIS_TIMEOUT_US;
+}
+
+static void ask(struct redis_session *session)
+{
+    const struct redis_listing *listing = session->listing;
+    char room[SHOAL_BUCKET_SIZE_MAX + 1];
+    const struct bytes bucket = redis_bucket(session, room), prefix = prefix_of(listing->pattern);
+    struct shoal_request request = {.method = listing->job == JOB_FLUSH ? SHOAL_DROP : SHOAL_LIST,
+                                    .bucket = shoal_view(bucket.data, bucket.size),
+                                    .key = shoal_view(prefix.data, prefix.size),
+                                    .value =
+                                        shoal_view(listing->page.cursor, listing->page.cursor_size),
+                                    .options = {.set = SHOAL_OPTION_REGISTERS}};
+
+    if (listing->position > 0) /* the cursor's checksum needs the ring's seed */
+        request = (struct shoal_request){.method = SHOAL_LAYOUT};
+    GATEWAY_SUBMIT(&session->call, shoal_submit, &request);
+}
+
+static bool take_layout(struct redis_session *session, const struct shoal_reply *reply)
+{
+    struct redis_listing *listing = session->listing;
+    CLEANUP(route_fini) struct route route = {0};
+    char room[SHOAL_BUCKET_SIZE_MAX + 1];
+
+    if (route_decode(&route, bytes_of(reply->result.data, reply->result.size)) != 0)
+        return false;
+    bytes_store64(listing->page.cursor, listing->position);
+    bytes_store64(listing->page.cursor + 8,
+                  list_cursor_check(route.ring_seed, listing->position, redis_bucket(session, room),
+                                    prefix_of(listing->pattern), true));
+    listing->page.cursor_size = LIST_CURSOR_SIZE;
+    listing->position = 0;
+    return true;
+}
+
+static bool take_page(struct redis_command *command, const struct shoal_reply *reply)
+{
+    struct redis_listing *listing = command->session->listing;
+    const size_t size = listing->keys.size;
+    struct shoal_entry entry;
+
+    if (!shoal_page_open(reply, &listing->page))
+        return false;
+    listing->pages++;
+    command->wrote |= listing->job == JOB_FLUSH && listing->page.count > 0;
+    while (listing->job != JOB_FLUSH && shoal_page_next(&listing->page, &entry)) {
+        const struct bytes key = bytes_of(entry.key.data, entry.key.size);
+
+        if (!redis_matches(listing->pattern, key))
+            continue;
+        listing->found++;
+        if (listing->job != JOB_COUNT)
+            resp_bulk(&listing->keys, key);
+    }
+    redis_hold_bytes(command, listing->keys.size - size);
+    return true;
+}
+
+static void write_result(struct redis_command *command)
+{
+    const struct redis_listing *listing = command->session->listing;
+    uint8_t room[TEXT_DIGITS_SIZE];
+    uint64_t cursor = 0;
+
+    command->wrote = command->may_have_written = false;
+    if (listing->job == JOB_FLUSH) {
+        resp_status(&command->answer, "OK");
+        return;
+    }
+    if (listing->job == JOB_COUNT) {
+        resp_integer(&command->answer, (int64_t)listing->found);
+        return;
+    }
+    if (listing->job == JOB_SCAN) {
+        if (listing->page.cursor_size > 0)
+            cursor = MAX(bytes_load64(listing->page.cursor) >> CURSOR_SHIFT, UINT64_C(1));
+        resp_array(&command->answer, 2);
+        resp_bulk(&command->answer, text_digits((int64_t)cursor, room));
+    }
+    resp_array(&command->answer, listing->found);
+    buffer_append(&command->answer, listing->keys.data, listing->keys.size);
+}
+
+/* False: the command has its answer. */
+static bool take_reply(struct redis_command *command, const struct shoal_reply *reply)
+{
+    struct redis_session *session = command->session;
+    struct redis_listing *listing = session->listing;
+
+    if (!(reply->method == SHOAL_LAYOUT ? take_layout(session, reply) : take_page(command, reply)))
+        redis_fail(command, "malformed", "a node's answer cannot be read");
+    else if (listing->page.cursor_size == 0 ||
+             (listing->job == JOB_SCAN &&
+              (listing->found >= listing->wanted || listing->pages == SCAN_PAGES_MAX)))
+        write_result(command);
+    else if (listing->keys.size > REDIS_ANSWER_SIZE_MAX)
+        redis_fail(command, "too_large", "the answer would exceed 64 MiB; use SCAN");
+    else if (session->connection->gone && listing->job != JOB_FLUSH)
+        redis_fail(command, "unreachable", "the client is gone");
+    renew_deadline(session);
+    return command->answer.size == 0;
+}
+
+static void call_done(struct gateway_call *call, struct shoal_reply *reply)
+{
+    struct redis_session *session = CONTAINER_OF(call, struct redis_session, call);
+    struct redis_command *command = TAILQ_FIRST(&session->commands);
+
+    if (!reply || (!reply->failed && take_reply(command, reply))) {
+        ask(session);
+        return;
+    }
+    if (reply->failed) {
+        /* libshoal does not repeat a drop whose node was lost. */
+        const bool in_doubt = session->listing->job == JOB_FLUSH && reply->may_apply == 1 &&
+                              strcmp(reply->code, "unauthorized") != 0;
+
+        command->may_have_written |= in_doubt;
+        if ((reply->retry_after_ms >= 0 || in_doubt) &&
+            call->connection->gateway->now_us < session->listing->deadline_us) {
+            gateway_pause(call);
+            return;
+        }
+        redis_fail(command, reply->code, reply->message);
+    }
+    redis_listing_end(session);
+    redis_continue(command);
+}
+
+static void begin(struct redis_command *command, struct redis_listing listing)
+{
+    struct redis_session *session = command->session;
+
+    if (listing.pattern.size > PATTERN_SIZE_MAX) {
+        resp_error(&command->answer, "ERR a pattern may have at most %d bytes", PATTERN_SIZE_MAX);
+        return;
+    }
+    session->listing = mem_copy(&listing, sizeof(listing));
+    renew_deadline(session);
+    session->call.done = call_done;
+    redis_wait(command);
+    ask(session);
+}
+
+/* --- commands --- */
+
+void redis_scan(struct redis_command *command)
+{
+    struct redis_listing listing = {.job = JOB_SCAN, .pattern = bytes_of_string("*")};
+    int64_t cursor, count = SCAN_COUNT;
+    bool strings = true;
+
+    if (!resp_to_integer(command->arguments[1], &cursor) || (uint64_t)cursor >> 53 != 0)
+        resp_error(&command->answer, "ERR invalid cursor");
+    for (unsigned i = 2; i < command->count && command->answer.size == 0; i += 2) {
+        const bool has_value = i + 1 < command->count;
+        const struct bytes name = command->arguments[i], value = command->arguments[i + has_value];
+
+        if (has_value && text_is(name, "match"))
+            listing.pattern = value;
+        else if (has_value && text_is(name, "type"))
+            strings = text_is(value, "string");
+        else if (has_value && text_is(name, "count") && !resp_to_integer(value, &count))
+            resp_error(&command->answer, RESP_NO_INTEGER);
+        else if (!has_value || !text_is(name, "count") || count < 1)
+            resp_error(&command->answer, RESP_SYNTAX_ERROR);
+    }
+    if (command->answer.size > 0)
+        return;
+    listing.position = (uint64_t)cursor << CURSOR_SHIFT;
+    listing.wanted = (uint64_t)count;
+    if (strings) {
+        begin(command, listing);
+        return;
+    }
+    resp_array(&command->answer, 2);
+    resp_text(&command->answer, "0");
+    resp_array(&command->answer, 0);
+}
+
+void redis_list_keys(struct redis_command *command)
+{
+    begin(command, (struct redis_listing){.job = JOB_KEYS, .pattern = command->arguments[1]});
+}
+
+void redis_dbsize(struct redis_command *command)
+{
+    begin(command, (struct redis_listing){.job = JOB_COUNT, .pattern = bytes_of_string("*")});
+}
+
+void redis_flushdb(struct redis_command *command)
+{
+    const struct bytes last = command->arguments[command->count - 1];
+
+    if (command->count == 1 ||
+        (command->count == 2 && (text_is(last, "sync") || text_is(last, "async"))))
+        begin(command, (struct redis_listing){.job = JOB_FLUSH});
+    else
+        resp_error(&command->answer, RESP_SYNTAX_ERROR);
+}

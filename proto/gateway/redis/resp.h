@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * RESP, the protocol of Redis: reads requests and writes answers. A request is an array of bulk
+ * strings, or an inline request, which is a line of words. */
+#pragma once
+
+#include "proto/gateway/text.h"
+
+enum { RESP_ARGUMENTS_MAX = 1 << 17, RESP_LINE_SIZE_MAX = 64 << 10 };
+
+enum resp_outcome { RESP_E_MORE = 1, RESP_E_MALFORMED };
+
+/* Remembers its place, so a request that arrives in pieces is read once. It begins as zeroes. */
+struct resp_scanner {
+    size_t size;         /* of the request's complete parts */
+    size_t needed;       /* the request has at least so many bytes */
+    unsigned count;      /* of arguments; an empty line has none */
+    unsigned seen;       /* complete arguments */
+    const char *problem; /* after RESP_E_MALFORMED */
+};
+
+/* `input` begins with the request. 0: the request is complete; zero the scanner before the next. */
+MUST_CHECK int resp_scan(struct resp_scanner *scanner, struct bytes input);
+/* Copies the arguments of a complete request. `room` has the request's size. */
+void resp_arguments(struct bytes request, uint8_t *room, struct bytes *ret_arguments);
+
+/* Accepts only the shortest decimal form, as Redis does. */
+MUST_CHECK bool resp_to_integer(struct bytes text, int64_t *ret_number);
+
+void resp_status(struct buffer *answer, const char *text);
+void resp_integer(struct buffer *answer, int64_t number);
+void resp_bulk(struct buffer *answer, struct bytes value);
+void resp_text(struct buffer *answer, const char *text);
+void resp_array(struct buffer *answer, size_t count);
+void resp_map(struct buffer *answer, size_t pairs, bool resp3);
+void resp_null(struct buffer *answer, bool resp3);
+void resp_null_array(struct buffer *answer, bool resp3);
+/* The text begins with a code in capitals. Control characters are replaced. */
+void resp_error(struct buffer *answer, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* For "%.*s": the start of a client's argument. */
+#define RESP_SHOWN(argument) (int)MIN((argument).size, (size_t)128), (const char *)(argument).data
+
+#define RESP_SYNTAX_ERROR "ERR syntax error"
+#define RESP_NO_INTEGER   "ERR value is not an integer or out of range"

@@ -1,0 +1,370 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/gateway/redis/session.h"
+
+#include "proto/base/memory.h"
+
+#include <stdio.h>
+
+enum {
+    /* A connection begins only so many commands that their answers are likely to fit into this. */
+    WINDOW_SIZE = 8 << 20,
+    /* Many clients send a whole pipeline before they read its first answer. */
+    OUTPUT_MAX = 128 << 20,
+    FIRST_TYPICAL_SIZE = 256 << 10,
+    STRANGER_REQUEST_SIZE_MAX = 16 << 10, /* before AUTH, if the nodes ask for tokens */
+};
+
+struct bytes redis_bucket(const struct redis_session *session,
+                          char room[static SHOAL_BUCKET_SIZE_MAX + 1])
+{
+    const char *bucket = session->connection->gateway->settings->redis_bucket;
+
+    if (session->database == 0)
+        return bytes_of_string(bucket);
+    (void)snprintf(room, SHOAL_BUCKET_SIZE_MAX + 1, "%s.%u", bucket, session->database);
+    return bytes_of_string(room);
+}
+
+/* --- commands --- */
+
+void redis_hold_bytes(struct redis_command *command, size_t size)
+{
+    command->size += size;
+    command->session->connection->held += size;
+}
+
+/* With a `count` of 0 it only carries an answer. */
+static struct redis_command *command_new(struct redis_session *session, struct bytes request,
+                                         unsigned count)
+{
+    const size_t size = sizeof(struct redis_command) + count * sizeof(struct bytes) + request.size;
+    struct redis_command *command = mem_alloc(size);
+
+    command->session = session;
+    command->count = count;
+    TAILQ_INIT(&command->queued);
+    redis_hold_bytes(command, size);
+    if (count > 0) {
+        resp_arguments(request, (uint8_t *)(command->arguments + count), command->arguments);
+        command->spec = redis_find(command->arguments[0]);
+    }
+    return command;
+}
+
+static void free_one(struct redis_command *command)
+{
+    for (unsigned i = 0; i < command->step_count; i++) {
+        redis_keys_drop(&command->steps[i]);
+        buffer_fini(&command->steps[i].answer);
+    }
+    command->session->connection->held -= command->size + command->answer_size;
+    buffer_fini(&command->answer);
+    if (command->steps != &command->only_step)
+        mem_free(command->steps);
+    mem_free(command);
+}
+
+void redis_command_free(struct redis_command *command)
+{
+    for (struct redis_command *at = TAILQ_FIRST(&command->queued), *next; at; at = next) {
+        next = TAILQ_NEXT(at, link);
+        free_one(at);
+    }
+    free_one(command);
+}
+
+void redis_commands_free(struct redis_commands *commands)
+{
+    for (struct redis_command *at = TAILQ_FIRST(commands), *next; at; at = next) {
+        next = TAILQ_NEXT(at, link);
+        redis_command_free(at);
+    }
+    TAILQ_INIT(commands);
+}
+
+void redis_wait(struct redis_command *command)
+{
+    if (command->waiting++ == 0)
+        gateway_hold(command->session->connection);
+}
+
+void redis_continue(struct redis_command *command)
+{
+    if (--command->waiting == 0)
+        gateway_release(command->session->connection, command->answer.size == 0);
+}
+
+/* --- answers --- */
+
+/* Clients repeat whole pipelines after TRYAGAIN, LOADING and the like, so those are not used. */
+const char *redis_error_code(const char *code, bool has_token)
+{
+    if (strcmp(code, "unauthorized") == 0)
+        return has_token ? "NOPERM" : "NOAUTH";
+    if (strcmp(code, "too_large") == 0 || strcmp(code, "bad_request") == 0)
+        return "ERR";
+    return strcmp(code, "disk_full") == 0 || strcmp(code, "memory_full") == 0 ? "OOM"
+                                                                              : "UNAVAILABLE";
+}
+
+void redis_fail(struct redis_command *command, const char *code, const char *message)
+{
+    const char *word = redis_error_code(code, command->session->token.size > 0);
+
+    if (command->answer.size > 0)
+        return;
+    command->cluster_failed = strcmp(word, "UNAVAILABLE") == 0 || strcmp(word, "OOM") == 0;
+    resp_error(&command->answer, "%s %s", word,
+               strcmp(word, "NOAUTH") == 0 ? "Authentication required." : message);
+}
+
+/* False: an answer was dropped, because all together were too large. */
+static bool write_steps(const struct redis_command *command, struct buffer *output)
+{
+    const enum redis_shape shape = command->spec->shape;
+    const unsigned count = shape == SHAPE_FIRST ? 1 : command->step_count;
+    int64_t held = 0;
+
+    if (shape == SHAPE_ARRAY)
+        resp_array(output, count);
+    for (const struct redis_step *step = command->steps; step < command->steps + count; step++) {
+        if (step->answer.size == 0)
+            return false;
+        held += step->held;
+        if (shape != SHAPE_COUNT)
+            buffer_append(output, step->answer.data, step->answer.size);
+    }
+    if (shape == SHAPE_COUNT)
+        resp_integer(output, held);
+    return true;
+}
+
+static bool write_transaction(const struct redis_command *exec, struct buffer *output)
+{
+    const struct redis_command *command;
+    size_t count = 0;
+
+    TAILQ_FOREACH(command, &exec->queued, link)
+    count++;
+    resp_array(output, count);
+    TAILQ_FOREACH(command, &exec->queued, link)
+    {
+        buffer_append(output, command->answer.data, command->answer.size);
+        if (command->answer.size == 0 && !write_steps(command, output))
+            return false;
+    }
+    return true;
+}
+
+static void write_answer(const struct redis_command *command, struct buffer *output)
+{
+    const struct buffer *answer = &command->answer;
+    const size_t start = output->size;
+
+    if (answer->size > 0 && (command->wrote || command->may_have_written)) {
+        const char *cause = memchr(answer->data, ' ', answer->size);
+
+        resp_error(output, "UNKNOWN the command may have taken effect%s:%.*s",
+                   command->wrote ? " in part" : "",
+                   (int)((const char *)answer->data + answer->size - 2 - cause), cause);
+    } else if (answer->size > 0) {
+        buffer_append(output, answer->data, answer->size);
+    } else if (command->aborted) {
+        resp_null_array(output, command->session->resp3);
+    } else if (!(command->spec->begin == redis_exec ? write_transaction : write_steps)(command,
+                                                                                       output)) {
+        output->size = start;
+        resp_error(output, "%s the answer would exceed %d MiB",
+                   command->wrote ? "UNKNOWN the command has taken effect, but" : "ERR",
+                   REDIS_ANSWER_SIZE_MAX >> 20);
+    }
+}
+
+static void answer_ready(struct redis_session *session)
+{
+    struct gateway_connection *connection = session->connection;
+    struct redis_command *command = TAILQ_FIRST(&session->commands), *next;
+
+    for (; command && command->waiting == 0; command = next) {
+        const size_t start = connection->output.size;
+        enum gateway_result result = GATEWAY_DONE;
+
+        write_answer(command, &connection->output);
+        if (connection->output.data[start] == '-')
+            result = command->cluster_failed ? GATEWAY_SERVER_ERROR : GATEWAY_CLIENT_ERROR;
+        gateway_request_ended(connection, result, command->began_us);
+        session->typical_size =
+            MAX((connection->output.size - start) / MAX(command->step_count, 1U),
+                session->typical_size - session->typical_size / 16);
+        next = TAILQ_NEXT(command, link);
+        TAILQ_REMOVE(&session->commands, command, link);
+        session->load--;
+        redis_command_free(command);
+    }
+    session->blocked &= command != NULL;
+}
+
+/* --- requests --- */
+
+static struct redis_command *expect_answer(struct redis_command *command)
+{
+    TAILQ_INSERT_TAIL(&command->session->commands, command, link);
+    command->session->load++;
+    command->began_us = command->session->connection->gateway->now_us;
+    return command;
+}
+
+static struct buffer *new_answer(struct redis_session *session)
+{
+    return &expect_answer(command_new(session, bytes_of(NULL, 0), 0))->answer;
+}
+
+static bool is_refused(struct redis_command *command)
+{
+    const struct redis_spec *spec = command->spec;
+    const int count = (int)command->count;
+
+    if (!spec) {
+        resp_error(&command->answer,
+                   "ERR unknown command '%.*s': the Shoal gateway serves strings and keys, but no "
+                   "hashes, lists, sets, scripts or pub/sub",
+                   RESP_SHOWN(command->arguments[0]));
+    } else if (spec->arity > 0 ? count != spec->arity : count < -spec->arity) {
+        resp_error(&command->answer, "ERR wrong number of arguments for '%s' command", spec->name);
+    } else if (command->session->in_multi && !(spec->traits & (REDIS_QUEUED | REDIS_NOT_QUEUED))) {
+        resp_error(&command->answer, "ERR Command '%s' not allowed inside a transaction",
+                   spec->name);
+    }
+    return command->answer.size > 0;
+}
+
+static bool is_barrier(const struct redis_command *command)
+{
+    const struct redis_spec *spec = command->spec;
+
+    /* Earlier commands may still show that the watched key has changed. */
+    return spec && ((spec->traits & REDIS_BARRIER) ||
+                    (spec->begin == redis_exec && command->session->watch.key.size > 0));
+}
+
+static void begin(struct redis_command *command)
+{
+    struct redis_session *session = command->session;
+
+    session->blocked = is_barrier(command);
+    if (is_refused(command)) {
+        session->multi_failed |= session->in_multi;
+        (void)expect_answer(command);
+    } else if (session->in_multi && !(command->spec->traits & REDIS_NOT_QUEUED)) {
+        redis_transaction_add(command, new_answer(session));
+    } else {
+        command->spec->begin(expect_answer(command));
+        for (unsigned i = 0; i < command->step_count && command->spec->begin != redis_exec; i++)
+            redis_keys_queue(command, &command->steps[i]);
+    }
+}
+
+/* Why a request of this size is not received, or NULL. */
+static const char *size_problem(const struct redis_session *session, size_t size)
+{
+    if (size > STRANGER_REQUEST_SIZE_MAX && session->token.size == 0 &&
+        session->connection->gateway->guarded)
+        return "NOAUTH Authentication required.";
+    if (size > GATEWAY_REQUEST_SIZE_MAX)
+        return "ERR Protocol error: a request may have at most 16 MiB";
+    return gateway_has_room(session->connection, size)
+               ? NULL
+               : "OOM the gateway has no memory for a request of this size now";
+}
+
+/* Sets session->next, unless the request is empty. False: there is no whole request. */
+static bool parse(struct redis_session *session, struct reader *input)
+{
+    struct resp_scanner *scanner = &session->scanner;
+    const int r = resp_scan(scanner, input->rest);
+    const char *problem = size_problem(session, MAX(scanner->needed, scanner->size));
+
+    if (r == RESP_E_MALFORMED)
+        resp_error(new_answer(session), "ERR Protocol error: %s", scanner->problem);
+    else if (problem)
+        resp_error(new_answer(session), "%s", problem);
+    session->closing = r == RESP_E_MALFORMED || problem;
+    if (r || problem)
+        return false;
+    const struct bytes request = reader_bytes(input, scanner->size);
+
+    if (scanner->count > 0) {
+        gateway_request_began(session->connection);
+        session->next = command_new(session, request, scanner->count);
+    }
+    *scanner = (struct resp_scanner){0};
+    return true;
+}
+
+static bool is_busy(const struct redis_session *session)
+{
+    if (session->load == 0)
+        return false;
+    /* Most commands count twice in `load`: as themselves, and as their step. */
+    return session->blocked || (session->next && is_barrier(session->next)) ||
+           session->load / 2 >= GATEWAY_PIPELINE_MAX ||
+           session->load / 2 * session->typical_size >= WINDOW_SIZE ||
+           session->connection->held >= session->queued_size + 2 * (size_t)WINDOW_SIZE;
+}
+
+static unsigned advance(struct gateway_connection *connection)
+{
+    struct redis_session *session = connection->state;
+    struct reader input = {.rest = buffer_bytes(&connection->input)};
+    bool starved = false;
+
+    if (!session->connection) {
+        session->connection = session->call.connection = connection;
+        session->id = 1 + prng_next(&connection->gateway->prng) % INT32_MAX;
+        session->typical_size = FIRST_TYPICAL_SIZE;
+        TAILQ_INIT(&session->commands);
+        TAILQ_INIT(&session->queued);
+        redis_keys_open(connection->gateway);
+    }
+    for (answer_ready(session); !session->closing && !starved; answer_ready(session)) {
+        if (connection->output.size + connection->unsent >= OUTPUT_MAX || is_busy(session))
+            break;
+        if (session->next)
+            begin(TAKE(session->next));
+        else
+            starved = !parse(session, &input);
+    }
+    buffer_consume(&connection->input, connection->input.size - input.rest.size);
+    redis_keys_run(connection->gateway);
+    if (session->closing && session->load == 0)
+        return GATEWAY_CLOSE;
+    if (session->closing || !starved)
+        return GATEWAY_WORKING | GATEWAY_PAUSED;
+    return (session->load > 0 ? GATEWAY_WORKING : 0) | (input.rest.size > 0 ? GATEWAY_PARTIAL : 0);
+}
+
+static void end(struct gateway_connection *connection)
+{
+    struct redis_session *session = connection->state;
+
+    if (!session->connection)
+        return;
+    if (session->next)
+        redis_command_free(session->next);
+    redis_commands_free(&session->commands);
+    redis_transaction_end(session);
+    redis_listing_end(session);
+    buffer_fini(&session->name);
+    buffer_fini(&session->token);
+    redis_keys_close(connection->gateway);
+}
+
+const struct gateway_protocol redis_protocol = {
+    .name = "redis",
+    .state_size = sizeof(struct redis_session),
+    .refusal = "-ERR max number of clients reached\r\n",
+    .needs_tls = "-ERR this gateway requires TLS\r\n",
+    .output_max = OUTPUT_MAX,
+    .advance = advance,
+    .end = end,
+};

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The gateway's Redis protocol (REDIS.md). A connection has a session, a session has commands in
+ * the order of their answers, and a command has one step for each of its keys.
+ *
+ *     resp.c          reads requests and writes answers
+ *     session.c       begins commands, and answers them in order
+ *     commands.c      the table of commands; turns arguments into steps
+ *     action.c        what a step does to its key
+ *     keys.c          queues the steps of each key
+ *     turn.c          carries out the queued steps with requests to the key's register
+ *     transaction.c   WATCH, MULTI and EXEC
+ *     connect.c       what clients send to connect
+ *     listing.c       SCAN, KEYS, DBSIZE and FLUSHDB */
+#pragma once
+
+#include "proto/gateway/gateway.h"
+#include "proto/gateway/redis/action.h"
+#include "proto/gateway/redis/resp.h"
+
+enum {
+    REDIS_DATABASES = 16,
+    REDIS_ANSWER_SIZE_MAX = 64 << 20,
+    REDIS_TIMEOUT_US = SHOAL_TIMEOUT_MS_DEFAULT * 1000,
+};
+
+struct redis_command;
+
+enum redis_trait {
+    REDIS_BARRIER = 1 << 0,    /* waits for the earlier commands, and the later ones wait for it */
+    REDIS_QUEUED = 1 << 1,     /* a transaction may have it */
+    REDIS_NOT_QUEUED = 1 << 2, /* it runs at once, even after MULTI */
+};
+
+/* How the answers of a command's steps become one. */
+enum redis_shape { SHAPE_FIRST, SHAPE_ARRAY, SHAPE_COUNT };
+
+struct redis_spec {
+    const char *name;
+    int arity; /* arguments with the name; negative: at least so many */
+    unsigned traits;
+    /* Writes the answer, adds steps, or calls redis_wait. */
+    void (*begin)(struct redis_command *command);
+    struct redis_action action; /* before the arguments are put in */
+    enum redis_shape shape;
+};
+
+struct redis_step {
+    TAILQ_ENTRY(redis_step) link;
+    struct redis_command *root; /* its command, or the EXEC that has that */
+    struct redis_key *queue;    /* NULL unless it is queued */
+    struct bytes key;
+    struct redis_action action;
+    enum redis_plan plan;
+    bool is_guard; /* aborts its EXEC unless the key has the version `action.number` */
+    bool alone;    /* it shares its turn with no other command */
+    bool taken;    /* by the key's present turn */
+    bool held;     /* its conditions held */
+    bool saw_value;
+    uint64_t give_up_us; /* 0 until its first conflict */
+    struct buffer answer;
+};
+
+TAILQ_HEAD(redis_commands, redis_command);
+
+struct redis_command {
+    TAILQ_ENTRY(redis_command) link;
+    struct redis_session *session;
+    const struct redis_spec *spec; /* NULL: unknown */
+    uint64_t began_us;
+    size_t size;          /* its share of connection->held */
+    size_t answer_size;   /* of its steps' answers */
+    unsigned waiting;     /* for so many steps or calls */
+    struct buffer answer; /* if it is not empty, the steps' answers do not count */
+    bool cluster_failed;
+    bool wrote, may_have_written;
+    bool aborted;                 /* EXEC: the watched key has changed */
+    struct redis_commands queued; /* EXEC */
+    unsigned step_count;
+    struct redis_step *steps, only_step; /* most commands need no array */
+    unsigned count;
+    struct bytes arguments[]; /* the name is first */
+};
+
+struct redis_watch {
+    struct buffer key; /* empty: there is none */
+    unsigned database;
+    uint64_t version;
+    bool broken; /* EXEC will be aborted */
+};
+
+struct redis_session {
+    struct gateway_connection *connection;
+    struct resp_scanner scanner;
+    struct redis_commands commands; /* begun, and not answered */
+    struct redis_command *next;     /* parsed, and not begun */
+    size_t load;                    /* `commands` and their steps */
+    size_t typical_size;            /* of its recent answers */
+    uint64_t passed_in; /* the last search of turn.c that passed over one of its steps */
+    bool blocked, closing;
+
+    uint64_t id;
+    unsigned database;
+    bool resp3;
+    struct buffer name, token;
+
+    bool in_multi, multi_failed;
+    struct redis_commands queued;
+    size_t queued_size;
+    struct redis_watch watch;
+
+    /* Of the barrier that is under way. */
+    struct gateway_call call;
+    struct redis_listing *listing;
+};
+
+/* session.c */
+void redis_command_free(struct redis_command *command);
+void redis_commands_free(struct redis_commands *commands);
+void redis_hold_bytes(struct redis_command *command, size_t size);
+/* The command is answered when each redis_wait has had its redis_continue. */
+void redis_wait(struct redis_command *command);
+void redis_continue(struct redis_command *command);
+/* `code` is one of libshoal's. redis_fail makes the failure the answer, unless there is one. */
+const char *redis_error_code(const char *code, bool has_token);
+void redis_fail(struct redis_command *command, const char *code, const char *message);
+struct bytes redis_bucket(const struct redis_session *session,
+                          char room[static SHOAL_BUCKET_SIZE_MAX + 1]);
+
+/* commands.c */
+const struct redis_spec *redis_find(struct bytes name);
+/* False: a key is impossible, and the command has its answer. */
+bool redis_add_steps(struct redis_command *command, const struct redis_action *action,
+                     unsigned count, unsigned stride);
+
+/* keys.c; sessions share the queues. */
+void redis_keys_open(struct gateway *gateway);
+void redis_keys_close(struct gateway *gateway);
+/* A command's steps for one key must be queued without others between them. */
+void redis_keys_queue(struct redis_command *root, struct redis_step *step);
+void redis_keys_run(struct gateway *gateway);  /* begins the work on what was queued */
+void redis_keys_drop(struct redis_step *step); /* only when the process ends */
+
+/* transaction.c */
+void redis_watch(struct redis_command *command);
+void redis_unwatch(struct redis_command *command);
+void redis_multi(struct redis_command *command);
+void redis_discard(struct redis_command *command);
+void redis_exec(struct redis_command *command);
+/* Takes the command, and writes the answer for now. */
+void redis_transaction_add(struct redis_command *command, struct buffer *answer);
+void redis_transaction_end(struct redis_session *session);
+/* A step has ended, after a read of this version. */
+void redis_watch_note(const struct redis_step *step, uint64_t version);
+
+/* connect.c */
+void redis_ping(struct redis_command *command);
+void redis_echo(struct redis_command *command);
+void redis_greet(struct redis_command *command); /* AUTH and HELLO */
+void redis_select(struct redis_command *command);
+void redis_client(struct redis_command *command);
+void redis_info(struct redis_command *command);
+void redis_reset(struct redis_command *command);
+void redis_quit(struct redis_command *command);
+
+/* listing.c */
+void redis_scan(struct redis_command *command);
+void redis_list_keys(struct redis_command *command);
+void redis_dbsize(struct redis_command *command);
+void redis_flushdb(struct redis_command *command);
+void redis_listing_end(struct redis_session *session);

@@ -1,0 +1,420 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A key has one turn at a time. A turn takes many steps, applies them in order, and stores the
+ * result with one write, at which they all take effect. So a hot key costs the cluster one writer
+ * for each gateway, and pipelined commands keep their order without a round trip each.
+ *
+ * If the steps have the same plan, the turn needs no read. It assumes that the write's condition
+ * holds, and after a conflict it applies the steps to the opposite state. Other turns read, and
+ * write if the version still matches. After such a turn has lost to another writer, the key no
+ * longer mixes plans, so that steps which cannot conflict do not share that fate. */
+#include "proto/base/memory.h"
+#include "proto/client/shoal.h"
+#include "proto/client/shoal_register.h"
+#include "proto/gateway/redis/keys.h"
+#include "proto/wire/rpc.h"
+
+enum {
+    TURN_STEPS_MAX = 1024, /* a turn looks so far, and on to the end of that command */
+    MIXING_LOAD = 8,
+    EXPIRY_GRID_MS = 32,
+};
+
+/* No sum in a turn of small amounts overflows if the last one stays within this. */
+#define SAFE_SUM (INT64_MAX - REDIS_SMALL_AMOUNT * 2 * TURN_STEPS_MAX)
+
+struct redis_turn {
+    LIST_ENTRY(redis_turn) link;
+    struct redis_key *key;
+    unsigned taken; /* steps */
+    enum redis_plan plan;
+    bool several_commands;
+    bool in_doubt; /* an attempt of its write may have been applied */
+    uint64_t deadline_us;
+    uint64_t version; /* that it has read */
+    struct gateway_call call;
+    struct shoal_register_request request;
+    struct shoal_reply read, failure;
+    struct redis_state state;
+};
+
+static struct redis_turn *turn_new(struct redis_key *key)
+{
+    struct redis_turn *turn = LIST_FIRST(&key->keys->spare_turns);
+
+    if (turn)
+        LIST_REMOVE(turn, link);
+    else
+        turn = mem_alloc(sizeof(*turn));
+    turn->key = key;
+    turn->taken = 0;
+    turn->several_commands = false;
+    LIST_INSERT_HEAD(&key->keys->turns, turn, link);
+    key->keys->turn_count++;
+    return turn;
+}
+
+static void turn_retire(struct redis_keys *keys, struct redis_turn *turn)
+{
+    shoal_reply_fini(&turn->read);
+    if (turn->failure.failed)
+        shoal_reply_fini(&turn->failure);
+    buffer_fini(&turn->state.room);
+    LIST_REMOVE(turn, link);
+    LIST_INSERT_HEAD(&keys->spare_turns, turn, link);
+    keys->turn_count--;
+}
+
+void redis_turns_free(struct redis_keys *keys)
+{
+    while (!LIST_EMPTY(&keys->turns))
+        turn_retire(keys, LIST_FIRST(&keys->turns));
+    for (struct redis_turn *turn = LIST_FIRST(&keys->spare_turns), *next; turn; turn = next) {
+        next = LIST_NEXT(turn, link);
+        mem_free(turn);
+    }
+}
+
+static uint64_t now_us_of(const struct redis_turn *turn)
+{
+    return turn->key->keys->gateway->now_us;
+}
+
+/* --- choosing steps --- */
+
+/* After a lost turn, steps that need no read go first, unless their connection has earlier ones. */
+static const struct redis_step *choose_leader(const struct redis_key *key)
+{
+    const uint64_t search = ++key->keys->searches;
+    const struct redis_step *step = TAILQ_FIRST(&key->steps);
+
+    for (unsigned i = 0; key->lost && step && i < TURN_STEPS_MAX; i++) {
+        if (step->plan != PLAN_MODIFY && step->root->session->passed_in != search)
+            return step;
+        step->root->session->passed_in = search;
+        step = TAILQ_NEXT(step, link);
+    }
+    return TAILQ_FIRST(&key->steps);
+}
+
+static bool may_join(const struct redis_key *key, const struct redis_step *leader,
+                     const struct redis_step *step)
+{
+    if (leader->alone || step->alone)
+        return false;
+    if (step->plan == leader->plan)
+        return true;
+    if (key->contended || step->plan == PLAN_WATCH || leader->plan == PLAN_WATCH)
+        return false;
+    /* Mixing plans can cost a read and a conflict, which only pays for a long pipeline. */
+    return leader->plan == PLAN_MODIFY || leader->plan == PLAN_PUT ||
+           step->root->session->load > MIXING_LOAD;
+}
+
+static void take_steps(struct redis_turn *turn)
+{
+    const struct redis_step *leader = choose_leader(turn->key), *last = NULL;
+    const uint64_t search = ++turn->key->keys->searches;
+    bool needs_clock = false;
+    struct redis_step *step;
+    unsigned seen = 0;
+
+    turn->plan = leader->plan;
+    TAILQ_FOREACH(step, &turn->key->steps, link)
+    {
+        struct redis_session *session = step->root->session;
+
+        if (last && last->root == step->root)
+            step->taken = last->taken; /* this makes a transaction atomic */
+        else if (seen >= TURN_STEPS_MAX)
+            break;
+        else
+            step->taken = step == leader || (turn->taken > 0 && session->passed_in != search &&
+                                             may_join(turn->key, leader, step));
+        last = step;
+        seen++;
+        if (!step->taken) {
+            session->passed_in = search;
+            continue;
+        }
+        turn->taken++;
+        turn->several_commands |= step->root != leader->root;
+        needs_clock |= step->action.expiry == EXPIRY_AT || step->action.answer == ANSWER_EXPIRY;
+        if (step->plan != turn->plan)
+            turn->plan = PLAN_MODIFY;
+    }
+    /* Behind a plain SET, nothing depends on the old state. */
+    if (redis_plan_of(&leader->action) == PLAN_PUT && !needs_clock)
+        turn->plan = PLAN_PUT;
+    turn->call.connection = leader->root->session->connection;
+}
+
+/* The turn's next step after `step`, or its first. `left` begins as turn->taken. */
+static struct redis_step *next_taken(const struct redis_turn *turn, struct redis_step *step,
+                                     unsigned *left)
+{
+    if (*left == 0)
+        return NULL;
+    --*left;
+    step = step ? TAILQ_NEXT(step, link) : TAILQ_FIRST(&turn->key->steps);
+    while (!step->taken)
+        step = TAILQ_NEXT(step, link);
+    return step;
+}
+
+/* --- a turn --- */
+
+static void apply_step(struct redis_turn *turn, struct redis_step *step)
+{
+    struct redis_command *root = step->root;
+
+    root->answer_size -= step->answer.size;
+    root->session->connection->held -= step->answer.size;
+    buffer_clear(&step->answer);
+    step->saw_value = turn->state.exists;
+    if (step->is_guard)
+        root->aborted = turn->state.changed || turn->version != (uint64_t)step->action.number;
+    if (root->aborted)
+        return;
+    step->held = redis_apply(&step->action, &turn->state, root->session->resp3, &step->answer);
+    step->saw_value |= turn->state.exists;
+    if (root->answer_size + step->answer.size > REDIS_ANSWER_SIZE_MAX ||
+        root->session->connection->gone)
+        buffer_fini(&step->answer);
+    root->answer_size += step->answer.size;
+    root->session->connection->held += step->answer.size;
+}
+
+static void apply_steps(struct redis_turn *turn, const struct shoal_register *old)
+{
+    struct redis_step *step = NULL;
+    unsigned left = turn->taken;
+
+    turn->version = old->version;
+    turn->state =
+        (struct redis_state){.exists = old->exists,
+                             .value = bytes_of(old->value.data, old->value.size),
+                             .expires_ms = old->expires_ms,
+                             .now_ms = shoal_unix_ms(gateway_handle(turn->call.connection)),
+                             .room = turn->state.room};
+    while ((step = next_taken(turn, step, &left)))
+        apply_step(turn, step);
+}
+
+enum ending { END_DONE, END_FAILED, END_LOST, END_SPLIT };
+
+static void end_taken(struct redis_turn *turn, struct redis_step *step, enum ending ending)
+{
+    const uint64_t now_us = now_us_of(turn);
+    const bool writes = step->action.change != CHANGE_NONE;
+    struct redis_command *root = step->root;
+
+    step->taken = false;
+    step->alone |= ending == END_SPLIT;
+    if (ending == END_LOST && step->give_up_us == 0)
+        step->give_up_us = now_us + REDIS_TIMEOUT_US;
+    if (ending == END_SPLIT || (ending == END_LOST && now_us < step->give_up_us))
+        return;
+    if (ending == END_DONE) {
+        root->wrote |= writes && step->held && !root->aborted;
+        redis_watch_note(step, turn->version);
+    } else if (ending == END_LOST) {
+        redis_fail(root, "conflict", "other writers kept changing the key");
+    } else {
+        root->may_have_written |= writes && turn->in_doubt;
+        redis_fail(root, turn->failure.code, turn->failure.message);
+    }
+    redis_keys_end_step(step);
+}
+
+static void end_turn(struct redis_turn *turn, enum ending ending)
+{
+    struct redis_key *key = turn->key;
+    struct redis_keys *keys = key->keys;
+    unsigned left = turn->taken;
+
+    for (struct redis_step *step = next_taken(turn, NULL, &left), *next; step; step = next) {
+        next = next_taken(turn, step, &left);
+        end_taken(turn, step, ending);
+    }
+    if (ending != END_FAILED)
+        keys->answered_us = keys->gateway->now_us;
+    key->failed = ending == END_FAILED;
+    key->lost = ending == END_LOST;
+    key->contended |= key->lost;
+    turn_retire(keys, turn);
+    redis_keys_return(key);
+}
+
+static void submit(struct redis_turn *turn)
+{
+    const uint64_t now_us = now_us_of(turn);
+    char bucket[SHOAL_BUCKET_SIZE_MAX + 1];
+    struct shoal_register_request request = turn->request;
+    const struct bytes name = redis_bucket(turn->call.connection->state, bucket);
+
+    request.bucket = shoal_view(name.data, name.size);
+    request.key = shoal_view(turn->key->name, turn->key->name_size);
+    request.options.timeout_ms = (uint32_t)((turn->deadline_us - now_us + 999) / 1000);
+    GATEWAY_SUBMIT(&turn->call, shoal_register_submit, &request);
+}
+
+static void ask(struct redis_turn *turn, struct shoal_register_request request)
+{
+    turn->request = request;
+    turn->in_doubt = false;
+    turn->deadline_us = now_us_of(turn) + REDIS_TIMEOUT_US;
+    submit(turn);
+}
+
+/* A put can only state a ttl, which begins when the put arrives. So each put that keeps an expiry
+ * would delay it a little, and a busy key would never expire. Such a put therefore aims at a fixed
+ * point early in the expiry's cell of a grid, and the next one finds the same cell. */
+static uint64_t ttl_of(const struct redis_state *state)
+{
+    uint64_t at_ms = state->expires_ms;
+
+    if (at_ms == 0)
+        return 0;
+    if (!state->expiry_set)
+        at_ms = at_ms - at_ms % EXPIRY_GRID_MS + EXPIRY_GRID_MS / 4;
+    return MIN(MAX(at_ms, state->now_ms) - state->now_ms, TTL_MS_MAX);
+}
+
+static void write_state(struct redis_turn *turn, enum shoal_condition condition)
+{
+    const struct redis_state *state = &turn->state;
+    struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_PUT,
+        .options = {.condition = condition, .version = turn->version, .ttl_ms = ttl_of(state)}};
+
+    /* The second case: the point on the grid has passed. */
+    if (!state->exists || (state->value_set && state->expires_ms && !request.options.ttl_ms)) {
+        request.method = SHOAL_REGISTER_DELETE;
+    } else if (!state->value_set && !state->expiry_set) {
+        request.method = SHOAL_REGISTER_ADD; /* which keeps the expiry exactly */
+        request.amount = state->added;
+        request.options.ttl_ms = 0;
+    } else if (!state->value_set && !state->has_added) {
+        request.method = SHOAL_REGISTER_TOUCH;
+    } else {
+        request.value = shoal_view(state->value.data, state->value.size);
+    }
+    ask(turn, request);
+}
+
+static void add_amounts(struct redis_turn *turn)
+{
+    struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_ADD,
+        .options = {.has_min = true, .has_max = true, .min = -SAFE_SUM, .max = SAFE_SUM}};
+    struct redis_step *step = NULL;
+    unsigned left = turn->taken;
+
+    while ((step = next_taken(turn, step, &left)))
+        request.amount += step->action.number;
+    ask(turn, request);
+}
+
+static void take_sum(struct redis_turn *turn, const struct shoal_reply *reply)
+{
+    uint8_t room[TEXT_DIGITS_SIZE];
+    struct bytes old;
+
+    if (reply->failed) { /* the value is no number, or near the limits: only a read tells */
+        turn->plan = PLAN_MODIFY;
+        ask(turn, (struct shoal_register_request){.method = SHOAL_REGISTER_GET});
+        return;
+    }
+    old = text_digits(shoal_register_of(reply).sum - turn->request.amount, room);
+    apply_steps(turn, &(struct shoal_register){.exists = true, .value = {old.data, old.size}});
+    end_turn(turn, END_DONE);
+}
+
+static void take_read(struct redis_turn *turn, struct shoal_reply *reply)
+{
+    const struct shoal_register old = shoal_register_of(reply);
+
+    turn->read = *reply;
+    *reply = (struct shoal_reply){0};
+    apply_steps(turn, &old);
+    if (turn->state.changed)
+        write_state(turn, SHOAL_IF_MATCH);
+    else
+        end_turn(turn, END_DONE);
+}
+
+static void take_conflict(struct redis_turn *turn)
+{
+    if (turn->plan == PLAN_MODIFY) {
+        end_turn(turn, END_LOST);
+        return;
+    }
+    apply_steps(turn, &(struct shoal_register){.exists = turn->plan == PLAN_PUT_IF_ABSENT});
+    assert(!turn->state.changed);
+    end_turn(turn, END_DONE);
+}
+
+/* A write in doubt is repeated under its id until its timeout has passed. That may tell its
+ * outcome. If not, no attempt can begin any more, so none overtakes the key's later commands. */
+static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
+{
+    const bool writes = turn->request.method != SHOAL_REGISTER_GET;
+    const bool may_pass = strcmp(reply->code, "overloaded") == 0;
+    /* One command must not fail the others, say with a value that is too large. */
+    const bool splits = writes && turn->several_commands &&
+                        strcmp(redis_error_code(reply->code, true), "UNAVAILABLE") != 0;
+
+    if (writes && reply->may_apply != 0 && !turn->in_doubt) {
+        turn->in_doubt = true;
+        memcpy(turn->request.options.retry_of, reply->request_id, SHOAL_REQUEST_ID_SIZE);
+    }
+    shoal_reply_fini(&turn->failure);
+    turn->failure = *reply;
+    *reply = (struct shoal_reply){0};
+    if (turn->in_doubt || may_pass)
+        gateway_pause(&turn->call);
+    else
+        end_turn(turn, splits ? END_SPLIT : END_FAILED);
+}
+
+static void call_done(struct gateway_call *call, struct shoal_reply *reply)
+{
+    struct redis_turn *turn = CONTAINER_OF(call, struct redis_turn, call);
+
+    if (!reply && now_us_of(turn) < turn->deadline_us)
+        submit(turn);
+    else if (!reply)
+        end_turn(turn, END_FAILED);
+    else if (turn->plan == PLAN_ADD && (!reply->failed || strcmp(reply->code, "conflict") == 0 ||
+                                        (strcmp(reply->code, "bad_request") == 0 &&
+                                         reply->may_apply == 0 && !turn->in_doubt)))
+        take_sum(turn, reply);
+    else if (reply->failed && strcmp(reply->code, "conflict") == 0)
+        take_conflict(turn);
+    else if (reply->failed)
+        take_failure(turn, reply);
+    else if (turn->request.method == SHOAL_REGISTER_GET)
+        take_read(turn, reply);
+    else
+        end_turn(turn, END_DONE);
+}
+
+void redis_turn_begin(struct redis_key *key)
+{
+    struct redis_turn *turn = turn_new(key);
+
+    turn->call.done = call_done;
+    take_steps(turn);
+    if (turn->plan == PLAN_READ || turn->plan == PLAN_WATCH || turn->plan == PLAN_MODIFY) {
+        ask(turn, (struct shoal_register_request){.method = SHOAL_REGISTER_GET});
+    } else if (turn->plan == PLAN_ADD) {
+        add_amounts(turn);
+    } else {
+        const bool exists = turn->plan != PLAN_PUT_IF_ABSENT;
+        const enum shoal_condition condition = exists ? SHOAL_IF_EXISTS : SHOAL_IF_ABSENT;
+
+        apply_steps(turn, &(struct shoal_register){.exists = exists});
+        write_state(turn, turn->plan == PLAN_PUT ? SHOAL_ALWAYS : condition);
+    }
+}

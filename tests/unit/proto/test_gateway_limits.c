@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The gateway's limits on time, memory and tokens, in virtual time. */
+#include "proto/gateway/driver.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { SECOND = 1000 * 1000, MIB = 1 << 20 };
+
+struct client {
+    struct gateway_connection *connection; /* NULL: the gateway has closed it */
+    bool deaf;
+    char status[4]; /* of the last answer */
+};
+
+static struct gateway gateway;
+
+static bool open_caller(struct gateway *owner, struct gateway_caller *caller, const char *token)
+{
+    (void)owner;
+    (void)caller;
+    (void)token;
+    return true;
+}
+
+static void close_caller(struct gateway *owner, struct gateway_caller *caller)
+{
+    (void)owner;
+    (void)caller;
+}
+
+static bool flush(struct gateway_connection *connection)
+{
+    struct client *client = connection->socket;
+
+    if (connection->output.size > 0)
+        memcpy(client->status, connection->output.data + strlen("HTTP/1.1 "), 3);
+    if (!client->deaf)
+        buffer_clear(&connection->output);
+    return true;
+}
+
+static void hang_up(struct gateway_connection *connection)
+{
+    ((struct client *)connection->socket)->connection = NULL;
+}
+
+static int set_up(void **state)
+{
+    static const struct gateway_driver driver = {
+        .open = open_caller, .close = close_caller, .flush = flush, .hang_up = hang_up};
+    static const struct gateway_settings settings = {.connections_max = 1000};
+
+    (void)state;
+    gateway_init(&gateway, &settings, &driver);
+    gateway.now_us = SECOND;
+    return 0;
+}
+
+static void pass(unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++) {
+        gateway.now_us += SECOND;
+        gateway_sweep(&gateway);
+        gateway_run(&gateway);
+    }
+}
+
+static void dial(struct client *client)
+{
+    *client = (struct client){.connection = gateway_accept(&gateway, GATEWAY_HTTP, client)};
+}
+
+static void send_bytes(struct client *client, struct bytes bytes)
+{
+    if (!client->connection)
+        return;
+    buffer_append(&client->connection->input, bytes.data, bytes.size);
+    gateway_received(client->connection, bytes.size);
+    gateway_run(&gateway);
+}
+
+static void send_text(struct client *client, const char *text)
+{
+    send_bytes(client, bytes_of_string(text));
+}
+
+static const char large_put[] = "PUT /v1/keys/b/k HTTP/1.0\r\nContent-Length: 8000000\r\n\r\n";
+
+static void test_slow_clients_are_closed_and_idle_or_steady_ones_are_not(void **state)
+{
+    static const uint8_t piece[40000];
+    struct client idle, drips, steady, stalls, deaf;
+
+    (void)state;
+    dial(&idle);
+    dial(&drips);
+    dial(&steady);
+    dial(&stalls);
+    dial(&deaf);
+    deaf.deaf = true;
+    send_text(&deaf, "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n");
+    send_text(&steady, large_put);
+    send_text(&stalls, large_put);
+    for (unsigned i = 0; i < 100; i++)
+        send_bytes(&stalls, bytes_of(piece, sizeof(piece)));
+    for (unsigned second = 1; second <= 100; second++) {
+        send_text(&drips, "G");
+        send_bytes(&steady, bytes_of(piece, sizeof(piece)));
+        pass(1);
+        assert_int_equal(!!drips.connection + !!stalls.connection + !!deaf.connection,
+                         second <= 30 ? 3 : 0);
+    }
+    assert_true(idle.connection && steady.connection);
+    assert_int_equal(gateway.counters[GATEWAY_HTTP].evicted, 3);
+    gateway_stop(&gateway);
+    pass(19);
+    assert_true(!idle.connection && !gateway_has_stopped(&gateway));
+    pass(1);
+    assert_true(gateway_has_stopped(&gateway));
+    gateway_fini(&gateway);
+}
+
+static void test_full_buffers_refuse_large_requests_and_then_close_the_largest(void **state)
+{
+    struct client hoards, large, small;
+
+    (void)state;
+    dial(&hoards);
+    dial(&large);
+    dial(&small);
+    hoards.connection->unsent = GATEWAY_MEMORY_MAX - MIB;
+    send_text(&hoards, "");
+    send_text(&large, large_put);
+    assert_string_equal(large.status, "503");
+    hoards.connection->unsent = GATEWAY_MEMORY_MAX + MIB;
+    send_text(&hoards, "");
+    send_text(&small, "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_string_equal(small.status, "200");
+    hoards.connection->unsent = 2 * (size_t)GATEWAY_MEMORY_MAX + 1;
+    send_text(&hoards, "");
+    pass(3);
+    assert_true(!hoards.connection && !large.connection && small.connection);
+    assert_int_equal(gateway.memory, 0);
+    gateway_fini(&gateway);
+}
+
+static enum gateway_login log_in(struct client *client, unsigned number)
+{
+    char token[16];
+
+    (void)snprintf(token, sizeof(token), "t.%u", number);
+    return gateway_login(client->connection, bytes_of_string(token));
+}
+
+static void test_wrong_tokens_displace_no_good_one(void **state)
+{
+    static struct client clients[GATEWAY_CALLERS_MAX + 1];
+    struct client *last = &clients[GATEWAY_CALLERS_MAX];
+    struct gateway_caller *good;
+    unsigned tried = 0;
+
+    (void)state;
+    dial(last);
+    assert_int_equal(log_in(last, 0), GATEWAY_LOGIN_OK);
+    good = last->connection->caller;
+    good->proven = true;
+    for (unsigned i = 1000; i < 2000; i++)
+        tried += log_in(last, i) == GATEWAY_LOGIN_OK;
+    assert_int_equal(tried, 32);
+    assert_null(last->connection->caller);
+    assert_int_equal(log_in(last, 0), GATEWAY_LOGIN_OK);
+    assert_ptr_equal(last->connection->caller, good);
+    pass(1);
+    for (unsigned i = 0; i < GATEWAY_CALLERS_MAX; i++) {
+        dial(&clients[i]);
+        assert_int_equal(log_in(&clients[i], i), GATEWAY_LOGIN_OK);
+        clients[i].connection->caller->proven = true;
+    }
+    assert_int_equal(log_in(last, 1000), GATEWAY_LOGIN_FULL);
+    gateway_hang_up(clients[5].connection);
+    pass(1);
+    assert_int_equal(log_in(last, 1000), GATEWAY_LOGIN_OK);
+    gateway_fini(&gateway);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_slow_clients_are_closed_and_idle_or_steady_ones_are_not,
+                               set_up),
+        cmocka_unit_test_setup(test_full_buffers_refuse_large_requests_and_then_close_the_largest,
+                               set_up),
+        cmocka_unit_test_setup(test_wrong_tokens_displace_no_good_one, set_up),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
