@@ -10,14 +10,14 @@
 # which is why node N listens on that port inside its container too. For clients elsewhere, publish
 # another address than 127.0.0.1, and say it in SHOAL_ADVERTISE_CLIENT.
 #
-# INSTALL.md, "Containers", says how to change one node at a time: `up -d` without a service restarts
+# manual/operate/install.md, "Containers", says how to change one node at a time: `up -d` without a service restarts
 # all changed nodes at once. Put these variables in deploy/.env, so that every command sees them:
 #
 #   SHOAL_PORT_1 to SHOAL_PORT_7                 the client ports, instead of 7401 to 7407
 #   SHOAL_PORT_WEST1 to SHOAL_PORT_WEST3         those of the profile `regions`, instead of 7411 to 7413
 #   SHOAL_PORT_HTTP, SHOAL_PORT_REDIS            those of the profile `gateway`, instead of 7480 and 7479
-#   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (SECURITY.md)
-#   SHOAL_TLS=required                           clients use TLS, with the profile `tls` (TLS.md)
+#   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (manual/operate/security.md)
+#   SHOAL_TLS=required                           clients use TLS, with the profile `tls` (manual/operate/tls.md)
 #
 # With tokens, give `shoal repair` in a container `--token-file /etc/shoal/compose-keys.token`. If you
 # mount a token file of your own, also mount compose-health.token and compose-keys.token in
@@ -151,7 +151,7 @@ services:
     ports: ["127.0.0.1:${SHOAL_PORT_HTTP:-7480}:7480", "127.0.0.1:${SHOAL_PORT_REDIS:-7479}:7479"]
     volumes: ["gateway:/etc/shoal:ro"]
 
-  # A backup every ten minutes (BACKUP.md): docker compose --profile backup up -d backup
+  # A backup every ten minutes (manual/operate/backup.md): docker compose --profile backup up -d backup
   # The nodes advertise addresses for the host, which this container cannot reach; hence --no-route.
   backup:
     <<: *confined
@@ -284,7 +284,7 @@ services:
     ports: ["127.0.0.1:${SHOAL_PORT_7:-7407}:${SHOAL_PORT_7:-7407}"]
     volumes: ["key:/etc/shoal:ro", "data7:/var/lib/shoal"]
 
-  # A second region. Start it, and then add it with `shoal region add`: see INSTALL.md, "Containers".
+  # A second region. Start it, and then add it with `shoal region add`: see manual/operate/install.md, "Containers".
   # While it is part of the cluster, keep COMPOSE_PROFILES=regions in .env.
   west1:
     <<: *node

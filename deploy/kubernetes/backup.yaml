@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A backup every ten minutes (../BACKUP.md). Make a token, add it to the nodes as README.md says in
+# A backup every ten minutes (manual/operate/backup.md). Make a token, add it to the nodes as README.md says in
 # "Changing tokens or keys", and list this file in kustomization.yaml:
 #
 #   shoald --make-token backup --allow read >>clients 2>backup.token

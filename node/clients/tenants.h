@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the clients of each token use of this loop, and the limits on that (deploy/TENANTS.md).
- * tenants.c counts and shares out; rates.c enforces requests_per_s and bytes_per_s. */
+ * What the clients of each token use of this loop, and the limits on that
+ * (deploy/manual/operate/tenants.md). tenants.c counts and shares out; rates.c enforces
+ * requests_per_s and bytes_per_s. */
 #pragma once
 
 #include "node/metrics/token_counts.h"

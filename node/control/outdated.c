@@ -22,7 +22,8 @@ static void stop_serving(struct control *control)
     if (agreement->removed_in) {
         (void)snprintf(control->forming, sizeof(control->forming),
                        "this node was removed from the cluster and may be stopped; if it was given "
-                       "up, keep its data_dir, which may hold last copies (RECOVERY.md); to use "
+                       "up, keep its data_dir, which may hold last copies "
+                       "(manual/operate/recovery.md); to use "
                        "it again, start it with an empty data_dir and add it");
         control_persist(control);
     } else if (agreement->epoch->number == control->epoch->number) {

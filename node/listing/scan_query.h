@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The payloads of a scan between loops (proto/RANGES.md). A query names a range of keys and a set
- * of partitions. The *part* that answers it has all records of the range's first keys in those
- * partitions, tombstones included. The sender says where it ends.
+ * The payloads of a scan between loops (deploy/manual/use/ranges.md). A query names a range of keys
+ * and a set of partitions. The *part* that answers it has all records of the range's first keys in
+ * those partitions, tombstones included. The sender says where it ends.
  *
  * A listing sends the same query as a *probe*. The part then has no records, and its partitions are
  * those that vote and have no record of the bucket. */

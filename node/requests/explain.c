@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `explain`: each node that a request considered, its role, what became of it, and how long it
- * took. proto/CLIENT_PROTOCOL.md defines the words. */
+ * took. deploy/manual/reference/client-protocol.md defines the words. */
 #include "node/requests/private.h"
 
 #include <inttypes.h>

@@ -6,7 +6,7 @@
  *
  * Pure: the caller feeds one event, sends what `asks` lists, answers when `answered` turns true,
  * repairs and frees when `finished` does. Reads that come before a put or delete use the same
- * machine. See proto/NODE_PROTOCOL.md. */
+ * machine. See deploy/manual/reference/node-protocol.md. */
 #pragma once
 
 #include "proto/model/object.h"

@@ -5,7 +5,7 @@
  * coordinator's own replica before this machine starts.
  *
  * Pure, like read_quorum.h. It goes on after the answer until every owner that is not down, or
- * its stand-in, has the write. See proto/NODE_PROTOCOL.md. */
+ * its stand-in, has the write. See deploy/manual/reference/node-protocol.md. */
 #pragma once
 
 #include "ring/layout.h"

@@ -262,7 +262,8 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
             advise(
                 adviser, (struct subject){"aside", member->name, false}, "",
                 "%s has set an old store aside. If other owners have lost data too, it holds the "
-                "last copies: export them as RECOVERY.md says. Then move its directory aside.N "
+                "last copies: export them as manual/operate/recovery.md says. Then move its "
+                "directory aside.N "
                 "out of the data_dir",
                 member->name);
         }

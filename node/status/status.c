@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a node says about itself, its cluster and its layout (proto/CLIENT_PROTOCOL.md). */
+ * What a node says about itself, its cluster and its layout
+ * (deploy/manual/reference/client-protocol.md). */
 #include "node/status/status.h"
 
 #include "gossip/datagram.h"

@@ -4,8 +4,9 @@
  * for the metrics. This module reads all others, and changes only what the loops have told each
  * other (node->loops). The files at the top of node/ and the admin port call it.
  *
- * proto/CLIENT_PROTOCOL.md specifies hello, layout and locate. The methods for operators follow;
- * tests/cluster/clients/test_protocol.py compares these lists with a node's answers.
+ * deploy/manual/reference/client-protocol.md specifies hello, layout and locate. The methods for
+ * operators follow; tests/cluster/clients/test_protocol.py compares these lists with a node's
+ * answers.
  *
  * **status** [] returns, for all loops together:
  *

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Gets that wait for a change (proto/WAITING.md). This module owns them while they wait, in the
- * loop that has their connection. Only the files at the top of node/ call it.
+ * Gets that wait for a change (deploy/manual/use/waiting.md). This module owns them while they
+ * wait, in the loop that has their connection. Only the files at the top of node/ call it.
  *
  * A waiting request holds no epoch, no call and no place in the limits of other requests. Equal
  * ones share a *watch*, which reads the key with ordinary gets, sent to the local loop that has the

@@ -55,6 +55,6 @@ struct hash128 hash128(const uint8_t key[static HASH_KEY_SIZE],
 uint64_t digest64(struct bytes bytes);
 
 /* Where a key lies on the ring: hash64 over the bucket's length (one byte), the bucket and the
- * key (proto/CLIENT_PROTOCOL.md, "Routing"). `bucket.size` <= 255. */
+ * key (deploy/manual/reference/client-protocol.md, "Routing"). `bucket.size` <= 255. */
 uint64_t ring_position(const uint8_t seed[static HASH_KEY_SIZE], struct bytes bucket,
                        struct bytes key);

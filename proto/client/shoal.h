@@ -177,7 +177,8 @@ enum shoal_method {
     SHOAL_LIST,      /* one page of keys: see struct shoal_page */
     SHOAL_DROP,      /* deletes one page of keys */
     SHOAL_TOP,       /* the busiest keys and slowest clients of one loop */
-    /* These change the members (CLIENT_PROTOCOL.md). `value` is their parameter, as MessagePack. */
+    /* These change the members (manual/reference/client-protocol.md). `value` is their parameter,
+       as MessagePack. */
     SHOAL_ADD,     /* [name, ...] */
     SHOAL_REMOVE,  /* [name, ...] */
     SHOAL_REPLACE, /* [old name, new name] */
@@ -232,7 +233,8 @@ enum shoal_quorum {
     /* Numbers and the words above count only the handle's region, so these are synonyms. */
     SHOAL_LOCAL_ONE = SHOAL_ONE,
     SHOAL_LOCAL_QUORUM = SHOAL_QUORUM,
-    /* Only for r and w: a quorum in most regions, and in every region (proto/REGIONS.md). */
+    /* Only for r and w: a quorum in most regions, and in every region
+       (deploy/manual/use/regions.md). */
     SHOAL_GLOBAL_QUORUM = -4,
     SHOAL_EACH_QUORUM = -5
 };
@@ -262,8 +264,8 @@ enum shoal_option {
     /* change: in place of SHOAL_OPTION_TTL_MS. The whole key expires `ttl_ms` after its last
      * change; with 0 it no longer does. */
     SHOAL_OPTION_KEY_TTL_MS = 1 << 18,
-    /* These have no member, and serve backup tools (CLIENT_PROTOCOL.md). put: the value holds all
-     * parts of the key. ping: a backup has just succeeded. */
+    /* These have no member, and serve backup tools (manual/reference/client-protocol.md). put: the
+     * value holds all parts of the key. ping: a backup has just succeeded. */
     SHOAL_OPTION_WHOLE = 1 << 19,
     SHOAL_OPTION_BACKUP_DONE = 1 << 20,
     /* For changes of members; the bit alone turns them on. */
@@ -386,7 +388,8 @@ struct shoal_reply {
     struct shoal_explanation *explanations;
 
     /* The packed map of MessagePack that the node answered, of a failure its details: this is how
-     * hello, status, locate and layout are read (CLIENT_PROTOCOL.md lists their keys). */
+     * hello, status, locate and layout are read (manual/reference/client-protocol.md lists their
+     * keys). */
     struct shoal_bytes result;
     const char *node;                          /* "host:port" that answered; "": nobody did */
     uint8_t request_id[SHOAL_REQUEST_ID_SIZE]; /* put, delete: under which it was sent */
@@ -400,7 +403,7 @@ struct shoal_reply {
  *     unreachable        no node could be connected; the message names the last and why
  *     timeout            no answer in time (nodes say this too, when a quorum is late)
  *     unknown            the connection broke after a write was sent, and it was not repeated
- *     malformed          an answer that is not what CLIENT_PROTOCOL.md says
+ *     malformed          an answer that is not what manual/reference/client-protocol.md says
  *     no_room            answers that nobody took fill the handle; the request was carried out
  *
  * From nodes, each with a message that says what to do:
@@ -420,9 +423,9 @@ struct shoal_reply {
  * Treat a code that you do not know as `unknown`. */
 
 /* A word that tells failures with the same code apart, or "". Decide by it, never by `message`,
- * whose words may change. CLIENT_PROTOCOL.md lists those of nodes. The library adds `tls`,
- * `certificate` and `region` for nodes that it cannot use, `other_cluster` if most nodes belong to
- * another cluster, and `ttl_too_short` for a lock. */
+ * whose words may change. manual/reference/client-protocol.md lists those of nodes. The library
+ * adds `tls`, `certificate` and `region` for nodes that it cannot use, `other_cluster` if most
+ * nodes belong to another cluster, and `ttl_too_short` for a lock. */
 const char *shoal_reason_of(const struct shoal_reply *reply);
 
 struct shoal_config {

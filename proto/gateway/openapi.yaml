@@ -5,7 +5,7 @@ info:
   version: "1"
   license: {name: Apache-2.0}
   description: >-
-    The HTTP interface of `shoal gateway`. README.md beside this file has examples. Every GET can also be
+    The HTTP interface of `shoal gateway`. The page manual/use/http.md has examples. Every GET can also be
     sent as HEAD. A parameter, condition or JSON member that an operation does not name is refused.
 servers:
   - url: http://127.0.0.1:7480

@@ -2,7 +2,7 @@
  *
  * Context tokens: what clients hold between a read and the write that follows it. Opaque,
  * authenticated, bound to bucket and key, with the id of the key that made them.
- * proto/CLIENT_PROTOCOL.md, "Contexts". */
+ * deploy/manual/reference/client-protocol.md, "Contexts". */
 #pragma once
 
 #include "proto/model/object.h"

@@ -2,7 +2,7 @@
  *
  * MessagePack, bounded: writing it into a buffer, and finding the end of a message in bytes that
  * are not trusted. msgpack/read.h reads it in place, and msgpack/tree.h into a tree.
- * proto/CLIENT_PROTOCOL.md has the limits. */
+ * deploy/manual/reference/client-protocol.md has the limits. */
 #pragma once
 
 #include "proto/base/bytes.h"

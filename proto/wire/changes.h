@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What nodes and the tool share of the method `changes` (proto/CLIENT_PROTOCOL.md). */
+ * What nodes and the tool share of the method `changes`
+ * (deploy/manual/reference/client-protocol.md). */
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The requests, answers and errors of clients, as MessagePack-RPC (proto/CLIENT_PROTOCOL.md).
- * Decoding copies nothing: the views in a request look into its bytes. */
+ * The requests, answers and errors of clients, as MessagePack-RPC
+ * (deploy/manual/reference/client-protocol.md). Decoding copies nothing: the views in a request
+ * look into its bytes. */
 #pragma once
 
 #include "proto/msgpack/write.h"
@@ -98,7 +99,8 @@ const char *rpc_error_text(enum rpc_error error);
 /* RPC_OK: a code that this version does not know. */
 enum rpc_error rpc_error_of(struct bytes text);
 
-/* The detail `reason` tells errors with the same code apart (proto/CLIENT_PROTOCOL.md). */
+/* The detail `reason` tells errors with the same code apart
+ * (deploy/manual/reference/client-protocol.md). */
 #define RPC_REASONS(X)                                                                             \
     X(DAMAGED, "damaged")                                                                          \
     X(LAST_COPY, "last_copy_damaged")                                                              \

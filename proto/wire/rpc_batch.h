@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Batches: get_many, put_many and delete_many, also of registers (proto/BATCHES.md). A batch is cut
- * into ordinary requests, one for each key, and its answer is put together from theirs. */
+ * Batches: get_many, put_many and delete_many, also of registers (deploy/manual/use/batches.md). A
+ * batch is cut into ordinary requests, one for each key, and its answer is put together from
+ * theirs. */
 #pragma once
 
 #include "proto/msgpack/read.h"

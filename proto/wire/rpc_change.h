@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the last two parameters of the method `change` (proto/TYPES.md). */
+ * Reads the last two parameters of the method `change` (deploy/manual/use/data-types.md). */
 #pragma once
 
 #include "proto/model/typed_edit.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of the methods that clients call; proto/CLIENT_PROTOCOL.md describes them. Decoding,
- * permissions, dispatch, hello, metrics and libshoal all read it. To add a method, append a row and
- * write its handler in node/receive_client.c. libshoal has a row for it in lib/wire/numbers.c. */
+ * The table of the methods that clients call; deploy/manual/reference/client-protocol.md describes
+ * them. Decoding, permissions, dispatch, hello, metrics and libshoal all read it. To add a method,
+ * append a row and write its handler in node/receive_client.c. libshoal has a row for it in
+ * lib/wire/numbers.c. */
 #pragma once
 
 #include "proto/wire/auth.h"

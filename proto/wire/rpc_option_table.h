@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of the options of requests; proto/CLIENT_PROTOCOL.md describes them. A row yields a
- * member of struct rpc_options, its default and its bit. Decoding, encoding, the defaults of
- * buckets and hello all read the table. To add an option, append a row and use the member. */
+ * The table of the options of requests; deploy/manual/reference/client-protocol.md describes them.
+ * A row yields a member of struct rpc_options, its default and its bit. Decoding, encoding, the
+ * defaults of buckets and hello all read the table. To add an option, append a row and use the
+ * member. */
 #pragma once
 
 #include "proto/model/object.h"
@@ -101,7 +102,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(TYPED, typed, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                  \
     /* Unix time, instead of ttl_ms. With 0 nothing expires. */                                    \
     X(EXPIRES_MS, expires_ms, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR(CHANGE))              \
-    /* See proto/WAITING.md. Version 0 stands for a key or register without a value. */            \
+    /* See deploy/manual/use/waiting.md. Version 0 stands for a key or register without a value. */            \
     X(WAIT_MS, wait_ms, COUNT, 0, 0, TIMEOUT_MS_MAX, PER_REQUEST, RPC_FOR_WAITING)                 \
     X(VERSION, version, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WAITING)                    \
     X(REGIONS, regions, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LAYOUT))                           \

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Errors as strings, for clients that accept nothing else: proto/CLIENT_PROTOCOL.md, "Errors". */
+ * Errors as strings, for clients that accept nothing else:
+ * deploy/manual/reference/client-protocol.md, "Errors". */
 #include "proto/msgpack/read.h"
 #include "proto/wire/rpc.h"
 

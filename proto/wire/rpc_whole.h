@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The value of a put with `whole`: all parts of one key (proto/CLIENT_PROTOCOL.md, "Whole keys").
- * It is a sequence of packed arrays [kind, name, bytes or number, expires_ms]. */
+ * The value of a put with `whole`: all parts of one key
+ * (deploy/manual/reference/client-protocol.md, "Whole keys"). It is a sequence of packed arrays
+ * [kind, name, bytes or number, expires_ms]. */
 #pragma once
 
 #include "proto/model/typed.h"

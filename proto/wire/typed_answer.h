@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Packs counters, sets and maps for clients (proto/TYPES.md). */
+ * Packs counters, sets and maps for clients (deploy/manual/use/data-types.md). */
 #pragma once
 
 #include "proto/model/typed.h"

@@ -212,7 +212,7 @@ def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(compo
 
 
 def test_a_seventh_container_joins_and_leaves_under_load(composed):
-    """The commands are those of deploy/INSTALL.md."""
+    """The commands are those of deploy/manual/operate/install.md."""
     seventh = Container(7)
     composed.start_writers()
     composed.compose('--profile', 'grow', 'up', '-d', 'node7')
@@ -228,7 +228,7 @@ def test_a_seventh_container_joins_and_leaves_under_load(composed):
 
 
 def test_the_profile_regions_adds_a_second_region(composed):
-    """The commands are those of deploy/INSTALL.md."""
+    """The commands are those of deploy/manual/operate/install.md."""
     names = ['west1', 'west2', 'west3']
 
     def region(*words):
@@ -340,7 +340,7 @@ def check_gateway(composed, authority):
 
 
 def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
-    """The commands are those of deploy/TLS.md."""
+    """The commands are those of deploy/manual/operate/tls.md."""
     os.environ.update(SHOAL_TLS='required', SHOAL_CLIENT_AUTH_FILE='', SHOAL_PORT_1='7401')
     composed.compose('--profile', 'tls', 'up', '-d')
     ids = composed.ids_of(NAMES)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * key: replaces the cluster's key while all nodes run (deploy/SECURITY.md). Edits a key file, has
- * the nodes read theirs again, and refuses what would leave a member unable to speak or listen. */
+ * key: replaces the cluster's key while all nodes run (deploy/manual/operate/security.md). Edits a
+ * key file, has the nodes read theirs again, and refuses what would leave a member unable to speak
+ * or listen. */
 #include "deploy/tool/cli/tool.h"
 #include "deploy/tool/io/secret_file.h"
 #include "proto/crypto/key_ring.h"

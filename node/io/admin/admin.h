@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The admin port: a read-only HTTP/1.1 server for the dashboard, /metrics, the probes and
- * /status (deploy/MONITORING.md). It sees the node only through snapshots from its admin_source. It
- * never blocks on one: after ADMIN_WAIT_MS it shows the previous snapshot.
+ * /status (deploy/manual/operate/monitoring.md). It sees the node only through snapshots from its
+ * admin_source. It never blocks on one: after ADMIN_WAIT_MS it shows the previous snapshot.
  *
  * A connection carries one request and lives for five seconds at most. When all slots are taken the
  * oldest connection is closed, so one client cannot lock others out.

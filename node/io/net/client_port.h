@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The client port: connections that carry unframed MessagePack-RPC (proto/CLIENT_PROTOCOL.md).
- * Calls for a client that is gone do nothing.
+ * The client port: connections that carry unframed MessagePack-RPC
+ * (deploy/manual/reference/client-protocol.md). Calls for a client that is gone do nothing.
  *
  * All connections together have these limits, which are lower when memory is short:
  *

@@ -199,7 +199,7 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
         LOG_WARNING,
         "store-set-aside directory=store/%s%s%s reason=\"this old copy could bring deleted keys "
         "back\" hint=\"the node refills from its peers; if they have lost data too, that directory "
-        "holds the last copies, so see RECOVERY.md before you delete it\"",
+        "holds the last copies, so see manual/operate/recovery.md before you delete it\"",
         single ? "" : store_place_name(place).text, single ? "" : "/", name);
     return 0;
 }

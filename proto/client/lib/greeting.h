@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The first messages on a link. They check that the node belongs to the handle's cluster, and only
- * then show the token (proto/CLIENT_PROTOCOL.md). A link that fails gets `refusal` set.
+ * then show the token (deploy/manual/reference/client-protocol.md). A link that fails gets
+ * `refusal` set.
  *
  * While the handle knows no cluster, it knows only the nodes that the user named. It uses them even
  * if they have not joined one, so that `status` can say why. Such links are checked again as soon

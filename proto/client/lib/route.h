@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The layout as a client sees it: which nodes own a key, and where they answer clients. Decoded
- * from the answer to `layout`. proto/CLIENT_PROTOCOL.md, "Routing". */
+ * from the answer to `layout`. deploy/manual/reference/client-protocol.md, "Routing". */
 #pragma once
 
 #include "proto/base/hash.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gateway's Redis protocol (REDIS.md). A connection has a session, a session has commands in
- * the order of their answers, and a command has one step for each of its keys.
+ * The gateway's Redis protocol (manual/use/redis.md). A connection has a session, a session has
+ * commands in the order of their answers, and a command has one step for each of its keys.
  *
  *     resp.c          reads requests and writes answers
  *     session.c       begins commands, and answers them in order

@@ -51,7 +51,7 @@ urlpatterns = [path('<action>', view)]
 def site(nodes):
     """With the settings of the manual. Yields a client of the same cluster."""
     manual, addresses = {}, ','.join(node.address for node in nodes)
-    exec(snippet('proto/client/FRAMEWORKS.md', 'python', '## Django').replace(
+    exec(snippet('deploy/manual/use/frameworks.md', 'python', '## Django').replace(
         'host1,host2,host3', f'{addresses}?timeout_ms=30000'), {}, manual)
     with override_settings(**manual), shoal.Client(addresses, timeout_ms=30000) as db:
         yield db

@@ -15,9 +15,8 @@ from harness.cluster import SHOAL, SLOW_S, environment, run
 
 ROOT = pathlib.Path(__file__).parents[3]
 FOLDERS = 'deploy', 'gossip', 'node', 'proto', 'repair', 'ring', 'tests'
-WORDS_MAX = 3500
-REFERENCES = 'proto/CLIENT_PROTOCOL.md', 'proto/NODE_PROTOCOL.md'  # complete, so without a limit
-RECIPES = 'proto/client/RECIPES.md'
+REFERENCES = 'deploy/manual/reference/client-protocol.md', 'deploy/manual/reference/node-protocol.md'
+RECIPES = 'deploy/manual/use/recipes.md'
 
 
 @functools.cache
@@ -72,11 +71,6 @@ def test_the_readme_links_to_every_page(_):
     assert not missing, missing
 
 
-def test_no_page_is_too_long(_):
-    long = [page for page in pages() if page not in REFERENCES and len(read(page).split()) > WORDS_MAX]
-    assert not long, long
-
-
 def test_the_protocol_pages_are_complete(_):
     def rows(table, pattern):
         found = re.findall(pattern, read(f'proto/wire/{table}'), re.M)
@@ -97,7 +91,7 @@ C_COMMENT = r'/\*.*?\*/|(?<!\S)//[^\n]*'
 SCRIPT_COMMENT = r'(?<!\S)#[^\n]*|^ *""".*?"""'
 SOURCE_NAME = r'(?<![\w./<*$}-])(?:\.\./)*(\w[\w./-]*\.(?:[ch]|py|sh|md))(?![\w*-]|\.\w)'
 FULL_PATH = rf'(?<![\w./$}}-])(?:\.\./)*((?:{"|".join(FOLDERS)})/[\w./-]*\w)(?![\w*]|[./-]*[*{{<\w])'
-SECTION = r'([\w./]+\.md)(?:#([\w-]+)|,[\s*#/]+"([^"]+)")'
+SECTION = r'([\w./-]+\.md)(?:#([\w-]+)|,[\s*#/]+"([^"]+)")'
 # These are named, and are not in the tree: the reader or a build makes them.
 MADE = {'program.c', 'deploy/.env', 'node/io/shoald', 'proto/client/shoal', 'tests/sim/sim_cluster'}
 

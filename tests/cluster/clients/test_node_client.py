@@ -132,7 +132,7 @@ def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
         assert (project / 'node_modules/shoal-client/LICENSE').read_text() == LICENCE
     for number, (text, _) in enumerate(programs):
         (PACKAGE / f'lib/example{number}.ts').write_text(text)
-    express = snippet('proto/client/FRAMEWORKS.md', 'js', '## Express')
+    express = snippet('deploy/manual/use/frameworks.md', 'js', '## Express')
     execute(PACKAGE, 'node', '--input-type=module', '-e', express, SESSION_SECRET='test')
     (PACKAGE / 'lib/express.ts').write_text(express)
     execute(PACKAGE, *NPM, 'run', 'check')

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""CLIENT_PROTOCOL.md, the headers that it points to, and a node's answers name the same keys."""
+"""client-protocol.md, the headers that it points to, and a node's answers name the same keys."""
 import pathlib
 import re
 import struct
 
 from harness.cluster import refused, run, wait_until
 
-DOCUMENT = pathlib.Path(__file__).parents[3] / 'proto' / 'CLIENT_PROTOCOL.md'
+DOCUMENT = pathlib.Path(__file__).parents[3] / 'deploy/manual/reference/client-protocol.md'
 
 
 def specification():

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The methods of registers answer as proto/REGISTERS.md says, at every node."""
+"""The methods of registers answer as deploy/manual/use/registers.md says, at every node."""
 import os
 import time
 

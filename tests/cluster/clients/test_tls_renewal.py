@@ -70,7 +70,7 @@ def shown(node):
 
 
 def test_no_request_fails_while_all_certificates_last_seconds(cluster):
-    """Each round replaces the authority by the steps of deploy/TLS.md, and restarts a node."""
+    """Each round replaces the authority by the steps of deploy/manual/operate/tls.md, and restarts a node."""
     ca, own, live = (cluster.directory / f'{name}.pem' for name in ('ca', 'own', 'live'))
     nodes = cluster.add_group('abc', tls_certificate_file=live, tls_client_ca_file=ca)
     over, said = threading.Event(), {}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Counters, sets and maps answer as proto/TYPES.md says, at every node."""
+"""Counters, sets and maps answer as deploy/manual/use/data-types.md says, at every node."""
 import itertools
 import os
 import time

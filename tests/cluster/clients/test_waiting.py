@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Gets that wait for a change answer as proto/WAITING.md says."""
+"""Gets that wait for a change answer as deploy/manual/use/waiting.md says."""
 import re
 import socket
 import time

@@ -292,7 +292,7 @@ def test_the_file_names_exactly_the_parameters_that_are_accepted(cluster):
 
 def test_the_examples_of_the_manual_print_what_it_shows(cluster):
     _, gateway, _ = start(cluster)
-    text = SPECIFICATION.with_name('README.md').read_text()
+    text = (SPECIFICATION.parents[2] / 'deploy/manual/use/http.md').read_text()
     steps = [step for block in re.findall(r'```console\n(.*?)```', text, re.S)
              for step in re.findall(r'^\$ (curl .*)\n((?:[^$].*\n)*)', block, re.M)]
     assert len(steps) > 8, steps

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random commands get the same answers from the gateway as from Valkey, or from Debian's Redis.
 
-REDIS_SEED and REDIS_ROUNDS choose another run. The differences in REDIS.md are avoided here: stored
+REDIS_SEED and REDIS_ROUNDS choose another run. The differences in use/redis.md are avoided here: stored
 numbers have no leading zeroes, and expiries lie far apart, because no two clocks agree."""
 import os
 import random

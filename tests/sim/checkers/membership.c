@@ -270,7 +270,8 @@ void membership_on_step(void *context, const struct machine *machine)
     membership_publish(cluster);
 }
 
-/* Such a record is not handed over. The owners confirm or reject it (deploy/RECOVERY.md). */
+/* Such a record is not handed over. The owners confirm or reject it
+ * (deploy/manual/operate/recovery.md). */
 static bool is_unconfirmed(const struct driver_part *part, const struct tree_item *item)
 {
     const struct entry *entry = store_index_find(&part->node->replica.store->index, item->position,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A manifest describes one backup, and names all the files that it needs (FORMAT.md). */
+ * A manifest describes one backup, and names all the files that it needs
+ * (manual/reference/backup-format.md). */
 #pragma once
 
 #include "deploy/tool/backup/files/stream.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Stores a key in one put with `whole`. The node reads the key, compares it, and writes all parts
- * or none (proto/CLIENT_PROTOCOL.md, "Whole keys"). So the request can be sent any number of times.
+ * or none (deploy/manual/reference/client-protocol.md, "Whole keys"). So the request can be sent
+ * any number of times.
  */
 #include "deploy/tool/backup/import/job.h"
 #include "deploy/tool/io/wait.h"

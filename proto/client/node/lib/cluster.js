@@ -402,7 +402,7 @@ export class Cluster {
   }
 
   /**
-   * Verifies the cluster before it shows the token (proto/CLIENT_PROTOCOL.md). False: the node is
+   * Verifies the cluster before it shows the token (deploy/manual/reference/client-protocol.md). False: the node is
    * in another region. It has then told the addresses of all regions.
    * @param {Connection} connection
    */

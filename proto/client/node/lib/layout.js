@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which nodes own a key, and their addresses (proto/CLIENT_PROTOCOL.md, "Routing").
+// Which nodes own a key, and their addresses (deploy/manual/reference/client-protocol.md, "Routing").
 
 /** @param {string} address */
 export function splitAddress(address) {

@@ -231,7 +231,7 @@ class Router:
             self.call(link, method, (options,), partial(self._greet, link, greeting))
 
     def _greeting(self, link: Link) -> Greeting:
-        """Verifies the cluster before it shows the token (proto/CLIENT_PROTOCOL.md)."""
+        """Verifies the cluster before it shows the token (deploy/manual/reference/client-protocol.md)."""
         cluster, asked = self._cluster, self.now
         try:
             first = hello = yield 'hello', {}

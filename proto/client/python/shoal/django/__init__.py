@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Django's cache and sessions on registers (proto/client/FRAMEWORKS.md). Only this package needs Django."""
+"""Django's cache and sessions on registers (manual/use/frameworks.md). Only this package needs Django."""
