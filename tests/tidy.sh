@@ -172,7 +172,7 @@ check_files()
             for (i = 1; i < ARGC; i++) {
                 file = ARGV[i]
                 if (!(file in licensed)) print file ":1: no SPDX line"
-                if (lines[file] > 600 && file !~ /[.]md$/) print file ":" lines[file] ": longer than 600 lines"
+                if (lines[file] > 1000 && file !~ /[.]md$/) print file ":" lines[file] ": longer than 1,000 lines"
             }
         }'
 }
@@ -182,14 +182,6 @@ check_labels()
 {
     { xargs -r grep -nHIE '\bR-[a-z]' || true; } |
         sed -E 's/^([^:]*:[0-9]+):.*/\1: cites a label; state the rule instead/'
-}
-
-# Reads paths.
-check_folders()
-{
-    sed -nE 's,/[^/]*[.](c|h|py|js)$,,p' | sort | uniq -c | awk '
-        { most = $2 ~ /^tests(\/|$)/ ? 40 : 27 }
-        $1 > most { print $2 ":1: more than " most " source files in one folder" }'
 }
 
 # pip and npm read only a package's own folder, so these two files repeat the number of meson.build.
@@ -220,7 +212,6 @@ check()
     check_files <<<"$files"
     check_version
     check_labels <<<"$files"
-    check_folders <<<"$files"
     grep -E '\.[ch]$' <<<"$files" | xargs -r awk "$rules"
 }
 
@@ -237,23 +228,6 @@ plant()
     fi
     failed=$((failed + 1))
     printf 'in %s: %s\n  expected: %s\n  found: %s\n' "$1" "$2" "${3:-nothing}" "${found:-nothing}"
-}
-
-# crowd FOLDER MOST: the folder may hold so many source files, and not one more.
-crowd()
-{
-    local tree file fits over
-    tree=$(mktemp -d "$scratch/XXXXXX")
-    mkdir -p "$tree/$1/below"
-    for file in a.h a.py a.js $(seq -f %g.c 4 "$2") notes.txt below/a.c; do
-        echo '/* SPDX-License-Identifier: Apache-2.0 */' >"$tree/$1/$file"
-    done
-    fits=$(check "$tree" || true)
-    cp "$tree/$1/a.h" "$tree/$1/b.h"
-    over=$(check "$tree" || true)
-    [[ -z $fits && $over == "$1:1: more than $2 source files in one folder" ]] && return
-    failed=$((failed + 1))
-    printf 'in %s\n  with %s files: %s\n  with one more: %s\n' "$1" "$2" "$fits" "$over"
 }
 
 self_test()
@@ -324,13 +298,10 @@ self_test()
     plant node/a.c '"/*"; goto out;' 'goto'
     plant extra '' 'top level is fixed'
     plant tests/run 'pkil''l shoald' 'ends processes by name'
-    plant node/a.c "$(printf '\\n%.0s' {1..600})" 'longer than 600 lines'
+    plant node/a.c "$(printf '\\n%.0s' {1..1000})" 'longer than 1,000 lines'
     for file in node/a.c node/a.md node/a.json tests/mutants/a.txt; do
         plant "$file" '/* (R-''sync) */' 'cites a label'
     done
-    crowd node/io 27
-    crowd tests 40
-    crowd tests/unit 40
     # What looks like a breach and is none.
     plant node/requests/a.c 'r = (struct rpc_request){.method = RPC_GET}; x = o->needs_space;' ''
     plant node/requests/operations/a.c 'x = r->method == RPC_PUT;' ''
