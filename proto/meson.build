@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 proto_lib = static_library('proto',
-  'base/address.c', 'base/bytes.c', 'base/hash.c', 'base/memory.c', 'base/siphash.c',
+  'base/address.c', 'base/bytes.c', 'base/hash.c', 'base/map.c', 'base/memory.c',
+  'base/siphash.c',
   'crypto/aes_gcm.c', 'crypto/channel.c', 'crypto/datagram_cipher.c', 'crypto/identity.c',
   'crypto/key_ring.c', 'crypto/noise.c',
   'model/context_token.c', 'model/counter.c', 'model/expiry.c', 'model/object.c', 'model/object_codec.c',

@@ -3,7 +3,6 @@ base_lib = static_library('base',
   'effect.c',
   'lookalike.c',
   'loop_message.c',
-  'map.c',
   'small_file.c',
   'timers.c',
   dependencies: [proto_dep])

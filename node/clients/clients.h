@@ -4,10 +4,10 @@
  * that say what they may do. node/receive_client.c and node/requests call it. */
 #pragma once
 
-#include "node/base/map.h"
 #include "node/clients/tenants.h"
 #include "node/clients/top.h"
 #include "node/env/env.h"
+#include "proto/base/map.h"
 #include "proto/wire/auth.h"
 
 struct client {

@@ -18,7 +18,7 @@
  * announcement only if it names the node's own run. */
 #pragma once
 
-#include "node/base/map.h"
+#include "proto/base/map.h"
 #include "proto/base/prng.h"
 #include "ring/agreement.h"
 

@@ -5,10 +5,10 @@
 
 #include "gossip/gate.h"
 #include "node/base/loop_message.h"
-#include "node/base/map.h"
 #include "node/cluster/member_record.h"
 #include "node/control/announcements.h"
 #include "node/control/control.h"
+#include "proto/base/map.h"
 #include "proto/base/prng.h"
 #include "ring/formation.h"
 #include "ring/progress.h"

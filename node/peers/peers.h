@@ -6,10 +6,10 @@
 #pragma once
 
 #include "node/base/latency.h"
-#include "node/base/map.h"
 #include "node/cluster/cluster.h"
 #include "node/peers/cluster_time.h"
 #include "node/peers/paths.h"
+#include "proto/base/map.h"
 #include "proto/base/round_trip.h"
 #include "proto/wire/remote_clock.h"
 

@@ -5,7 +5,7 @@
  * one costs a read (node/waiting/waiting.h). */
 #pragma once
 
-#include "node/base/map.h"
+#include "proto/base/map.h"
 #include "proto/wire/message.h"
 
 struct replica;

@@ -3,7 +3,6 @@
  * What the parts of the store share. Private to node/store. */
 #pragma once
 
-#include "node/base/map.h"
 #include "node/store/damage.h"
 #include "node/store/index/buckets.h"
 #include "node/store/index/hints.h"
@@ -18,6 +17,7 @@
 #include "node/store/upkeep/compaction.h"
 #include "node/store/upkeep/mend.h"
 #include "node/store/upkeep/scrub.h"
+#include "proto/base/map.h"
 
 #define STORE_TAG_OWN (UINT64_C(1) << 63) /* reads that the store asked for itself */
 

@@ -3,8 +3,8 @@
 
 #include "deploy/tool/backup/files/damage.h"
 #include "deploy/tool/backup/files/layer.h"
-#include "deploy/tool/backup/numbers.h"
 #include "deploy/tool/backup/verify.h"
+#include "proto/base/map.h"
 #include "proto/base/memory.h"
 
 enum {
@@ -16,9 +16,9 @@ struct thinning {
     struct backup_dir *dir;
     struct progress *progress;
     struct manifest manifest;
-    struct number_table users;  /* by layer_key: how many backups name the layer */
-    struct number_table merged; /* by span_key: 1 + the index in `merges`, or NOT_WORTH */
-    struct buffer merges;       /* struct layer */
+    struct map users;     /* by layer_key: how many backups name the layer */
+    struct map merged;    /* by span_key: 1 + the index in `merges`, or NOT_WORTH */
+    struct buffer merges; /* struct layer */
 };
 
 /* --- choosing --- */
@@ -30,13 +30,13 @@ static uint64_t scope_key(const struct backup_scope *scope)
 }
 
 static bool has_all_files(struct backup_dir *dir, const struct manifest *manifest,
-                          struct number_table *found)
+                          struct map *found)
 {
     for (const struct part *part = manifest->parts; part < manifest->parts + PARTS; part++) {
         for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
-            if (!number_table_get(found, layer_key(at)) && !layer_is_there(dir, at))
+            if (!map_get_number(found, layer_key(at)) && !layer_is_there(dir, at))
                 return false;
-            number_table_set(found, layer_key(at), 1);
+            map_set_number(found, layer_key(at), 1);
         }
     }
     return true;
@@ -45,7 +45,7 @@ static bool has_all_files(struct backup_dir *dir, const struct manifest *manifes
 struct choice {
     struct backup_dir *dir;
     struct manifest manifest, heir;
-    struct number_table intact; /* by layer_key: the layer was read */
+    struct map intact; /* by layer_key: the layer was read */
 };
 
 /* The backups of one set of buckets. */
@@ -73,11 +73,11 @@ static bool can_replace(struct choice *choice, size_t index)
 
         for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
             if (has_layer(&choice->manifest.parts[number], at) ||
-                number_table_get(&choice->intact, layer_key(at)))
+                map_get_number(&choice->intact, layer_key(at)))
                 continue;
             if (!verify_layer(choice->dir, &choice->heir.info, number, at))
                 return false;
-            number_table_set(&choice->intact, layer_key(at), 1);
+            map_set_number(&choice->intact, layer_key(at), 1);
         }
     }
     return true;
@@ -99,8 +99,8 @@ static bool has_heir(struct choice *choice, struct series *series)
 static bool choose(struct choice *choice, const struct keep_rules *rules, bool *ret_kept)
 {
     struct backup_dir *dir = choice->dir;
-    CLEANUP(number_table_fini) struct number_table scopes = {0};
-    CLEANUP(number_table_fini) struct number_table found = {0};
+    CLEANUP(map_fini) struct map scopes = {0};
+    CLEANUP(map_fini) struct map found = {0};
     CLEANUP(mem_freep) struct series *all = mem_alloc(dir->count * sizeof(*all));
 
     for (size_t i = dir->count; i-- > 0;) {
@@ -112,11 +112,11 @@ static bool choose(struct choice *choice, const struct keep_rules *rules, bool *
         if (!dir_load(dir, i, &choice->manifest))
             return false;
         scope = scope_key(&info->scope);
-        if (!number_table_get(&scopes, scope)) {
+        if (!map_get_number(&scopes, scope)) {
             all[scopes.count].newest = i;
-            number_table_set(&scopes, scope, (uint32_t)scopes.count + 1);
+            map_set_number(&scopes, scope, (uint32_t)scopes.count + 1);
         }
-        series = &all[number_table_get(&scopes, scope) - 1];
+        series = &all[map_get_number(&scopes, scope) - 1];
         had_whole = series->state.has_whole;
         ret_kept[i] = keep_decide(rules, &series->state, info->ended_ms, info->damaged == 0);
         if (ret_kept[i] && !had_whole && !has_all_files(dir, &choice->manifest, &found))
@@ -136,7 +136,7 @@ bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *r
 
     choice->dir = dir;
     good = choose(choice, rules, ret_kept);
-    number_table_fini(&choice->intact);
+    map_fini(&choice->intact);
     return good;
 }
 
@@ -144,16 +144,16 @@ bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *r
 
 static bool is_used(const void *users, uint64_t key)
 {
-    return number_table_get(users, key) > 0;
+    return map_get_number(users, key) > 0;
 }
 
 static bool remove_unused(struct thinning *thinning, const bool *kept)
 {
     struct backup_dir *dir = thinning->dir;
-    struct number_table *users = &thinning->users;
+    struct map *users = &thinning->users;
     const struct part *parts = thinning->manifest.parts;
 
-    number_table_fini(users);
+    map_fini(users);
     if (!dir_remove_manifests(dir, kept))
         return false;
     for (size_t i = 0; i < dir->count; i++) {
@@ -161,7 +161,7 @@ static bool remove_unused(struct thinning *thinning, const bool *kept)
             return false;
         for (const struct part *part = parts; part < parts + PARTS; part++)
             for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++)
-                number_table_set(users, layer_key(at), number_table_get(users, layer_key(at)) + 1);
+                map_set_number(users, layer_key(at), map_get_number(users, layer_key(at)) + 1);
     }
     return dir_remove_layers(dir, is_used, users);
 }
@@ -172,11 +172,11 @@ static bool remove_unused(struct thinning *thinning, const bool *kept)
 static struct layer_span span_at(const struct thinning *thinning, unsigned number, unsigned first)
 {
     const struct part *part = &thinning->manifest.parts[number];
-    const uint32_t users = number_table_get(&thinning->users, layer_key(&part->layers[first]));
+    const uint32_t users = map_get_number(&thinning->users, layer_key(&part->layers[first]));
     struct layer_span span = {number, 1, &part->layers[first]};
 
     while (first + span.count < part->layer_count &&
-           number_table_get(&thinning->users, layer_key(&span.layers[span.count])) == users)
+           map_get_number(&thinning->users, layer_key(&span.layers[span.count])) == users)
         span.count++;
     return span;
 }
@@ -192,9 +192,9 @@ static bool merge_span(struct thinning *thinning, struct layer_span span, bool b
     struct layer layer;
     uint64_t after;
 
-    if (span.count == 1 || number_table_get(&thinning->merged, key))
+    if (span.count == 1 || map_get_number(&thinning->merged, key))
         return true;
-    number_table_set(&thinning->merged, key, NOT_WORTH);
+    map_set_number(&thinning->merged, key, NOT_WORTH);
     for (unsigned i = 0; i < span.count; i++)
         if (!damage_check(thinning->dir, &span.layers[i]))
             return true; /* it waits for the removal of its backups */
@@ -205,7 +205,7 @@ static bool merge_span(struct thinning *thinning, struct layer_span span, bool b
     if (!layers_merge(thinning->dir, span, bottom, &layer))
         return false;
     buffer_append(&thinning->merges, &layer, sizeof(layer));
-    number_table_set(&thinning->merged, key, (uint32_t)(thinning->merges.size / sizeof(layer)));
+    map_set_number(&thinning->merged, key, (uint32_t)(thinning->merges.size / sizeof(layer)));
     return true;
 }
 
@@ -247,7 +247,7 @@ static bool use_merges(struct thinning *thinning, unsigned number)
 
     for (unsigned first = 0; first < part->layer_count;) {
         const struct layer_span span = span_at(thinning, number, first);
-        const uint32_t merge = number_table_get(&thinning->merged, span_key(span, first == 0));
+        const uint32_t merge = map_get_number(&thinning->merged, span_key(span, first == 0));
 
         if (merge != 0 && merge != NOT_WORTH) {
             part_replace(&result, result.layer_count - (part->layer_count - first), span.count,
@@ -285,7 +285,7 @@ static bool merge_in_rounds(struct thinning *thinning)
         if (thinning->merges.size == 0)
             return complete;
         replaced = replace_manifests(thinning);
-        number_table_fini(&thinning->merged);
+        map_fini(&thinning->merged);
         buffer_clear(&thinning->merges);
         if (!replaced) {
             char error[BACKUP_ERROR_SIZE];
@@ -311,8 +311,8 @@ bool thin_out(struct backup_dir *dir, const bool *kept, struct progress *progres
     good = remove_unused(thinning, kept);
     progress->total = dir->count * PARTS;
     good = good && merge_in_rounds(thinning);
-    number_table_fini(&thinning->users);
-    number_table_fini(&thinning->merged);
+    map_fini(&thinning->users);
+    map_fini(&thinning->merged);
     buffer_fini(&thinning->merges);
     return good;
 }

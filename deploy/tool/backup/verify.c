@@ -4,8 +4,8 @@
 #include "deploy/tool/backup/files/damage.h"
 #include "deploy/tool/backup/files/entry.h"
 #include "deploy/tool/backup/files/layer.h"
-#include "deploy/tool/backup/numbers.h"
 #include "deploy/tool/backup/report.h"
+#include "proto/base/map.h"
 #include "proto/base/memory.h"
 
 enum { UNREAD = INT32_MAX, GOOD = UNREAD - 1, PROBLEMS_MAX = 10000, PROGRESS_KEYS = 4096 };
@@ -15,8 +15,8 @@ struct check {
     struct progress *progress;
     json_t *problems;
     struct manifest manifest;
-    struct number_table verdicts; /* by layer_key: UNREAD, GOOD, or 1 + the index of its problem */
-    uint64_t weight, keys;        /* that were read */
+    struct map verdicts;   /* by layer_key: UNREAD, GOOD, or 1 + the index of its problem */
+    uint64_t weight, keys; /* that were read */
     struct buffer entries;
 };
 
@@ -107,13 +107,13 @@ static void add_affected(struct check *check, uint32_t problem, size_t index)
 
 static bool check_layer(struct check *check, size_t index, unsigned part, const struct layer *layer)
 {
-    uint32_t verdict = number_table_get(&check->verdicts, layer_key(layer));
+    uint32_t verdict = map_get_number(&check->verdicts, layer_key(layer));
 
     if (verdict == UNREAD || verdict == 0) {
         verdict = read_and_note(check, part, layer) ? GOOD : add_problem(check);
         if (verdict == 0)
             return false;
-        number_table_set(&check->verdicts, layer_key(layer), verdict);
+        map_set_number(&check->verdicts, layer_key(layer), verdict);
     }
     if (verdict != GOOD)
         add_affected(check, verdict, index);
@@ -145,8 +145,8 @@ static uint64_t note_layers(struct check *check, const struct part *part)
     uint64_t weight = 0;
 
     for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
-        weight += number_table_get(&check->verdicts, layer_key(at)) ? 0 : at->weight;
-        number_table_set(&check->verdicts, layer_key(at), UNREAD);
+        weight += map_get_number(&check->verdicts, layer_key(at)) ? 0 : at->weight;
+        map_set_number(&check->verdicts, layer_key(at), UNREAD);
     }
     return weight;
 }
@@ -178,7 +178,7 @@ bool verify_all(struct backup_dir *dir, struct progress *progress, json_t *probl
         good = check_backup(check, i);
     if (good && progress->terminal)
         progress_end(progress, check->keys, shoal_now_us());
-    number_table_fini(&check->verdicts);
+    map_fini(&check->verdicts);
     buffer_fini(&check->entries);
     return good;
 }

@@ -4,8 +4,8 @@
  * it does not answer "not found" (node/store/README.md). */
 #pragma once
 
-#include "node/base/map.h"
 #include "node/replica/records.h"
+#include "proto/base/map.h"
 #include "repair/repair.h"
 
 /* A record that cannot be read, and that a read of the other owners should replace. */

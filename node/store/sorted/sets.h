@@ -10,8 +10,8 @@
  * gone. */
 #pragma once
 
-#include "node/base/map.h"
 #include "node/store/index/names.h"
+#include "proto/base/map.h"
 
 struct effects;
 struct store;

@@ -20,7 +20,7 @@
  * checked. The excuse ends when the cluster is quiet again. */
 #pragma once
 
-#include "node/base/map.h"
+#include "proto/base/map.h"
 #include "proto/model/register_state.h"
 #include "tests/sim/checkers/register_history.h"
 #include "tests/sim/driver/driver.h"

@@ -18,7 +18,7 @@
  * the key is *excused*, and only its end is checked. */
 #pragma once
 
-#include "node/base/map.h"
+#include "proto/base/map.h"
 #include "proto/model/counter.h"
 #include "proto/model/typed.h"
 #include "proto/msgpack/tree.h"

@@ -3,8 +3,8 @@
  * The small parts of a node: timers, map, latencies. */
 #include "node/base/countdown.h"
 #include "node/base/latency.h"
-#include "node/base/map.h"
 #include "node/base/timers.h"
+#include "proto/base/map.h"
 #include "proto/base/prng.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/base/map.h"
+#include "proto/base/map.h"
 
 #include "proto/base/memory.h"
 

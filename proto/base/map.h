@@ -33,3 +33,15 @@ void map_free_values(struct map *map); /* and then map_fini */
 #define MAP_FOR_EACH(type, name, map)                                                              \
     for (unsigned name##_cursor = 0; name##_cursor != UINT32_MAX; name##_cursor = UINT32_MAX)      \
         for (type * name; (name = map_next(map, &name##_cursor));) /* NOLINT(bugprone-macro-*) */
+
+/* For a map whose values are counts or indexes in place of pointers. A missing key has the value 0,
+ * so 0 cannot be stored. Any key is allowed, as with map_key. */
+static inline uint32_t map_get_number(const struct map *map, uint64_t key)
+{
+    return (uint32_t)(uintptr_t)map_get(map, map_key(key));
+}
+
+static inline void map_set_number(struct map *map, uint64_t key, uint32_t number)
+{
+    map_set(map, map_key(key), (void *)(uintptr_t)number); /* NOLINT(performance-no-int-to-ptr) */
+}
