@@ -47,6 +47,7 @@ BEGIN {
     # Whose library is whose.
     libraries["^ev([+][+])?[.]h$"] = "node/io"
     libraries["^llhttp[.]h$"] = "proto/gateway"
+    libraries["^(lua|lualib|lauxlib)[.]h$"] = "proto/gateway"
     libraries["^ini[.]h$"] = "node/io"
     libraries["^csv[.]h$"] = "deploy/tool"
     libraries["^(msgpack|sodium|jansson|zstd)([.]h|/)"] = "proto or deploy/tool"

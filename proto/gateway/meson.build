@@ -18,9 +18,9 @@ if not dep_llhttp.found()
 endif
 
 gateway_lib = static_library('shoal_gateway', gateway_sources,
-  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_sodium])
+  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_lua, dep_sodium])
 gateway_dep = declare_dependency(link_whole: gateway_lib,
-  dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_sodium])
+  dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_lua, dep_sodium])
 unit_tests += {'proto/gateway_limits': gateway_dep}
 gateway_io_dep = declare_dependency(dependencies: [gateway_dep, dep_ev],
   sources: files('io/certificate.c', 'io/handles.c', 'io/server.c', 'io/sockets.c'))
