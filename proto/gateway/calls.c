@@ -19,16 +19,16 @@ static void end_call(struct gateway_call *call, struct shoal_reply *reply)
     shoal_reply_fini(reply);
 }
 
-void gateway_take_replies(struct gateway_caller *caller)
+void gateway_take_replies(struct gateway_tenant *tenant)
 {
     struct shoal_reply reply;
 
-    while (shoal_next(caller->shoal, &reply)) {
+    while (shoal_next(tenant->shoal, &reply)) {
         /* NOLINTNEXTLINE(performance-no-int-to-ptr): GATEWAY_SUBMIT made the tag. */
         struct gateway_call *call = (struct gateway_call *)(uintptr_t)reply.tag;
 
         if (!reply.failed || strcmp(reply.code, "conflict") == 0) {
-            caller->proven = true;
+            tenant->proven = true;
             connection_note_served(call->connection);
         }
         end_call(call, &reply);
@@ -53,10 +53,10 @@ void gateway_submitted(struct gateway_call *call, int outcome)
         return;
     if (connection->gateway->needs_guard && !connection->gateway->guarded)
         call->outcome = REFUSED_UNGUARDED;
-    else if (callers_lack_token(connection))
+    else if (tenants_lack_token(connection))
         call->outcome = REFUSED_NO_TOKEN;
     else
-        call->outcome = outcome < 0 || !connection->caller ? SHOAL_E_FULL : outcome;
+        call->outcome = outcome < 0 || !connection->tenant ? SHOAL_E_FULL : outcome;
     STAILQ_INSERT_TAIL(&connection->gateway->refusals, call, link);
 }
 

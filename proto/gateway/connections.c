@@ -30,7 +30,7 @@ void gateway_init(struct gateway *gateway, const struct gateway_settings *settin
     TAILQ_INIT(&gateway->connections);
     TAILQ_INIT(&gateway->unserved);
     TAILQ_INIT(&gateway->due);
-    TAILQ_INIT(&gateway->callers);
+    TAILQ_INIT(&gateway->tenants);
     STAILQ_INIT(&gateway->pauses);
     STAILQ_INIT(&gateway->refusals);
 }
@@ -40,7 +40,7 @@ static void connection_free(struct gateway_connection *connection)
     struct gateway *gateway = connection->gateway;
 
     connection->protocol->end(connection);
-    callers_leave(connection);
+    tenants_leave(connection);
     if (connection->is_due)
         TAILQ_REMOVE(&gateway->due, connection, due_link);
     if (!connection->served)
@@ -63,7 +63,7 @@ void gateway_fini(struct gateway *gateway)
         gateway_hang_up(connection);
         connection_free(connection);
     }
-    callers_sweep(gateway, true);
+    tenants_sweep(gateway, true);
 }
 
 void gateway_touch(struct gateway_connection *connection)
@@ -249,7 +249,7 @@ static void attend(struct gateway_connection *connection)
     set_deadlines(connection);
     count_memory(connection);
     if (connection->gone && connection->wait_id &&
-        connection->gateway->driver->abandon(connection->caller, connection->wait_id))
+        connection->gateway->driver->abandon(connection->tenant, connection->wait_id))
         connection->calls--;
     if (connection->gone && connection->calls == 0)
         connection_free(connection);
@@ -306,7 +306,7 @@ void gateway_sweep(struct gateway *gateway)
     {
         sweep(connection);
     }
-    callers_sweep(gateway, false);
+    tenants_sweep(gateway, false);
 }
 
 void gateway_stop(struct gateway *gateway)

@@ -7,9 +7,9 @@
 #include "proto/gateway/gateway.h"
 #include "proto/wire/auth.h"
 
-/* All clients with one token. */
-struct gateway_caller {
-    TAILQ_ENTRY(gateway_caller) link;
+/* A tenant: all clients that present one token, and the handle of libshoal that they share. */
+struct gateway_tenant {
+    TAILQ_ENTRY(gateway_tenant) link;
     uint8_t digest[AUTH_DIGEST_SIZE];
     struct shoal *shoal;
     void *watcher; /* the driver's */
@@ -20,15 +20,15 @@ struct gateway_caller {
 };
 
 struct gateway_driver {
-    /* Sets caller->shoal. `token` may be NULL. */
-    bool (*open)(struct gateway *gateway, struct gateway_caller *caller, const char *token);
-    void (*close)(struct gateway *gateway, struct gateway_caller *caller);
+    /* Sets tenant->shoal. `token` may be NULL. */
+    bool (*open)(struct gateway *gateway, struct gateway_tenant *tenant, const char *token);
+    void (*close)(struct gateway *gateway, struct gateway_tenant *tenant);
     /* Takes `output` as far as it can, and reads on if gateway_wants_input. After GATEWAY_CLOSE it
      * ends the stream. False: the connection is broken, or has ended. */
     bool (*flush)(struct gateway_connection *connection);
     void (*hang_up)(struct gateway_connection *connection); /* closes and frees the socket */
     /* Cancels a wait. False: it is too late, and the reply will come. */
-    bool (*abandon)(struct gateway_caller *caller, uint64_t id);
+    bool (*abandon)(struct gateway_tenant *tenant, uint64_t id);
 };
 
 void gateway_init(struct gateway *gateway, const struct gateway_settings *settings,
@@ -47,7 +47,7 @@ void gateway_touch(struct gateway_connection *connection); /* gateway_run will a
 bool gateway_wants_input(const struct gateway_connection *connection);
 void gateway_hang_up(struct gateway_connection *connection);
 
-void gateway_take_replies(struct gateway_caller *caller); /* after shoal_step */
+void gateway_take_replies(struct gateway_tenant *tenant); /* after shoal_step */
 void gateway_run(struct gateway *gateway);
 uint64_t gateway_wake_us(const struct gateway *gateway); /* of gateway_run; UINT64_MAX: never */
 /* Closes slow clients and unused handles. It is due each second, and more often during a stop. */
@@ -57,7 +57,7 @@ bool gateway_has_stopped(const struct gateway *gateway);
 
 /* Between the core's files. */
 void calls_end_due(struct gateway *gateway);
-bool callers_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
-void callers_leave(struct gateway_connection *connection);
-void callers_sweep(struct gateway *gateway, bool all);
+bool tenants_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
+void tenants_leave(struct gateway_connection *connection);
+void tenants_sweep(struct gateway *gateway, bool all);
 void connection_note_served(struct gateway_connection *connection);

@@ -27,7 +27,7 @@ enum {
     GATEWAY_PIPELINE_MAX = 512,          /* with so many requests unanswered, it pauses */
     GATEWAY_OUTPUT_MAX = 1 << 20,        /* with so much unsent, `advance` is not called */
     GATEWAY_MEMORY_MAX = 256 << 20,      /* `input`, `output` and `held` of all connections */
-    GATEWAY_CALLERS_MAX = 128,           /* tokens in use at a time; each has a libshoal handle */
+    GATEWAY_TENANTS_MAX = 128,           /* tokens in use at a time; each has a libshoal handle */
 };
 
 /* What `advance` returns, as bits. 0: the connection is idle. */
@@ -76,7 +76,7 @@ struct gateway {
     bool certificate_unusable;    /* the files have changed, and cannot be used */
     struct gateway_counters counters[GATEWAY_PROTOCOLS];
     size_t memory;
-    unsigned connection_count, caller_count;
+    unsigned connection_count, tenant_count;
 
     struct redis_keys *redis; /* what the Redis connections share */
 
@@ -85,7 +85,7 @@ struct gateway {
     uint64_t stop_us;
     /* `unserved`: those for which no node has done anything yet, oldest first. */
     TAILQ_HEAD(, gateway_connection) connections, unserved, due;
-    TAILQ_HEAD(gateway_callers, gateway_caller) callers;       /* the one used last is first */
+    TAILQ_HEAD(gateway_tenants, gateway_tenant) tenants;       /* the one used last is first */
     STAILQ_HEAD(gateway_calls, gateway_call) pauses, refusals; /* oldest first */
 };
 
@@ -102,7 +102,7 @@ struct gateway_connection {
 
     const struct gateway_protocol *protocol;
     struct gateway_counters *counters;
-    struct gateway_caller *caller;
+    struct gateway_tenant *tenant;
     void *socket; /* the driver's */
     TAILQ_ENTRY(gateway_connection) link, unserved_link, due_link;
     bool is_due, served;

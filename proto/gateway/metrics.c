@@ -90,7 +90,7 @@ void gateway_metrics(const struct gateway *gateway, struct buffer *text)
     for (unsigned id = 0; id < GATEWAY_PROTOCOLS; id++)
         add_latency(text, gateway_protocol(id)->name, &gateway->counters[id]);
     add_gauge(text, "nodes_answer", "1: a node has answered lately.", gateway->nodes_answer);
-    add_gauge(text, "callers", "Tokens in use.", gateway->caller_count);
+    add_gauge(text, "callers", "Tokens in use.", gateway->tenant_count);
     add_gauge(text, "buffer_bytes", "Requests and answers in memory.", gateway->memory);
     if (gateway->certificate_until_s == 0)
         return;

@@ -19,18 +19,18 @@ uint64_t __wrap_shoal_unix_ms(const struct shoal *shoal)
 }
 /* NOLINTEND(*-reserved-identifier,readability-identifier-naming,cert-dcl*) */
 
-static bool open_caller(struct gateway *gateway, struct gateway_caller *caller, const char *token)
+static bool open_tenant(struct gateway *gateway, struct gateway_tenant *tenant, const char *token)
 {
     (void)gateway;
-    (void)caller;
+    (void)tenant;
     (void)token;
     return true;
 }
 
-static void close_caller(struct gateway *gateway, struct gateway_caller *caller)
+static void close_tenant(struct gateway *gateway, struct gateway_tenant *tenant)
 {
     (void)gateway;
-    (void)caller;
+    (void)tenant;
 }
 
 static bool flush(struct gateway_connection *connection)
@@ -48,7 +48,7 @@ static void hang_up(struct gateway_connection *connection)
 static void serve(struct bytes input, size_t piece, struct buffer *answers)
 {
     static const struct gateway_driver driver = {
-        .open = open_caller, .close = close_caller, .flush = flush, .hang_up = hang_up};
+        .open = open_tenant, .close = close_tenant, .flush = flush, .hang_up = hang_up};
     static const struct gateway_settings settings = {.hosts = "a, b", .connections_max = 1};
     struct gateway_connection *client;
     struct gateway gateway;

@@ -178,18 +178,18 @@ int __wrap_shoal_register_submit(struct shoal *shoal, const struct shoal_registe
 }
 /* NOLINTEND(*-reserved-identifier,readability-identifier-naming,cert-dcl*) */
 
-static bool open_caller(struct gateway *gateway, struct gateway_caller *caller, const char *token)
+static bool open_tenant(struct gateway *gateway, struct gateway_tenant *tenant, const char *token)
 {
     (void)gateway;
     (void)token;
-    caller->shoal = NULL;
+    tenant->shoal = NULL;
     return true;
 }
 
-static void close_caller(struct gateway *gateway, struct gateway_caller *caller)
+static void close_tenant(struct gateway *gateway, struct gateway_tenant *tenant)
 {
     (void)gateway;
-    (void)caller;
+    (void)tenant;
 }
 
 static bool flush(struct gateway_connection *connection)
@@ -206,11 +206,11 @@ static void hang_up(struct gateway_connection *connection)
 
 static void settle(struct gateway *gateway)
 {
-    struct gateway_caller caller = {0};
+    struct gateway_tenant tenant = {0};
 
     while (world.first != world.last || gateway_wake_us(gateway) != UINT64_MAX) {
         gateway->now_us += 100 * 1000;
-        gateway_take_replies(&caller);
+        gateway_take_replies(&tenant);
         gateway_run(gateway);
     }
 }
@@ -225,7 +225,7 @@ static void feed(struct gateway_connection *connection, struct bytes bytes)
 static bool serve(struct bytes input, size_t piece, bool fails, struct buffer *answers)
 {
     static const struct gateway_driver driver = {
-        .open = open_caller, .close = close_caller, .flush = flush, .hang_up = hang_up};
+        .open = open_tenant, .close = close_tenant, .flush = flush, .hang_up = hang_up};
     const struct gateway_settings settings = {
         .redis_bucket = "redis", .redis_non_atomic = input.size % 2, .connections_max = 2};
     struct gateway_connection *client;

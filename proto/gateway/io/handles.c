@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * libshoal's handles in the event loop. Beside those of the callers, each named node has one
+ * libshoal's handles in the event loop. Beside those of the tenants, each named node has one
  * without a token. Its pings tell whether the node answers, and whether it asks for tokens. */
 #include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
@@ -35,26 +35,26 @@ static void handle_free(struct server *server, struct handle *handle)
     mem_free(handle);
 }
 
-bool handles_open(struct gateway *gateway, struct gateway_caller *caller, const char *token)
+bool handles_open(struct gateway *gateway, struct gateway_tenant *tenant, const char *token)
 {
     struct server *server = server_of(gateway);
     struct handle *handle;
 
-    if (server->program->open_as(server->program->context, token, &caller->shoal) != 0)
+    if (server->program->open_as(server->program->context, token, &tenant->shoal) != 0)
         return false;
-    handle = caller->watcher = handle_new(server, caller->shoal);
-    handle->caller = caller;
+    handle = tenant->watcher = handle_new(server, tenant->shoal);
+    handle->tenant = tenant;
     return true;
 }
 
-void handles_close(struct gateway *gateway, struct gateway_caller *caller)
+void handles_close(struct gateway *gateway, struct gateway_tenant *tenant)
 {
-    handle_free(server_of(gateway), caller->watcher);
+    handle_free(server_of(gateway), tenant->watcher);
 }
 
-bool handles_abandon(struct gateway_caller *caller, uint64_t id)
+bool handles_abandon(struct gateway_tenant *tenant, uint64_t id)
 {
-    return waits_abandon(&caller->shoal->client, id);
+    return waits_abandon(&tenant->shoal->client, id);
 }
 
 static void end_round(struct server *server)
@@ -108,13 +108,13 @@ int handles_step(struct server *server)
     {
         if (handle->readable || shoal_wait_ms(handle->shoal) == 0)
             handle->readable = shoal_step(handle->shoal, 0) != 0;
-        if (!handle->caller) {
+        if (!handle->tenant) {
             take_probe(server, handle->shoal);
             continue;
         }
-        handle->caller->connections++;
-        gateway_take_replies(handle->caller);
-        handle->caller->connections--;
+        handle->tenant->connections++;
+        gateway_take_replies(handle->tenant);
+        handle->tenant->connections--;
     }
     LIST_FOREACH(handle, &server->handles, link)
     {
@@ -152,7 +152,7 @@ void probes_send(struct server *server)
     server->probe.open = server->probe.guarded = 0;
     LIST_FOREACH(handle, &server->handles, link)
     {
-        if (!handle->caller && shoal_submit(handle->shoal, &ping, NULL) == 0)
+        if (!handle->tenant && shoal_submit(handle->shoal, &ping, NULL) == 0)
             server->probe.waiting++;
     }
 }

@@ -19,12 +19,12 @@ struct listener {
     enum gateway_protocol_id protocol;
 };
 
-/* The handle of a caller, or one that probes a node. */
+/* The handle of a tenant, or one that probes a node. */
 struct handle {
     ev_io watcher;
     LIST_ENTRY(handle) link;
     struct shoal *shoal;
-    struct gateway_caller *caller; /* NULL: it probes */
+    struct gateway_tenant *tenant; /* NULL: it probes */
     bool readable;
 };
 
@@ -68,9 +68,9 @@ void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id proto
 bool sockets_flush(struct gateway_connection *connection);
 void sockets_hang_up(struct gateway_connection *connection);
 
-bool handles_open(struct gateway *gateway, struct gateway_caller *caller, const char *token);
-void handles_close(struct gateway *gateway, struct gateway_caller *caller);
-bool handles_abandon(struct gateway_caller *caller, uint64_t id);
+bool handles_open(struct gateway *gateway, struct gateway_tenant *tenant, const char *token);
+void handles_close(struct gateway *gateway, struct gateway_tenant *tenant);
+bool handles_abandon(struct gateway_tenant *tenant, uint64_t id);
 /* Steps those that have work. Returns the milliseconds until one has more; -1: never. */
 int handles_step(struct server *server);
 MUST_CHECK bool probes_open(struct server *server); /* false: the cause was printed */

@@ -76,13 +76,13 @@ static void line_up(struct redis_key *key, const struct redis_session *session)
 static struct redis_key *key_of(const struct redis_session *session, struct bytes name)
 {
     struct redis_keys *keys = session->connection->gateway->redis;
-    const struct gateway_caller *caller = session->token.size ? session->connection->caller : NULL;
+    const struct gateway_tenant *tenant = session->token.size ? session->connection->tenant : NULL;
     const uint64_t hash = hash64(keys->seed, name);
     struct redis_key *key;
 
     LIST_FOREACH(key, &keys->chains[hash & (keys->chain_count - 1)], in_table)
     {
-        if (key->caller == caller && key->database == session->database &&
+        if (key->tenant == tenant && key->database == session->database &&
             bytes_equal(bytes_of(key->name, key->name_size), name))
             return key;
     }
@@ -90,7 +90,7 @@ static struct redis_key *key_of(const struct redis_session *session, struct byte
         resize(keys, 2 * keys->chain_count);
     key = mem_alloc(sizeof(*key) + name.size);
     key->keys = keys;
-    key->caller = caller;
+    key->tenant = tenant;
     key->database = session->database;
     key->hash = hash;
     key->name_size = name.size;

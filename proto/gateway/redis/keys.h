@@ -12,7 +12,7 @@ struct redis_key {
     TAILQ_ENTRY(redis_key) in_line;
     TAILQ_HEAD(, redis_step) steps;
     struct redis_keys *keys;
-    const struct gateway_caller *caller; /* NULL: no token */
+    const struct gateway_tenant *tenant; /* NULL: no token */
     uint64_t hash;
     unsigned database;
     bool urgent;          /* its first step is all that its connection waits for */

@@ -19,18 +19,18 @@ struct client {
 
 static struct gateway gateway;
 
-static bool open_caller(struct gateway *owner, struct gateway_caller *caller, const char *token)
+static bool open_tenant(struct gateway *owner, struct gateway_tenant *tenant, const char *token)
 {
     (void)owner;
-    (void)caller;
+    (void)tenant;
     (void)token;
     return true;
 }
 
-static void close_caller(struct gateway *owner, struct gateway_caller *caller)
+static void close_tenant(struct gateway *owner, struct gateway_tenant *tenant)
 {
     (void)owner;
-    (void)caller;
+    (void)tenant;
 }
 
 static bool flush(struct gateway_connection *connection)
@@ -52,7 +52,7 @@ static void hang_up(struct gateway_connection *connection)
 static int set_up(void **state)
 {
     static const struct gateway_driver driver = {
-        .open = open_caller, .close = close_caller, .flush = flush, .hang_up = hang_up};
+        .open = open_tenant, .close = close_tenant, .flush = flush, .hang_up = hang_up};
     static const struct gateway_settings settings = {.connections_max = 1000};
 
     (void)state;
@@ -159,27 +159,27 @@ static enum gateway_login log_in(struct client *client, unsigned number)
 
 static void test_wrong_tokens_displace_no_good_one(void **state)
 {
-    static struct client clients[GATEWAY_CALLERS_MAX + 1];
-    struct client *last = &clients[GATEWAY_CALLERS_MAX];
-    struct gateway_caller *good;
+    static struct client clients[GATEWAY_TENANTS_MAX + 1];
+    struct client *last = &clients[GATEWAY_TENANTS_MAX];
+    struct gateway_tenant *good;
     unsigned tried = 0;
 
     (void)state;
     dial(last);
     assert_int_equal(log_in(last, 0), GATEWAY_LOGIN_OK);
-    good = last->connection->caller;
+    good = last->connection->tenant;
     good->proven = true;
     for (unsigned i = 1000; i < 2000; i++)
         tried += log_in(last, i) == GATEWAY_LOGIN_OK;
     assert_int_equal(tried, 32);
-    assert_null(last->connection->caller);
+    assert_null(last->connection->tenant);
     assert_int_equal(log_in(last, 0), GATEWAY_LOGIN_OK);
-    assert_ptr_equal(last->connection->caller, good);
+    assert_ptr_equal(last->connection->tenant, good);
     pass(1);
-    for (unsigned i = 0; i < GATEWAY_CALLERS_MAX; i++) {
+    for (unsigned i = 0; i < GATEWAY_TENANTS_MAX; i++) {
         dial(&clients[i]);
         assert_int_equal(log_in(&clients[i], i), GATEWAY_LOGIN_OK);
-        clients[i].connection->caller->proven = true;
+        clients[i].connection->tenant->proven = true;
     }
     assert_int_equal(log_in(last, 1000), GATEWAY_LOGIN_FULL);
     gateway_hang_up(clients[5].connection);
