@@ -3,7 +3,7 @@
  * What a loop counts. Modules add to it where things happen. */
 #pragma once
 
-#include "node/metrics/histogram.h"
+#include "proto/metrics/histogram.h"
 #include "proto/wire/message.h"
 #include "proto/wire/rpc.h"
 

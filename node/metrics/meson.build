@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 metrics_lib = static_library('metrics',
-  'exposition.c',
   'metrics.c',
   'regions.c',
   'repair_report.c',

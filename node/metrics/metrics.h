@@ -6,9 +6,9 @@
 #pragma once
 
 #include "node/metrics/counters.h"
-#include "node/metrics/exposition.h"
 #include "node/metrics/repair_report.h"
 #include "node/metrics/token_counts.h"
+#include "proto/metrics/exposition.h"
 #include "ring/layout.h"
 
 /* What must be the same on all nodes. */

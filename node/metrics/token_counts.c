@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/metrics/token_counts.h"
 
-#include "node/metrics/exposition.h"
+#include "proto/metrics/exposition.h"
 
 void metrics_token_add(struct metrics_token *sum, const struct token_counts *counts,
                        uint64_t connections)

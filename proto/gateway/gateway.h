@@ -19,6 +19,7 @@
 #include "proto/client/shoal_watch.h"
 #include "proto/gateway/settings.h"
 #include "proto/gateway/text.h"
+#include "proto/metrics/histogram.h"
 
 #include <sys/queue.h>
 
@@ -54,13 +55,11 @@ struct gateway_protocol {
 enum gateway_protocol_id { GATEWAY_HTTP, GATEWAY_REDIS, GATEWAY_PROTOCOLS };
 extern const struct gateway_protocol http_protocol, redis_protocol;
 
-enum { GATEWAY_LATENCY_BUCKETS = 8 };
-
 /* Of one protocol. */
 struct gateway_counters {
     uint64_t connections, accepted, refused, evicted;
     uint64_t requests, client_errors, server_errors;
-    uint64_t latency[GATEWAY_LATENCY_BUCKETS], latency_us;
+    struct histogram latency_us;
 };
 
 /* Protocols read the first group, and may draw from `prng`. */

@@ -6,7 +6,7 @@
 #include "node/io/loop/timer.h"
 #include "node/io/net/net.h"
 #include "node/io/net/stream.h"
-#include "node/metrics/exposition.h"
+#include "proto/metrics/exposition.h"
 
 #include <errno.h>
 #include <sys/socket.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/io_metrics.h"
 
-#include "node/metrics/exposition.h"
+#include "proto/metrics/exposition.h"
 
 #include <dirent.h>
 #include <inttypes.h>

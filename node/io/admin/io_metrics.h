@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What the driver counts and what the system says of the process, in the text of
- * node/metrics/exposition.h. */
+ * proto/metrics/exposition.h. */
 #pragma once
 
 #include "node/io/loop/control_loop.h"

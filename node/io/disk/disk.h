@@ -14,7 +14,7 @@
 #include "node/io/disk/segments.h"
 #include "node/io/loop/feed.h"
 #include "node/io/loop/worker.h"
-#include "node/metrics/histogram.h"
+#include "proto/metrics/histogram.h"
 
 /* Without waiting; the rest of a turn's reads goes to the helper. Each takes 1 to 2 us: turns stay
  * short, but a helper costs more than the read. */

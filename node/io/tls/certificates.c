@@ -5,7 +5,7 @@
 #include "node/io/log.h"
 #include "node/io/loop/worker.h"
 #include "node/io/net/net.h"
-#include "node/metrics/exposition.h"
+#include "proto/metrics/exposition.h"
 
 #include <stdio.h>
 #include <sys/stat.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/metrics/exposition.h"
+#include "proto/metrics/exposition.h"
 
 #include <inttypes.h>
 #include <stdio.h>

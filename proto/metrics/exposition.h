@@ -4,8 +4,8 @@
  * once, then its samples. Pure. tests/unit/node/metrics/exposition_check.h reads it back. */
 #pragma once
 
-#include "node/metrics/histogram.h"
 #include "proto/base/bytes.h"
+#include "proto/metrics/histogram.h"
 
 #define EXPOSITION_CONTENT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 
