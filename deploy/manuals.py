@@ -14,7 +14,7 @@ import time
 # A flag, the name of its value, and its description, which may go on in deeply indented lines.
 FLAG = re.compile(r'^ +(--[\w-]+(?:, --[\w-]+)*)(?: ([A-Z][A-Z0-9:=_]*|\w+\|\S+)(?= ))?'
                   r'(.*(?:\n {20,}.*)*)\n', re.M)
-COMMAND = re.compile(r'^  ([a-z][\w-]*) .*\n', re.M)
+COMMAND = re.compile(r'^  ([a-z][\w-]*) +(.*)\n', re.M)
 
 COMPLETION = '''\
 # Completion of @NAME@ for bash. Where it offers nothing, bash offers file names.
@@ -76,7 +76,7 @@ def roff(text: str) -> str:
 def from_help(text: str) -> dict[str, str]:
     usage, _, rest = text.removeprefix('usage: ').partition('\n')
     first = next(FLAG.finditer(rest)).start()
-    description = rest[:1].upper() + rest[1:first].replace('\n', '.\n\n', 1 if rest[0] != '\n' else 0)
+    description = rest[:first].removesuffix('Flags:\n')
     return {'SYNOPSIS': escape(' '.join(usage.split())) + '\n', 'DESCRIPTION': prose(description),
             'OPTIONS': roff(rest[first:])}
 
@@ -95,7 +95,7 @@ def from_configuration(text: str) -> dict[str, str]:
 
 def pages(tool: str, commands: dict[str, str], daemon: str) -> dict[str, tuple[str, dict[str, str]]]:
     """The summary and the sections of each page, by file name."""
-    summaries = {name: text.splitlines()[1] for name, text in commands.items()}
+    summaries = dict(COMMAND.findall(tool))
     sample = pathlib.Path(__file__).with_name('shoald.conf').read_text()
     return {
         'shoal.1': ('reads, writes and manages a Shoal cluster', {
@@ -116,6 +116,9 @@ def choices(value: str) -> str:
 
 def completion(program: str, overview: str, commands: dict[str, str]) -> str:
     flags = {name: FLAG.findall(text) for name, text in {'': overview, **commands}.items()}
+    for name, text in commands.items():
+        if 'lists the connection flags' in text:
+            flags[name] += FLAG.findall(overview.partition('General flags')[0])
     tables = {
         '@FLAGS@': {name: ' '.join(flag[0].replace(',', '') for flag in own) for name, own in flags.items()},
         '@ARGUMENTS@': {'': ' '.join(commands),
@@ -129,7 +132,7 @@ def completion(program: str, overview: str, commands: dict[str, str]) -> str:
 
 def main(shoal: str, shoald: str, directory: str) -> None:
     tool, daemon = output(shoal, '--help'), output(shoald, '--help')
-    commands = {name: output(shoal, name, '--help') for name in COMMAND.findall(tool)}
+    commands = {name: output(shoal, name, '--help') for name, _ in COMMAND.findall(tool)}
     version = output(shoal, '--version').split()[1]
     date = time.strftime('%F', time.gmtime(int(os.environ.get('SOURCE_DATE_EPOCH', time.time()))))
     files = {'bash-completion/completions/shoal': completion('shoal', tool, commands),

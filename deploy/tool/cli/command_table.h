@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The table of the tool's commands, in the order of --help. To add a command, write its handler in
- * a file of its own, name that in meson.build, and add a row here.
+ * a file of its own, name that in meson.build, and add a row here. The rows are in groups, whose
+ * titles are in help.c.
  *
  * A file defines COMMAND and then includes the table. The columns are the constant, the handler,
  * and the members of struct command_text (help.h). */
@@ -18,26 +19,30 @@
     "Exit code 0: done; 1: not found (get); 2: error, also if the key has another type.\n"
 
 /* clang-format off */
-COMMAND(GET, tool_get, ROUTES, "get", "BUCKET KEY", 2, 2,
+COMMAND(GET, tool_get, ROUTES | VERBOSE, "get", "BUCKET KEY", 2, 2,
     "n r pr no-sloppy lww context notfound-ok head explain", "prints the value of a key",
+    "get fruit apple --r all",
     "Exit code 0: one value; 1: not found; 2: error; 3: more than one value.\n"
     "Siblings, the values of concurrent writes, are printed with numbers;\n"
     "the context for resolving them is printed on standard error.\n"
     "A counter, set or map is shown for people, with its type and expiry. Scripts use\n"
     "--json, or shoal counter|set|map get.\n")
-COMMAND(PUT, tool_put, ROUTES, "put", "BUCKET KEY [VALUE | -]", 2, 3,
+COMMAND(PUT, tool_put, ROUTES | VERBOSE, "put", "BUCKET KEY [VALUE | -]", 2, 3,
     "n r w pr pw dw no-sloppy lww context explain return-body overwrite sibling ttl-ms after-us "
     "request-id retry value file", "stores a value",
+    "put fruit apple red --w all",
     "The value is an argument, '-' for standard input, or --file. For a variable,\n"
     "scripts use --value, which takes any text: shoal put --value \"$v\" -- BUCKET \"$k\"\n"
     "It replaces all values of the key. With --context it replaces only the values\n"
     "that were read with that context. With --sibling it replaces none.\n")
-COMMAND(DEL, tool_del, ROUTES, "del", "BUCKET KEY", 2, 2,
+COMMAND(DEL, tool_del, ROUTES | VERBOSE, "del", "BUCKET KEY", 2, 2,
     "n r w pr pw dw no-sloppy lww context explain return-body after-us request-id retry",
     "deletes a key (also: delete)",
+    "del fruit apple",
     "With --context it deletes only the values that were read with that context.\n")
 COMMAND(GET_MANY, tool_get_many, ROUTES, "get-many", "BUCKET [KEY...]", 1, MANY,
     "n r pr no-sloppy lww notfound-ok file registers", "prints the values of many keys",
+    "get-many fruit apple pear",
     "The keys are arguments, or the lines of --file; '-' there is standard input.\n"
     "--file is for text keys: it drops a byte order mark and the CR of a line end.\n"
     "For other keys, use scan --values or export.\n"
@@ -46,21 +51,33 @@ COMMAND(GET_MANY, tool_get_many, ROUTES, "get-many", "BUCKET [KEY...]", 1, MANY,
     "key has one line, also if it failed or was not found.\n"
     "A set or map is printed as MessagePack; shoal get shows it readably.\n"
     "Exit code 2: a key failed; else 3: one has siblings; else 1: one was not found.\n")
-COMMAND(COUNTER, tool_data_type, ROUTES | SIGNED, "counter", "get|add BUCKET KEY [AMOUNT]", 3, 4,
+COMMAND(WATCH, tool_watch, ROUTES, "watch", "BUCKET KEY", 2, 2, "r lww wait-ms registers",
+    "prints a key now, and again after each change",
+    "watch config theme",
+    "Each line has the key's values in quotes, or 'not found'. A counter, set or map\n"
+    "is shown as by shoal get. Scripts use --json, which prints one object a line.\n"
+    "Quick changes may show as one. Once its first read has succeeded, the command\n"
+    "goes on when nodes fail, and says on standard error while it is cut off. It ends\n"
+    "when its reader has gone, or when the nodes belong to another cluster.\n"
+    "Exit code 0: nothing has changed for --wait-ms; 2: error.\n")
+COMMAND(COUNTER, tool_data_type, ROUTES | SIGNED | VERBOSE, "counter", "get|add BUCKET KEY [AMOUNT]", 3, 4,
     "n r w pr pw dw no-sloppy context explain ttl-ms key-ttl-ms", "reads a counter, or adds to it",
+    "counter add hits home 5",
     "  get BUCKET KEY            prints the value\n"
     "  add BUCKET KEY [AMOUNT]   adds an integer, by default 1, and prints the value\n"
     "With --ttl-ms the increment expires at the next multiple of that time. If add\n"
     "fails, do not repeat it when the message says that it may be stored.\n" TYPES_MORE)
-COMMAND(SET, tool_data_type, ROUTES | SIGNED, "set", "get|add|remove BUCKET KEY ...", 3, MANY,
+COMMAND(SET, tool_data_type, ROUTES | SIGNED | VERBOSE, "set", "get|add|remove BUCKET KEY ...", 3, MANY,
     "n r w pr pw dw no-sloppy context explain ttl-ms key-ttl-ms", "reads or changes a set",
+    "set add tags post-1 new urgent",
     "  get BUCKET KEY                 prints the elements, sorted, one on each line\n"
     "  add BUCKET KEY ELEMENT...      adds them, and prints the size of the set\n"
     "  remove BUCKET KEY ELEMENT...   removes them, likewise; a concurrent add wins\n"
     "Use --json for elements that may contain line ends. With --ttl-ms the added\n"
     "elements expire.\n" TYPES_MORE)
-COMMAND(MAP, tool_data_type, ROUTES | SIGNED, "map", "get|set|add|remove BUCKET KEY ...", 3, MANY,
+COMMAND(MAP, tool_data_type, ROUTES | SIGNED | VERBOSE, "map", "get|set|add|remove BUCKET KEY ...", 3, MANY,
     "n r w pr pw dw no-sloppy context explain ttl-ms key-ttl-ms reset", "reads or changes a map",
+    "map set users ann city Oslo",
     "A field holds a value or a counter.\n"
     "  get BUCKET KEY                  prints a line for each field: name, tab, value\n"
     "  get BUCKET KEY FIELD            prints the field's value\n"
@@ -69,9 +86,10 @@ COMMAND(MAP, tool_data_type, ROUTES | SIGNED, "map", "get|set|add|remove BUCKET 
     "  remove BUCKET KEY FIELD...      removes fields, and prints the size\n"
     "With --json, get prints the whole map. With --ttl-ms the values that are set expire.\n"
     TYPES_MORE)
-COMMAND(REGISTER, tool_register, ROUTES | SIGNED, "register",
+COMMAND(REGISTER, tool_register, ROUTES | SIGNED | VERBOSE, "register",
     "get|put|del|add|touch BUCKET KEY [VALUE]", 3, 4,
     "ttl-ms if-absent if-exists if-match min max value file", "reads or changes a register, atomically",
+    "register put names ann 17 --if-absent",
     "A register has one value and a version, and needs a majority of its owners.\n"
     "Registers are apart from plain keys, even if they have the same name.\n"
     "  get BUCKET KEY          prints the value; --json and --verbose add the version\n"
@@ -82,8 +100,9 @@ COMMAND(REGISTER, tool_register, ROUTES | SIGNED, "register",
     "A write takes at most one condition. For add, --ttl-ms counts only if it creates\n"
     "the register.\n"
     "Exit code 0: done; 1: not found (get); 2: error; 4: conflict, nothing was changed.\n")
-COMMAND(LOCK, tool_lock, ROUTES, "lock", "BUCKET KEY -- COMMAND...", 2, 2, "ttl-ms wait-ms holder",
+COMMAND(LOCK, tool_lock, ROUTES | VERBOSE, "lock", "BUCKET KEY -- COMMAND...", 2, 2, "ttl-ms wait-ms holder",
     "runs a command while it holds a lock",
+    "lock jobs nightly -- ./report.sh",
     "Waits for the lock, starts COMMAND without a shell, renews the lock, and releases\n"
     "it at the end. SHOAL_FENCING_TOKEN tells COMMAND a number that is higher than that\n"
     "of every earlier holder. Signals are passed on. If the lock is lost or cannot be\n"
@@ -91,48 +110,26 @@ COMMAND(LOCK, tool_lock, ROUTES, "lock", "BUCKET KEY -- COMMAND...", 2, 2, "ttl-
     "Put the flags before the --. --ttl-ms is 100 to 86400000, by default 10000.\n"
     "The exit code is that of COMMAND, or 123: another holder has the lock; 124: it was\n"
     "lost; 125: error; 126: COMMAND cannot be run; 127: it was not found.\n")
-COMMAND(WATCH, tool_watch, ROUTES, "watch", "BUCKET KEY", 2, 2, "r lww wait-ms registers",
-    "prints a key now, and again after each change",
-    "Each line has the key's values in quotes, or 'not found'. A counter, set or map\n"
-    "is shown as by shoal get. Scripts use --json, which prints one object a line.\n"
-    "Quick changes may show as one. Once its first read has succeeded, the command\n"
-    "goes on when nodes fail, and says on standard error while it is cut off. It ends\n"
-    "when its reader has gone, or when the nodes belong to another cluster.\n"
-    "Exit code 0: nothing has changed for --wait-ms; 2: error.\n")
-COMMAND(STATUS, tool_status, 0, "status", "", 0, 0, "seconds wait watch",
-    "shows one node and the members it knows",
-    "Asks the first node that answers, and another if that one was removed.\n"
-    "Name one with --node. For each member:\n"
-    "  state          the cluster's view of the member\n"
-    "  answers in     its recent response time, as this node measures it\n"
-    "  routed around  it does not answer this node, which asks others instead\n"
-    "  keys           the ids of its secret cluster keys; see shoal key\n"
-    "  behind         partitions in which it may lack writes; it fetches them\n"
-    "  stray          the node runs, but is not a member\n"
-    "--wait follows a change of members, and says whether it was completed or cancelled.\n"
-    "Exit code 2: it was cancelled or overridden meanwhile, or not done in --seconds.\n")
-COMMAND(LOCATE, tool_locate, 0, "locate", "BUCKET KEY", 2, 2, "registers",
-    "shows which nodes own a key", "")
-COMMAND(HEALTH, tool_health, 0, "health", "", 0, 0, "seconds",
-    "asks each node named whether it serves",
-    "Exit code 0: all of them do, have reached another member since they\n"
-    "started, and have the sorted indexes that scans use; 2: not all.\n")
-COMMAND(TOP, tool_top, 0, "top", "", 0, 0, "", "shows the busiest keys and the slowest clients",
-    "The numbers are estimates from samples of the last ten seconds on all members\n"
-    "of one region.\n"
-    "With --no-route it asks only the ports that you name. A token shows only its\n"
-    "own buckets. Clients are shown to admin and operate tokens for the whole cluster;\n"
-    "an operate token shows no keys. To follow: watch shoal top\n"
-    "Exit code 0: some node answered (the others are named); 2: none did.\n")
-COMMAND(BUCKETS, tool_buckets, 0, "buckets", "", 0, 0, "", "lists the buckets with their sizes and rates",
-    "The numbers are estimates from the members of one region, which read only a few\n"
-    "records of each bucket. A small bucket may be missed: one in 1,800 for each much\n"
-    "larger one, or one in 255 if both have only registers. The settings are those of\n"
-    "the first node that answers. A token shows only its own buckets.\n"
-    "Exit code 0: some node answered (the others are named); 2: none did.\n")
+COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1, "r prefix registers count retry-seconds",
+    "prints the keys of a bucket",
+    "list fruit --prefix a",
+    "One key on each line, unsorted. With --json each line is an object with the key\n"
+    "in base64: use that for keys that may contain line ends. The nodes read all\n"
+    "records of the bucket for this, also with --prefix; scan does not.\n")
+COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
+    "r prefix after before reverse limit values retry-seconds",
+    "prints keys of a bucket in byte order",
+    "scan fruit --after apple --limit 20 --values",
+    "One key on each line, unchanged. With --values a tab precedes each value, and\n"
+    "control characters, backslashes and invalid UTF-8 in keys and values are \\xNN.\n"
+    "With --json each line is an object with key and values in base64: use that for\n"
+    "keys that may contain line ends. The first scan of a bucket waits until the nodes\n"
+    "have built its sorted index, which they keep in memory.\n"
+    "A set or map is printed as MessagePack; shoal get shows it readably.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
     "retry-seconds connections depth", "stores each row of a file",
+    "load people people.csv --key email",
     "The value is the whole row; the key is its first column, or --key. If rows have\n"
     "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
     "The format comes from --format, or else from the file's extension:\n"
@@ -143,49 +140,16 @@ COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "  keys       the whole line is the key\n"
     "Empty rows are ignored. 'stored' counts each key once. Exit code 2: rows failed,\n"
     "were skipped for want of a usable key, or the file was not read to its end.\n")
-COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1, "r prefix registers count retry-seconds",
-    "prints the keys of a bucket",
-    "One key on each line, unsorted. With --json each line is an object with the key\n"
-    "in base64: use that for keys that may contain line ends. The nodes read all\n"
-    "records of the bucket for this, also with --prefix; scan does not.\n")
-COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
-    "r prefix after before reverse limit values retry-seconds",
-    "prints keys of a bucket in byte order",
-    "One key on each line, unchanged. With --values a tab precedes each value, and\n"
-    "control characters, backslashes and invalid UTF-8 in keys and values are \\xNN.\n"
-    "With --json each line is an object with key and values in base64: use that for\n"
-    "keys that may contain line ends. The first scan of a bucket waits until the nodes\n"
-    "have built its sorted index, which they keep in memory.\n"
-    "A set or map is printed as MessagePack; shoal get shows it readably.\n")
 COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "r w pw dw prefix registers retry-seconds",
     "deletes all keys of a bucket",
+    "drop fruit --prefix test-",
     "Does not ask first. Like del, it removes only the values that it has read:\n"
     "values that are written meanwhile may stay. If it stops early, run it again.\n"
     "To see how many keys it would delete, run shoal list BUCKET --count.\n"
     "It leaves registers alone; --registers deletes only those, also held locks.\n")
-COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1, "r prefix retry-seconds",
-    "prints all keys and values, for import",
-    "Redirect the output to a file. It has one line of JSON for each key, with all\n"
-    "siblings, elements, fields or counts and their expiry, and one for each register,\n"
-    "with its version. It is not a snapshot: keys are read one by one.\n")
-COMMAND(IMPORT, tool_import, ROUTES, "import", "FILE", 1, 1,
-    "r w pw dw overwrite retry-seconds force", "stores the keys of an export",
-    "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
-    "of a key stay as siblings, unless --overwrite is given. An lww value is left\n"
-    "out if its key has another value. The whole FILE is checked before the first\n"
-    "write. Standard input ('-') and pipes are checked while they are stored.\n"
-    "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"
-    "A register gets a higher version than in the file. One that has a value stays\n"
-    "as it is, unless --overwrite is given. So do counters and the fields of maps.\n")
-COMMAND(GATEWAY, tool_gateway, ROUTES, "gateway", "", 0, 0,
-    "http redis redis-bucket redis-non-atomic hosts insecure max-connections "
-    "serve-certificate-file serve-key-file serve-client-ca-file", "serves HTTP and Redis clients",
-    "  curl -X PUT --data-binary red http://127.0.0.1:7480/v1/keys/fruit/apple\n"
-    "The gateway keeps no state and has no token of its own: it passes on that of each\n"
-    "client. Flags that begin with --serve are for its clients; the other TLS flags are\n"
-    "for its connections to the nodes. SIGTERM stops it after the requests in progress.\n")
 COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
     "r retry-seconds encryption-key-file", "saves all keys, or some buckets, in a directory",
+    "backup /var/backups/shoal",
     "The first backup is full, and later ones store only what has changed. Each can\n"
     "be restored alone. It is no snapshot: each key is as a quorum had it at some\n"
     "moment of the run. It needs a read token, and yields to other requests.\n"
@@ -193,8 +157,9 @@ COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
     "  (umask 077; head -c 32 /dev/urandom | base64 >FILE)\n"
     "Exit code 0: done; 2: error, and there is no new backup; 3: done, but without\n"
     "the damaged keys that it has named.\n")
-COMMAND(BACKUPS, tool_backups, 0, "backups", "DIR", 1, 1, "verify keep plan encryption-key-file",
+COMMAND(BACKUPS, tool_backups, OFFLINE, "backups", "DIR", 1, 1, "verify keep plan encryption-key-file",
     "lists, checks and thins out backups",
+    "backups /var/backups/shoal --verify",
     "Needs no cluster. --keep takes rules with commas between them, as in 12,2d,daily=30:\n"
     "  12          the 12 newest backups\n"
     "  2d          those at most 2 days older than the newest; also s, m, h and w\n"
@@ -206,6 +171,7 @@ COMMAND(BACKUPS, tool_backups, 0, "backups", "DIR", 1, 1, "verify keep plan encr
 COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
     "at bucket prefix as exact plan r w pw dw force retry-seconds encryption-key-file",
     "stores the keys of a backup",
+    "restore /var/backups/shoal --at 2h --plan",
     "Adds only the keys that are absent. --exact makes the chosen keys as they were,\n"
     "also locks that are held; it spares buckets of which the backup has no key.\n"
     "It is safe to repeat, and to interrupt. --plan only counts. --at takes a time\n"
@@ -213,9 +179,65 @@ COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
     "number of a backup. It needs a write token, also for --plan.\n"
     "Exit code 0: done; 2: error, or keys were refused; 3: done, but the backup lacks\n"
     "the damaged keys that were named.\n")
+COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1, "r prefix retry-seconds",
+    "prints all keys and values, for import",
+    "export fruit >fruit.jsonl",
+    "Redirect the output to a file. It has one line of JSON for each key, with all\n"
+    "siblings, elements, fields or counts and their expiry, and one for each register,\n"
+    "with its version. It is not a snapshot: keys are read one by one.\n")
+COMMAND(IMPORT, tool_import, ROUTES, "import", "FILE", 1, 1,
+    "r w pw dw overwrite retry-seconds force", "stores the keys of an export",
+    "import fruit.jsonl",
+    "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
+    "of a key stay as siblings, unless --overwrite is given. An lww value is left\n"
+    "out if its key has another value. The whole FILE is checked before the first\n"
+    "write. Standard input ('-') and pipes are checked while they are stored.\n"
+    "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"
+    "A register gets a higher version than in the file. One that has a value stays\n"
+    "as it is, unless --overwrite is given. So do counters and the fields of maps.\n")
+COMMAND(STATUS, tool_status, 0, "status", "", 0, 0, "seconds wait watch",
+    "shows the state of the cluster, as one node sees it",
+    "status --watch",
+    "Asks the first node that answers, and another if that one was removed.\n"
+    "Name one with --node. For each member:\n"
+    "  state          the cluster's view of the member\n"
+    "  answers in     its recent response time, as this node measures it\n"
+    "  routed around  it does not answer this node, which asks others instead\n"
+    "  keys           the ids of its secret cluster keys; see shoal key\n"
+    "  behind         partitions in which it may lack writes; it fetches them\n"
+    "  stray          the node runs, but is not a member\n"
+    "--wait follows a change of members, and says whether it was completed or cancelled.\n"
+    "Exit code 2: it was cancelled or overridden meanwhile, or not done in --seconds.\n")
+COMMAND(HEALTH, tool_health, 0, "health", "", 0, 0, "seconds",
+    "checks whether the named nodes serve requests",
+    "health --node 10.0.0.1:7401",
+    "A node is healthy if it serves requests, has reached another member since it\n"
+    "started, and has the sorted indexes that scans use.\n"
+    "Exit code 0: all named nodes are healthy; 2: at least one is not.\n")
+COMMAND(LOCATE, tool_locate, 0, "locate", "BUCKET KEY", 2, 2, "registers",
+    "shows which nodes own a key",
+    "locate fruit apple",
+    "")
+COMMAND(TOP, tool_top, 0, "top", "", 0, 0, "", "shows the busiest keys and the slowest clients",
+    "top",
+    "The numbers are estimates from samples of the last ten seconds on all members\n"
+    "of one region.\n"
+    "With --no-route it asks only the ports that you name. A token shows only its\n"
+    "own buckets. Clients are shown to admin and operate tokens for the whole cluster;\n"
+    "an operate token shows no keys. To follow: watch shoal top\n"
+    "Exit code 0: some node answered (the others are named); 2: none did.\n")
+COMMAND(BUCKETS, tool_buckets, 0, "buckets", "", 0, 0, "", "lists the buckets with their sizes and rates",
+    "buckets",
+    "The numbers are estimates from the members of one region, which read only a few\n"
+    "records of each bucket. So a much larger bucket can hide a small one. The chance\n"
+    "is 1 in 1,800 for each such pair, or 1 in 255 if both have only registers. The\n"
+    "settings are those of the first node that answers. A token shows only its own\n"
+    "buckets.\n"
+    "Exit code 0: some node answered (the others are named); 2: none did.\n")
 COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "n r w pr pw dw no-sloppy lww notfound-ok overwrite sibling ttl-ms connections depth batch "
     "seconds requests rate keys value-size gets mode runs bucket", "measures gets and puts",
+    "bench --seconds 5 --gets 90",
     "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
     "keys. Ends after --seconds or --requests. The keys stay: see shoal drop.\n"
     "With --rate, requests are due at fixed times (open loop). A latency counts from\n"
@@ -229,8 +251,62 @@ COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "  register-get, register-add   gets of registers, or additions of 1\n"
     "  register-put   puts with if_match of the last version seen. Conflicts are\n"
     "                 counted apart; with --keys 1 all requests contend\n")
+COMMAND(ADD, tool_change, 0, "add", "NAME...", 1, NAMES, "seconds wait plan force",
+    "makes running nodes members",
+    "add node4 --wait",
+    "Start each node first, with an empty data_dir, the cluster's key and a seed.\n"
+    "The command waits up to 10 s for nodes that were just started.\n" CHANGE_MORE)
+COMMAND(REMOVE, tool_change, 0, "remove", "NAME...", 1, NAMES, "seconds wait plan force lost",
+    "moves the data off members, then removes them",
+    "remove node4 --plan",
+    "Keep the nodes running until the change is complete. With --lost they are given\n"
+    "up at once, and the other members restore the missing copies.\n" CHANGE_MORE)
+COMMAND(REPLACE, tool_change, 0, "replace", "OLD NEW", 2, 2, "seconds wait plan force",
+    "puts a new node in the place of a lost member",
+    "replace node2 node5 --wait",
+    "Switch OLD off, and start NEW as for add. Both may have the same name.\n" CHANGE_MORE)
+COMMAND(WEIGHT, tool_change, 0, "weight", "NAME=WEIGHT...", 1, NAMES, "seconds wait plan force",
+    "changes the members' shares of the data",
+    "weight node1=200 --plan",
+    "A weight is 0 to 1000, at first 100. A member of weight 0 owns no data.\n" CHANGE_MORE)
+COMMAND(ZONE, tool_change, 0, "zone", "NAME=ZONE...", 1, NAMES, "seconds wait plan force",
+    "moves members to other zones",
+    "zone node1=rack-b --plan",
+    "The copies of a key are in different zones, if there are enough zones.\n" CHANGE_MORE)
+COMMAND(REGION, tool_change, 0, "region", "add|copies|remove REGION ...", 2, NAMES,
+    "seconds wait plan force lost copies", "adds or removes a region, or sets its copies",
+    "region add us us1 us2 us3 --copies 3 --wait",
+    "  add REGION NAME...     makes running nodes a new region with --copies copies.\n"
+    "                         Start them as for shoal add, with the setting `region`\n"
+    "  copies REGION NUMBER   sets its copies of each key, 1 to 7\n"
+    "  remove REGION          hands its writes to the other regions, then removes its\n"
+    "                         members. --lost --force gives them up at once, with the\n"
+    "                         writes that only they have\n"
+    "The nodes of a cluster that has named no region are in the region default.\n" CHANGE_MORE)
+COMMAND(CANCEL, tool_change, 0, "cancel", "", 0, 0, "seconds wait plan force",
+    "takes back a change that is not complete",
+    "cancel --wait",
+    "Nodes that were being added are removed. A remove --lost can be taken back only\n"
+    "while at least one of the other members has not heard of it yet.\n" CHANGE_MORE)
+COMMAND(HOLD, tool_change, WAITS, "hold", "TIME", 1, 1, "seconds",
+    "pauses purging and changes of members",
+    "hold 30m",
+    "Use it while you copy the nodes' files or take snapshots of their disks, so that\n"
+    "all copies fit together. shoal backup does not need it.\n"
+    "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
+    "The command returns when all members have agreed. Clients' requests go on.\n")
+COMMAND(GATEWAY, tool_gateway, ROUTES | NO_JSON, "gateway", "", 0, 0,
+    "http redis redis-bucket redis-non-atomic hosts insecure max-connections "
+    "serve-certificate-file serve-key-file serve-client-ca-file", "serves HTTP and Redis clients",
+    "gateway --http 127.0.0.1:7480 --redis 127.0.0.1:6379",
+    "A client can then store a key over HTTP:\n"
+    "  curl -X PUT --data-binary red http://127.0.0.1:7480/v1/keys/fruit/apple\n"
+    "The gateway keeps no state and has no token of its own: it passes on that of each\n"
+    "client. Flags that begin with --serve are for its clients; the other TLS flags are\n"
+    "for its connections to the nodes. SIGTERM stops it after the requests in progress.\n")
 COMMAND(REPAIR, tool_repair, 0, "repair", "[--wait | --pace PACE]", 0, 0, "seconds wait pace lost",
     "makes all nodes compare their replicas now",
+    "repair --wait",
     "Nodes do this by themselves every few seconds. Use --wait to know that every\n"
     "owner has all that any owner had when you asked, for example before you stop\n"
     "the next node. It waits for members that are down or run an older version, and\n"
@@ -241,55 +317,24 @@ COMMAND(REPAIR, tool_repair, 0, "repair", "[--wait | --pace PACE]", 0, 0, "secon
     "\"not found\". Use it while all members are up.\n"
     "Exit code 0: begun, or with --wait done; 2: error, not done in --seconds, or\n"
     "damaged keys are left.\n")
-COMMAND(ADD, tool_change, 0, "add", "NAME...", 1, NAMES, "seconds wait plan force",
-    "makes running nodes members",
-    "Start each node first, with an empty data_dir, the cluster's key and a seed.\n"
-    "The command waits up to 10 s for nodes that were just started.\n" CHANGE_MORE)
-COMMAND(REMOVE, tool_change, 0, "remove", "NAME...", 1, NAMES, "seconds wait plan force lost",
-    "moves the data off members, then removes them",
-    "Keep the nodes running until the change is complete. With --lost they are given\n"
-    "up at once, and the other members restore the missing copies.\n" CHANGE_MORE)
-COMMAND(REPLACE, tool_change, 0, "replace", "OLD NEW", 2, 2, "seconds wait plan force",
-    "puts a new node in the place of a lost member",
-    "Switch OLD off, and start NEW as for add. Both may have the same name.\n" CHANGE_MORE)
-COMMAND(WEIGHT, tool_change, 0, "weight", "NAME=WEIGHT...", 1, NAMES, "seconds wait plan force",
-    "changes the members' shares of the data",
-    "A weight is 0 to 1000, at first 100. A member of weight 0 owns no data.\n" CHANGE_MORE)
-COMMAND(ZONE, tool_change, 0, "zone", "NAME=ZONE...", 1, NAMES, "seconds wait plan force",
-    "moves members to other zones",
-    "The copies of a key are in different zones, if there are enough zones.\n" CHANGE_MORE)
-COMMAND(CANCEL, tool_change, 0, "cancel", "", 0, 0, "seconds wait plan force",
-    "takes back a change that is not complete",
-    "Nodes that were being added are removed. A member that is to be given up is\n"
-    "kept if some other member has not heard of that yet.\n" CHANGE_MORE)
-COMMAND(HOLD, tool_change, 0, "hold", "TIME", 1, 1, "seconds wait",
-    "pauses purging and changes of members, for a backup",
-    "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
-    "Returns when all members have agreed. Requests go on.\n")
-COMMAND(REGION, tool_change, 0, "region", "add|copies|remove REGION ...", 2, NAMES,
-    "seconds wait plan force lost copies", "adds or removes a region, or sets its copies",
-    "  add REGION NAME...     makes running nodes a new region with --copies copies.\n"
-    "                         Start them as for shoal add, with the setting `region`\n"
-    "  copies REGION NUMBER   sets its copies of each key, 1 to 7\n"
-    "  remove REGION          hands its writes to the other regions, then removes its\n"
-    "                         members. --lost --force gives them up at once, with the\n"
-    "                         writes that only they have\n"
-    "The nodes of a cluster that has named no region are in the region default.\n" CHANGE_MORE)
 COMMAND(RELOAD, tool_reload, 0, "reload", "", 0, 0, "", "makes all members read their files again",
+    "reload",
     "Each member reads its own settings, keys, tokens and certificate, as on SIGHUP.\n"
     "An unusable file changes nothing. shoald --help marks the settings that need no\n"
     "restart. With --no-route only the nodes that you name are asked.\n"
     "Exit code 0: done; 2: a node failed; else 3: a node needs a restart for a setting.\n")
 COMMAND(KEY, tool_key, 0, "key", "add|use|remove FILE [SUCCESSOR | ID]", 2, 3, "",
     "replaces the cluster's key while all nodes run",
+    "key add /etc/shoal/cluster.key",
     "FILE is the nodes' cluster_key_file, one for all or one for each. In this order:\n"
     "  add FILE              puts a new key into FILE, unless it has a second one;\n"
     "  add FILE SUCCESSOR    puts the keys of another key file into it\n"
     "  use FILE ID           encrypts with this key from now on\n"
     "  remove FILE ID        removes a key\n"
-    "Each then has all nodes read their files again, at --node or else where they\n"
-    "say that clients find them, and may be repeated. A key is used only when every\n"
-    "member has it, and removed only when every member uses another.\n")
+    "After each step, the tool tells all nodes to read their files again. It reaches\n"
+    "them at --node, or else at the addresses that they advertise. Each step is safe\n"
+    "to repeat. A key is used only when every member has it, and it is removed only\n"
+    "when every member uses another one.\n")
 /* clang-format on */
 
 #undef COMMAND

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/cli/help.h"
 
+#include <ctype.h>
 #include <stdio.h>
 
 enum {
@@ -10,12 +11,24 @@ enum {
 };
 
 /* The flags that every command takes. The others are named in command_table.h. */
-static const char common_flags[] =
-    "node json verbose no-route region failover token-file tls ca-file certificate-file "
-    "key-file server-name help version timeout-ms";
+static const char connection_flags[] =
+    "node no-route region failover token-file tls ca-file certificate-file key-file server-name "
+    "timeout-ms";
+static const char general_flags[] = "json verbose help version";
+
+/* A group reaches from its first row in command_table.h to the first row of the next group. */
+static const char *const group_titles[] = {
+    [COMMAND_GET] = "Plain keys",
+    [COMMAND_COUNTER] = "Counters, sets, maps, registers and locks",
+    [COMMAND_LIST] = "Whole buckets",
+    [COMMAND_BACKUP] = "Backups and exports",
+    [COMMAND_STATUS] = "Looking at the cluster",
+    [COMMAND_ADD] = "Changing the members",
+    [COMMAND_GATEWAY] = "Running the cluster",
+};
 
 const struct command_text help_commands[] = {
-    [COMMAND_NONE] = {0, "", "", 0, 0, "", "", ""},
+    [COMMAND_NONE] = {0, "", "", 0, 0, "", "", "", ""},
 #define COMMAND(id, handler, ...) [COMMAND_##id] = {__VA_ARGS__},
 #include "deploy/tool/cli/command_table.h"
 };
@@ -26,60 +39,61 @@ const unsigned help_command_count = ARRAY_SIZE(help_commands);
 
 const struct flag help_flags[] = {
     {"node", FLAG_NODE, 0, 0, 0, 0, "HOST:PORT",
-     "a node to begin with; may be repeated (SHOAL_NODES; 127.0.0.1:7401)"},
-    {"json", FLAG_ON, ARGUMENT(json), 0, 0, 0, NULL, "print JSON; bytes in base64"},
+     "a node to connect to; may be repeated (SHOAL_NODES; 127.0.0.1:7401)"},
+    {"json", FLAG_ON, ARGUMENT(json), 0, 0, 0, NULL, "print JSON, with bytes in base64"},
     {"verbose", FLAG_ON, ARGUMENT(verbose), 0, 0, 0, NULL, "also say who answered, and how"},
     {"no-route", FLAG_ON, ARGUMENT(no_route), 0, 0, 0, NULL,
      "ask the named nodes themselves, not the owners of the key"},
     {"region", FLAG_TEXT, ARGUMENT(region), 0, 0, 0, "NAME",
-     "use only this region (SHOAL_CLIENT_REGION; that of the first node)"},
+     "use only this region (SHOAL_CLIENT_REGION; the first node's)"},
     {"failover", FLAG_TEXT, ARGUMENT(failover), 0, 0, 0, "NAME,...",
-     "regions to use if no node of that one answers (SHOAL_FAILOVER)"},
+     "regions to use if no node of that region answers (SHOAL_FAILOVER)"},
     {"token-file", FLAG_TEXT, ARGUMENT(token_file), 0, 0, 0, "FILE",
-     "holds the token that nodes ask for (SHOAL_TOKEN_FILE)"},
+     "the file with your access token (SHOAL_TOKEN_FILE)"},
     {"tls", FLAG_ON, ARGUMENT(tls), 0, 0, 0, NULL,
      "use TLS, as with shoals://HOST:PORT or any of the next four flags"},
     {"ca-file", FLAG_TEXT, ARGUMENT(tls_settings.ca_file), 0, 0, 0, "FILE",
-     "the nodes' authorities (SHOAL_CA_FILE; those of the system)"},
+     "certificate authorities to trust (SHOAL_CA_FILE; the system's)"},
     {"certificate-file", FLAG_TEXT, ARGUMENT(tls_settings.certificate_file), 0, 0, 0, "FILE",
      "a client certificate, if nodes ask for one (SHOAL_CERTIFICATE_FILE)"},
     {"key-file", FLAG_TEXT, ARGUMENT(tls_settings.key_file), 0, 0, 0, "FILE",
      "the key of that certificate (SHOAL_KEY_FILE)"},
     {"server-name", FLAG_TEXT, ARGUMENT(tls_settings.server_name), 0, 0, 0, "NAME",
-     "verify this name for all nodes, not their hosts (SHOAL_SERVER_NAME)"},
+     "the name to expect in all nodes' certificates (SHOAL_SERVER_NAME)"},
     {"help", FLAG_ON, ARGUMENT(help), 0, 0, 0, NULL,
      "this text, or that of a command (also -h, shoal help)"},
     {"version", FLAG_ON, ARGUMENT(version), 0, 0, 0, NULL, "the version of the tool (also -V)"},
 
     {"n", FLAG_NUMBER32, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
-     "how many copies quorum and all refer to"},
+     "the number of replicas that quorum and all refer to"},
     {"r", FLAG_QUORUM, OPTION(r), SHOAL_OPTION_R, 1, COPIES_MAX, "QUORUM",
-     "answers to wait for when reading"},
+     "how many nodes must answer a read"},
     {"w", FLAG_QUORUM, OPTION(w), SHOAL_OPTION_W, 1, COPIES_MAX, "QUORUM",
-     "acks to wait for when writing"},
+     "how many nodes must acknowledge a write"},
     {"pr", FLAG_QUORUM, OPTION(pr), SHOAL_OPTION_PR, 0, COPIES_MAX, "QUORUM",
-     "how many of the answers must be owners'"},
+     "how many of those that answer must be owners of the key"},
     {"pw", FLAG_QUORUM, OPTION(pw), SHOAL_OPTION_PW, 0, COPIES_MAX, "QUORUM",
-     "how many of the acks must be owners'"},
+     "how many of those that acknowledge must be owners of the key"},
     {"dw", FLAG_QUORUM, OPTION(dw), SHOAL_OPTION_DW, 0, COPIES_MAX, "QUORUM",
-     "how many of the acks must say: synced to disk"},
+     "how many of them must have synced the write to disk"},
     {"timeout-ms", FLAG_NUMBER32, OPTION(timeout_ms), SHOAL_OPTION_TIMEOUT_MS, 1,
-     SHOAL_TIMEOUT_MS_MAX, "MS", "time for the request (5000; for health 1000)"},
+     SHOAL_TIMEOUT_MS_MAX, "MS", "the time limit of a request (5000; for health 1000)"},
     {"no-sloppy", FLAG_OFF, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
-     "owners only: no node stands in for one that is down"},
+     "use only the key's owners, never a fallback node"},
     {"lww", FLAG_ON, OPTION(lww), SHOAL_OPTION_LWW, 0, 0, NULL,
-     "last write wins; loses one of two concurrent writes"},
+     "the last write wins, so one of two concurrent writes is lost"},
     {"context", FLAG_CONTEXT, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
-     "replace or remove what was read with it; get: nothing older"},
+     "from a get: a write replaces what it read, a get is no older"},
     {"notfound-ok", FLAG_ON, OPTION(notfound_ok), SHOAL_OPTION_NOTFOUND_OK, 0, 0, NULL,
-     "take 'not found' from nodes that are not owners"},
-    {"head", FLAG_ON, OPTION(head), SHOAL_OPTION_HEAD, 0, 0, NULL, "sizes instead of values"},
+     "accept 'not found' also from nodes that are not owners"},
+    {"head", FLAG_ON, OPTION(head), SHOAL_OPTION_HEAD, 0, 0, NULL,
+     "print the sizes of the values, not the values"},
     {"explain", FLAG_ON, OPTION(explain), SHOAL_OPTION_EXPLAIN, 0, 0, NULL,
      "list the nodes that were asked, and their answers"},
     {"return-body", FLAG_ON, OPTION(return_body), SHOAL_OPTION_RETURN_BODY, 0, 0, NULL,
      "print the values that are there afterwards"},
     {"overwrite", FLAG_ON, OPTION(overwrite), SHOAL_OPTION_OVERWRITE, 0, 0, NULL,
-     "read first and replace that: the default, except for import"},
+     "replace the values that are there (default, except for import)"},
     {"sibling", FLAG_ON, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
     {"ttl-ms", FLAG_NUMBER, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0, UINT64_C(3155760000000), "MS",
@@ -87,24 +101,27 @@ const struct flag help_flags[] = {
     {"key-ttl-ms", FLAG_NUMBER, OPTION(ttl_ms), SHOAL_OPTION_KEY_TTL_MS, 0, UINT64_C(3155760000000),
      "MS", "the key expires so long after its last change"},
     {"after-us", FLAG_NUMBER, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53, "US",
-     "lww: win over the write that had this timestamp_us"},
+     "with --lww: win over the write that had this timestamp_us"},
     {"request-id", FLAG_REQUEST_ID, 0, SHOAL_OPTION_REQUEST_ID, 0, 0, "BASE64",
-     "16 bytes that name this write"},
+     "16 bytes that identify this write, so that it can be repeated"},
     {"retry", FLAG_ON, OPTION(retry), SHOAL_OPTION_RETRY, 0, 0, NULL,
-     "this may have been done under --request-id before"},
+     "this repeats an earlier attempt with the same --request-id"},
 
     {"reset", FLAG_ON, ARGUMENT(reset), 0, 0, 0, NULL,
      "add: remove the field first, so that it counts from 0"},
 
     {"if-absent", FLAG_ON, ARGUMENT(if_absent), 0, 0, 0, NULL,
      "put, add: only if the register has no value"},
-    {"if-exists", FLAG_ON, ARGUMENT(if_exists), 0, 0, 0, NULL, "write only if it has one"},
+    {"if-exists", FLAG_ON, ARGUMENT(if_exists), 0, 0, 0, NULL,
+     "write only if the register has a value"},
     {"if-match", FLAG_INTEGER, ARGUMENT(if_match), 0, 0, UINT64_C(1) << 53, "VERSION",
      "write only if it has this version; 0: if it is absent"},
-    {"min", FLAG_INTEGER, ARGUMENT(min), 0, 0, 0, "NUMBER", "add: a lower sum is a conflict"},
-    {"max", FLAG_INTEGER, ARGUMENT(max), 0, 0, 0, "NUMBER", "add: a higher sum is a conflict"},
+    {"min", FLAG_INTEGER, ARGUMENT(min), 0, 0, 0, "NUMBER",
+     "add: fail with a conflict if the sum would be lower"},
+    {"max", FLAG_INTEGER, ARGUMENT(max), 0, 0, 0, "NUMBER",
+     "add: fail with a conflict if the sum would be higher"},
     {"wait-ms", FLAG_INTEGER, ARGUMENT(wait_ms), 0, 0, UINT64_C(3155760000000), "MS",
-     "longest wait for the lock or a change; 0: try once (no limit)"},
+     "wait at most so long (no limit); 0 tries once"},
     {"holder", FLAG_TEXT, ARGUMENT(holder), 0, 0, 0, "NAME",
      "names this holder in the register (host and process id)"},
 
@@ -176,9 +193,9 @@ const struct flag help_flags[] = {
     {"watch", FLAG_ON, ARGUMENT(watch), 0, 0, 0, NULL, "show it again every second"},
     {"plan", FLAG_ON, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL, "only show what would change"},
     {"force", FLAG_ON, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
-     "accept the risk or pass the limit that the refusal named"},
+     "go ahead despite the risk or limit that a refusal named"},
     {"lost", FLAG_ON, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
-     "give up what is lost for good, as described above"},
+     "give up what is lost for good, as described below"},
     {"copies", FLAG_NUMBER, ARGUMENT(copies), 0, 1, 7, "NUMBER",
      "add: the new region's copies of each key (the cluster's n_max)"},
     {"requests", FLAG_NUMBER, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
@@ -191,7 +208,7 @@ const struct flag help_flags[] = {
      "size of values (100)"},
     {"gets", FLAG_NUMBER, ARGUMENT(get_percent), 0, 0, 100, "PERCENT",
      "how many of the requests are gets (50)"},
-    {"mode", FLAG_TEXT, ARGUMENT(mode), 0, 0, 0, "MODE", "one of the modes above (mixed)"},
+    {"mode", FLAG_TEXT, ARGUMENT(mode), 0, 0, 0, "MODE", "one of the modes below (mixed)"},
     {"runs", FLAG_ON, ARGUMENT(runs), 0, 0, 0, NULL,
      "a run for each line of standard input, which has the run's flags"},
     {"bucket", FLAG_TEXT, ARGUMENT(bucket), 0, 0, 0, "BUCKET",
@@ -213,7 +230,10 @@ static bool has_word(const char *words, const char *word)
 
 bool help_takes(enum command command, const struct flag *flag)
 {
-    return has_word(common_flags, flag->name) || has_word(help_commands[command].flags, flag->name);
+    if ((help_commands[command].traits & WAITS) && strcmp(flag->name, "wait") == 0)
+        return true;
+    return has_word(connection_flags, flag->name) || has_word(general_flags, flag->name) ||
+           has_word(help_commands[command].flags, flag->name);
 }
 
 static void print_flag(const struct flag *flag)
@@ -225,40 +245,54 @@ static void print_flag(const struct flag *flag)
     printf("  %-24s %s\n", text, flag->help);
 }
 
-static void print_command(enum command command)
+/* `names` has spaces between them. The flags are printed in the order of their table. */
+static void print_flags(const char *names)
 {
-    const struct command_text *text = &help_commands[command];
-
-    printf("usage: shoal %s %s [flags]\n%s\n%s\n", text->name, text->arguments, text->help,
-           text->more);
     for (unsigned i = 0; i < help_flag_count; i++) {
-        if (help_takes(command, &help_flags[i]))
+        if (has_word(names, help_flags[i].name))
             print_flag(&help_flags[i]);
     }
 }
 
+static void print_command(const struct command_text *text)
+{
+    printf("usage: shoal %s %s%s[flags]\n", text->name, text->arguments,
+           *text->arguments ? " " : "");
+    printf("%c%s.\n\n", toupper(text->help[0]), text->help + 1);
+    printf("Example:\n  shoal %s\n\nFlags:\n", text->example);
+    print_flags(text->flags);
+    print_flags(text->traits & NO_JSON ? "" : "json");
+    print_flags(text->traits & VERBOSE ? "verbose" : "");
+    if (has_word(text->flags, "r"))
+        puts("\nA QUORUM is a number, or one, quorum or all. With several regions, --r and --w\n"
+             "also take local_one, local_quorum, global_quorum and each_quorum.");
+    printf("%s%s", *text->more ? "\n" : "", text->more);
+    if (!(text->traits & OFFLINE))
+        puts("\nshoal --help lists the connection flags, which choose nodes, tokens and TLS.");
+}
+
+static void print_overview(void)
+{
+    puts("usage: shoal COMMAND [arguments] [flags]\n"
+         "Reads, writes and manages a Shoal cluster. shoal COMMAND --help explains one command.");
+    for (unsigned i = 1; i < help_command_count; i++) {
+        if (i < ARRAY_SIZE(group_titles) && group_titles[i])
+            printf("\n%s:\n", group_titles[i]);
+        printf("  %-10s %s\n", help_commands[i].name, help_commands[i].help);
+    }
+    puts("\nConnection flags (the variable and the default are in parentheses):");
+    print_flags(connection_flags);
+    puts("\nGeneral flags:");
+    print_flags(general_flags);
+    puts("\nSHOAL_NODES has the form [shoals://]HOST:PORT,HOST:PORT,...\n"
+         "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
+         "4 conflict (register). A command's help names any others that it has.");
+}
+
 void arguments_help(enum command command)
 {
-    if (command != COMMAND_NONE) {
-        print_command(command);
-        return;
-    }
-    puts("usage: shoal COMMAND [arguments] [flags]\n");
-    for (unsigned i = 1; i < help_command_count; i++) {
-        char usage[64];
-
-        (void)snprintf(usage, sizeof(usage), "%s %s", help_commands[i].name,
-                       help_commands[i].arguments);
-        printf("  %-32s %s\n", usage, help_commands[i].help);
-    }
-    puts("\nFlags of every command (shoal COMMAND --help shows the others):");
-    for (unsigned i = 0; i < help_flag_count; i++) {
-        if (help_takes(COMMAND_NONE, &help_flags[i]))
-            print_flag(&help_flags[i]);
-    }
-    puts("\nQUORUM is a number, or one, quorum or all. --r and --w also take local_one,\n"
-         "local_quorum, global_quorum and each_quorum.\n"
-         "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
-         "4 conflict (register). shoal lock has its own.\n"
-         "Without --node, the tool uses SHOAL_NODES: [shoals://]HOST:PORT,HOST:PORT,...");
+    if (command == COMMAND_NONE)
+        print_overview();
+    else
+        print_command(&help_commands[command]);
 }

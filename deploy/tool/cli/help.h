@@ -8,6 +8,12 @@
 enum command_trait {
     ROUTES = 1 << 0, /* it learns the layout, and sends each request to an owner of its key */
     SIGNED = 1 << 1, /* it takes negative numbers, so -1 is not a flag */
+    /* Every command accepts --verbose, --json and the connection flags, so that a script can pass
+     * the same flags to all. These traits keep the ones that it ignores out of its help. */
+    VERBOSE = 1 << 2, /* --verbose makes it say more */
+    NO_JSON = 1 << 3, /* it has no output for --json to change */
+    OFFLINE = 1 << 4, /* it needs no cluster */
+    WAITS = 1 << 5,   /* it always waits, and accepts --wait like the commands beside it */
 };
 
 struct command_text {
@@ -17,6 +23,7 @@ struct command_text {
     unsigned min, max;     /* how many of them */
     const char *flags;     /* their names, with spaces between; without those of every command */
     const char *help;      /* one line */
+    const char *example;   /* a command line, without "shoal " */
     const char *more;      /* what else there is to know; ends with a newline */
 };
 

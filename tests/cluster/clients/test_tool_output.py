@@ -78,6 +78,15 @@ def test_control_characters_never_reach_a_terminal(cluster):
     assert pasted.stdout == key, pasted
 
 
+def test_help_is_grouped_and_lists_only_the_flags_that_a_command_uses(_):
+    assert '\nBackups and exports:\n  backup ' in shoal('--help').stdout
+    get, backups, status = (shoal(name, '--help').stdout for name in ('get', 'backups', 'status'))
+    assert get.index('Prints the value') < get.index('shoal get fruit') < get.index('  --r QUORUM')
+    assert '--ca-file' not in get and get.count('connection flags') == 1
+    assert '--verbose' in get and '--verbose' not in status
+    assert 'connection flags' not in backups
+
+
 def test_help_and_version_have_their_usual_spellings(_):
     for program, short, long in ((shoal, '-h', '--help'), (shoal, 'help', '--help'),
                                  (shoal, 'help load', 'load --help'), (shoal, '-V', '--version'),

@@ -101,9 +101,11 @@ def test_man_pages_and_completion_follow_the_help(cluster):
     sources['shoald.conf.5'] = (ROOT / 'deploy/shoald.conf').read_text().partition('\n')[2]
     for name, source in sources.items():
         text = page(name).lower()
-        lost = [word for word in source.lower().split()[1:] if word.strip('#-') not in text]
+        lost = [word for word in source.lower().split()[1:]
+                if word.strip('#-') not in text and word != 'flags:']
         assert not lost and 'troff:' not in text, (name, lost, text)
     for line, offered in {'shoal --json hea': ['health'], 'shoal get --sib': [],
+                          'shoal get --tok': ['--token-file'], 'shoal backups --tok': [],
                           'shoal --token-file get put --sib': ['--sibling'], 'shoal load b ': [],
                           'shoal get b k --r ': ['one', 'quorum', 'all'], 'shoal key u': ['use'],
                           'shoald --data': ['--data-dir'], 'shoald --allow a': ['admin']}.items():

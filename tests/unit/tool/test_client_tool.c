@@ -80,8 +80,27 @@ static void test_commands_name_only_flags_that_exist(void **state)
             if (help_takes(command, flag) && !help_takes(COMMAND_NONE, flag))
                 size += strlen(flag->name) + (size > 0);
         }
+        if (help_commands[command].traits & WAITS)
+            size -= strlen(" wait");
         if (size != strlen(named))
             fail_msg("%s names an unknown flag in '%s'", help_commands[command].name, named);
+    }
+}
+
+static void test_the_example_of_each_command_is_accepted(void **state)
+{
+    (void)state;
+    for (enum command command = 1; command < help_command_count; command++) {
+        CLEANUP(arguments_fini) struct arguments parsed;
+        char line[200], *words[20] = {line}, *rest = line;
+        int count = 0;
+
+        (void)snprintf(line, sizeof(line), "shoal %s", help_commands[command].example);
+        rest[strcspn(rest, ">")] = '\0'; /* the shell takes a redirection */
+        for (char *word; (word = strsep(&rest, " ")) && *word;)
+            words[count++] = word;
+        assert_true(arguments_parse(&parsed, count, words, NULL));
+        assert_int_equal(parsed.command, command);
     }
 }
 
@@ -271,6 +290,7 @@ int main(void)
         cmocka_unit_test(test_flags_become_options_and_only_those_named_are_set),
         cmocka_unit_test(test_nodes_come_from_flags_then_the_variable_then_the_default),
         cmocka_unit_test(test_commands_name_only_flags_that_exist),
+        cmocka_unit_test(test_the_example_of_each_command_is_accepted),
         cmocka_unit_test(test_a_context_is_decoded),
         cmocka_unit_test(test_a_value_may_begin_with_a_dash_after_two),
         cmocka_unit_test(test_refuses_command_lines_that_cannot_be_meant),
