@@ -6,7 +6,8 @@ three nodes, their throwaway cluster key, and the values that clients must find 
 base64). node2 has no checkpoint. node3 was down during the last puts and deletes. export.jsonl, where
 there is one, is that version's export from before node3 went down.
 
-The latest also has registers and data types, and node4 with the only copy in the region `far`."""
+From 7520a05 on, there are also registers and data types, and node4 with the only copy in the region `far`.
+8311efd adds keys that expire as a whole, saved sorted indexes, and a directory of backups."""
 import base64
 import json
 import operator
@@ -16,7 +17,8 @@ import tarfile
 from harness.cluster import free_block, patiently, refused, run, shoal, shoald, wait_until, wait_whole
 
 CORPUS = pathlib.Path(__file__).parents[1] / 'corpus'
-RELEASES = FIRST, FIRST_WITH_EXPORT, WITH_REGIONS = [CORPUS / it for it in ('7dc81ca', '6925da1', '7520a05')]
+RELEASES = FIRST, FIRST_WITH_EXPORT, *WITH_REGIONS = [
+    CORPUS / commit for commit in ('7dc81ca', '6925da1', '7520a05', '8311efd')]
 
 
 def expected(release):
@@ -29,7 +31,7 @@ def unpacked(cluster, release=FIRST):
     key_file.chmod(0o400)
     settings = {'partitions': 16, 'segment_bytes': '1 MiB', 'cluster_key_file': key_file}
     nodes = cluster.add_group(['node1', 'node2', 'node3'], ['z1', 'z2', 'z3'], **settings)
-    if release == WITH_REGIONS:
+    if release in WITH_REGIONS:
         seeds = nodes[0].settings['seed']
         nodes.append(cluster.add('node4', zone='z4', region='far', seed=seeds, **settings))
     for node in nodes:
@@ -57,16 +59,16 @@ def check_values(node, options, release=FIRST, keys=None):
             (release.name, node.name, each['note'], each['key'])
 
 
-def check_types(node, options):
-    for each in expected(WITH_REGIONS)['data_types']:
+def check_types(node, options, release):
+    for each in expected(release)['data_types']:
         answer = node.call('get', each['bucket'], each['key'], {'typed': True, **options})
         shown = json.loads(json.dumps({name: answer[name] for name in each['entries']}, default=bytes.decode))
         assert shown == each['entries'], (node.name, each, answer)
 
 
-def check_registers(node, fits):
+def check_registers(node, fits, release):
     """`fits` compares a register's version with the one that it had in the release."""
-    for each in expected(WITH_REGIONS)['registers']:
+    for each in expected(release)['registers']:
         answer = patiently(node.call, 'register_get', each['bucket'], each['key'])
         assert answer['value'] == each['value'].encode(), (node.name, each, answer)
         assert fits(answer['version'], each['version']), (node.name, each, answer)
@@ -88,14 +90,19 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
 
 
 def test_registers_and_data_types_of_two_regions_are_found_and_changed(cluster):
-    nodes = first, *_, far = unpacked(cluster, WITH_REGIONS)
+    for release in WITH_REGIONS:
+        find_and_change_registers_and_data_types(cluster, release)
+
+
+def find_and_change_registers_and_data_types(cluster, release):
+    nodes = first, *_, far = unpacked(cluster, release)
     start(nodes)
     assert {each['name']: each['copies'] for each in far.status()['regions']} == {'default': 3, 'far': 1}
     for node in nodes:
-        check_registers(node, operator.eq)
-        check_types(node, {'r': 'all'})
+        check_registers(node, operator.eq, release)
+        check_types(node, {'r': 'all'}, release)
 
-    name, gone = expected(WITH_REGIONS)['registers'][0], expected(WITH_REGIONS)['deleted_register']
+    name, gone = expected(release)['registers'][0], expected(release)['deleted_register']
     patiently(far.call, 'register_put', name['bucket'], name['key'], 'third', {'if_match': name['version']})
     assert patiently(far.call, 'register_add', 'registers', 'sum', 1)['value'] == 211
     again = patiently(first.call, 'register_put', gone['bucket'], gone['key'], 'back', {'if_absent': True})
@@ -125,8 +132,8 @@ def test_a_store_is_whole_without_its_peers_and_with_more_loops(cluster):
         for node, release in releases.items():
             wait_whole([node])
             check_values(node, {'r': 1}, release)
-            if release == WITH_REGIONS:
-                check_types(node, {'r': 1})
+            if release in WITH_REGIONS:
+                check_types(node, {'r': 1}, release)
             assert sum(not each['routed_around'] for each in node.status()['members']) == 1
             node.kill()
 
@@ -198,9 +205,10 @@ def test_an_export_file_imports_whole(cluster):
 
 
 def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
-    node = import_whole(cluster, WITH_REGIONS)
-    check_registers(node, operator.gt)
-    check_types(node, {'r': 'all'})
+    for release in WITH_REGIONS:
+        node = import_whole(cluster, release)
+        check_registers(node, operator.gt, release)
+        check_types(node, {'r': 'all'}, release)
 
 
 if __name__ == '__main__':
