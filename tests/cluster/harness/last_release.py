@@ -1,16 +1,17 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Takes the last release from git's history, and builds its shoald and libshoal without optimisation.
+"""Takes the last two releases from git's history, and builds their shoald and libshoal without optimisation.
 
     tests/cluster/harness/last_release.py BUILD
 
-The tree lies in the directory BUILD, and is kept for the next run."""
+The trees lie in the directory BUILD, and are kept for the next run."""
 import fcntl
 import pathlib
 import subprocess
 import sys
 
-COMMIT = '7520a05cfd4bc201eabcdbb33003fc163566cd46'
+COMMIT = '8311efdf44b96834ea664d304375b1f9e9462a51'  # 0.4
+COMMIT_BEFORE = '7520a05cfd4bc201eabcdbb33003fc163566cd46'  # 0.3
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 GIT = ['git', '-c', 'safe.directory=*', f'--git-dir={ROOT}/.git']  # root may test another user's checkout
 SHOALD, LIBSHOAL = 'node/io/shoald', 'proto/client/libshoal.so.0.1.0'
@@ -22,20 +23,21 @@ def run(*command: str | pathlib.Path, stdin: bytes = b'') -> bytes:
     return done.stdout
 
 
-def built(build: str) -> pathlib.Path | None:
+def built(build: str, commit: str) -> pathlib.Path | None:
     """The tree, with the programs in its folder `build`. None in a tarball or a shallow clone."""
-    if subprocess.run([*GIT, 'cat-file', '-e', COMMIT], capture_output=True, check=False).returncode:
+    if subprocess.run([*GIT, 'cat-file', '-e', commit], capture_output=True, check=False).returncode:
         return None
-    tree = pathlib.Path(build).resolve() / f'release-{COMMIT[:7]}'
+    tree = pathlib.Path(build).resolve() / f'release-{commit[:7]}'
     tree.mkdir(exist_ok=True)
     with open(tree / 'building', 'w') as turn:
         fcntl.flock(turn, fcntl.LOCK_EX)
         if not (tree / 'build/build.ninja').exists():
-            run('tar', '-x', '-C', tree, stdin=run(*GIT, 'archive', COMMIT))
+            run('tar', '-x', '-C', tree, stdin=run(*GIT, 'archive', commit))
         run(tree / 'deploy/configure', tree / 'build', '--buildtype=plain', '--auto-features=disabled')
         run('ninja', '-C', tree / 'build', SHOALD, LIBSHOAL)
     return tree
 
 
 if __name__ == '__main__':
-    built(sys.argv[1])
+    for each in COMMIT, COMMIT_BEFORE:
+        built(sys.argv[1], each)

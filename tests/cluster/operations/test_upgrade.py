@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The real nodes and clients of the last release (harness/last_release.py) work beside today's."""
+"""The real nodes and clients of the last releases (harness/last_release.py) work beside today's."""
 import contextlib
 import functools
 import importlib.util
@@ -21,6 +21,7 @@ from operations.test_admin import with_admin
 from operations.test_reload import differing, reload
 from operations.test_verdict import answer_of
 
+V0_4, V0_3 = last_release.COMMIT, last_release.COMMIT_BEFORE
 TIMEOUT_MS = 30000
 HOUR_MS = 3600000
 EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False}
@@ -29,10 +30,10 @@ FEATURES = set(re.findall(r'\[FEATURE_\w+\] = "(\w+)"', FEATURE_H.read_text()))
 
 
 @functools.cache
-def old_tree():
-    tree = last_release.built(os.environ['BUILD'])
+def old_tree(commit=V0_4):
+    tree = last_release.built(os.environ['BUILD'], commit)
     if not tree:
-        raise Skipped(f"git's history with the commit {last_release.COMMIT[:7]} is missing")
+        raise Skipped(f"git's history with the commit {commit[:7]} is missing")
     return tree
 
 
@@ -48,13 +49,13 @@ def old_node_js():
                 {'script': old_tree() / 'tests/cluster/clients/node_client.mjs'})
 
 
-def start_regions(cluster, *names, count=3, new=()):
-    """The nodes are of the last release, but for those that `new` names."""
+def start_regions(cluster, *names, count=3, new=(), old=V0_4):
+    """The nodes are of the release `old`, but for those that `new` names."""
     regions = [[cluster.add(f'{name}{number + 1}', region=name, n_max=count, partitions=16, loops=1)
                 for number in range(count)] for name in names]
     for node in itertools.chain(*regions):
         if node.name not in new:
-            node.program = old_tree() / 'build' / last_release.SHOALD
+            node.program = old_tree(old) / 'build' / last_release.SHOALD
     found(regions)
     return regions
 
@@ -212,18 +213,19 @@ def check_reads(node, reads, **options):
 
 def test_each_version_repairs_itself_from_the_other(cluster):
     """Between regions there are no hints, and each has one node. So only repair can bring the data."""
-    (old,), (new,) = start_regions(cluster, 'eu', 'us', count=1, new=['us1'])
-    reads = []
-    for away, other in (old, new), (new, old):
-        away.stop()
-        reads += write_all_kinds(other, f'without {away.name}')
-        away.start()
-        wait_settled(cluster.nodes)
-        check_reads(away, reads)
+    for release, regions in (V0_4, ('eu', 'us')), (V0_3, ('ap', 'sa')):
+        (old,), (new,) = start_regions(cluster, *regions, count=1, new=[f'{regions[1]}1'], old=release)
+        reads = []
+        for away, other in (old, new), (new, old):
+            away.stop()
+            reads += write_all_kinds(other, f'without {away.name}')
+            away.start()
+            wait_settled([old, new])
+            check_reads(away, reads)
 
 
 def test_a_backup_needs_a_quorum_of_new_nodes_in_its_region(cluster):
-    eu, us = start_regions(cluster, 'eu', 'us', new=['eu1', 'eu2', 'us1'])
+    eu, us = start_regions(cluster, 'eu', 'us', new=['eu1', 'eu2', 'us1'], old=V0_3)
     write_all_kinds(us[1], 'b')
     patiently(us[1].call, 'register_put', 'b', 'r', 'v')
     wait_settled(cluster.nodes)
@@ -256,7 +258,7 @@ def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluste
     def read():
         return node.call('get', 'b', 'k', {'typed': True})
 
-    (node,), = start_regions(cluster, 'eu', count=1)
+    (node,), = start_regions(cluster, 'eu', count=1, old=V0_3)
     wait_until('it has data types', lambda: 'types' in node.call('hello')['features'])
     for client in shoal.Client, test_node_client.Client:
         fill()
@@ -287,7 +289,7 @@ def test_a_c_program_of_the_last_release_works_with_both_libraries_and_both_node
 
 def test_both_releases_read_each_others_figures_and_defaults(cluster):
     nodes = old, new = with_admin(cluster, 'ab')
-    old.program = old_tree() / 'build' / last_release.SHOALD
+    old.program = old_tree(V0_3) / 'build' / last_release.SHOALD
     for node in nodes:
         node.settings['[bucket x]\nr'] = 'one'
         node.start()
