@@ -72,7 +72,8 @@ def installing_starts_nothing(shell, _):
         commit=$(shoald --version | sed 's/.*commit \\([0-9a-z]*\\).*/\\1/')
         dpkg-query --show shoal-server | grep -F ".$commit"
         cd /usr/share
-        ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal''')
+        ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal
+        ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md''')
 
 
 def three_nodes_form_a_cluster(shell, root):
