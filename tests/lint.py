@@ -15,12 +15,14 @@ import os
 import pathlib
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 FOLDERS = ['proto', 'ring', 'gossip', 'repair', 'node', 'tests', 'deploy']
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
+LINTERS = 'clang-format-14', 'clang-tidy-14', 'flake8', 'shellcheck'
 LINES_SHOWN = 20  # of what is wrong with one file
 
 
@@ -101,6 +103,11 @@ def changed_files():
 
 
 def main():
+    absent = [name for name in LINTERS if not shutil.which(name)]
+    if absent:
+        print(f'lint is skipped, because this system lacks {", ".join(absent)}')
+        print('0 passed, 0 failed, 1 skipped')
+        return 0
     build = pathlib.Path(sys.argv[1]).resolve()
     (build / 'lint').mkdir(exist_ok=True)
     os.environ.setdefault('GLIBC_TUNABLES', 'glibc.malloc.hugetlb=1')  # huge pages speed up the analyser

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The scripts that configure, install and measure a release build."""
 import json
+import os
 import pathlib
 import re
 import runpy
@@ -59,6 +60,22 @@ def test_a_moved_checkout_is_configured_again(cluster):
     configured = (new / 'build/release/build.ninja').stat().st_mtime_ns
     execute(new / 'deploy/configure')
     assert (new / 'build/release/build.ninja').stat().st_mtime_ns == configured
+
+
+def test_without_apt_the_libraries_are_checked_and_the_missing_ones_named(cluster):
+    def install_packages(**variables):
+        return subprocess.run([ROOT / 'deploy/install-packages'], text=True, capture_output=True,
+                              env={'PATH': str(programs), **variables})
+
+    programs = cluster.directory / 'bin'
+    programs.mkdir()
+    for name in 'clang', 'meson', 'ninja', 'pkg-config', 'python3', 'dirname':
+        (programs / name).symlink_to(shutil.which(name, path='/usr/bin:' + os.environ['PATH']))
+    assert install_packages().returncode == 0
+    (programs / 'ninja').unlink()
+    failed = install_packages(PKG_CONFIG_LIBDIR=str(cluster.directory))
+    assert failed.returncode == 1 and 'missing: ninja msgpack-c libsodium ' in failed.stderr, failed
+    assert 'libsodium-devel' in failed.stderr and 'libev' not in failed.stderr
 
 
 def test_checkouts_and_archives_know_their_commit(cluster):
