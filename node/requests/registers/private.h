@@ -8,11 +8,38 @@
 
 enum { CONFLICT_HOLD_MS = 20 }; /* how long a busy register holds back the losers of a race */
 
+/* A *turn* is one attempt to carry out a group of requests. It needs this node's own record at its
+ * beginning, and again after a round that does not end it: another proposer may have changed the
+ * record meanwhile. BEGINS, READ_FAILED and PREPARED wait for that record.
+ *
+ *                  first request
+ *                        |
+ *                        v          only losers of a race
+ *     +-------------> BEGINS -----------------------------> LINGERS ---------------+
+ *     |                  |                                                         |
+ *     |                  | read, prepare or accept                                 |
+ *     |                  v                                                         |
+ *     |    +---------> ASKS ------------------------------> PAUSES ----------------+
+ *     |    |             |          rejected, or no quorum                         |
+ *     |    |             +--------- read or accept agreed: answer the group -------+
+ *     |    |             |                                                         |
+ *     |    |             +--------- read rejected ---> READ_FAILED --+             |
+ *     |    |             +--------- prepare agreed --> PREPARED -----+             |
+ *     |    |                                                         |             |
+ *     |    +---------------------- prepare or accept ----------------+             |
+ *     |                                                                            |
+ *     +------------------------- requests are waiting -----------------------------+
+ *
+ * Each phase that has got the record may also end the turn: when its group has timed out, when this
+ * node may not propose, or to let another proposer go first. The proposer is freed when a turn ends
+ * and no request waits. */
 enum proposer_phase {
-    PROPOSER_LOCKS,   /* waits for its own record */
-    PROPOSER_ASKS,    /* a round is under way */
-    PROPOSER_PAUSES,  /* after a round has failed */
-    PROPOSER_LINGERS, /* has only losers, and waits for the next request */
+    PROPOSER_BEGINS,      /* waits for its own record, to begin a turn */
+    PROPOSER_ASKS,        /* a round is under way */
+    PROPOSER_READ_FAILED, /* waits for its own record, to write because the owners differ */
+    PROPOSER_PREPARED,    /* waits for its own record, to propose under the promised ballot */
+    PROPOSER_PAUSES,      /* between two turns, after a failure or for another proposer */
+    PROPOSER_LINGERS,     /* between two turns: has only losers, and waits for the next request */
 };
 
 /* A proposer exists only while it has requests. Its lasting state is this node's own record. */
@@ -32,7 +59,7 @@ struct proposer {
     struct ballot yielded_to; /* the last promise of another region that it has waited for */
     uint64_t yields_until_ms;
 
-    /* A turn is one attempt to carry out a group. */
+    /* The present turn. */
     struct place place; /* its epoch is referenced during a turn, and NULL otherwise */
     struct voters voters;
     uint64_t far_ms; /* the longest round trip to an owner in another region */

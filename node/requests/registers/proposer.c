@@ -30,9 +30,20 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
 
 /* --- the table --- */
 
-static void lock_record(struct requests *requests, struct proposer *proposer)
+static bool waits_for_record(const struct proposer *proposer)
 {
-    proposer->phase = PROPOSER_LOCKS;
+    return proposer->phase == PROPOSER_BEGINS || proposer->phase == PROPOSER_READ_FAILED ||
+           proposer->phase == PROPOSER_PREPARED;
+}
+
+/* take_record goes on when the replica has locked and read the own record. */
+static void lock_record(struct requests *requests, struct proposer *proposer,
+                        enum proposer_phase phase)
+{
+    proposer->phase = phase;
+    assert(waits_for_record(proposer));
+    assert((phase == PROPOSER_BEGINS) == (proposer->place.epoch == NULL));
+    assert(proposer->timer.place == 0 && proposer->own_write == 0);
     replica_begin(requests->replica, &proposer->op);
 }
 
@@ -54,7 +65,7 @@ static struct proposer *find_or_add(struct requests *requests, const struct stor
     TAILQ_INIT(&proposer->waiting);
     TAILQ_INIT(&proposer->group);
     map_set(&requests->proposers.table, map_key(key->position), proposer);
-    lock_record(requests, proposer);
+    lock_record(requests, proposer, PROPOSER_BEGINS);
     return proposer;
 }
 
@@ -96,6 +107,7 @@ static void remove_proposer(struct requests *requests, struct proposer *proposer
 
 static void begin_turn(struct requests *requests, struct proposer *proposer)
 {
+    assert(!proposer->place.epoch && TAILQ_EMPTY(&proposer->group) && proposer->held == 0);
     cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), bytes_of(NULL, 0),
                   proposer->op.key.key, &proposer->place);
     asking_find_voters(requests, proposer);
@@ -114,7 +126,7 @@ static void end_turn(struct requests *requests, struct proposer *proposer, uint6
     if (TAILQ_EMPTY(&proposer->waiting)) {
         remove_proposer(requests, proposer);
     } else if (pause_ms == 0) {
-        lock_record(requests, proposer);
+        lock_record(requests, proposer, PROPOSER_BEGINS);
     } else {
         proposer->phase = PROPOSER_PAUSES;
         timers_set(&requests->proposers.timers, &proposer->timer, requests->env->now_ms + pause_ms);
@@ -282,6 +294,7 @@ static void propose(struct requests *requests, struct proposer *proposer,
         .promised = base->promised, .ballot = base->promised, .step = base->step + 1};
     struct buffer *proposal = encode_proposal(requests, &head);
 
+    assert(!TAILQ_EMPTY(&proposer->group));
     proposer->ballot = base->promised;
     group_save(requests, proposer, proposal);
     if (!write_own(requests, proposer, buffer_bytes(proposal)))
@@ -295,6 +308,7 @@ static void propose_after_prepare(struct requests *requests, struct proposer *pr
 {
     struct register_record newest;
 
+    assert(proposer->round.kind == ROUND_PREPARE && round_result(&proposer->round) == ROUND_AGREED);
     if (register_decode(buffer_bytes(&proposer->promised), &newest))
         (void)register_join(own, &newest);
     if (ballot_compare(own->promised, proposer->ballot) != 0) {
@@ -338,53 +352,87 @@ static bool has_lost_vote(const struct requests *requests, const struct proposer
     return proposer->vote_losses != requests->replica->votes.losses;
 }
 
-/* Runs at the beginning of a turn, after a failed read round, and after a successful prepare. */
+/* The group needs an accept round. That takes a ballot which the owners have promised. */
+static void seek_accept(struct requests *requests, struct proposer *proposer,
+                        struct register_record *own)
+{
+    if (holds_ballot(requests, proposer, own))
+        propose(requests, proposer, own);
+    else if (should_yield(requests, proposer, own))
+        yield(requests, proposer, highest_promise(proposer, own));
+    else if (proposer->has_led) /* another proposer has just prepared: it goes first */
+        fail_turn(requests, proposer);
+    else
+        prepare(requests, proposer, own);
+}
+
+static void choose_first_round(struct requests *requests, struct proposer *proposer,
+                               struct register_record *own, bool found)
+{
+    const bool changes = group_apply(requests, proposer, own);
+
+    if (!changes && TAILQ_EMPTY(&proposer->waiting) && group_has_only_losers(requests, proposer))
+        linger(requests, proposer);
+    else if (!changes && may_read(proposer, own, found))
+        begin_read(requests, proposer, own);
+    else
+        seek_accept(requests, proposer, own);
+}
+
+/* The owners differ, or a failed write may follow their record. An accept settles that, even if the
+ * group changes nothing. */
+static void write_after_failed_read(struct requests *requests, struct proposer *proposer,
+                                    struct register_record *own)
+{
+    assert(proposer->round.kind == ROUND_READ);
+    (void)group_apply(requests, proposer, own);
+    seek_accept(requests, proposer, own);
+}
+
+/* Decodes the own record, and checks that this node may still propose. False: the turn has ended,
+ * which may have freed the proposer. */
+static bool check_turn(struct requests *requests, struct proposer *proposer, int outcome,
+                       const struct store_record *found, struct register_record *ret_own)
+{
+    enum message_outcome refusal;
+
+    group_fail_late(requests, proposer);
+    if (TAILQ_EMPTY(&proposer->group) || has_lost_vote(requests, proposer)) {
+        end_turn(requests, proposer, 0);
+        return false;
+    }
+    if (found && !register_decode(found->object, ret_own))
+        outcome = STORE_E_UNREADABLE;
+    refusal = check_own(requests, proposer, outcome);
+    if (refusal == MESSAGE_DONE && proposer->phase == PROPOSER_BEGINS && found &&
+        !reserve_buffers(requests, proposer, found->object.size))
+        refusal = MESSAGE_OVERLOADED;
+    if (refusal != MESSAGE_DONE)
+        decline_turn(requests, proposer, refusal);
+    return refusal == MESSAGE_DONE;
+}
+
+/* The replica has locked and read the own record. The phase says what it was wanted for. */
 static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
     struct requests *requests = owner;
     struct proposer *proposer = CONTAINER_OF(op, struct proposer, op);
-    const bool begins = !proposer->place.epoch;
     struct register_record own = {0};
-    enum message_outcome refusal;
-    bool changes;
 
-    if (begins)
+    assert(waits_for_record(proposer));
+    if (proposer->phase == PROPOSER_BEGINS)
         begin_turn(requests, proposer);
-    group_fail_late(requests, proposer);
-    if (TAILQ_EMPTY(&proposer->group) || has_lost_vote(requests, proposer)) {
-        end_turn(requests, proposer, 0);
+    assert(proposer->place.epoch);
+    if (!check_turn(requests, proposer, outcome, found, &own))
         return;
-    }
-    if (found && !register_decode(found->object, &own))
-        outcome = STORE_E_UNREADABLE;
-    refusal = check_own(requests, proposer, outcome);
-    if (refusal == MESSAGE_DONE && begins && found &&
-        !reserve_buffers(requests, proposer, found->object.size))
-        refusal = MESSAGE_OVERLOADED;
-    if (refusal != MESSAGE_DONE) {
-        decline_turn(requests, proposer, refusal);
-        return;
-    }
     proposer->predecessor = found ? store_item_hash(requests->replica->store, &op->key) : 0;
-    if (!begins && proposer->round.kind == ROUND_PREPARE) {
-        propose_after_prepare(requests, proposer, &own);
-        return;
-    }
-    changes = group_apply(requests, proposer, &own);
-    if (begins && !changes && TAILQ_EMPTY(&proposer->waiting) &&
-        group_has_only_losers(requests, proposer))
-        linger(requests, proposer);
-    else if (begins && !changes && may_read(proposer, &own, found != NULL))
-        begin_read(requests, proposer, &own);
-    else if (holds_ballot(requests, proposer, &own))
-        propose(requests, proposer, &own);
-    else if (should_yield(requests, proposer, &own))
-        yield(requests, proposer, highest_promise(proposer, &own));
-    else if (proposer->has_led) /* another proposer has just prepared: it goes first */
-        fail_turn(requests, proposer);
+    if (proposer->phase == PROPOSER_BEGINS)
+        choose_first_round(requests, proposer, &own, found != NULL);
+    else if (proposer->phase == PROPOSER_READ_FAILED)
+        write_after_failed_read(requests, proposer, &own);
     else
-        prepare(requests, proposer, &own);
+        propose_after_prepare(requests, proposer, &own);
 }
 
 static void succeed(struct requests *requests, struct proposer *proposer)
@@ -414,6 +462,7 @@ static void end_round(struct requests *requests, struct proposer *proposer,
     const enum round_kind kind = proposer->round.kind;
     struct request *request;
 
+    assert(proposer->phase == PROPOSER_ASKS && result != ROUND_OPEN);
     TAILQ_FOREACH(request, &proposer->group, proposing.in_queue)
     {
         group_note_wait(requests, proposer, request, proposer->round.last);
@@ -428,8 +477,10 @@ static void end_round(struct requests *requests, struct proposer *proposer,
         lack_quorum(requests, proposer);
     else if (result == ROUND_AGREED && kind != ROUND_PREPARE)
         succeed(requests, proposer);
-    else if (result == ROUND_AGREED || kind == ROUND_READ)
-        lock_record(requests, proposer);
+    else if (result == ROUND_AGREED)
+        lock_record(requests, proposer, PROPOSER_PREPARED);
+    else if (kind == ROUND_READ)
+        lock_record(requests, proposer, PROPOSER_READ_FAILED);
     else
         fail_turn(requests, proposer);
 }
@@ -461,7 +512,7 @@ void proposers_wake(struct requests *requests)
         struct proposer *proposer = CONTAINER_OF(timer, struct proposer, timer);
 
         if (proposer->phase == PROPOSER_PAUSES || proposer->phase == PROPOSER_LINGERS) {
-            lock_record(requests, proposer);
+            lock_record(requests, proposer, PROPOSER_BEGINS);
         } else if (proposer->unasked) {
             asking_widen(requests, proposer);
             proposer_step(requests, proposer);
@@ -503,7 +554,7 @@ enum request_next proposing_start(struct requests *requests, struct request *req
     TAILQ_INSERT_TAIL(&proposer->waiting, request, proposing.in_queue);
     if (proposer->phase == PROPOSER_LINGERS) {
         timers_cancel(&requests->proposers.timers, &proposer->timer);
-        lock_record(requests, proposer);
+        lock_record(requests, proposer, PROPOSER_BEGINS);
     }
     return REQUEST_WAITS;
 }
@@ -513,7 +564,7 @@ enum request_next proposing_fail_late(struct requests *requests, struct request 
     const struct proposer *proposer = request->proposing.proposer;
     uint32_t silent = 0;
 
-    if (proposer && proposer->phase == PROPOSER_LOCKS)
+    if (proposer && waits_for_record(proposer))
         silent = UINT32_C(1) << request->place.self;
     else if (proposer && proposer->phase == PROPOSER_ASKS &&
              proposer->place.epoch->changed == request->place.epoch->changed)
