@@ -10,7 +10,7 @@
 # which is why node N listens on that port inside its container too. For clients elsewhere, publish
 # another address than 127.0.0.1, and say it in SHOAL_ADVERTISE_CLIENT.
 #
-# manual/operate/install.md, "Containers", says how to change one node at a time: `up -d` without a service restarts
+# manual/operate/compose.md says how to change one node at a time: `up -d` without a service restarts
 # all changed nodes at once. Put these variables in deploy/.env, so that every command sees them:
 #
 #   SHOAL_PORT_1 to SHOAL_PORT_7                 the client ports, instead of 7401 to 7407
@@ -284,7 +284,7 @@ services:
     ports: ["127.0.0.1:${SHOAL_PORT_7:-7407}:${SHOAL_PORT_7:-7407}"]
     volumes: ["key:/etc/shoal:ro", "data7:/var/lib/shoal"]
 
-  # A second region. Start it, and then add it with `shoal region add`: see manual/operate/install.md, "Containers".
+  # A second region. Start it, and then add it with `shoal region add`: see manual/operate/compose.md.
   # While it is part of the cluster, keep COMPOSE_PROFILES=regions in .env.
   west1:
     <<: *node

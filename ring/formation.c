@@ -224,7 +224,7 @@ static bool check_served(struct formation *f, const struct formation_input *inpu
                 f,
                 "this node is not a member yet: run `shoal add %s` or `shoal replace` at a "
                 "member, or set `join = true`; if %.40s formed a cluster alone, see "
-                "manual/operate/install.md",
+                "manual/operate/production.md",
                 self->name, m->name);
         }
         if (digest == 0) /* that is how every new node begins */

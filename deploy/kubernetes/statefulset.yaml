@@ -80,7 +80,7 @@ spec:
           lifecycle:
             preStop:
               sleep: {seconds: 5}  # the node serves until the Service has stopped sending to it
-          # The node keeps to 75 % of the memory limit: deploy/manual/operate/install.md, "Memory".
+          # The node keeps to 75 % of the memory limit: deploy/manual/operate/sizing.md, "Memory".
           resources:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {cpu: "2", memory: 1Gi}

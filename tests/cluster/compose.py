@@ -212,7 +212,7 @@ def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(compo
 
 
 def test_a_seventh_container_joins_and_leaves_under_load(composed):
-    """The commands are those of deploy/manual/operate/install.md."""
+    """The commands are those of deploy/manual/operate/compose.md."""
     seventh = Container(7)
     composed.start_writers()
     composed.compose('--profile', 'grow', 'up', '-d', 'node7')
@@ -228,7 +228,7 @@ def test_a_seventh_container_joins_and_leaves_under_load(composed):
 
 
 def test_the_profile_regions_adds_a_second_region(composed):
-    """The commands are those of deploy/manual/operate/install.md."""
+    """The commands are those of deploy/manual/operate/compose.md."""
     names = ['west1', 'west2', 'west3']
 
     def region(*words):

@@ -78,7 +78,7 @@ def installing_starts_nothing(shell, _):
 
 def three_nodes_form_a_cluster(shell, root):
     """The first runs as the package's service, the others as copies of it."""
-    sample = textwrap.dedent(snippet('deploy/manual/operate/install.md', 'ini', '## Three machines'))
+    sample = textwrap.dedent(snippet('deploy/manual/operate/production.md', 'ini', '## Three machines'))
     sample = sample.replace('client_auth_file', '#').replace('10.0.0.', '127.0.0.')
     unit = (root / 'lib/systemd/system/shoald.service').read_text()
     (root / 'etc/shoal/shoald.conf').write_text(sample)

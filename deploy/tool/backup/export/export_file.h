@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Writes and reads the file of `shoal export`: JSON Lines with a header, a line for each key, and
- * an end line (deploy/manual/reference/tool.md, "The export file"). */
+ * an end line (deploy/manual/reference/export-format.md). */
 #pragma once
 
 #include "deploy/tool/cli/lines.h"
