@@ -82,6 +82,7 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
         buffer_append_text(buffer, meta->region);
     if (meta->flags & MEMBER_DEFAULTS)
         buffer_append_u64(buffer, meta->defaults_digest);
+    buffer_append_u8(buffer, (uint8_t)meta->disk);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -103,6 +104,14 @@ static void decode_pace(struct reader *reader, struct member_meta *meta)
     meta->has_pace = pace < PACE_COUNT;
     if (meta->has_pace)
         meta->pace = (struct member_pace){serial, (enum budget_pace)pace};
+}
+
+/* A verdict that only a later version knows must not get a member given up. */
+static enum disk_health decode_disk(struct reader *reader)
+{
+    const unsigned health = reader_u8(reader);
+
+    return health < DISK_HEALTH_COUNT ? (enum disk_health)health : DISK_SLOW;
 }
 
 bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
@@ -144,5 +153,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         reader_text(&reader, ret_meta->region, REGION_NAME_SIZE_MAX);
     if (ret_meta->flags & MEMBER_DEFAULTS)
         ret_meta->defaults_digest = reader_u64(&reader);
+    if (reader.rest.size > 0)
+        ret_meta->disk = decode_disk(&reader);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

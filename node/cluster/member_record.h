@@ -13,10 +13,12 @@
  *     room_bytes u64, only with MEMBER_ROOM
  *     the pace's serial u64, pace u8 (enum budget_pace)
  *     region, only with MEMBER_REGION
- *     defaults_digest u64, only with MEMBER_DEFAULTS */
+ *     defaults_digest u64, only with MEMBER_DEFAULTS
+ *     disk u8 (enum disk_health; a node before 0.5 counts as well) */
 #pragma once
 
 #include "gossip/gossip.h"
+#include "node/base/disk_health.h"
 #include "node/base/feature.h"
 #include "node/metrics/metrics.h"
 #include "proto/base/hash.h"
@@ -78,6 +80,7 @@ struct member_meta {
     uint64_t room_bytes;    /* MEMBER_ROOM: the free bytes of struct room when it started */
     struct member_pace pace;
     bool has_pace; /* decoded: its version knows paces */
+    enum disk_health disk;
 };
 
 static inline uint32_t member_features(const struct member_meta *meta)

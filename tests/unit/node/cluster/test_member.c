@@ -3,7 +3,8 @@
 #include "tests/unit/proto/vector_file.h"
 
 enum {
-    PACE_SIZE = 9,
+    DISK_SIZE = 1,
+    PACE_SIZE = 9 + DISK_SIZE,
     TOKENS_SIZE = 8 + PACE_SIZE,
     VERSION_SIZE = 1 + 4 + TOKENS_SIZE,
     LOOPS_SIZE = 3 + VERSION_SIZE,              /* loops, port step */
@@ -41,6 +42,7 @@ static void test_the_vector_comes_back_byte_by_byte(void **state)
     assert_true(member_meta_decode(buffer_bytes(&expected), &decoded));
     assert_memory_equal(&decoded, &known, sizeof(known));
     member_meta_encode(&known, &buffer);
+    buffer_append_u8(&expected, DISK_WELL); /* the vector is from before 0.5 */
     assert_true(bytes_equal(buffer_bytes(&buffer), buffer_bytes(&expected)));
 }
 
@@ -54,10 +56,10 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
     for (size_t size = 0; size < buffer.size; size++) {
         bool fits = member_meta_decode(bytes_of(buffer.data, size), &decoded);
 
-        assert_int_equal(fits,
-                         size == buffer.size - TAIL_SIZE || size == buffer.size - LOOPS_SIZE ||
-                             size == buffer.size - VERSION_SIZE ||
-                             size == buffer.size - TOKENS_SIZE || size == buffer.size - PACE_SIZE);
+        assert_int_equal(
+            fits, size == buffer.size - TAIL_SIZE || size == buffer.size - LOOPS_SIZE ||
+                      size == buffer.size - VERSION_SIZE || size == buffer.size - TOKENS_SIZE ||
+                      size == buffer.size - PACE_SIZE || size == buffer.size - DISK_SIZE);
     }
     /* A version that says nothing of partitions, n_max and keys. */
     assert_true(member_meta_decode(bytes_of(buffer.data, buffer.size - TAIL_SIZE), &decoded));
@@ -89,6 +91,21 @@ static void test_room_and_region_come_with_their_flags(void **state)
     member_meta_encode(&meta, &buffer);
     assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
     assert_memory_equal(&decoded, &meta, sizeof(meta));
+}
+
+static void test_an_unknown_disk_health_counts_as_slow(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta decoded, meta = known;
+
+    (void)state;
+    meta.disk = DISK_FAILED;
+    member_meta_encode(&meta, &buffer);
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_int_equal(decoded.disk, DISK_FAILED);
+    buffer.data[buffer.size - DISK_SIZE] = DISK_HEALTH_COUNT;
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_int_equal(decoded.disk, DISK_SLOW);
 }
 
 static void test_more_keys_than_there_can_be_are_refused(void **state)
@@ -130,6 +147,7 @@ int main(void)
         cmocka_unit_test(test_the_vector_comes_back_byte_by_byte),
         cmocka_unit_test(test_what_is_cut_is_refused_and_what_is_added_is_skipped),
         cmocka_unit_test(test_room_and_region_come_with_their_flags),
+        cmocka_unit_test(test_an_unknown_disk_health_counts_as_slow),
         cmocka_unit_test(test_more_keys_than_there_can_be_are_refused),
         cmocka_unit_test(test_the_longest_fits_a_gossip_record),
     };

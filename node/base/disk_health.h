@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How well a node's disk works. Each loop judges its own share (node/replica/disk_watch.h), and the
+ * member record tells all other nodes the worst of these verdicts. */
+#pragma once
+
+/* The numbers are those in the member record. A later one is worse. */
+enum disk_health {
+    DISK_WELL,
+    DISK_SLOW,   /* requests go around this node where they can */
+    DISK_FAILED, /* it reports I/O errors, or has finished no write or sync for DISK_HUNG_MS */
+    DISK_HEALTH_COUNT
+};
+
+enum { DISK_HUNG_MS = 30000 };
+
+static inline const char *disk_health_name(enum disk_health health)
+{
+    return health == DISK_WELL ? "well" : health == DISK_SLOW ? "slow" : "failed";
+}
