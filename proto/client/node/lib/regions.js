@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The regions that a client may use, and which of them it uses now (proto/client/README.md, "Regions").
+// The regions that a client may use, and which of them it uses now (use/clients.md, "Regions").
 
 const LEAVE_MS = 2000; // without a node of the region, before the next is used
 const RETURN_MS = 30_000; // of answers from the home region, before it is used again

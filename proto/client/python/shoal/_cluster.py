@@ -62,7 +62,7 @@ class Host:
 
 
 class Regions:
-    """The regions that a client may use, and which of them it uses now (proto/client/README.md,
+    """The regions that a client may use, and which of them it uses now (use/clients.md,
     "Regions"). `home` and `active` are empty until they are known."""
 
     def __init__(self, home: str, failover: list[str]) -> None:
