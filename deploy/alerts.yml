@@ -64,6 +64,13 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} cannot load its token file: revoked tokens still work"
+      # The node still runs with its old settings, but it cannot start again.
+      - alert: ShoalSettingsUnusable
+        expr: shoal_settings_stale == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its settings file, so its next start will fail: `shoal status` says why"
       - alert: ShoalDamage
         expr: shoal_store_unreadable_keys > 0 or shoal_store_corrupt_bytes > 0
         labels: {severity: ticket}
@@ -148,6 +155,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "While purging waits, {{ $labels.instance }} will refuse new keys in {{ $value | humanizeDuration }}: `shoal status` names the missing member"
+      - alert: ShoalDiskRunsOut
+        expr: shoal_purge_disk_left_seconds > 0 < 86400
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "While purging waits, the disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}: `shoal status` names the missing member"
       # The best view from another region counts.
       - alert: ShoalRegionAway
         expr: max by (region) (shoal_region_members_up and shoal_region_own == 0 and ignoring (region) shoal_node_ready == 1) == 0

@@ -30,7 +30,7 @@ struct node {
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */
-    struct memory_forecast forecast;
+    struct forecaster forecast;
     struct room room;  /* as the control was told last */
     bool asks_control; /* a NOTE_COMMAND has no answer yet */
     uint64_t asked_control_us;

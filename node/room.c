@@ -27,9 +27,14 @@ void room_report(struct node *node)
     if (!store)
         return;
     room.free_bytes = MIN(store_room_bytes(store), ROOM_UNLIMITED);
+    room.spare_bytes = MIN(store_spare_bytes(store), ROOM_UNLIMITED) - room.free_bytes;
     if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
         count_partitions(node, &room);
         room.own_bytes = store_own_bytes(store) - MIN(store_own_bytes(store), room.moved_bytes);
+        /* Tombstones are spread evenly over the partitions. */
+        room.dead_bytes = (uint64_t)((double)store_dead_bytes(store) * (double)room.own_bytes /
+                                     (double)MAX(store_own_bytes(store), UINT64_C(1)));
+        room.dead_bytes = MIN(room.dead_bytes, room.own_bytes);
     }
     if (!room_is_news(&node->room, &room))
         return;

@@ -8,6 +8,8 @@ void room_add(struct room *sum, const struct room *part)
     sum->free_bytes += part->free_bytes;
     sum->own_bytes += part->own_bytes;
     sum->moved_bytes += part->moved_bytes;
+    sum->dead_bytes += part->dead_bytes;
+    sum->spare_bytes += part->spare_bytes;
     sum->partitions += part->partitions;
 }
 
@@ -22,6 +24,8 @@ bool room_is_news(const struct room *before, const struct room *now)
     return before->known != now->known || before->partitions != now->partitions ||
            is_far(before->free_bytes, now->free_bytes) ||
            is_far(before->own_bytes, now->own_bytes) ||
+           is_far(before->dead_bytes, now->dead_bytes) ||
+           is_far(before->spare_bytes, now->spare_bytes) ||
            is_far(before->moved_bytes, now->moved_bytes);
 }
 
@@ -33,6 +37,8 @@ void room_encode(const struct room *room, struct buffer *buffer)
     buffer_append_u64(buffer, room->own_bytes);
     buffer_append_u64(buffer, room->moved_bytes);
     buffer_append_u32(buffer, room->partitions);
+    buffer_append_u64(buffer, room->dead_bytes);
+    buffer_append_u64(buffer, room->spare_bytes);
 }
 
 struct room room_read(struct reader *reader)
@@ -45,5 +51,10 @@ struct room room_read(struct reader *reader)
     room.own_bytes = reader_u64(reader);
     room.moved_bytes = reader_u64(reader);
     room.partitions = reader_u32(reader);
+    if (reader->rest.size == 0) /* from a node before 0.5 */
+        return room;
+    room.dead_bytes = reader_u64(reader);
+    room.dead_bytes = MIN(room.dead_bytes, room.own_bytes);
+    room.spare_bytes = reader_u64(reader);
     return room;
 }

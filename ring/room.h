@@ -14,6 +14,8 @@ struct room {
     uint64_t free_bytes;  /* that it can fetch before copying stops, with what compaction frees */
     uint64_t own_bytes;   /* in the partitions for which reads ask it */
     uint64_t moved_bytes; /* in other partitions: it is fetching them, or handing them over */
+    uint64_t dead_bytes;  /* of `own_bytes`: tombstones, which are purged after the move */
+    uint64_t spare_bytes; /* beyond `free_bytes`, which only tombstones may fill */
     unsigned partitions;  /* that hold `own_bytes` */
     bool known;           /* false: its version does not report its room */
 };

@@ -59,7 +59,10 @@ struct room control_room(const struct control *control, uint64_t id)
         return (struct room){0};
     if (said && said->room.known)
         return said->room;
-    return (struct room){.free_bytes = meta->room_bytes, .known = true};
+    /* The record does not tell the spare space. The guess is generous, so that a disk as large as
+     * those that tombstones have filled is accepted: their size includes two checkpoints. */
+    return (struct room){
+        .free_bytes = meta->room_bytes, .spare_bytes = meta->room_bytes / 2, .known = true};
 }
 
 void control_tell_state(struct control *control)

@@ -33,13 +33,11 @@ static void add_link(struct region_link *sum, const struct region_link *part)
 void loop_status_add(struct loop_status *sum, const struct loop_status *part)
 {
     add_words(sum, part, offsetof(struct loop_status, space_limit));
-    if (sum->purge_since_ms == 0 ||
-        (part->purge_since_ms && part->purge_since_ms < sum->purge_since_ms))
-        sum->purge_since_ms = part->purge_since_ms;
+    sum->purge_since_ms = loop_status_sooner(sum->purge_since_ms, part->purge_since_ms);
     sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
-    if (sum->memory_left_ms == 0 ||
-        (part->memory_left_ms && part->memory_left_ms < sum->memory_left_ms))
-        sum->memory_left_ms = part->memory_left_ms;
+    sum->memory_left_ms = loop_status_sooner(sum->memory_left_ms, part->memory_left_ms);
+    sum->disk_left_ms = loop_status_sooner(sum->disk_left_ms, part->disk_left_ms);
+    sum->threat_ms = loop_status_sooner(sum->threat_ms, part->threat_ms);
     for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++) {
         sum->region_lag_ms[i] = MAX(sum->region_lag_ms[i], part->region_lag_ms[i]);
         add_link(&sum->region_links[i], &part->region_links[i]);
@@ -281,6 +279,13 @@ static void purge_text(const struct metrics *m, struct buffer *text)
     gauge(text, "shoal_purge_memory_left_seconds",
           "While purging waits for a member: time until new keys reach memory_max; 0: no estimate.",
           (m->load.memory_left_ms + 999) / 1000);
+    gauge(text, "shoal_purge_disk_left_seconds",
+          "While purging waits for a member: time until the disk is too full for puts; 0: no "
+          "estimate.",
+          (m->load.disk_left_ms + 999) / 1000);
+    gauge(text, "shoal_purge_waiting_bytes",
+          "Disk space of the deleted and expired keys that are not purged yet.",
+          m->load.dead_bytes);
     counter(text, "shoal_purged_keys_total", "Deleted and expired keys that were purged.",
             m->counters.purged);
     counter(text, "shoal_stripped_keys_total",

@@ -42,23 +42,29 @@ struct loop_status {
     uint64_t sorted_behind; /* loops that cannot serve the scans in use yet */
     uint64_t plain_clients, tls_clients;
     uint64_t hints, hint_bytes;
-    uint64_t purge_waiting, strip_waiting, unconfirmed, purged;
+    uint64_t purge_waiting, strip_waiting, unconfirmed, purged, dead_bytes;
     uint64_t disk_failed, machine_crashed; /* loops */
     uint64_t doubted;                      /* partitions that do not vote on registers */
     struct report_copies copies;
     /* These do not. */
-    uint64_t space_limit;                   /* enum store_space_limit */
-    uint64_t doubt;                         /* enum doubt */
-    uint64_t purge_since_ms, purge_blocker; /* as in struct purge_status */
-    uint64_t memory_left_ms;                /* while purging waits; 0: no estimate */
-    uint64_t region_lag_ms[REGIONS_MAX];    /* by the index of the region */
-    uint64_t region_lag_unknown;            /* a bit for each region */
+    uint64_t space_limit;                             /* enum store_space_limit */
+    uint64_t doubt;                                   /* enum doubt */
+    uint64_t purge_since_ms, purge_blocker;           /* as in struct purge_status */
+    uint64_t memory_left_ms, disk_left_ms, threat_ms; /* as in struct forecast */
+    uint64_t region_lag_ms[REGIONS_MAX];              /* by the index of the region */
+    uint64_t region_lag_unknown;                      /* a bit for each region */
     struct region_link region_links[REGIONS_MAX];
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     struct loop_report reporting;
     uint8_t damaged_keys[2048]; /* node/status/damaged_keys.c; the longest name fits */
 };
+
+/* The smaller of two times, where 0 means that there is none. */
+static inline uint64_t loop_status_sooner(uint64_t one_ms, uint64_t other_ms)
+{
+    return one_ms && other_ms ? MIN(one_ms, other_ms) : one_ms + other_ms;
+}
 
 void loop_status_add(struct loop_status *sum, const struct loop_status *part);
 

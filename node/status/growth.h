@@ -20,9 +20,10 @@ double growth_rate(const struct growth *growth, uint64_t now_ms, uint64_t keys);
 /* The time until `room` more keys have come; at least 1. 0: the rate is 0. */
 uint64_t growth_left_ms(double rate, double room);
 
-/* The state of memory_forecast.c. */
-struct memory_forecast {
+/* The state of forecast.c. */
+struct forecaster {
     struct growth waiting;   /* of the keys, while purging waits */
+    struct growth bytes;     /* of the bytes that compaction cannot free, in the same time */
     struct growth connected; /* of the keys that clients add, while all regions answer */
     double connected_rate;   /* its rate at `connected_ms` */
     uint64_t connected_ms;   /* when all regions last answered */

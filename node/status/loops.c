@@ -61,7 +61,7 @@ static void follow_growth(struct node *node)
     if (!node->replica.store)
         return;
     purge = purging_status(&node->background);
-    memory_forecast_tick(node, purge_blocker(node, &purge) != 0);
+    forecast_tick(node, purge_blocker(node, &purge) != 0);
 }
 
 static void observe_regions(const struct node *node, struct loop_status *status)
@@ -79,6 +79,7 @@ static void observe_regions(const struct node *node, struct loop_status *status)
 static void observe_store(const struct node *node, struct loop_status *status)
 {
     struct store_status store;
+    struct forecast forecast;
     enum doubt doubt;
 
     if (!node->replica.store)
@@ -87,7 +88,11 @@ static void observe_store(const struct node *node, struct loop_status *status)
     assert(store.dead_keys <= store.keys);
     status->keys = store.keys - store.dead_keys;
     observe_purging(node, status);
-    status->memory_left_ms = memory_forecast_ms(node, store.keys);
+    forecast = forecast_of(node);
+    status->memory_left_ms = forecast.memory_ms;
+    status->disk_left_ms = forecast.disk_ms;
+    status->threat_ms = forecast.threat_ms;
+    status->dead_bytes = store.dead_bytes;
     status->live_bytes = store.live_bytes;
     status->log_bytes = store.log_bytes;
     status->segments = store.segments;

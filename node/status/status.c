@@ -353,7 +353,7 @@ static void pack_purge(const struct node *node, const struct loop_status *sum,
     const struct layout *layout = node->cluster.layout;
     const int blocker = layout ? layout_find(layout, sum->purge_blocker) : -1;
 
-    pack_entry_map(buffer, "purge", 7);
+    pack_entry_map(buffer, "purge", 9);
     pack_entry_uint(buffer, "waiting", sum->purge_waiting);
     pack_entry_uint(buffer, "waiting_ms", loops_purge_waiting_ms(node, sum));
     pack_entry_text(buffer, "waits_for", blocker < 0 ? "" : layout->members[blocker].name);
@@ -361,6 +361,8 @@ static void pack_purge(const struct node *node, const struct loop_status *sum,
     pack_entry_uint(buffer, "waiting_strip", sum->strip_waiting);
     pack_entry_uint(buffer, "suspect", sum->unconfirmed);
     pack_entry_uint(buffer, "memory_left_ms", sum->memory_left_ms);
+    pack_entry_uint(buffer, "disk_left_ms", sum->disk_left_ms);
+    pack_entry_uint(buffer, "waiting_bytes", sum->dead_bytes);
 }
 
 static void pack_layout_summary(const struct node *node, struct buffer *buffer)

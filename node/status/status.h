@@ -30,7 +30,9 @@
  *   bound for the oldest, in this run), `waits_for` (a member or nil), `purged` (since the start),
  *   `waiting_strip` (live keys with old metadata), `suspect` (unconfirmed records),
  *   `memory_left_ms` (while purging waits for a member and keys are added: about how long until
- *   memory_max is reached, with the keys that will arrive from regions that are away; else 0).
+ *   memory_max is reached, with the keys that will arrive from regions that are away; else 0),
+ *   `disk_left_ms` (the same until the disk is too full for puts), `waiting_bytes` (the disk space
+ *   of the waiting keys).
  * - `hints_pending`, `log_bytes`, `segments`, `corrupt_bytes`: of the store.
  * - `unreadable_keys`: damaged records and damage markers.
  * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or
@@ -183,9 +185,17 @@ void regions_observe(const struct node *node, struct metrics *metrics);
 void regions_pack(const struct node *node, const struct loop_status *sum,
                   struct buffer *buffer); /* an entry of a map */
 
-/* memory_forecast.c; both need a store */
-void memory_forecast_tick(struct node *node, bool purging_waits);
-uint64_t memory_forecast_ms(const struct node *node, uint64_t keys); /* 0: there is no estimate */
+/* forecast.c. About how long a loop can go on while purging waits. In each field, 0 means that
+ * there is no estimate, and 1 that the limit has been reached. */
+struct forecast {
+    uint64_t memory_ms; /* until it refuses new keys with memory_full */
+    uint64_t disk_ms;   /* until it refuses puts with disk_full */
+    uint64_t threat_ms; /* the sooner of the two, counting only those that a purge would relieve */
+};
+
+/* Both need a store. */
+void forecast_tick(struct node *node, bool purging_waits);
+struct forecast forecast_of(const struct node *node);
 
 /* advice.c: an entry of a map. */
 void advice_pack(const struct node *node, const struct loop_status *sum, struct buffer *buffer);

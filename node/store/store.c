@@ -550,6 +550,7 @@ void store_status(const struct store *store, struct store_status *ret_status)
     *ret_status = (struct store_status){
         .keys = store->own,
         .dead_keys = store->candidates.waiting[PURGE_ERASE],
+        .dead_bytes = store_dead_bytes(store),
         .unconfirmed = store->candidates.waiting[PURGE_UNCONFIRMED],
         .next_sequence = store->writer.next_sequence,
         .hints = store->hints.count,

@@ -132,6 +132,7 @@ struct store_damage {
 struct store_status {
     uint64_t keys, hints; /* records */
     uint64_t dead_keys;   /* of `keys`: deleted or expired */
+    uint64_t dead_bytes;  /* as store_dead_bytes */
     uint64_t unconfirmed; /* PURGE_UNCONFIRMED: they read as STORE_E_REFUSED */
     uint64_t next_sequence;
     uint64_t hint_bytes;
@@ -149,6 +150,18 @@ struct store_status {
     bool refused; /* read_only: there were read errors, so the damage that it reports may not be
                      real */
 };
+
+/* Whether tombstones take a sixteenth or more of the index, or of the disk space in use. They then
+ * count as a cause of a lack of room, and a purge as its remedy. */
+static inline bool store_purge_frees_memory(const struct store_status *status)
+{
+    return status->dead_keys > status->keys / 16;
+}
+
+static inline bool store_purge_frees_disk(const struct store_status *status)
+{
+    return status->dead_bytes > status->live_bytes / 16;
+}
 
 struct store;
 
@@ -299,7 +312,9 @@ void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_by
 /* Unused bytes in files that the driver has allocated for this log: nobody else can take them. */
 void store_set_allocated(struct store *store, uint64_t bytes);
 enum store_space_limit store_space_limit(const struct store *store);
-/* Whether new partitions may be stored. They stop some way above SPACE_LIMIT_CLIENT. */
+/* Whether new partitions may be stored. They stop some way above SPACE_LIMIT_CLIENT. The space
+ * of tombstones counts as free for that, because they cannot be purged before the move has ended.
+ */
 bool store_may_copy(const struct store *store);
 /* Whether new hints may be stored. They take at most half of the room that copies have. */
 bool store_may_hint(const struct store *store);
@@ -307,6 +322,14 @@ bool store_may_hint(const struct store *store);
 bool store_may_repair(const struct store *store);
 /* This loop's share of what can be copied, with what compaction can free. UINT64_MAX: unknown. */
 uint64_t store_room_bytes(const struct store *store);
+/* The same if all that is copied are tombstones, which may go beyond the usual limit. */
+uint64_t store_spare_bytes(const struct store *store);
+/* The same for the puts of clients. */
+uint64_t store_client_room_bytes(const struct store *store);
+/* The disk space that compaction cannot free: the newest record of each key, and a checkpoint. */
+uint64_t store_kept_bytes(const struct store *store);
+/* The part of store_own_bytes that deleted and expired keys take, until they are purged. */
+uint64_t store_dead_bytes(const struct store *store);
 /* The disk space that another node needs for this store's records, hints excluded. */
 uint64_t store_own_bytes(const struct store *store);
 /* A write found no space, and is tried again and again (store_tick). Until it succeeds nothing more

@@ -9,8 +9,13 @@ struct share {
     unsigned begun;    /* both */
 };
 
+/* The bytes of one partition. */
+struct partition_size {
+    uint64_t live, dead;
+};
+
 /* A node that is catching up lacks some of its data, so it would make partitions look small. */
-static uint64_t partition_bytes(const struct plan_input *input)
+static struct partition_size partition_bytes(const struct plan_input *input)
 {
     struct room sum = {0};
 
@@ -20,7 +25,10 @@ static uint64_t partition_bytes(const struct plan_input *input)
         if (!node->catching_up && epoch_has_member(input->epoch, node->id))
             room_add(&sum, &node->room);
     }
-    return MAX(sum.own_bytes / MAX(sum.partitions, 1U), UINT64_C(1));
+    sum.partitions = MAX(sum.partitions, 1U);
+    return (struct partition_size){
+        .live = MAX((sum.own_bytes - sum.dead_bytes) / sum.partitions, UINT64_C(1)),
+        .dead = sum.dead_bytes / sum.partitions};
 }
 
 static struct share share_of(const struct epoch *epoch, const struct layout *to, unsigned member)
@@ -42,26 +50,32 @@ static struct share share_of(const struct epoch *epoch, const struct layout *to,
     return share;
 }
 
-static struct fit fit_of(const struct plan_node *node, struct share share, uint64_t size)
+static struct fit fit_of(const struct plan_node *node, struct share share,
+                         struct partition_size partition)
 {
     const struct room *room = &node->room;
+    const uint64_t size = partition.live, dead = share.fetches * partition.dead;
+    /* Tombstones are copied, too. They take room from live data only if the spare space is full. */
+    const uint64_t overflow = dead - MIN(dead, room->spare_bytes);
     const uint64_t fetched =
         MIN(room->moved_bytes * share.begun / MAX(share.incoming, 1U), share.begun * size);
     struct fit fit = {.need_bytes = share.fetches * size - fetched,
                       .room_bytes = room->free_bytes + room->moved_bytes - fetched};
 
+    fit.room_bytes -= MIN(fit.room_bytes, overflow);
     if (share.fetches > 0 && node->catching_up)
-        fit.need_bytes += share.owned * size - MIN(share.owned * size, room->own_bytes);
+        fit.need_bytes +=
+            share.owned * size - MIN(share.owned * size, room->own_bytes - room->dead_bytes);
     /* The sizes are estimates, so a full member may lack the last records of any partition. */
     if (share.fetches > 0)
         fit.need_bytes = MAX(fit.need_bytes, UINT64_C(1));
-    fit.tight = fit.need_bytes > room->free_bytes;
+    fit.tight = fit.need_bytes > room->free_bytes - MIN(room->free_bytes, overflow);
     return fit;
 }
 
 void fit_measure(const struct plan_input *input, const struct layout *to, struct fit *ret_fits)
 {
-    const uint64_t size = partition_bytes(input);
+    const struct partition_size size = partition_bytes(input);
 
     for (unsigned i = 0; i < to->member_count; i++) {
         const struct plan_node *node = plan_running(input, to->members[i].id);

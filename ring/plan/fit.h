@@ -7,7 +7,7 @@
 #include "ring/plan/plan.h"
 
 struct fit {
-    uint64_t need_bytes; /* that the member has still to fetch */
+    uint64_t need_bytes; /* of live data that the member has still to fetch */
     uint64_t room_bytes; /* with the space that it frees meanwhile */
     bool tight;          /* the need exceeds the space that is free now */
 };

@@ -209,10 +209,21 @@ static void print_member(const json_t *member, bool regions)
     (void)fputc('\n', stdout);
 }
 
+static void print_forecast(const char *label, const char *subject, long long left_ms)
+{
+    char left[DURATION_SIZE];
+
+    if (left_ms == 1) {
+        printf("  ALARM          %s is full, and purging waits\n", subject);
+    } else if (left_ms > 0) {
+        printf("  %-14s at this rate of new keys, %s lasts %s while purging waits\n",
+               left_ms < DAY_MS ? "ALARM" : label, subject, tool_duration(left_ms, left));
+    }
+}
+
 static void print_purge(const json_t *purge)
 {
     const char *member = json_get_string(purge, "waits_for");
-    const long long left_ms = json_get_number(purge, "memory_left_ms");
     char waited[DURATION_SIZE];
 
     if (json_get_number(purge, "waiting") == 0)
@@ -221,10 +232,8 @@ static void print_purge(const json_t *purge)
            json_get_number(purge, "waiting"),
            tool_duration(json_get_number(purge, "waiting_ms"), waited),
            member[0] ? "; waits for " : "", member);
-    if (left_ms > 0) {
-        printf("  %-14s at this rate of new keys, memory lasts %s while purging waits\n",
-               left_ms < DAY_MS ? "ALARM" : "memory", tool_duration(left_ms, waited));
-    }
+    print_forecast("memory", "memory", json_get_number(purge, "memory_left_ms"));
+    print_forecast("disk", "the disk", json_get_number(purge, "disk_left_ms"));
 }
 
 /* Older nodes have no regions. */

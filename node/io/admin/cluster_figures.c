@@ -169,7 +169,8 @@ static void pack_troubles(const struct known_member *member, struct buffer *pack
     static const char *const flags[] = {"alone",       "no_majority",    "tls_unusable",
                                         "tls_overdue", "settings_stale", "needs_restart"};
     static const char *const numbers[] = {"partitions_degraded", "partitions_below_quorum",
-                                          "registers_stopped", "memory_left_ms", "tls_days_left"};
+                                          "registers_stopped",   "memory_left_ms",
+                                          "tls_days_left",       "disk_left_ms"};
     const uint64_t *gauges = &member->head.gauges[GAUGE_TROUBLES];
 
     static_assert(ARRAY_SIZE(flags) + ARRAY_SIZE(numbers) + 1 == TROUBLE_ENTRIES, "all have names");

@@ -89,6 +89,7 @@ void figures_add(struct figures *figures, const struct metrics *metrics,
         [GAUGE_PARTITIONS_BELOW_QUORUM] = load->copies.partitions_below_quorum,
         [GAUGE_REGISTERS_STOPPED] = load->copies.registers_stopped,
         [GAUGE_MEMORY_LEFT_MS] = load->memory_left_ms,
+        [GAUGE_DISK_LEFT_MS] = load->disk_left_ms,
         [GAUGE_TLS_DAYS_LEFT] = metrics->tls.days_left};
 
     memcpy(figures->gauges, gauges, sizeof(gauges));

@@ -58,11 +58,12 @@ enum figures_gauge {
     GAUGE_LAYOUT_VERSION,    /* which gives the regions their indexes */
     GAUGE_LINKS,             /* enum figures_link for each region */
     GAUGE_TROUBLES = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES, /* enum figures_trouble */
-    GAUGE_PARTITIONS_DEGRADED, /* these five are as in `status` */
+    GAUGE_PARTITIONS_DEGRADED, /* these six are as in `status` */
     GAUGE_PARTITIONS_BELOW_QUORUM,
     GAUGE_REGISTERS_STOPPED,
     GAUGE_MEMORY_LEFT_MS,
     GAUGE_TLS_DAYS_LEFT,
+    GAUGE_DISK_LEFT_MS,
     FIGURES_GAUGES,
 };
 

@@ -39,7 +39,8 @@ struct store_candidates {
     struct candidates_range *ranges; /* 2^bits */
     struct candidates_shard *shards; /* PURGE_SHARDS; NULL: nothing was ever held */
     uint64_t waiting[PURGE_KINDS];
-    uint32_t wall_s; /* the latest time by which entries were judged */
+    uint64_t dead_bytes; /* of the records that wait for PURGE_ERASE */
+    uint32_t wall_s;     /* the latest time by which entries were judged */
     /* A pass marks the entries whose time has come. */
     uint32_t due_s;   /* none is needed earlier */
     uint64_t left;    /* ranges; 0: no pass is under way */

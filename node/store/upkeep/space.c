@@ -73,9 +73,25 @@ static bool is_above(const struct store *store, uint64_t space_limit)
             store->free_bytes >= space_limit + added * store->options.loops);
 }
 
+/* Copying never goes below this, not even for tombstones. */
+static uint64_t spare_space_limit(const struct store *store)
+{
+    return MAX(store->total_bytes / 20, reserve_of(store));
+}
+
+/* A new owner needs the tombstones, or an older value could win on it. If they counted as data, a
+ * cluster that tombstones have filled could never replace the member that their purge waits for. */
+static uint64_t live_copy_space_limit(const struct store *store)
+{
+    const uint64_t usual = copy_space_limit(store);
+    const uint64_t dead = store_dead_bytes(store) * store->options.loops;
+
+    return MAX(usual - MIN(usual, dead), spare_space_limit(store));
+}
+
 bool store_may_copy(const struct store *store)
 {
-    return is_above(store, copy_space_limit(store));
+    return is_above(store, live_copy_space_limit(store));
 }
 
 bool store_may_hint(const struct store *store)
@@ -107,10 +123,9 @@ uint64_t store_space_dead_min(const struct store *store, uint64_t room)
 
 /* On a disk that is short of space, compaction leaves the open segment, and a tenth of the others
  * dead. */
-uint64_t store_room_bytes(const struct store *store)
+static uint64_t room_above(const struct store *store, uint64_t disk_limit)
 {
-    const uint64_t live = store->segments.live,
-                   space_limit = copy_space_limit(store) / store->options.loops;
+    const uint64_t live = store->segments.live, space_limit = disk_limit / store->options.loops;
     const uint64_t kept = live + live / 9 + store->writer.segment_bytes;
     uint64_t bytes = store->free_bytes / store->options.loops;
 
@@ -122,6 +137,32 @@ uint64_t store_room_bytes(const struct store *store)
         bytes += store->segments.size - MIN(store->segments.size, kept);
     /* Copying stops a little above the limit. */
     return bytes < space_limit + store->writer.segment_bytes / 4 ? 0 : bytes - space_limit;
+}
+
+uint64_t store_room_bytes(const struct store *store)
+{
+    return room_above(store, live_copy_space_limit(store));
+}
+
+uint64_t store_spare_bytes(const struct store *store)
+{
+    return room_above(store, spare_space_limit(store));
+}
+
+uint64_t store_client_room_bytes(const struct store *store)
+{
+    return room_above(store, MAX(store->total_bytes / 10, reserve_of(store)));
+}
+
+uint64_t store_kept_bytes(const struct store *store)
+{
+    return store->segments.live + store->segments.live / 9 + store_checkpoint_bytes(store);
+}
+
+uint64_t store_dead_bytes(const struct store *store)
+{
+    return store->candidates.dead_bytes +
+           2 * store->candidates.waiting[PURGE_ERASE] * CHECKPOINT_ENTRY_SIZE;
 }
 
 /* A new checkpoint is written before the old one is removed. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A store on a disk that is short of space, which all loops of a node share.
- * deploy/manual/operate/recovery.md lists the free-space limits.
+ * deploy/manual/operate/disks.md lists the free-space limits.
  *
  * Short of space, the store closes an open segment that is two thirds dead, so that it can be
  * compacted. An idle store compacts every segment that is half dead, the open one too.

@@ -121,6 +121,13 @@ CASES = [
     case('ShoalMemoryRunsOut', 'page', 16, A,
          'While purging waits, a will refuse new keys in 23h 0m 0s: `shoal status` names the missing member',
          of('shoal_purge_memory_left_seconds', a='0 82800x99', y=NO, z='86400x99')),
+    case('ShoalDiskRunsOut', 'page', 16, A,
+         'While purging waits, the disk of a will be full in 23h 0m 0s: `shoal status` names the '
+         'missing member',
+         of('shoal_purge_disk_left_seconds', a='0 82800x99', y=NO, z='86400x99')),
+    case('ShoalSettingsUnusable', 'page', 6, A,
+         'a cannot use its settings file, so its next start will fail: `shoal status` says why',
+         of('shoal_settings_stale', a='0 1x99', z='0 1 1 0x99')),
     # Nodes a and b are in eu, and z is in us. Only b loses its links first, and y is not ready.
     case('ShoalRegionAway', 'page', 7, {'region': 'us'},
          'The other regions reach no member of us: each_quorum fails, and purging waits',

@@ -42,6 +42,7 @@ CASES = [
     ('has.alone = has.no_majority = true', 'Alarm', 'No other machine answers b'),
     ('has.no_majority = true', 'Alarm', 'No majority of the members answers b'),
     ('has.memory_left_ms = 72e5', 'Alarm', "b's memory lasts about 2\xa0h"),
+    ('has.disk_left_ms = 72e5', 'Alarm', "b's disk lasts about 2\xa0h"),
     ('has.partitions_below_quorum = 3', 'Alarm', 'As b sees it, less than a quorum'),
     ('has.registers_stopped = 3', 'Alarm', 'registers have no majority in 3 partitions'),
     ('has.partitions_degraded = 3', 'Needs attention', 'As b sees it, a copy is missing'),

@@ -17,7 +17,8 @@ struct fixture {
     uint32_t weight;
     /* Disks, in partitions of 1 MiB. */
     unsigned reporting, catching_up; /* bits */
-    unsigned free[NODES], moved[NODES];
+    unsigned free[NODES], moved[NODES], spare[NODES];
+    unsigned dead_quarters; /* of each partition, that tombstones take */
 };
 
 static void fixture_fini(struct fixture *f)
@@ -41,6 +42,8 @@ static struct room room_of(const struct fixture *f, unsigned node)
     for (unsigned p = 0; index >= 0 && p < layout->parameters.partitions; p++)
         room.partitions += layout_owns(layout, p, (unsigned)index);
     room.own_bytes = f->catching_up >> node & 1 ? 0 : (uint64_t)room.partitions << 20;
+    room.dead_bytes = room.own_bytes / 4 * f->dead_quarters;
+    room.spare_bytes = (uint64_t)f->spare[node] << 20;
     return f->reporting >> node & 1 ? room : (struct room){0};
 }
 
@@ -410,6 +413,21 @@ static void test_a_move_that_cannot_fit_is_refused_with_its_figures(void **state
     assert_accepted(ask(&f, PLAN_REMOVE, "d", LOST));
 }
 
+static void test_tombstones_need_only_the_spare_space(void **state)
+{
+    FIXTURE(3);
+
+    (void)state;
+    set_free(&f, 20);
+    f.dead = 1 << C;
+    assert_says(ask(&f, PLAN_REPLACE, "ce", 0), "e must fetch 64.0 MiB but has room for 20.0 MiB");
+    f.dead_quarters = 3;
+    f.spare[E] = 40;
+    assert_says(ask(&f, PLAN_REPLACE, "ce", 0), "e must fetch 16.0 MiB but has room for 12.0 MiB");
+    f.spare[E] = 48;
+    assert_accepted(ask(&f, PLAN_REPLACE, "ce", 0));
+}
+
 static void test_a_plan_counts_changes_that_wait_and_what_a_node_lacks(void **state)
 {
     FIXTURE(6);
@@ -556,6 +574,7 @@ int main(void)
         TEST(test_a_change_moves_at_most_a_twentieth_more_than_it_must),
         TEST(test_many_changes_keep_the_balance_and_zones),
         TEST(test_a_move_that_cannot_fit_is_refused_with_its_figures),
+        TEST(test_tombstones_need_only_the_spare_space),
         TEST(test_a_plan_counts_changes_that_wait_and_what_a_node_lacks),
         TEST(test_a_full_member_gets_no_partitions_until_the_change_is_complete),
         TEST(test_a_queued_change_spares_full_members_too),

@@ -5,7 +5,7 @@ const STILL_MS = 60_000; // work that makes no progress for so long is stuck
 const PURGE_BLOCKED_MS = 900_000; // these four are as in deploy/alerts.yml
 const PURGE_STALLED_MS = 21_600_000;
 const LAG_MS = 60_000;
-const MEMORY_LEFT_MS = 86_400_000;
+const ROOM_LEFT_MS = 86_400_000;
 const FAILING_SHARE = 0.05; // of the requests, and at least one a second, is an alarm
 
 /** Leaves out former members. Gossip remembers a replaced node as a dead stray. @param {Status} status */
@@ -67,6 +67,7 @@ function gaugesOf(answer, member) {
     alone: status.alone,
     no_majority: false, // its advice says so
     memory_left_ms: status.purge.memory_left_ms,
+    disk_left_ms: status.purge.disk_left_ms,
     tls_unusable: status.tls.error,
     tls_overdue: status.tls.overdue,
     tls_days_left: status.tls.days_left,
@@ -107,9 +108,12 @@ function memberAlarms(answer, member, self) {
       command('status', member)],
     [has?.no_majority && !has.alone && !answer.status.advice.some(({ about }) => about === 'majority'),
       `No majority of the members answers ${name}. Check its network, and see which:`, command('status', member)],
-    [has?.memory_left_ms && has.memory_left_ms < MEMORY_LEFT_MS,
+    [has?.memory_left_ms && has.memory_left_ms < ROOM_LEFT_MS,
       `While purging waits, ${name}'s memory lasts about ${elapsed(has?.memory_left_ms ?? 0)}. `
       + 'Bring the missing members back, or raise memory_max. See which:', command('status', member)],
+    [has?.disk_left_ms && has.disk_left_ms < ROOM_LEFT_MS,
+      `While purging waits, ${name}'s disk lasts about ${elapsed(has?.disk_left_ms ?? 0)}. `
+      + 'Bring the missing members back, or make room. See which:', command('status', member)],
     [has?.disk_failed, `The disk of ${name} has failed. Copy what is readable to a new one, `
       + 'start the node, and then:', command('repair --wait', self)],
     [has?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,

@@ -77,7 +77,8 @@ function showMovement(answer) {
     hints(answer),
     purge.waiting && task(`${node} has ${counted(purge.waiting, 'deleted or expired key')} to purge`,
       facts(`${exact(purge.purged)} purged since its start`, purge.waits_for && `waits for ${purge.waits_for}`,
-        purge.memory_left_ms && `its memory lasts about ${elapsed(purge.memory_left_ms)}`)),
+        purge.memory_left_ms && `its memory lasts about ${elapsed(purge.memory_left_ms)}`,
+        purge.disk_left_ms && `its disk lasts about ${elapsed(purge.disk_left_ms)}`)),
   ].flatMap((each) => each || []);
   show('movement', ...(tasks.length > 0 ? tasks : [element('li.quiet', 'Nothing is in progress.')]));
 }

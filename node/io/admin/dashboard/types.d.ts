@@ -39,7 +39,7 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
     layout: null | Numbers<'partitions' | 'version'> & Flags<'zones_shared'>;
     tls: Numbers<'days_left'> & { error: string | null; overdue: boolean };
     epoch: Epoch | null;
-    purge: Numbers<'waiting' | 'purged' | 'memory_left_ms'> & { waits_for: string | null };
+    purge: Numbers<'waiting' | 'purged' | 'memory_left_ms' | 'disk_left_ms'> & { waits_for: string | null };
     advice: (Texts<'about' | 'text' | 'command'> & Flags<'alarm'>)[];
     regions: Region[];
     members: Member[];
@@ -58,7 +58,7 @@ type Figures = Interval & Texts<'admin' | 'not_ready'> & Flags<'present'> & { id
   & Numbers<'purge_waiting_ms' | 'move_still_ms' | 'hints_still_ms' | 'registers_waiting'>
   & Numbers<'disk_full' | 'disk_failed' | 'damaged' | 'tokens_stale' | 'layout_version'>
   & Numbers<'partitions_degraded' | 'partitions_below_quorum' | 'registers_stopped'>
-  & Numbers<'memory_left_ms' | 'tls_days_left'>
+  & Numbers<'memory_left_ms' | 'disk_left_ms' | 'tls_days_left'>
   & Flags<'alone' | 'no_majority' | 'tls_unusable' | 'tls_overdue' | 'settings_stale' | 'needs_restart'>
   & { links: LinkReport[] };
 

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Estimates how long a loop's memory and disk last while purging waits. Deleted and expired keys
+ * then stay as tombstones, so each new key uses up some of both for good.
+ *
+ * The keys that a region writes during a network partition arrive afterwards, and nothing is known
+ * about them before. So the estimate takes the larger of two guesses: each such region adds keys as
+ * fast as one that answers, or the cluster adds keys as fast as before the cut. */
+#include "node/status/status.h"
+
+/* The regions that serve and have no member that answers, for each one that does answer. */
+static double share_away(const struct node *node)
+{
+    const struct layout *layout = node->cluster.layout;
+    unsigned serving = 0, answering = 1U << node->cluster.region;
+
+    if (!layout || layout->region_count == 1)
+        return 0;
+    for (unsigned i = 0; i < layout->region_count; i++)
+        serving |= (unsigned)epoch_region_serves(node->cluster.epoch, i) << i;
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const unsigned region = 1U << layout->members[i].region;
+
+        if (!(answering & region) && peer_usable(peer_of(&node->peers, layout->members[i].id)))
+            answering |= region;
+    }
+    return (double)__builtin_popcount(serving & ~answering) / __builtin_popcount(answering);
+}
+
+/* Rises by one with each key that a client adds. Fetched keys and purges do not change it. */
+static uint64_t keys_added(const struct node *node, uint64_t keys)
+{
+    return UINT64_MAX / 2 + keys + node->env.counters.purged - node->env.counters.repair_records;
+}
+
+void forecast_tick(struct node *node, bool purging_waits)
+{
+    struct forecaster *forecast = &node->forecast;
+    const uint64_t now_ms = node->env.now_ms;
+    struct store_status store;
+
+    store_status(node->replica.store, &store);
+    forecast->share_away = share_away(node);
+    if (forecast->share_away <= 0) {
+        forecast->connected_ms = now_ms;
+        growth_note(&forecast->connected, now_ms, keys_added(node, store.keys));
+        forecast->connected_rate =
+            growth_rate(&forecast->connected, now_ms, keys_added(node, store.keys));
+    } else if (forecast->connected_ms == 0) {
+        forecast->connected_ms = now_ms;
+    }
+    if (purging_waits || forecast->share_away > 0) {
+        growth_note(&forecast->waiting, now_ms, store.keys);
+        growth_note(&forecast->bytes, now_ms, store_kept_bytes(node->replica.store));
+    } else {
+        forecast->waiting = forecast->bytes = (struct growth){0};
+    }
+}
+
+/* The time until `room` more keys have come, from clients or from the regions that are away. */
+static uint64_t time_for_keys(const struct node *node, uint64_t keys, uint64_t room)
+{
+    const struct forecaster *forecast = &node->forecast;
+    const double rate = growth_rate(&forecast->waiting, node->env.now_ms, keys);
+    const double arriving = forecast->share_away > 0
+                                ? MAX(rate * forecast->share_away, forecast->connected_rate - rate)
+                                : 0;
+
+    /* A full node takes no keys, so their rate says nothing any more. */
+    if (room == 0)
+        return 1;
+    return growth_left_ms(rate + arriving,
+                          (double)room -
+                              arriving * (double)(node->env.now_ms - forecast->connected_ms));
+}
+
+/* The claim of the keys reaches memory_max when new ones are refused. */
+static uint64_t memory_left_ms(const struct node *node, const struct store_status *store)
+{
+    enum { KEY_BYTES = 60, KEYS = 1000 }; /* the most that the index takes for a key */
+    const struct node_config *config = &node->env.config;
+    uint64_t claimed;
+
+    if (config->memory_max == 0)
+        return 0;
+    claimed = buffer_limits_key_claim(config, store_key_memory(node->replica.store));
+    return time_for_keys(node, store->keys,
+                         (config->memory_max - MIN(claimed, config->memory_max)) * KEYS /
+                             buffer_limits_key_claim(config, (uint64_t)KEYS * KEY_BYTES));
+}
+
+/* Two estimates are made. One follows the bytes of the store. The other takes each new key to
+ * become a tombstone of the usual size, which also covers the keys of regions that are away. */
+static uint64_t disk_left_ms(const struct node *node, const struct store_status *store)
+{
+    enum { SAMPLE_KEYS = 1000 }; /* fewer tombstones do not show what size is usual */
+    const uint64_t room = store_client_room_bytes(node->replica.store);
+    const double rate =
+        growth_rate(&node->forecast.bytes, node->env.now_ms, store_kept_bytes(node->replica.store));
+    uint64_t by_keys = 0;
+
+    if (room == UINT64_MAX)
+        return 0;
+    if (store->dead_keys >= (room == 0 ? 1 : SAMPLE_KEYS))
+        by_keys = time_for_keys(node, store->keys, room / (store->dead_bytes / store->dead_keys));
+    return loop_status_sooner(growth_left_ms(rate, (double)room), by_keys);
+}
+
+struct forecast forecast_of(const struct node *node)
+{
+    struct forecast forecast = {0};
+    struct store_status store;
+
+    if (node->forecast.waiting.older.at_ms == 0)
+        return forecast;
+    store_status(node->replica.store, &store);
+    forecast.memory_ms = memory_left_ms(node, &store);
+    forecast.disk_ms = disk_left_ms(node, &store);
+    forecast.threat_ms =
+        loop_status_sooner(store_purge_frees_memory(&store) ? forecast.memory_ms : 0,
+                           store_purge_frees_disk(&store) ? forecast.disk_ms : 0);
+    return forecast;
+}
