@@ -258,7 +258,7 @@ static void print_command(const struct command_text *text)
 {
     printf("usage: shoal %s %s%s[flags]\n", text->name, text->arguments,
            *text->arguments ? " " : "");
-    printf("%c%s.\n\n", toupper(text->help[0]), text->help + 1);
+    printf("%c%s.\n\n", (toupper)(text->help[0]), text->help + 1); /* the function, not the macro */
     printf("Example:\n  shoal %s\n\nFlags:\n", text->example);
     print_flags(text->flags);
     print_flags(text->traits & NO_JSON ? "" : "json");
