@@ -83,51 +83,80 @@ static bool hash_is_enough(void *owner, struct replica_op *op)
     return op->item_hash == asked->predecessor && replica_may_replace(owner, asked->object);
 }
 
+/* Whether the peer's object may take the place of a record that is damaged here.
+ *
+ * An ordinary write may not: the damaged record could have held a sibling that the write lacks, and
+ * this owner would then vote without it. A repair has been merged from the other owners. A hint has
+ * no vote, and a damage marker changes no record. Only anti-entropy replaces a damaged register,
+ * because it takes the partition's vote first. */
+static bool replaces_damaged(const struct peer_op *apply, int outcome)
+{
+    const struct replica_op *op = &apply->op;
+
+    /* A record that the disk refuses to read (STORE_E_REFUSED) is not damaged. */
+    return outcome == STORE_E_UNREADABLE && !store_key_is_register(&op->key) &&
+           ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT ||
+            replica_is_marker(apply->object));
+}
+
+/* The new record may lack writes that the damaged one had taken. So this node can no longer vouch
+ * for the request ids that it remembers of the key, nor for its horizon. */
+static void forget_damaged(struct replica *replica, const struct store_key *key)
+{
+    recent_forget(replica->recent, key->position, replica->env->now_ms);
+    horizon_forget(replica);
+}
+
+/* Merges the peer's object into the record. `outcome` is that of reading the record. */
+static int apply_object(struct replica *replica, const struct peer_op *apply, int outcome,
+                        const struct store_record *record)
+{
+    const bool was_read = outcome == 0 || outcome == STORE_E_ABSENT;
+    const bool replace = replaces_damaged(apply, outcome);
+    struct replica_merge merge = {.key = &apply->op.key,
+                                  .object = apply->object,
+                                  .target = apply->target,
+                                  .replaces = outcome == REPLICA_UNREAD};
+    int r;
+
+    /* Even a record that needs no change may not have reached the disk. */
+    if (replica->disk_failed || replica->disk_stalled)
+        return replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
+    if (!was_read && !merge.replaces && !replace)
+        return outcome;
+    if (apply->flags & MESSAGE_HANDOFF && was_read && !replica_may_fetch(replica, &merge, record))
+        return STORE_E_FULL;
+    r = replica_merge(replica, &merge, record);
+    if (merge.changed)
+        replica_remember_news(replica, merge.key, 0);
+    if (replace && r == 0)
+        forget_damaged(replica, merge.key);
+    return r;
+}
+
 /* A copy is applied even after its timeout, because it may never be sent again. */
 static void serve_apply(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *record)
 {
     struct replica *replica = owner;
     struct peer_op *apply = CONTAINER_OF(op, struct peer_op, op);
-    struct message reply = {
-        .kind = MESSAGE_APPLIED, .id = apply->id, .store_id = replica->env->store_id};
-    /* A hint has no vote, so any intact object may replace a damaged one. A record that the disk
-     * refuses to read (STORE_E_REFUSED) is not damaged. A marker changes no record. Only
-     * anti-entropy replaces a damaged register, because it takes the partition's vote first. */
-    bool replace = outcome == STORE_E_UNREADABLE && !store_key_is_register(&op->key) &&
-                   ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT ||
-                    replica_is_marker(apply->object));
-    struct replica_merge merge = {.key = &op->key,
-                                  .object = apply->object,
-                                  .target = apply->target,
-                                  .replaces = outcome == REPLICA_UNREAD};
-    int r = outcome;
+    const int r = apply_object(replica, apply, outcome, record);
+    struct message reply = {.kind = MESSAGE_APPLIED,
+                            .id = apply->id,
+                            .store_id = replica->env->store_id,
+                            .outcome = replica_outcome(replica, r)};
 
     assert(op->exclusive);
-    /* Even a record that needs no change may not have reached the disk. */
-    if (replica->disk_failed || replica->disk_stalled)
-        r = replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
-    else if (apply->flags & MESSAGE_HANDOFF && (outcome == 0 || outcome == STORE_E_ABSENT) &&
-             !replica_may_fetch(replica, &merge, record))
-        r = STORE_E_FULL;
-    else if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD || replace)
-        r = replica_merge(replica, &merge, record);
-    if (merge.changed)
-        replica_remember_news(replica, &op->key, 0);
-    if (apply->flags & MESSAGE_UNRELAYED && r == 0)
-        lag_inherit(replica);
-    if (replace && r == 0) { /* it may lack what the damaged one took */
-        recent_forget(replica->recent, op->key.position, replica->env->now_ms);
-        horizon_forget(replica);
+    if (r == 0) {
+        reply.flags |= apply->flags & MESSAGE_SYNC;
+        if (apply->flags & MESSAGE_UNRELAYED)
+            lag_inherit(replica);
+        if (apply->flags & MESSAGE_ITEM_HASH)
+            reply.digest.low = store_item_hash(replica->store, &op->key);
     }
-    reply.outcome = replica_outcome(replica, r);
     if (apply->target == 0)
         reply.flags |= MESSAGE_OWNER;
-    if (r == 0)
-        reply.flags |= apply->flags & MESSAGE_SYNC;
-    if (r == 0 && apply->flags & MESSAGE_ITEM_HASH)
-        reply.digest.low = store_item_hash(replica->store, &op->key);
-    if (apply->target != 0)
+    else
         hint_intake_count(replica, reply.outcome);
     if (apply->flags & MESSAGE_HANDOFF)
         hint_intake_credit(replica, apply->link, apply->object, &reply);
@@ -150,6 +179,41 @@ static uint32_t age_flags(const struct replica *replica, const struct peer_op *r
     return (uint32_t)MIN(age, (uint64_t)MESSAGE_AGE_MAX) << MESSAGE_AGE_SHIFT;
 }
 
+/* What this node knows of the write that the peer is repeating: whether it has taken it, may have
+ * forgotten it, or can rule out that it was taken and purged (node/RETRIES.md). */
+static uint32_t retry_flags(struct replica *replica, const struct peer_op *read,
+                            const struct object *object)
+{
+    const struct request_id *id = &read->request_id;
+    const struct store_key *key = &read->op.key;
+    uint32_t flags = 0;
+
+    if (object_has_request(object, id, NULL) ||
+        (read->took_before && replica_took(replica, key, id)))
+        flags |= MESSAGE_REQUEST_ID;
+    if (recent_forgot(replica->recent, id, replica->env->now_ms, replica->env->wall_ms))
+        flags |= MESSAGE_FORGOTTEN;
+    if (replica_clears_retry(replica, key, id))
+        flags |= MESSAGE_UNPURGED;
+    return flags;
+}
+
+/* How far the peer can trust this copy: whose it is, whether it votes, and whether it is damaged.
+ */
+static uint32_t standing_flags(const struct replica *replica, const struct peer_op *read,
+                               int outcome)
+{
+    uint32_t flags = read->partial ? MESSAGE_PARTIAL : 0;
+
+    if (read->op.key.space == STORE_OWN)
+        flags |= MESSAGE_OWNER;
+    if (replica_votes(replica, &read->op.key))
+        flags |= MESSAGE_CAUGHT_UP;
+    if (outcome == STORE_E_UNREADABLE)
+        flags |= read->op.marked ? MESSAGE_MARKED : MESSAGE_DAMAGED;
+    return flags;
+}
+
 static void serve_read(void *owner, struct replica_op *op, int outcome,
                        const struct store_record *record)
 {
@@ -169,21 +233,11 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     }
     object_clear(object);
     reply.outcome = outcome == REPLICA_UNREAD ? MESSAGE_DONE : replica_outcome(replica, outcome);
-    reply.flags |= read->op.key.space == STORE_OWN ? MESSAGE_OWNER : 0;
-    if (outcome == STORE_E_UNREADABLE)
-        reply.flags |= op->marked ? MESSAGE_MARKED : MESSAGE_DAMAGED;
-    reply.flags |= read->partial ? MESSAGE_PARTIAL : 0;
-    reply.flags |= replica_votes(replica, &op->key) ? MESSAGE_CAUGHT_UP : 0;
+    reply.flags = standing_flags(replica, read, outcome);
     if (record && (digest || ask_request) && !object_decode(object, record->object))
         reply.outcome = MESSAGE_UNREADABLE;
-    if (ask_request && (object_has_request(object, &read->request_id, NULL) ||
-                        (read->took_before && replica_took(replica, &op->key, &read->request_id))))
-        reply.flags |= MESSAGE_REQUEST_ID;
-    if (ask_request && recent_forgot(replica->recent, &read->request_id, replica->env->now_ms,
-                                     replica->env->wall_ms))
-        reply.flags |= MESSAGE_FORGOTTEN;
-    if (ask_request && replica_clears_retry(replica, &op->key, &read->request_id))
-        reply.flags |= MESSAGE_UNPURGED;
+    if (ask_request)
+        reply.flags |= retry_flags(replica, read, object);
     if (outcome == REPLICA_UNREAD) {
         reply.flags |= MESSAGE_DIGEST | MESSAGE_ITEM_HASH;
         reply.digest.low = op->item_hash;

@@ -365,65 +365,109 @@ static bool trim(struct replica *replica, struct object *merged, struct store_re
     return true;
 }
 
+/* What a merge of two objects has decided, before anything is stored. */
+struct merge_result {
+    struct store_record record; /* the record to write, still without its object */
+    struct object *merged;      /* replica->local or replica->incoming */
+    bool is_incoming; /* `merged` is just what the peer sent, so its bytes can be reused */
+    bool differs;     /* from what is stored, so it must be written */
+};
+
+/* Joins replica->incoming with replica->local, and says how the local object stood to the other. */
+static enum object_order join_objects(struct replica *replica, const struct replica_merge *merge,
+                                      struct merge_result *result)
+{
+    struct object *local = &replica->local, *incoming = &replica->incoming;
+    const enum object_order order =
+        merge->replaces && !object_empty(incoming) ? OBJECT_OLDER : object_compare(local, incoming);
+
+    result->is_incoming = order == OBJECT_OLDER;
+    result->merged = result->is_incoming ? incoming : local;
+    result->differs |= order == OBJECT_OLDER || order == OBJECT_CONCURRENT;
+    if (order == OBJECT_CONCURRENT)
+        object_join(local, incoming);
+    if (order == OBJECT_CONCURRENT || order == OBJECT_NEWER)
+        result->differs |= object_supersede_unemptied(local, incoming);
+    /* The result began as one input, and its version vector has only grown. If it did not cover
+     * the other input too, a value that either side had deleted could come back. */
+    assert(version_vector_descends(&result->merged->clock,
+                                   result->is_incoming ? &local->clock : &incoming->clock));
+    return order;
+}
+
+/* Decides what the record must become. It writes nothing. */
+static void decide_merge(struct replica *replica, const struct replica_merge *merge,
+                         const struct store_record *found, struct merge_result *result)
+{
+    struct store_record *record = &result->record;
+    enum object_order order;
+    struct object *merged;
+
+    if (found)
+        *record = *found;
+    record->key = *merge->key;
+    /* A hint that is too damaged to be read still names its owners in the index. Keep them. */
+    if (!found && record->key.space == STORE_HINT)
+        result->differs = store_hints_targets(replica->store, record);
+    order = join_objects(replica, merge, result);
+    merged = result->merged;
+    /* A first copy keeps the peer's bytes. Trimming it would make it differ from the other owners'
+     * copies, and owners with full disks could not follow that change. */
+    if (merged->typed && found && order != OBJECT_EQUAL && trim(replica, merged, record)) {
+        result->is_incoming = false;
+        if (object_fits(merged))
+            result->differs = !bytes_equal(encode(replica, merged), found->object);
+    }
+}
+
+/* Writes what decide_merge has decided, unless the store has it already. */
+static int store_merged(struct replica *replica, struct replica_merge *merge,
+                        struct merge_result *result)
+{
+    struct store_record *record = &result->record;
+    const bool new_target = merge->target != 0 && !has_target(record, merge->target);
+    int r;
+
+    if (result->merged->typed)
+        replica_note_typed(replica, result->merged);
+    if (!result->differs && !new_target)
+        return 0;
+    if (new_target) {
+        /* While a partition moves, it can have more owners than a hint can name. */
+        if (record->target_count == STORE_TARGETS_MAX)
+            return REPLICA_E_OVERLOADED;
+        record->targets[record->target_count++] = merge->target;
+    }
+    if (replica_no_room(replica, &record->key, result->merged))
+        return REPLICA_E_MEMORY;
+    if (!object_fits(result->merged))
+        return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */
+    record->essential = replica_makes_room(result->merged);
+    record->object = result->is_incoming ? merge->object : encode(replica, result->merged);
+    r = replica_write(replica, record);
+    merge->changed = r == 0;
+    return r;
+}
+
 int replica_merge(struct replica *replica, struct replica_merge *merge,
                   const struct store_record *found)
 {
     struct object *local = &replica->local, *incoming = &replica->incoming;
-    struct store_record record = {.key = *merge->key};
-    struct object *merged;
-    enum object_order order;
-    bool changed = false, trimmed;
-    int r;
+    struct merge_result result = {0};
 
     assert(!(merge->replaces && found));
-    if (record.key.bucket.size == 0)
+    if (merge->key->bucket.size == 0)
         return merge_register(replica, merge, found);
     if (!decode_both(replica, found, merge))
         return STORE_E_UNREADABLE;
-    if (!found && record.key.space == STORE_OWN && object_empty(incoming))
+    /* An empty object is a damage marker: the peer's copy of the key is unreadable. */
+    if (!found && merge->key->space == STORE_OWN && object_empty(incoming))
         return replica_mark(replica, merge->key);
-    if (found) {
-        record = *found;
-        record.key = *merge->key;
-    } else if (record.key.space == STORE_HINT) {
-        changed = store_hints_targets(replica->store, &record); /* it is damaged */
-    }
     replica_check_evidence(replica, found, local, &incoming->clock);
     if (!merge->replaces || !incoming->typed)
         replica_find_news(replica, merge->key, local, incoming);
-    order =
-        merge->replaces && !object_empty(incoming) ? OBJECT_OLDER : object_compare(local, incoming);
-    changed |= order == OBJECT_OLDER || order == OBJECT_CONCURRENT;
-    if (order == OBJECT_CONCURRENT)
-        object_join(local, incoming);
-    if (order == OBJECT_CONCURRENT || order == OBJECT_NEWER)
-        changed |= object_supersede_unemptied(local, incoming);
-    merged = order == OBJECT_OLDER ? incoming : local;
-    if (merged->typed)
-        replica_note_typed(replica, merged);
-    /* A mere copy keeps its bytes, because owners with full disks could not follow a change. */
-    trimmed = merged->typed && found && order != OBJECT_EQUAL && trim(replica, merged, &record);
-    if (trimmed && object_fits(merged))
-        changed = !bytes_equal(encode(replica, merged), found->object);
-    if (merge->target != 0 && !has_target(&record, merge->target)) {
-        /* While a partition moves, it can have more owners than a hint can name. */
-        if (record.target_count == STORE_TARGETS_MAX)
-            return REPLICA_E_OVERLOADED;
-        record.targets[record.target_count++] = merge->target;
-        changed = true;
-    }
-    if (!changed)
-        return 0;
-    if (replica_no_room(replica, &record.key, merged))
-        return REPLICA_E_MEMORY;
-    if (!object_fits(merged))
-        return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */
-    record.essential = replica_makes_room(merged);
-    /* If the peer's object covers the local one, its bytes are reused. */
-    record.object = order == OBJECT_OLDER && !trimmed ? merge->object : encode(replica, merged);
-    r = replica_write(replica, &record);
-    merge->changed = r == 0;
-    return r;
+    decide_merge(replica, merge, found, &result);
+    return store_merged(replica, merge, &result);
 }
 
 /* A record that was damaged and replaced has lost its ids, too (recent_forget). */
