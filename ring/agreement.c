@@ -63,7 +63,7 @@ static bool is_partner(const struct agreement *agreement, const struct heard *pe
 }
 
 /* Counts of the other members. */
-struct tally {
+struct member_counts {
     unsigned members, announced;
     unsigned current; /* heard from in this run, and in no other later epoch */
     unsigned established, established_here; /* they joined earlier; those now in this epoch */
@@ -75,65 +75,65 @@ struct tally {
     bool established_missing;
 };
 
-static void tally_member(const struct agreement *agreement, const struct layout_member *member,
-                         struct tally *tally)
+static void count_member(const struct agreement *agreement, const struct layout_member *member,
+                         struct member_counts *counts)
 {
     const struct epoch *epoch = agreement->epoch;
     const struct announcement *said = agreement_heard(agreement, member->id);
     bool here = said && said->digest == epoch->digest;
     bool established = member->rev < epoch->number;
 
-    tally->members++;
-    tally->announced += here && said->flags & ANNOUNCES_EPOCH;
-    tally->current += here || (said && said->number < epoch->number);
-    tally->established += established;
-    tally->established_here += established && here;
+    counts->members++;
+    counts->announced += here && said->flags & ANNOUNCES_EPOCH;
+    counts->current += here || (said && said->number < epoch->number);
+    counts->established += established;
+    counts->established_here += established && here;
     if (changes_remove(&agreement->wanted, member->id))
         return;
-    tally->staying++;
-    tally->heard += said != NULL;
+    counts->staying++;
+    counts->heard += said != NULL;
     if (!here) {
-        tally->established_missing |= established;
-        tally->rival |= said && said->cluster == epoch->cluster && said->number >= epoch->number;
+        counts->established_missing |= established;
+        counts->rival |= said && said->cluster == epoch->cluster && said->number >= epoch->number;
         return;
     }
-    tally->quiet += said->wanted == 0;
-    tally->wanting += said->wanted == agreement->wanted.digest;
-    tally->told_all |= (said->flags & ANNOUNCES_ALL) != 0;
-    tally->agreed += said->flags & ANNOUNCES_CHANGES && said->wanted == agreement->wanted.digest;
-    tally->ready += (said->flags & ANNOUNCES_READY) != 0;
+    counts->quiet += said->wanted == 0;
+    counts->wanting += said->wanted == agreement->wanted.digest;
+    counts->told_all |= (said->flags & ANNOUNCES_ALL) != 0;
+    counts->agreed += said->flags & ANNOUNCES_CHANGES && said->wanted == agreement->wanted.digest;
+    counts->ready += (said->flags & ANNOUNCES_READY) != 0;
 }
 
-static struct tally tally_of(const struct agreement *agreement)
+static struct member_counts count_members(const struct agreement *agreement)
 {
     const struct layout *layout = agreement->epoch->from;
-    struct tally tally = {0};
+    struct member_counts counts = {0};
 
     for (unsigned i = 0; i < layout->member_count; i++)
         if (!layout->members[i].removed && layout->members[i].id != agreement->self)
-            tally_member(agreement, &layout->members[i], &tally);
-    assert(tally.agreed <= tally.heard && tally.heard <= tally.staying);
-    return tally;
+            count_member(agreement, &layout->members[i], &counts);
+    assert(counts.agreed <= counts.heard && counts.heard <= counts.staying);
+    return counts;
 }
 
 bool agreement_heard_all(const struct agreement *agreement)
 {
-    struct tally tally = tally_of(agreement);
+    struct member_counts counts = count_members(agreement);
 
-    return tally.heard == tally.staying;
+    return counts.heard == counts.staying;
 }
 
 bool agreement_some_ready(const struct agreement *agreement)
 {
-    return tally_of(agreement).ready > 0;
+    return count_members(agreement).ready > 0;
 }
 
 /* An earlier run may have agreed. Members forget that when they answer this one. */
 bool agreement_may_keep(const struct agreement *agreement)
 {
-    const struct tally tally = tally_of(agreement);
+    const struct member_counts counts = count_members(agreement);
 
-    return agreement->backed == 0 && tally.current == tally.members;
+    return agreement->backed == 0 && counts.current == counts.members;
 }
 
 /* --- what this node announces ---------------------------------------------------------------- */
@@ -359,7 +359,7 @@ static void follow(struct agreement *agreement, const struct announcement *ahead
         advance(agreement, &(struct changes){0});
 }
 
-static bool is_confirmed(const struct agreement *agreement, const struct tally *tally)
+static bool is_confirmed(const struct agreement *agreement, const struct member_counts *counts)
 {
     const struct epoch *epoch = agreement->epoch;
     const struct layout_member *self =
@@ -367,48 +367,49 @@ static bool is_confirmed(const struct agreement *agreement, const struct tally *
 
     /* A new member: too few established members remain to agree on a rival epoch. */
     if (self->rev == epoch->number && epoch->number > 1)
-        return tally->established_here > 0 &&
-               (2 * tally->established_here >= tally->established || !tally->established_missing);
-    if (tally->rival)
+        return counts->established_here > 0 &&
+               (2 * counts->established_here >= counts->established ||
+                !counts->established_missing);
+    if (counts->rival)
         return false;
     /* An earlier run may have been one epoch further. If a member wants no change, then that epoch
      * has the same owners, and nothing was purged in it yet. */
-    if (tally->quiet > 0 && epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch))
+    if (counts->quiet > 0 && epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch))
         return true;
-    return tally->heard == tally->staying;
+    return counts->heard == counts->staying;
 }
 
-static bool may_end(const struct agreement *agreement, const struct tally *tally)
+static bool may_end(const struct agreement *agreement, const struct member_counts *counts)
 {
     unsigned own = agreement_announcement(agreement).flags;
 
-    if (!(own & ANNOUNCES_CHANGES) || tally->agreed < tally->staying)
+    if (!(own & ANNOUNCES_CHANGES) || counts->agreed < counts->staying)
         return false;
     if (agreement->wanted.count == 0)
-        return own & ANNOUNCES_READY && tally->ready == tally->staying;
+        return own & ANNOUNCES_READY && counts->ready == counts->staying;
     return !agreement->needs_force && agreement_stays(agreement, agreement->self);
 }
 
 void agreement_step(struct agreement *agreement)
 {
     const struct announcement *ahead = leading(agreement);
-    struct tally tally;
+    struct member_counts counts;
 
     if (!agreement->epoch || agreement->removed_in)
         return;
-    tally = tally_of(agreement);
+    counts = count_members(agreement);
     if (!agreement->certain) {
-        agreement->certain = !ahead && is_confirmed(agreement, &tally);
+        agreement->certain = !ahead && is_confirmed(agreement, &counts);
         return;
     }
     if (agreement->ended == agreement->epoch->number)
-        agreement->all_announced |= tally.announced == tally.members || tally.told_all;
-    if (tally.wanting == tally.staying && !agreement->needs_force &&
+        agreement->all_announced |= counts.announced == counts.members || counts.told_all;
+    if (counts.wanting == counts.staying && !agreement->needs_force &&
         changes_remove_any(&agreement->wanted))
         agreement->backed = agreement->wanted.digest;
     if (ahead)
         follow(agreement, ahead);
-    else if (may_end(agreement, &tally))
+    else if (may_end(agreement, &counts))
         advance(agreement, &agreement->wanted);
 }
 

@@ -12,7 +12,7 @@
  *   records), and the `gets` and `writes` at this port.
  * - `omitted`: how many more there are. */
 #include "node/listing/private.h"
-#include "node/store/index/tally.h"
+#include "node/store/index/tag_usage.h"
 #include "proto/base/memory.h"
 
 #include <stdlib.h>
@@ -47,8 +47,8 @@ struct survey {
         struct bucket_row *row; /* NULL: the record is gone */
         bool is_register;
         uint64_t size;
-    } samples[TALLY_SAMPLES];
-    struct tally tallies[TALLY_TAGS];
+    } samples[USAGE_SAMPLES];
+    struct tag_usage usages[USAGE_TAGS];
     bool votes[LAYOUT_PARTITIONS_MAX];
 };
 
@@ -69,9 +69,9 @@ static struct bucket_row *row_of(const struct listing *listing, struct bytes nam
 
 /* --- names --- */
 
-static void divide_tally(struct survey *survey, const struct tally *tally)
+static void divide_usage(struct survey *survey, const struct tag_usage *usage)
 {
-    const struct sample *end = survey->samples + MIN(tally->keys, (uint64_t)TALLY_SAMPLES);
+    const struct sample *end = survey->samples + MIN(usage->keys, (uint64_t)USAGE_SAMPLES);
     double count = 0, size = 0;
 
     for (const struct sample *sample = survey->samples; sample < end; sample++) {
@@ -81,8 +81,8 @@ static void divide_tally(struct survey *survey, const struct tally *tally)
     for (const struct sample *sample = survey->samples; sample < end; sample++) {
         if (!sample->row)
             continue;
-        sample->row->keys[sample->is_register] += (double)tally->keys / count;
-        sample->row->bytes += (double)tally->bytes * (double)sample->size / size;
+        sample->row->keys[sample->is_register] += (double)usage->keys / count;
+        sample->row->bytes += (double)usage->bytes * (double)sample->size / size;
     }
 }
 
@@ -102,27 +102,27 @@ static void take_sample(void *owner, struct replica_op *op, int outcome,
     }
     if (--survey->waiting > 0)
         return;
-    divide_tally(survey, &survey->tallies[survey->tag++]);
+    divide_usage(survey, &survey->usages[survey->tag++]);
     listing->survey_ms = listing->env->now_ms + STEP_MS;
 }
 
 /* False: no tag is left. */
 static bool read_next_tag(struct listing *listing, struct survey *survey)
 {
-    const struct tally *tally;
+    const struct tag_usage *usage;
 
-    while (survey->tag < TALLY_TAGS && survey->tallies[survey->tag].keys == 0)
+    while (survey->tag < USAGE_TAGS && survey->usages[survey->tag].keys == 0)
         survey->tag++;
-    if (survey->tag == TALLY_TAGS)
+    if (survey->tag == USAGE_TAGS)
         return false;
-    tally = &survey->tallies[survey->tag];
-    survey->waiting = (unsigned)MIN(tally->keys, (uint64_t)TALLY_SAMPLES);
+    usage = &survey->usages[survey->tag];
+    survey->waiting = (unsigned)MIN(usage->keys, (uint64_t)USAGE_SAMPLES);
     for (unsigned i = 0, count = survey->waiting; i < count; i++) {
-        const uint64_t position = tally->samples[i].position;
+        const uint64_t position = usage->samples[i].position;
         const struct store_key key = {.partition =
                                           layout_partition(listing->cluster->layout, position),
                                       .position = position,
-                                      .fingerprint = tally->samples[i].fingerprint,
+                                      .fingerprint = usage->samples[i].fingerprint,
                                       .nameless = true};
 
         survey->samples[i] =
@@ -265,8 +265,8 @@ void survey_wake(struct listing *listing)
         return;
     }
     if (!survey->counted) {
-        survey->counted = !store_tally(listing->replica->store, &survey->cursor, survey->votes,
-                                       listing->env->config.partitions, survey->tallies);
+        survey->counted = !store_count_tags(listing->replica->store, &survey->cursor, survey->votes,
+                                            listing->env->config.partitions, survey->usages);
     } else if (survey->waiting == 0) {
         survey->done = !read_next_tag(listing, survey);
     }

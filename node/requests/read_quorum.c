@@ -4,7 +4,7 @@
 #include "proto/wire/message.h"
 #include "repair/tree.h"
 
-struct tally {
+struct answer_counts {
     unsigned owners;     /* caught-up owners whose state is known and merged */
     unsigned fallbacks;  /* stand-ins that answered, at most one for each absent owner */
     unsigned recovering; /* owners that answered and do not vote */
@@ -26,9 +26,9 @@ static bool is_pending(const struct read_target *target)
            target->state == READ_FETCHING;
 }
 
-static struct tally tally_of(const struct read_quorum *read)
+static struct answer_counts count_answers(const struct read_quorum *read)
 {
-    struct tally tally = {0};
+    struct answer_counts counts = {0};
     unsigned answered_fallbacks = 0, unasked_owners = 0;
 
     for (unsigned i = 0; i < read->count; i++) {
@@ -38,29 +38,29 @@ static struct tally tally_of(const struct read_quorum *read)
         if (target->owner) {
             bool away = target->down || target->slow || target->state == READ_REFUSED;
 
-            tally.owners += is_answer(target) && target->caught_up;
-            tally.pending_owners += pending && !target->down && !target->slow;
-            tally.slow_owners += pending && !target->down && target->slow;
-            tally.absent_owners += away && !is_answer(target);
-            tally.recovering += is_answer(target) && !target->caught_up;
-            tally.asked_owners += target->state != READ_UNASKED;
+            counts.owners += is_answer(target) && target->caught_up;
+            counts.pending_owners += pending && !target->down && !target->slow;
+            counts.slow_owners += pending && !target->down && target->slow;
+            counts.absent_owners += away && !is_answer(target);
+            counts.recovering += is_answer(target) && !target->caught_up;
+            counts.asked_owners += target->state != READ_UNASKED;
             unasked_owners += target->state == READ_UNASKED && !target->down;
         } else {
             /* A fallback that has lost hints does not count. */
-            bool counts = is_answer(target) && target->caught_up;
+            bool votes = is_answer(target) && target->caught_up;
 
-            answered_fallbacks += counts;
-            tally.pending_fallbacks += pending && !target->down;
-            tally.asked_fallbacks += counts || (pending && !target->down);
+            answered_fallbacks += votes;
+            counts.pending_fallbacks += pending && !target->down;
+            counts.asked_fallbacks += votes || (pending && !target->down);
         }
     }
-    tally.fallbacks = MIN(answered_fallbacks, tally.absent_owners);
+    counts.fallbacks = MIN(answered_fallbacks, counts.absent_owners);
     /* An owner that is catching up stands in for itself, once no better owner is left. */
-    tally.asked_owners -= tally.recovering;
-    if (read->options.sloppy && tally.pending_owners == 0 &&
-        (unasked_owners == 0 || tally.asked_owners >= read->options.n))
-        tally.fallbacks += tally.recovering;
-    return tally;
+    counts.asked_owners -= counts.recovering;
+    if (read->options.sloppy && counts.pending_owners == 0 &&
+        (unasked_owners == 0 || counts.asked_owners >= read->options.n))
+        counts.fallbacks += counts.recovering;
+    return counts;
 }
 
 void read_quorum_init(struct read_quorum *read, const struct read_options *options,
@@ -145,14 +145,14 @@ bool read_quorum_shows(const struct read_quorum *read)
 
 unsigned read_quorum_counted(const struct read_quorum *read)
 {
-    struct tally tally = tally_of(read);
+    struct answer_counts counts = count_answers(read);
 
-    return tally.owners + tally.fallbacks;
+    return counts.owners + counts.fallbacks;
 }
 
 unsigned read_quorum_owners(const struct read_quorum *read)
 {
-    return tally_of(read).owners;
+    return count_answers(read).owners;
 }
 
 bool read_quorum_lost_here(const struct read_quorum *read)
@@ -192,24 +192,24 @@ static bool meets_context(const struct read_quorum *read)
 }
 
 /* What still keeps the quorum from being met; 0 when it is. */
-static enum read_outcome lacking(const struct read_quorum *read, const struct tally *tally)
+static enum read_outcome lacking(const struct read_quorum *read, const struct answer_counts *counts)
 {
     const struct read_options *options = &read->options;
 
     if (read->damaged && object_empty(&read->merged))
         return READ_E_DAMAGED;
-    if (tally->owners + tally->fallbacks < options->r || tally->owners < options->pr)
+    if (counts->owners + counts->fallbacks < options->r || counts->owners < options->pr)
         return READ_E_UNAVAILABLE;
     if (options->context && !meets_context(read))
         return READ_E_STALE;
-    if (tally->owners < options->r && !options->notfound_ok && !read_quorum_shows(read))
+    if (counts->owners < options->r && !options->notfound_ok && !read_quorum_shows(read))
         return READ_E_INCOMPLETE;
     return READ_OK;
 }
 
 /* Asks owners, then stand-ins, until enough answers are on their way. False: nobody is left.
- * `tally` is that of now, `lack` what it lacks. */
-static bool ask_more(struct read_quorum *read, enum read_outcome lack, struct tally tally,
+ * `counts` has the answers so far, and `lack` says what is missing. */
+static bool ask_more(struct read_quorum *read, enum read_outcome lack, struct answer_counts counts,
                      uint64_t now_us, struct read_effects *effects)
 {
     const struct read_options *options = &read->options;
@@ -219,23 +219,24 @@ static bool ask_more(struct read_quorum *read, enum read_outcome lack, struct ta
 
     assert(!read->answered);
     for (unsigned round = 0; round <= PREFLIST_MAX; round++) {
-        unsigned coming = tally.owners + tally.fallbacks + tally.pending_owners +
-                          MIN(tally.pending_fallbacks, tally.absent_owners);
-        bool enough = coming >= options->r && tally.owners + tally.pending_owners >= options->pr &&
-                      (tally.pending_owners + tally.pending_fallbacks > 0 || asked_now);
+        unsigned coming = counts.owners + counts.fallbacks + counts.pending_owners +
+                          MIN(counts.pending_fallbacks, counts.absent_owners);
+        bool enough = coming >= options->r &&
+                      counts.owners + counts.pending_owners >= options->pr &&
+                      (counts.pending_owners + counts.pending_fallbacks > 0 || asked_now);
         int target = -1;
 
         if (enough)
             return true;
-        if (tally.asked_owners < n)
+        if (counts.asked_owners < n)
             target = next_owner(read);
-        if (target < 0 && options->sloppy && tally.asked_fallbacks < tally.absent_owners)
+        if (target < 0 && options->sloppy && counts.asked_fallbacks < counts.absent_owners)
             target = next_fallback(read);
         if (target < 0)
-            return tally.pending_owners + tally.pending_fallbacks + tally.slow_owners > 0;
+            return counts.pending_owners + counts.pending_fallbacks + counts.slow_owners > 0;
         ask_replica(read, (unsigned)target, now_us, effects);
         asked_now = true;
-        tally = tally_of(read);
+        counts = count_answers(read);
     }
     return true;
 }
@@ -393,7 +394,7 @@ static void apply_get_event(struct read_quorum *read, const struct read_event *e
         break;
     case READ_HEDGE:
         more = next_owner(read);
-        if (!read->answered && more >= 0 && tally_of(read).asked_owners < read->options.n) {
+        if (!read->answered && more >= 0 && count_answers(read).asked_owners < read->options.n) {
             add_ask(read, (unsigned)more, read->has_merged && !read->options.want_full,
                     event->now_us, effects); /* the slow replica may be the one with the object */
         }
@@ -442,22 +443,22 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
     }
     compare_digests(read, event->now_us, ret_effects);
     if (!read->answered) {
-        struct tally tally = tally_of(read);
-        bool all_in = !read->options.ask_all || tally.pending_owners == 0;
+        struct answer_counts counts = count_answers(read);
+        bool all_in = !read->options.ask_all || counts.pending_owners == 0;
 
-        lack = lacking(read, &tally);
+        lack = lacking(read, &counts);
         if (lack == READ_E_STALE && event->kind != READ_DEADLINE && !read->partial &&
             read->search != SEARCH_EXHAUSTED) {
             search_on(read, event->now_us, ret_effects);
-            tally = tally_of(read);
-            lack = lacking(read, &tally);
+            counts = count_answers(read);
+            lack = lacking(read, &counts);
         }
         if (lack == READ_OK && (all_in || !read->options.want_full)) {
             conclude(read, READ_OK, ret_effects);
         } else if (event->kind == READ_DEADLINE) {
             conclude(read, lack == READ_E_UNAVAILABLE || lack == READ_OK ? READ_E_TIMEOUT : lack,
                      ret_effects);
-        } else if (!ask_more(read, lack, tally, event->now_us, ret_effects)) {
+        } else if (!ask_more(read, lack, counts, event->now_us, ret_effects)) {
             conclude(read, lack, ret_effects);
         }
     }
@@ -470,10 +471,10 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
  * their answer, because read repair gives it to them. */
 void read_quorum_reconsider(struct read_quorum *read)
 {
-    const struct tally tally = tally_of(read);
+    const struct answer_counts counts = count_answers(read);
 
     assert(read->answered);
-    read->outcome = lacking(read, &tally);
+    read->outcome = lacking(read, &counts);
     if (read->outcome == READ_E_UNAVAILABLE && read_quorum_lost_here(read)) {
         read->answers.owners = read->owner_count;
         read->outcome = read->elsewhere || (read->options.context && !meets_context(read))

@@ -4,7 +4,7 @@
  * the next one is sent. With --rate it is an open loop: requests are due at fixed times, and a
  * latency counts from that time. With --runs one process does several runs, and remembers from one
  * to the next the contexts that its puts were answered with. */
-#include "deploy/tool/cli/tally.h"
+#include "deploy/tool/cli/request_stats.h"
 #include "deploy/tool/cli/tool.h"
 #include "deploy/tool/io/wait.h"
 #include "proto/base/memory.h"
@@ -54,7 +54,7 @@ struct bench {
     unsigned places;
     uint64_t sent, not_found, siblings, conflicts;
     uint64_t begun_us, end_us;
-    struct tally gets, puts;
+    struct request_stats gets, puts;
 };
 
 static struct context *context_of(const struct bench *bench, uint64_t key)
@@ -189,7 +189,7 @@ static void take_register_reply(struct bench *bench, const struct shoal_reply *r
     if (conflict)
         bench->conflicts++;
     else
-        tally_add(reply->method == SHOAL_REGISTER_GET ? &bench->gets : &bench->puts, reply);
+        request_stats_add(reply->method == SHOAL_REGISTER_GET ? &bench->gets : &bench->puts, reply);
     bench->not_found += reply->method == SHOAL_REGISTER_GET && !reply->failed && !found.exists;
     if (reply->method == SHOAL_REGISTER_PUT && (conflict || !reply->failed)) {
         uint64_t *version = &bench->versions[(uint32_t)reply->tag];
@@ -242,7 +242,7 @@ static void take_replies(struct bench *bench)
         if (bench->mode >= MODE_REGISTER_GET)
             take_register_reply(bench, &reply);
         else
-            tally_add(reply.method == SHOAL_GET ? &bench->gets : &bench->puts, &reply);
+            request_stats_add(reply.method == SHOAL_GET ? &bench->gets : &bench->puts, &reply);
         if (reply.method == SHOAL_GET && !reply.failed) {
             bench->not_found += reply.value_count == 0;
             bench->siblings += reply.value_count > 1;
@@ -299,9 +299,9 @@ static int run(struct bench *bench)
     return r;
 }
 
-static void print_line(const char *name, const struct tally *tally, double seconds)
+static void print_line(const char *name, const struct request_stats *stats, double seconds)
 {
-    const struct histogram *latencies = &tally->latencies;
+    const struct histogram *latencies = &stats->latencies;
     char errors[ERRORS_TEXT_SIZE];
 
     if (latencies->count == 0)
@@ -312,17 +312,17 @@ static void print_line(const char *name, const struct tally *tally, double secon
            (double)histogram_quantile(latencies, 500) / 1000,
            (double)histogram_quantile(latencies, 990) / 1000,
            (double)histogram_quantile(latencies, 999) / 1000, (double)latencies->max_us / 1000,
-           tally_errors(tally, errors, sizeof(errors)));
+           request_stats_errors(stats, errors, sizeof(errors)));
 }
 
-static json_t *json_of_tally(const struct tally *tally, double seconds)
+static json_t *json_of_stats(const struct request_stats *stats, double seconds)
 {
-    const struct histogram *latencies = &tally->latencies;
+    const struct histogram *latencies = &stats->latencies;
     json_t *errors = json_object();
 
-    for (unsigned i = 0; i < tally->code_count; i++)
-        (void)json_object_set_new(errors, tally->codes[i].code,
-                                  json_integer((json_int_t)tally->codes[i].count));
+    for (unsigned i = 0; i < stats->code_count; i++)
+        (void)json_object_set_new(errors, stats->codes[i].code,
+                                  json_integer((json_int_t)stats->codes[i].count));
     return json_pack("{s:I, s:f, s:I, s:I, s:I, s:I, s:o}", "requests",
                      (json_int_t)latencies->count, "per_second", (double)latencies->count / seconds,
                      "p50_us", (json_int_t)histogram_quantile(latencies, 500), "p99_us",
@@ -334,14 +334,14 @@ static json_t *json_of_tally(const struct tally *tally, double seconds)
 static void report(const struct bench *bench)
 {
     const double seconds = (double)(shoal_now_us() - bench->begun_us) / 1e6;
-    struct tally all = bench->gets;
+    struct request_stats all = bench->gets;
 
-    tally_join(&all, &bench->puts);
+    request_stats_join(&all, &bench->puts);
     if (bench->arguments->json) {
         json_print(json_pack(
             "{s:f, s:o, s:o, s:o, s:I, s:I, s:I}", "seconds", seconds, "gets",
-            json_of_tally(&bench->gets, seconds), "puts", json_of_tally(&bench->puts, seconds),
-            "all", json_of_tally(&all, seconds), "not_found", (json_int_t)bench->not_found,
+            json_of_stats(&bench->gets, seconds), "puts", json_of_stats(&bench->puts, seconds),
+            "all", json_of_stats(&all, seconds), "not_found", (json_int_t)bench->not_found,
             "siblings", (json_int_t)bench->siblings, "conflicts", (json_int_t)bench->conflicts));
         return;
     }
@@ -427,7 +427,7 @@ static enum exit_code run_once(struct bench *bench, const struct arguments *argu
                    (arguments->depth ? arguments->depth : DEPTH_DEFAULT));
     bench->places = MAX(bench->places, (unsigned)arguments->batch);
     bench->sent = bench->not_found = bench->siblings = bench->conflicts = 0;
-    bench->gets = bench->puts = (struct tally){0};
+    bench->gets = bench->puts = (struct request_stats){0};
     bench->value = mem_resize(bench->value, MAX(arguments->value_size, UINT64_C(1)), 1);
     for (size_t i = 0; i < arguments->value_size; i++)
         bench->value[i] = (uint8_t)prng_next(&bench->prng);

@@ -151,9 +151,9 @@ static bool run(struct demo *demo)
     return demo_restore(demo);
 }
 
-static void print_tally(const char *name, const struct tally *tally)
+static void print_stats(const char *name, const struct request_stats *stats)
 {
-    const struct histogram *latencies = &tally->latencies;
+    const struct histogram *latencies = &stats->latencies;
     char errors[DEMO_TEXT_SIZE];
 
     if (latencies->count == 0)
@@ -161,7 +161,7 @@ static void print_tally(const char *name, const struct tally *tally)
     printf("  %-18s %8" PRIu64 " %9.1f %9.1f %9.1f   %s\n", name, latencies->count,
            (double)histogram_quantile(latencies, 500) / 1000,
            (double)histogram_quantile(latencies, 990) / 1000, (double)latencies->max_us / 1000,
-           tally_errors(tally, errors, sizeof(errors)));
+           request_stats_errors(stats, errors, sizeof(errors)));
 }
 
 static void report(struct demo *demo, bool complete)
@@ -172,14 +172,14 @@ static void report(struct demo *demo, bool complete)
         acked += demo->keys[i].acked > 0;
     printf("\nReport\n  %-18s %8s %9s %9s %9s   %s\n", "", "requests", "p50 ms", "p99 ms", "max ms",
            "errors");
-    print_tally("load", &demo->load);
-    print_tally("read back", &demo->read);
-    print_tally("gets in the storm", &demo->gets);
-    print_tally("puts in the storm", &demo->puts);
-    print_tally("verify at r=all", &demo->verify_all);
-    print_tally("verify at quorum", &demo->verify_quorum);
-    print_tally("each replica alone", &demo->verify_alone);
-    print_tally("after the restore", &demo->verify_restored);
+    print_stats("load", &demo->load);
+    print_stats("read back", &demo->read);
+    print_stats("gets in the storm", &demo->gets);
+    print_stats("puts in the storm", &demo->puts);
+    print_stats("verify at r=all", &demo->verify_all);
+    print_stats("verify at quorum", &demo->verify_quorum);
+    print_stats("each replica alone", &demo->verify_alone);
+    print_stats("after the restore", &demo->verify_restored);
     if (demo->killed_us) {
         printf("  two nodes were away for %.1f s; from %.1f s after the kill until their "
                "restart,\n  no request failed or took more than %.1f s\n",

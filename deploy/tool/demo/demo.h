@@ -7,7 +7,7 @@
  * from a backup. Not installed. */
 #pragma once
 
-#include "deploy/tool/cli/tally.h"
+#include "deploy/tool/cli/request_stats.h"
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
@@ -80,7 +80,8 @@ struct demo {
     uint64_t broken[DEMO_RULES];
     uint64_t breaches; /* their sum */
 
-    struct tally load, read, gets, puts, verify_all, verify_quorum, verify_alone, verify_restored;
+    struct request_stats load, read, gets, puts, verify_all, verify_quorum, verify_alone,
+        verify_restored;
     uint64_t refilled_us, refilled_keys; /* of the wiped node, from its start */
     uint64_t killed_us, slow_us;         /* the kill; the last slow or failed request after it */
     uint64_t down_us;                    /* how long the two were down */
@@ -98,7 +99,7 @@ void demo_check_reply(struct demo *demo, const struct shoal_reply *reply);
 /* demo/records.c: one pass over the records, and over the writers' keys too if `keys`. */
 bool demo_load(struct demo *demo);
 bool demo_read(struct demo *demo); /* at quorum, from each node in turn */
-bool demo_verify(struct demo *demo, int32_t r, struct tally *tally); /* records and keys */
+bool demo_verify(struct demo *demo, int32_t r, struct request_stats *stats); /* records and keys */
 bool demo_verify_zone(struct demo *demo, unsigned zone, uint64_t *ret_digest); /* at r=1 */
 
 /* claims.c: the storm's writes to registers. */

@@ -19,7 +19,7 @@ struct pass {
     bool again;          /* what failed is asked again, until `end_us` */
     enum demo_rule rule; /* that a missing value breaks */
     uint64_t digest;     /* of all values that were read; each begins with its key */
-    struct tally *tally;
+    struct request_stats *stats;
     struct progress progress;
     unsigned count;
     uint32_t *items;
@@ -112,7 +112,7 @@ static void take(struct pass *pass, const struct shoal_reply *reply)
     const uint32_t item = (uint32_t)reply->tag;
 
     demo_check_reply(pass->demo, reply);
-    tally_add(pass->tally, reply);
+    request_stats_add(pass->stats, reply);
     if (reply->failed) {
         check_failure(pass, item, reply);
         return;
@@ -176,7 +176,7 @@ bool demo_load(struct demo *demo)
                         .shoal = demo->routed,
                         .method = SHOAL_PUT,
                         .options = {.set = SHOAL_OPTION_OVERWRITE, .overwrite = true},
-                        .tally = &demo->load,
+                        .stats = &demo->load,
                         .count = demo->record_count};
 
     return run(&pass, "loading");
@@ -188,13 +188,13 @@ bool demo_read(struct demo *demo)
                         .shoal = demo->all,
                         .method = SHOAL_GET,
                         .rule = DEMO_WRONG_GET,
-                        .tally = &demo->read,
+                        .stats = &demo->read,
                         .count = demo->record_count};
 
     return run(&pass, "reading");
 }
 
-bool demo_verify(struct demo *demo, int32_t r, struct tally *tally)
+bool demo_verify(struct demo *demo, int32_t r, struct request_stats *stats)
 {
     struct pass pass = {.demo = demo,
                         .shoal = demo->all,
@@ -202,7 +202,7 @@ bool demo_verify(struct demo *demo, int32_t r, struct tally *tally)
                         .options = {.set = SHOAL_OPTION_R, .r = r},
                         .again = true,
                         .rule = DEMO_LOST,
-                        .tally = tally,
+                        .stats = stats,
                         .count = demo->record_count + DEMO_KEYS};
 
     return run(&pass, "verifying");
@@ -217,7 +217,7 @@ bool demo_verify_zone(struct demo *demo, unsigned zone, uint64_t *ret_digest)
         .options = {.set = SHOAL_OPTION_R | SHOAL_OPTION_SLOPPY, .r = 1, .sloppy = false},
         .again = true,
         .rule = DEMO_REPLICA,
-        .tally = &demo->verify_alone,
+        .stats = &demo->verify_alone,
         .count = demo->record_count + DEMO_KEYS};
     const bool good = run(&pass, "verifying");
 

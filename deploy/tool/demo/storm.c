@@ -25,7 +25,7 @@ struct storm {
     uint64_t begun_us, second_us;
     uint64_t gets_sent, puts_sent;
     unsigned gets_under_way, puts_under_way;
-    struct tally second; /* since the last line was printed */
+    struct request_stats second; /* since the last line was printed */
     int children[4];
     unsigned child_count;
     bool killed, started;
@@ -103,7 +103,7 @@ static void check_get(struct storm *storm, const struct shoal_reply *reply)
                                              record->value);
 
     storm->gets_under_way--;
-    tally_add(&demo->gets, reply);
+    request_stats_add(&demo->gets, reply);
     if (!right) {
         demo_broken(demo, DEMO_WRONG_GET, "get of %.*s: %s%s%s (%u values)", (int)record->key.size,
                     (const char *)record->key.data, reply->failed ? reply->code : "answered by ",
@@ -118,7 +118,7 @@ static void check_put(struct storm *storm, const struct shoal_reply *reply)
     struct demo_key *key = &demo->keys[index];
 
     storm->puts_under_way--;
-    tally_add(&demo->puts, reply);
+    request_stats_add(&demo->puts, reply);
     key->busy = false;
     buffer_clear(&key->context);
     if (reply->failed) {
@@ -139,7 +139,7 @@ static void take(struct storm *storm, const struct shoal_reply *reply)
     struct demo *demo = storm->demo;
 
     demo_check_reply(demo, reply);
-    tally_add(&storm->second, reply);
+    request_stats_add(&storm->second, reply);
     if (storm->killed && !storm->started && (reply->failed || reply->latency_us > DEMO_SLOW_US))
         demo->slow_us = shoal_now_us();
     if (reply->method == SHOAL_GET)
@@ -222,9 +222,9 @@ static void print_second(struct storm *storm, uint64_t now_us)
     printf("  %2" PRIu64 " s  %5" PRIu64 " answers  p99 %6.1f ms  slowest %6.1f ms  errors: %s\n",
            (now_us - storm->begun_us) / 1000000, latencies->count,
            (double)histogram_quantile(latencies, 990) / 1000, (double)latencies->max_us / 1000,
-           tally_errors(&storm->second, errors, sizeof(errors)));
+           request_stats_errors(&storm->second, errors, sizeof(errors)));
     storm->second_us += 1000000;
-    storm->second = (struct tally){0};
+    storm->second = (struct request_stats){0};
 }
 
 bool demo_storm(struct demo *demo)

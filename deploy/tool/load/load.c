@@ -6,8 +6,8 @@
  * row of each key in a batch is written, and a batch is finished before the next one begins.
  * Puts that may succeed later are repeated at the end of their batch. */
 #include "deploy/tool/cli/progress.h"
+#include "deploy/tool/cli/request_stats.h"
 #include "deploy/tool/cli/retry.h"
-#include "deploy/tool/cli/tally.h"
 #include "deploy/tool/cli/tool.h"
 #include "deploy/tool/commands/key_set.h"
 #include "deploy/tool/io/interrupt.h"
@@ -48,7 +48,7 @@ struct load {
     struct entry **batch;
     size_t batch_count;
     struct progress progress;
-    struct tally tally;
+    struct request_stats stats;
     struct patience patience;
     struct key_set keys;                        /* that were stored */
     uint64_t stored, replaced, failed, skipped; /* each row is one of these */
@@ -241,13 +241,13 @@ static void take_reply(struct load *load, const struct shoal_reply *reply)
     load->repeats |= repeats;
     if (repeats)
         return;
-    tally_add(&load->tally, reply);
+    request_stats_add(&load->stats, reply);
     if (!reply->failed) {
         count_stored(load, entry, reply);
     } else {
         count_failed(load, entry);
         load->impatient |= reply_may_pass(reply);
-        if (load->tally.failed <= ERRORS_SHOWN) {
+        if (load->stats.failed <= ERRORS_SHOWN) {
             (void)fprintf(stderr, "line %" PRIu64 ": ", entry->line);
             tool_print_failure(reply);
         }
@@ -390,7 +390,7 @@ static void report(const struct load *load, bool complete)
     }
     printf("%" PRIu64 " stored, %" PRIu64 " failed, %" PRIu64 " skipped in %.1f s; errors: %s\n",
            load->stored, load->failed, load->skipped, seconds,
-           complete ? tally_errors(&load->tally, errors, sizeof(errors)) : "stopped early");
+           complete ? request_stats_errors(&load->stats, errors, sizeof(errors)) : "stopped early");
 }
 
 static enum exit_code load_file(struct tool *tool, FILE *file)

@@ -6,7 +6,7 @@
 #include "deploy/tool/cli/histogram.h"
 #include "deploy/tool/cli/json.h"
 #include "deploy/tool/cli/lines.h"
-#include "deploy/tool/cli/tally.h"
+#include "deploy/tool/cli/request_stats.h"
 #include "proto/base/base64.h"
 #include "proto/msgpack/write.h"
 
@@ -263,25 +263,25 @@ static void test_lines_end_at_newlines_and_at_the_end(void **state)
 static void test_errors_are_counted_by_code(void **state)
 {
     struct shoal_reply reply = {.failed = true};
-    static struct tally tally, other;
+    static struct request_stats stats, other;
     char text[64];
 
     (void)state;
-    assert_string_equal(tally_errors(&tally, text, sizeof(text)), "none");
+    assert_string_equal(request_stats_errors(&stats, text, sizeof(text)), "none");
     (void)snprintf(reply.code, sizeof(reply.code), "timeout");
-    tally_add(&tally, &reply);
-    tally_add(&other, &reply);
+    request_stats_add(&stats, &reply);
+    request_stats_add(&other, &reply);
     (void)snprintf(reply.code, sizeof(reply.code), "unknown");
-    tally_add(&other, &reply);
-    tally_join(&tally, &other);
-    assert_string_equal(tally_errors(&tally, text, sizeof(text)), "timeout 2, unknown 1");
-    assert_int_equal(tally.failed, 3);
+    request_stats_add(&other, &reply);
+    request_stats_join(&stats, &other);
+    assert_string_equal(request_stats_errors(&stats, text, sizeof(text)), "timeout 2, unknown 1");
+    assert_int_equal(stats.failed, 3);
     for (unsigned i = 0; i < 100; i++) {
         (void)snprintf(reply.code, sizeof(reply.code), "code%u", i);
-        tally_add(&tally, &reply);
+        request_stats_add(&stats, &reply);
     }
-    assert_int_equal(tally.code_count, TALLY_CODES_MAX);
-    assert_true(strlen(tally_errors(&tally, text, sizeof(text))) < sizeof(text));
+    assert_int_equal(stats.code_count, REQUEST_STATS_CODES_MAX);
+    assert_true(strlen(request_stats_errors(&stats, text, sizeof(text))) < sizeof(text));
 }
 
 int main(void)

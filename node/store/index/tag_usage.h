@@ -7,17 +7,17 @@
 
 struct store;
 
-enum { TALLY_TAGS = 2048, TALLY_SAMPLES = 8 };
+enum { USAGE_TAGS = 2048, USAGE_SAMPLES = 8 };
 
-struct tally {
+struct tag_usage {
     uint64_t keys, bytes;
     struct {
         uint64_t position;
         uint32_t fingerprint;
-    } samples[TALLY_SAMPLES]; /* the first ones; the order of the ring is a random one */
+    } samples[USAGE_SAMPLES]; /* the first ones; the order of the ring is a random one */
 };
 
 /* Adds the next part of the index, of the partitions that are `wanted`. `cursor` begins as 0.
  * False: that was the last part. */
-bool store_tally(const struct store *store, unsigned *cursor, const bool *wanted,
-                 unsigned partitions, struct tally tallies[static TALLY_TAGS]);
+bool store_count_tags(const struct store *store, unsigned *cursor, const bool *wanted,
+                      unsigned partitions, struct tag_usage usages[static USAGE_TAGS]);
