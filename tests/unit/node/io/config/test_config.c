@@ -142,7 +142,7 @@ static void test_what_is_printed_can_be_read_again(void **state)
     }
     config_print(&again.config, &second);
     buffer_append(&second, "", 1);
-    assert_string_equal(first.data, second.data);
+    assert_string_equal((char *)first.data, (char *)second.data);
     config_fini(&again.config);
     buffer_fini(&first);
     buffer_fini(&second);
@@ -201,7 +201,7 @@ static void test_unknown_variables_warn_and_kubernetes_is_ignored(void **state)
     assert_int_equal(read_variable(fixture, "SHOAL_NAMES=x"), 0);
     buffer_append(&fixture->config.warnings, "", 1);
     assert_string_equal(
-        fixture->config.warnings.data,
+        (char *)fixture->config.warnings.data,
         "SHOAL_NAMES has no effect: there is no such setting; the closest is name\n");
 }
 
