@@ -18,9 +18,9 @@ enum {
     HANDOFF_FIRST_MAX = 128,     /* hints under way without a credit: from one sender, ... */
     HANDOFF_SHARED_MAX = 1024,   /* ... and from all nodes together */
     HANDOFF_BYTES_MAX = 4 << 20, /* no hint is begun while so much is under way */
-    HANDOFF_NO_CREDIT_MS = 50,   /* pause after an ack of an older node, which gives no credit */
-    HANDOFF_REFUSED_MS = 500,    /* pause after a refusal or a lost link */
-    HANDOFF_PASS_MS = 200,       /* pause between two passes over the hints */
+    HANDOFF_NO_CREDIT_MS = 50, /* pause after an ack of a node before 0.2, which gives no credit */
+    HANDOFF_REFUSED_MS = 500,  /* pause after a refusal or a lost link */
+    HANDOFF_PASS_MS = 200,     /* pause between two passes over the hints */
 };
 
 struct handoff_credit {

@@ -312,7 +312,7 @@ static void read_answer(struct purge *purge, struct tree_owner partner, struct b
         reader.failed = true;
     if (purge->step == PURGE_HINTS) {
         purge->failed |= reader.failed; /* no purge waits for this, so no member is blamed */
-        horizon = reader_u64(&reader);  /* older versions send none, which reads as 0 */
+        horizon = reader_u64(&reader);  /* nodes before 0.4 send none, which reads as 0 */
         purge->common = MIN(purge->common, horizon);
         return;
     }

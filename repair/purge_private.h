@@ -23,7 +23,7 @@ enum purge_verdict {
     PURGE_OBSOLETE, /* confirm: it has received all records of that age, and lacks this one */
     PURGE_SILENT,   /* never sent */
 };
-enum { PURGE_ALL_VERDICTS = PURGE_KINDS }; /* the kind of a confirm; older versions know three */
+enum { PURGE_ALL_VERDICTS = PURGE_KINDS }; /* the kind of a confirm; nodes before 0.2 know three */
 
 /* A search through all partitions that this loop leads. */
 struct purge_round {

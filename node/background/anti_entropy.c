@@ -100,7 +100,7 @@ static void end_answer(struct background *background, struct repair_portion *por
     repair_portion_free(background, portion);
 }
 
-/* An older version cannot store registers. It is told that they cannot be read, so that it never
+/* A node before 0.3 cannot store registers. It is told that they cannot be read, so that it never
  * counts as caught up without them. */
 static bool is_withheld(const struct background *background, const struct repair_portion *portion,
                         int outcome, const struct store_record *found)

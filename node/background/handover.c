@@ -63,7 +63,7 @@ static bool handover_is_outdated(const struct background *background,
     return portion->epoch->changed != background->cluster->epoch->changed;
 }
 
-/* An older version would close the link at the name of a register. */
+/* A node before 0.3 would close the link at the name of a register. */
 static bool can_take(const struct peer *peer, const struct message *message)
 {
     return peer_usable(peer) && (message->kind != MESSAGE_APPLY || message->bucket.size > 0 ||

@@ -133,7 +133,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
     ret_meta->purge_round = reader_u64(&reader);
     ret_meta->loops = 1;
     if (reader.failed || reader.rest.size == 0)
-        return !reader.failed; /* an older version's record ends here */
+        return !reader.failed; /* the record of a node before 0.2 ends here */
     ret_meta->partitions = reader_u32(&reader);
     ret_meta->n_max = reader_u32(&reader);
     decode_keys(&reader, ret_meta);

@@ -113,7 +113,7 @@ static bool read_cluster(struct bytes bytes, struct cluster_file *ret_file)
     ret_file->incarnation = reader_u64(&reader);
     ret_file->formed = reader_u8(&reader);
     ret_file->layout = reader_bytes(&reader, reader_u32(&reader));
-    if (reader.rest.size > 0) { /* older versions end here */
+    if (reader.rest.size > 0) { /* nodes before 0.2 end here */
         ret_file->served_at = read_address(&reader);
         ret_file->banned.count = reader_u8(&reader);
         reader.failed |= ret_file->banned.count > ARRAY_SIZE(ret_file->banned.at);
@@ -235,7 +235,7 @@ static int load_cluster(struct control *control, struct bytes bytes, char *ret_e
     wanted = (struct reader){.rest = file.wanted};
     if (file.epoch.size > 0)
         changes_read(&wanted, &control->wanted);
-    if (wanted.rest.size > 0) /* older versions end here */
+    if (wanted.rest.size > 0) /* nodes before 0.3 end here */
         read_members(&wanted, control);
     if (wanted.rest.size > 0)
         control->features = reader_u32(&wanted) & FEATURES_KNOWN;

@@ -103,7 +103,7 @@ void control_take_agreed(struct control *control)
     changes_join(&control->wanted, &control->agreement.wanted);
 }
 
-/* A member of an older version adds every node to the default region. Or this node has lost its
+/* A member before 0.3 adds every node to the default region. Or this node has lost its
  * file `cluster`, and its setting has changed. */
 static void log_other_region(struct control *control)
 {

@@ -14,7 +14,7 @@ struct scan_query {
     unsigned records_max; /* in all partitions of the ring; an owner sends about its share */
     int32_t r;            /* a number or an enum rpc_quorum; owners ignore it */
     bool values, reverse;
-    bool skips_deleted;      /* owners may leave out tombstones; older versions do not */
+    bool skips_deleted;      /* owners may leave out tombstones; nodes before 0.4 do not */
     bool probes, registers;  /* `low` of a probe is the first partition to look at, as a u16 */
     struct bytes bucket;     /* empty, in a probe: any */
     struct bytes low, high;  /* low <= key < high; an empty `high` is no bound */

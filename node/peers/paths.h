@@ -69,7 +69,7 @@ void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes);
 uint64_t path_repair_window(const struct peers *peers, const struct peer *partner);
 /* Counts an answer. Returns the pause before the next question. */
 unsigned path_note_fetched(const struct peer *partner, uint64_t bytes);
-/* The size of an answer for a partner of an older version, which names none; 0: it is near. */
+/* The size of an answer for a partner before 0.4, which names none; 0: it is near. */
 uint32_t path_unpaced_bytes(const struct peer *partner);
 /* Counts an answer for a partner. Returns the pause to ask of it. `paced`: it keeps a window. */
 unsigned path_note_served(const struct peers *peers, const struct peer *partner, uint64_t bytes,

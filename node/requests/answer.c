@@ -185,7 +185,7 @@ enum request_next request_lack_feature(struct requests *requests, struct request
 
 /* --- parts of answers --- */
 
-/* A data type is shown as one value, which old clients can read. */
+/* A data type is shown as one value, which clients before 0.3 can read. */
 static void pack_rendered(const struct requests *requests, const struct object *object,
                           enum data_type type, bool head, struct buffer *buffer)
 {

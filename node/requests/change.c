@@ -60,10 +60,10 @@ bool change_was_applied(const struct request *request, const struct object *obje
         return (object_attempts(object, &request->writing.name) & ATTEMPT_RETRY) &&
                !follows_retry(request);
     return object_attempts(object, &request->writing.name) != 0 ||
-           object_has_request(object, &request->options.request_id, NULL); /* by an older node */
+           object_has_request(object, &request->options.request_id, NULL); /* stored before 0.2 */
 }
 
-/* An older node stores a put under the client's own id. */
+/* A node before 0.2 stores a put under the client's own id. */
 static bool took_attempt(const struct requests *requests, const struct request *request)
 {
     assert(request->options.retry);

@@ -43,7 +43,7 @@ static int first_fallback(const struct requests *requests, const struct request 
 }
 
 /* States the request's times on the receiver's clock. A node that does not tell its
- * clock is older, and would refuse these options. */
+ * clock runs a release before 0.2, and would refuse these options. */
 static void translate_times(const struct request *request, const struct remote_clock *clock,
                             struct rpc_options *onward)
 {

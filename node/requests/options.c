@@ -47,7 +47,7 @@ bool options_resolve(struct requests *requests, struct request *request)
 
     assert(owners > 0);
     request->n = owners;
-    /* An owner of an older version would not know these words. */
+    /* An owner before 0.3 would not know these words. */
     if (rpc_quorum_is_wide(MIN(options->r, options->w)) &&
         request->place.epoch->from->region_count == 1) {
         request->options.r = rpc_quorum_is_wide(options->r) ? RPC_QUORUM_MAJORITY : options->r;

@@ -132,7 +132,7 @@
  * - `needs_force`: removals from different nodes are unsafe together; repeat one with force.
  * - `held_ms`: how much longer a hold lasts.
  * - `goals`: for up to 16 members of the change: `name`, `weight`, `zone`, `leaves`, `cancelled`
- *   (it only takes an earlier goal back). Older nodes omit this.
+ *   (it only takes an earlier goal back). Nodes before 0.3 omit this.
  * - `waits_for`: members that keep the epoch from ending: `name`, `for_ms`, `advice`, `full`,
  *   `reason` (away, old_version, announce, agree, copy or hand_over).
  *

@@ -20,7 +20,7 @@ struct store_file {
     uint64_t horizon;         /* the store has received all records from before this epoch */
     uint64_t entered_wall_ms; /* when the loop last entered an epoch; 0: not known */
     struct store_log_end log_end;
-    unsigned loops; /* parts of the store; 0: an older version did not say */
+    unsigned loops; /* parts of the store; 0: a node before 0.2 did not say */
     bool clean, lost_history;
     bool recovered; /* it was compared with all other owners: the layout need not name its id */
     struct bytes layout; /* encoded: under which the node served from this store; empty: none */

@@ -8,7 +8,7 @@ static bool is_named(struct bytes name, const char *text)
 }
 
 /* The answer to a get ends with `changed` and `next_expiry_ms` (get_pack_version). The answer for a
- * register has neither: it may come from an older node. */
+ * register has neither: it may come from a node before 0.3. */
 static bool decode_result(struct bytes result, struct finding *finding)
 {
     struct reader reader = {.rest = result};

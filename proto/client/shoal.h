@@ -379,8 +379,8 @@ struct shoal_reply {
     unsigned value_count;
     struct shoal_bytes *values;
     /* For the next put or delete of this key. A get that found nothing has one, too, except from
-     * an older node. Size 0 after a put: there are values that you have not seen. Get first, since
-     * a delete with that context would remove them. */
+     * a node before 0.3. Size 0 after a put: there are values that you have not seen. Get first,
+     * since a delete with that context would remove them. */
     struct shoal_bytes context;
     int siblings; /* put, delete, get with `head`: live values that there are now; -1: not told */
     struct shoal_counts counts;
@@ -539,8 +539,8 @@ SHOAL_MUST_CHECK bool shoal_page_open(const struct shoal_reply *reply, struct sh
 /* False: there are no more. An entry has values only with the option `return_body`. */
 SHOAL_MUST_CHECK bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry);
 SHOAL_MUST_CHECK bool shoal_entry_next(struct shoal_entry *entry, struct shoal_value *ret_value);
-/* The version of a listed register, else 0. An older node tells it only with `return_body`. Call it
- * before shoal_entry_next. */
+/* The version of a listed register, else 0. A node before 0.4 tells it only with `return_body`.
+ * Call it before shoal_entry_next. */
 uint64_t shoal_entry_version(const struct shoal_entry *entry);
 
 /* The handle's cluster: 16 hexadecimal digits, or "" until a node has told it. Lives as long as the

@@ -55,7 +55,7 @@ SHOAL_MUST_CHECK int shoal_watch_open(struct shoal *shoal,
  * (`*ret_changed`), but at most `wait_ms`; negative: without limit. Once a read has succeeded, it
  * outlasts temporary failures: its reply is then a failure only if waiting cannot help, or if the
  * time is over. Waiting cannot help if most nodes belong to another cluster: the reason is then
- * `other_cluster`. The watch stays usable after a failure. Older nodes are polled. */
+ * `other_cluster`. The watch stays usable after a failure. Nodes before 0.3 are polled. */
 SHOAL_MUST_CHECK int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms,
                                       struct shoal_reply *ret_reply, bool *ret_changed);
 void shoal_watch_close(struct shoal_watch *watch); /* never blocks; `watch` may be NULL */
@@ -75,8 +75,8 @@ void shoal_watch_cancel_on(struct shoal_watch *watch, int fd, short events);
 SHOAL_MUST_CHECK int shoal_watch_submit(struct shoal *shoal,
                                         const struct shoal_watch_request *request,
                                         uint64_t *ret_id);
-/* The version in the reply to such a get. False: the reply is a failure, or comes from an older
- * node, which answers at once. Pause before you ask again. */
+/* The version in the reply to such a get. False: the reply is a failure, or comes from a node
+ * before 0.3, which answers at once. Pause before you ask again. */
 SHOAL_MUST_CHECK bool shoal_watch_version(const struct shoal_reply *reply, uint64_t *ret_version);
 
 #ifdef __cplusplus

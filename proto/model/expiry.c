@@ -30,10 +30,10 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     return true;
 }
 
-/* Older nodes take an emptied version and a whole one for equal. With one more dead id the object
- * is newer for them, too, so they store its bytes. The id is a trace that names no write, and it
- * sorts below those that do. If an older node joins it to its whole copy, a newer owner adds
- * another. False: the object has no room for it, and its copies differ until the upgrade. */
+/* Nodes before 0.3 take an emptied version and a whole one for equal. With one more dead id the
+ * object is newer for them, too, so they store its bytes. The id is a trace that names no write,
+ * and it sorts below those that do. If a node before 0.3 joins it to its whole copy, a later one
+ * adds another. False: the object has no room for it, and its copies differ until the upgrade. */
 static bool add_nameless_trace(struct object *object)
 {
     struct request_id trace = request_id_trace(&(struct request_id){0}, 1);

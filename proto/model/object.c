@@ -383,7 +383,7 @@ static unsigned shown_winner(const struct object *object, uint64_t wall_ms,
     return 1;
 }
 
-/* Older nodes stored different values under one id. */
+/* Nodes before 0.2 stored different values under one id. */
 static bool same_write(const struct version *a, const struct version *b)
 {
     if (a->flags & b->flags & VERSION_NAMED)

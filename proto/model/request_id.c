@@ -129,7 +129,7 @@ bool ids_cover(struct ids ids, struct ids others)
     const struct ids traces = traces_of(ids);
     unsigned at = 0;
 
-    if (traces.count > REQUEST_TRACES_MAX) /* an older node has collected them */
+    if (traces.count > REQUEST_TRACES_MAX) /* a node before 0.2 has collected them */
         return false;
     for (unsigned i = 0; i < others.count; i++) {
         const struct request_id *id = &others.at[i];

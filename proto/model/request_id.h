@@ -52,8 +52,8 @@ uint16_t request_id_variant(const struct request_id *id);
 void request_id_set_variant(struct request_id *id, uint16_t variant);
 struct request_id request_id_trace(const struct request_id *id, uint64_t serial);
 
-/* A context carries its epoch as a trace with serial number 0, which no write leaves. So older
- * versions accept the context. */
+/* A context carries its epoch as a trace with serial number 0, which no write leaves. So nodes
+ * before 0.2 accept the context. */
 struct request_id request_id_of_epoch(uint64_t epoch);
 uint64_t request_id_epoch(const struct request_id *id); /* 0: it is another id */
 

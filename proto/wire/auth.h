@@ -9,10 +9,10 @@
  *     NAME read|write|admin|operate [LIMIT...] DIGEST [PREFIX...]
  *
  * with blanks between; DIGEST is 64 hexadecimal digits. A LIMIT is bucket=NAME, requests_per_s=N or
- * bytes_per_s=N, where N may end in KiB, MiB or GiB. Limits stand before the digest, because an
- * older node would take any word behind it for a prefix. The token is for the named buckets and for
- * those that begin with a prefix; with neither it is for the whole cluster, as `operate` must be.
- * A prefix that looks like a comment stands in quotes.
+ * bytes_per_s=N, where N may end in KiB, MiB or GiB. Limits stand before the digest, because a
+ * node before 0.4 would take any word behind it for a prefix. The token is for the named buckets
+ * and for those that begin with a prefix; with neither it is for the whole cluster, as `operate`
+ * must be. A prefix that looks like a comment stands in quotes.
  *
  * Every line ends with a newline: a line that was cut off would allow more buckets. No comment may
  * follow a token. One faulty line refuses the whole file. It holds at most 1,024 tokens with 8

@@ -228,7 +228,7 @@ static void describe_lack(const struct move *move, const struct plan_input *inpu
                    remedy_for(command, move->to->members[worst].name));
 }
 
-/* An older node could not read the epoch. */
+/* A node before 0.3 could not read the epoch. */
 static void check_newcomers(struct plan *plan, const struct plan_input *input)
 {
     for (unsigned i = 0; i < plan->changes.count && has_marks(input); i++) {

@@ -54,7 +54,8 @@ static const char *kind_of_keys(const struct arguments *arguments, uint64_t coun
     return count == 1 ? "key" : "keys";
 }
 
-/* An older node does not know the option, and a newer one refuses it while a member is older. */
+/* A node before 0.3 does not know the option, and later ones refuse it while such a node is a
+ * member. */
 static bool lacks_registers(const struct shoal_reply *reply)
 {
     return reply_has_reason(reply, REASON_LACKS_FEATURE) &&

@@ -108,7 +108,7 @@ static void print_alarms(const json_t *status, const json_t *layout)
         puts("  insecure       no cluster key: anyone who reaches the node ports can join");
 }
 
-/* Older nodes give none. */
+/* Nodes before 0.4 give none. */
 static void print_advice(const json_t *status)
 {
     JSON_EACH (each, json_object_get(status, "advice")) {
@@ -236,7 +236,7 @@ static void print_purge(const json_t *purge)
     print_forecast("disk", "the disk", json_get_number(purge, "disk_left_ms"));
 }
 
-/* Older nodes have no regions. */
+/* Nodes before 0.3 have no regions. */
 static long long most_owners(const json_t *status)
 {
     long long sum = 0;

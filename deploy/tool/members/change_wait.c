@@ -128,7 +128,7 @@ static const json_t *find_member(const json_t *table, const json_t *name)
 
 static void note_goals(struct wait *wait, const json_t *goals)
 {
-    wait->saw_goals |= goals != NULL; /* an older node does not tell them */
+    wait->saw_goals |= goals != NULL; /* a node before 0.3 does not tell them */
     JSON_EACH (goal, goals) {
         const json_t *name = json_object_get(goal, "name");
 

@@ -4,8 +4,8 @@
  * a key, bucket or client. Pure.
  *
  * While its dashboard is open, and for 10 s more, a node pings one loop of each member every 2 s
- * with MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h). Older versions
- * ignore the flag.
+ * with MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h). Nodes before
+ * 0.3 ignore the flag.
  *
  * A number has 7 bits in each byte, the lowest first; the top bit says that another byte follows. A
  * list is a number whose bit i says that field i is not 0, and then those fields. Readers skip the
@@ -16,7 +16,7 @@
  *     started_ms, end_ms   when the timeline began, and when its newest interval ended
  *     a list               enum figures_gauge
  *     for each interval, the newest first: its length in ms, and a list of enum timeline_count
- *     0                    older versions stop here, and send neither this nor the rest
+ *     0                    nodes before 0.4 stop here, and send neither this nor the rest
  *     size u8, text        why it is not ready; empty: it is
  *     the intervals of the last day, in the same form; the first one is still growing
  *
@@ -120,6 +120,7 @@ MUST_CHECK bool figures_decode(struct bytes bytes, struct figures_head *ret_head
                                struct figures_reader *ret_reader);
 /* The next older interval, which is at least 1 ms long. False: there is no more. */
 bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval);
-/* Skips the intervals of a reader from figures_decode. Older versions give "" and an empty day. */
+/* Skips the intervals of a reader from figures_decode. Nodes before 0.4 give "" and an empty day.
+ */
 void figures_decode_day(struct figures_reader reader, char ret_not_ready[static FIGURES_WHY_SIZE],
                         struct figures_reader *ret_day);

@@ -110,7 +110,7 @@ static int put(struct resharding *resharding, const struct store_record *record,
     bool more;
     int r;
 
-    /* The store had more parts than were found: older versions did not write their number down. */
+    /* The store had more parts than were found: nodes before 0.2 did not record their number. */
     resharding->misplaced = record->key.partition % resharding->options->from != resharding->part;
     if (resharding->misplaced)
         return -ENOENT;

@@ -3,8 +3,8 @@
  * How many parts a store has, one for each loop, and whether all are there. Each part's `state` has
  * the number. An empty directory is a wiped part; if all are empty, there is no store yet.
  *
- * Older versions did not write the number, so the directories are counted. A missing last part then
- * looks like a change of `loops`, and the copy stops at the first record of another part. */
+ * Nodes before 0.2 did not write the number, so the directories are counted. A missing last part
+ * then looks like a change of `loops`, and the copy stops at the first record of another part. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"

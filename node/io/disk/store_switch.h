@@ -21,6 +21,6 @@ MUST_CHECK int store_switch_commit(int store);
 MUST_CHECK int store_switch_recover(int store);
 bool store_switch_unfinished(int store); /* committed, and still to be finished */
 
-/* Older versions made the copy beside `store`, as `store.new`. Cleans up after one of them that was
- * interrupted. */
+/* Nodes before 0.2 made the copy beside `store`, as `store.new`. Cleans up after one of them that
+ * was interrupted. */
 MUST_CHECK int store_switch_recover_beside(int data_directory);

@@ -9,8 +9,8 @@ enum {
 
 static const uint8_t empty_object[] = {1, 0, 0, 0, 0, 0, 0};
 
-/* A marker without a name travels in this bucket, with its position as the key. Older nodes merge
- * it like any empty object, which changes nothing. */
+/* A marker without a name travels in this bucket, with its position as the key. Nodes before 0.3
+ * merge it like any empty object, which changes nothing. */
 static const uint8_t nameless_bucket[] = "\0nameless";
 
 bool replica_is_marker(struct bytes object)

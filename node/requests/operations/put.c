@@ -53,8 +53,8 @@ static bool put_after_read(struct requests *requests, struct request *request)
     return true;
 }
 
-/* The error is not `wrong_type`, because old clients repeat a put after a code that they do not
- * know. True: the request was failed. */
+/* The error is not `wrong_type`, because clients before 0.3 repeat a put after a code that they do
+ * not know. True: the request was failed. */
 static bool fail_typed(struct requests *requests, struct request *request,
                        const struct object *object)
 {

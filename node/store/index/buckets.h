@@ -4,8 +4,8 @@
  * entry has a *tag*: eleven bits of a hash of its bucket. Buckets may share a tag, so the caller
  * still compares the names in the records.
  *
- * An entry has no tag if damage has destroyed its name, or if it comes from the checkpoint of an
- * older version and the scrub has not reached its record yet. Every selection includes those. */
+ * An entry has no tag if damage has destroyed its name, or if it comes from the checkpoint of a
+ * node before 0.3 and the scrub has not reached its record yet. Every selection includes those. */
 #pragma once
 
 #include "repair/tree.h"

@@ -75,7 +75,7 @@ static uint64_t get64(const uint8_t *at)
 static struct entry decode_entry(const uint8_t *at)
 {
     uint64_t word = get64(at + 8);
-    /* Older versions did not note when a hint expires. Due at once, it is read and judged. */
+    /* Nodes before 0.3 did not note when a hint expires. Due at once, it is read and judged. */
     const bool undated = (word >> 56 & (ENTRY_HINT | ENTRY_ENDS)) == ENTRY_HINT;
 
     return (struct entry){

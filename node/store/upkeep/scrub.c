@@ -106,7 +106,8 @@ static void check_record(struct store *store, struct segment *segment, const str
                (entry->flags & ENTRY_UNREADABLE)) {
         store_state_rehash(store, entry, record->object);
     } else if (entry->due_s == UINT32_MAX && register_is_record(record->object)) {
-        /* The checkpoints of older versions lack the expiry of a register that cannot be purged. */
+        /* The checkpoints of nodes before 0.4 lack the expiry of a register that cannot be purged.
+         */
         store_candidates_review(store, entry, record->object);
     }
 }

@@ -338,8 +338,8 @@ static void carry_out_all(struct shoal *shoal)
     shoal->effects.count = 0;
 }
 
-/* Older nodes do not tell the time. They refuse a register's request id that is far from theirs,
- * and this machine's clock may be set while the handle is open. */
+/* Nodes before 0.4 do not tell the time. They refuse a register's request id that is far from
+ * theirs, and this machine's clock may be set while the handle is open. */
 static void follow_wall_clock(struct shoal *shoal)
 {
     if (!shoal->client.callers.from_node)

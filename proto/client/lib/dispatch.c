@@ -363,7 +363,7 @@ static const struct {
     [RPC_INCOMPLETE] = {ELSEWHERE, SHUN_ALL},
     [RPC_STALE] = {ELSEWHERE, SHUN_ALL},
     [RPC_REFUSED] = {ELSEWHERE, SHUN_ALL},
-    /* The node runs an older version. */
+    /* The node runs a release before 0.3. */
     [RPC_UNKNOWN_METHOD] = {ELSEWHERE, SHUN_NOT},
 };
 

@@ -78,7 +78,8 @@ static void take_context(struct pending *pending)
     options->set |= RPC_OPTION_CONTEXT;
 }
 
-/* An older node gave no context, as the key never had a value: answers the delete as it would. */
+/* A node before 0.3 gave no context, as the key never had a value: answers the delete as it would.
+ */
 static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
 {
     const struct rpc_options *options = &pending->request.options;
@@ -133,7 +134,7 @@ bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copi
         (void)snprintf(reply->code, sizeof(reply->code), "%s", rpc_error_text(RPC_INCOMPLETE));
         return false;
     }
-    /* Older nodes also give no context for a large map. They then read the key themselves. */
+    /* Nodes before 0.4 also give no context for a large map. They then read the key themselves. */
     if (pending->request.method == RPC_DELETE && reply->context.size == 0 &&
         reply->value_count == 0 && !asks_too_many(&pending->request.options, (int32_t)copies)) {
         answer_nothing_to_delete(pending, layout);

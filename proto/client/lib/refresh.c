@@ -4,7 +4,7 @@
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/regions/regions.h"
 
-/* Failover needs the addresses of the other regions. Older nodes refuse that option. */
+/* Failover needs the addresses of the other regions. Nodes before 0.3 refuse that option. */
 static void ask(struct client_turn *turn, struct link *link)
 {
     const bool others = turn->client->regions.count > 1 && link->tells_region;

@@ -215,8 +215,8 @@ static void pause_job(struct import *import, struct job *job, const struct shoal
     import->paused_count++;
 }
 
-/* A key that passes a limit of this cluster does not stop the others. Older nodes, and tokens other
- * than the admin's, refuse a put with `force`. */
+/* A key that passes a limit of this cluster does not stop the others. Nodes before 0.3, and tokens
+ * other than the admin's, refuse a put with `force`. */
 static bool stops_import(const struct job *job, const char *code)
 {
     if (job->forced && (strcmp(code, "bad_request") == 0 || strcmp(code, "unauthorized") == 0))

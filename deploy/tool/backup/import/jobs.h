@@ -5,7 +5,7 @@
  *     jobs.c        begins a job for each key, sends the requests in batches, and repeats them
  *     whole.c       stores a key in one request, a put with `whole`
  *     registers.c   stores a register
- *     values.c      stores plain values one by one: beside other values, or for an older node
+ *     values.c      stores plain values one by one: beside other values, or for a node before 0.4
  *     types.c       does the same for counters, sets and maps, with items.c */
 #pragma once
 

@@ -33,7 +33,7 @@ function recovery(answer, member) {
     repair.waits_for && `waits for ${repair.waits_for}`), 1 - repair.behind / repair.partitions);
 }
 
-/** Older members report no bytes. @param {Answer} answer @param {Epoch} epoch */
+/** Members before 0.4 report no bytes. @param {Answer} answer @param {Epoch} epoch */
 function copyPace(answer, { copied_bytes: done, left_bytes: left, bytes_per_s: rate, left_ms: leftMs }) {
   if (!done || !left) return clusterPace(answer);
   return facts(`${bytes(done)} of about ${bytes(done + left)}`, `${bytes(rate)}/s`,

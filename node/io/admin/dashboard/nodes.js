@@ -7,7 +7,7 @@ const diskUsed = ({ disk_bytes: size, disk_free_bytes: free }) => (size ? 1 - fr
 /** @param {Interval} interval @param {keyof Interval} field */
 const perSecond = (interval, field) => 1000 * interval[field] / interval.ms;
 
-/** The cores in use. Older versions report none. @param {Interval} interval */
+/** The cores in use. Nodes before 0.4 report none. @param {Interval} interval */
 const cpuOf = (interval) => perSecond(interval, 'cpu_us') / 1e6;
 
 /** @param {number} value */

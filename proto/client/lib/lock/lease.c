@@ -153,8 +153,8 @@ static void found_gone(struct lease *lease, const struct lease_answer *answer, u
         lease->state = SHOAL_LOCK_LOST;
 }
 
-/* Takes the answer to a get that has waited. An older node answers at once, and is polled. After a
- * failure, the next put tells whether waiting can help. */
+/* Takes the answer to a get that has waited. A node before 0.3 answers at once, and is polled.
+ * After a failure, the next put tells whether waiting can help. */
 static void watched(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
 {
     const uint64_t before = lease->rival;

@@ -425,7 +425,7 @@ export class Cluster {
     return true;
   }
 
-  /** An older node is in the region 'default'. @param {Node} node @param {Answer} hello */
+  /** A node before 0.3 is in the region 'default'. @param {Node} node @param {Answer} hello */
   #admits(node, { region = 'default', regions }) {
     const [serving, known] = [regions?.length > 0 ? regions : [region], this.regions.problem];
     node.region = String(region);

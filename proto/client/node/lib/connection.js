@@ -117,7 +117,7 @@ export class Connection {
   }
 
   /**
-   * The times of a write, on the node's clock. An older node takes none.
+   * The times of a write, on the node's clock. A node before 0.2 takes none.
    * @param {number} submitted @param {number} deadline @param {number} afterUs
    */
   async timeOptions(submitted, deadline, afterUs) {

@@ -113,7 +113,7 @@ export function typedOf(answer) {
   return {
     type: answer.type,
     value: valueOf(answer),
-    // Older nodes give none for a large map. Nodes refuse one byte; no bytes would remove nothing.
+    // Nodes before 0.4 give none for a large map. Nodes refuse one byte; no bytes would remove nothing.
     context: answer.context ?? Buffer.alloc(answer.type ? 1 : 0),
     others: [...answer.others],
     expiry: mapOf(answer.expiry ?? []),

@@ -18,7 +18,7 @@ const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
 // Without these a write does more than its caller may have meant.
 const GUARDS = [...CONDITIONS, 'afterVersion'];
 const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap', 'putMany', 'deleteMany'];
-const OLDER_WORDS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]); // older nodes know these
+const OLDER_WORDS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]); // for nodes before 0.3
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger', 'tls', 'caFile', 'certificateFile',
     'keyFile', 'serverName', 'region', 'failover'],

@@ -160,7 +160,7 @@ export class Registers {
     const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
     const { values = false, ...sent } = protocolOptions('register_list', options);
     let bodies = values;
-    // An older node tells versions only with the values.
+    // A node before 0.4 tells versions only with the values.
     const entries = (/** @type {Answer} */ page) => bodies || page.entries.every((/** @type {Answer} */ each) => each.values)
       ? page.entries.map((/** @type {Answer} */ each) => entryOf(each, values)) : undefined;
     for (let cursor = Buffer.alloc(0); cursor !== null;) {

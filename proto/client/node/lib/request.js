@@ -27,7 +27,7 @@ const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 const CANNOT_WRITE = ['disk_full', 'disk_failed', 'memory_full', 'clock_skew'];
 const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'];
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
-const TOO_OLD = ['refused', 'unknown_method']; // an old member rules out registers and changes
+const TOO_OLD = ['refused', 'unknown_method']; // a member before 0.3 rules out registers and changes
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
 /** After such a refusal, a request is repeated until its timeout. @param {ShoalError} error */
@@ -312,7 +312,7 @@ export class Request {
       const options = { ...read, ...quorum, head: true, notfound_ok: overwrite, explain: !!write.explain };
       try {
         const seen = await this.#call('get', options, [], 0.5); // the write needs time too
-        // Older nodes give no context for a large map, and then read it themselves.
+        // Nodes before 0.4 give no context for a large map, and then read it themselves.
         if (seen.context?.length > 0) write.context = seen.context;
         else if (overwrite || seen.sizes.length === 0) write.context = null;
         return seen;

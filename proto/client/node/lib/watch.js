@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows a key or a register by gets that wait for a change. On an older node it polls.
+// Follows a key or a register by gets that wait for a change. On a node before 0.3 it polls.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { now } from './clock.js';

@@ -199,7 +199,7 @@ class Cluster:
                                           f'{cluster_id}, not {self.id}', {'other_cluster': cluster_id})
 
     def admits(self, node: Node, hello: Answer, now: float) -> bool:
-        """Whether the node is in the active region, and that serves. An older node is in 'default'."""
+        """Whether the node is in the active region, and that serves. A node before 0.3 is in 'default'."""
         regions, known_problem = self.regions, self.regions.problem
         node.region = str(hello.get('region', 'default'))
         serving = list(hello.get('regions') or [node.region])

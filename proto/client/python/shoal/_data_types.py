@@ -15,7 +15,7 @@ from ._types import Answer, ChangedMap, Data, Fields, Names, Typed, value_of
 
 _ITEMS_MAX = 8192
 _BYTES_MAX = 8 << 20
-# Older nodes give no context for a large map. Nodes refuse this one; an empty one would remove nothing.
+# Nodes before 0.4 give no context for a large map. Nodes refuse this one; an empty one would remove nothing.
 _NO_CONTEXT = b'\0'
 _FINAL = 'refused', 'unknown_method'  # until all members are upgraded
 
@@ -114,7 +114,7 @@ class TypedRequest(Request):
         if parts.get('remove'):
             if 'context' not in self._options:
                 seen = yield from self._read_first(key, read)
-                if seen['context'] or not seen['sizes']:  # older nodes give none for a large map
+                if seen['context'] or not seen['sizes']:  # nodes before 0.4 give none for a large map
                     self._options['context'] = seen['context'] or None
             if self._options.get('context', True) is None:  # it covers nothing, but the node would read again
                 del parts['remove']

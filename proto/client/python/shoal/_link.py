@@ -139,7 +139,7 @@ class Link:
             or self._answered - self._asked > min((deadline - now) / 4, _CLOCK_ERROR_MAX_S))
 
     def time_options(self, submitted: float, deadline: float, after_us: int) -> Answer:
-        """The times of a write, on the node's clock. An older node takes none."""
+        """The times of a write, on the node's clock. A node before 0.2 takes none."""
         if self._clock_ms is None:
             return {}
         deadline_ms = self._clock_ms + math.floor((deadline - self._answered) * 1000)

@@ -45,7 +45,7 @@ _KINDS: dict[str, Any] = {
 _PARAMETERS = {  # keyword arguments that are not options
     'scan': ['prefix', 'after', 'before', 'reverse', 'limit', 'values'], 'list': ['prefix', 'values'],
 }
-_OLDER_WORDS: dict[object, str] = {'local_one': 'one', 'local_quorum': 'quorum'}  # older nodes know these
+_OLDER_WORDS: dict[object, str] = {'local_one': 'one', 'local_quorum': 'quorum'}  # for nodes before 0.3
 _CONDITIONS = 'if_absent', 'if_exists', 'if_match', 'min', 'max'
 _PLAIN_WRITES = 'put', 'delete', 'update', 'add', 'change', 'put_many', 'delete_many'
 _FOR_THE_READ = ReadOptions.__annotations__.keys() - {'explain'}

@@ -263,7 +263,7 @@ class Request:
             if not seen['context'] and not seen['sizes']:
                 return Written(0, b'', values=[] if self._options.get('return_body') else None,
                                explain=seen.get('explain'))
-            if seen['context']:  # older nodes give none for a large map, and then read it themselves
+            if seen['context']:  # nodes before 0.4 give none for a large map, and then read it themselves
                 self._options['context'] = seen['context']
         elif self._options.get('context', True) is None:
             return (yield from self._delete_nothing(key))

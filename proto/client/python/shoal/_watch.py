@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows a key or a register by gets that wait for a change, for both clients. Where a get does not
-wait, as on an older node, it polls."""
+wait, as on a node before 0.3, it polls."""
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from copy import copy

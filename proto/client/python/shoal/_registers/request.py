@@ -127,7 +127,7 @@ class RegisterRequest(Request):
     def _page(self, bucket: bytes | None) -> Plan[Page]:
         self._options['registers'] = True
         answer = yield 'list', (bucket,), self._options
-        if any('values' not in each for each in answer['entries']):  # an older node has left out the versions
+        if any('values' not in each for each in answer['entries']):  # nodes before 0.4 omit the versions
             answer = yield 'list', (bucket,), {**self._options, 'return_body': True}
         return [self._entry(each) for each in answer['entries']], answer['cursor']
 
