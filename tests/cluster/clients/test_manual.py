@@ -1,22 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The manual: its links lead somewhere, the files that it names exist, and its examples work."""
-import contextlib
+"""The manual: its links lead somewhere, each page can be found, and the files that it names exist.
+test_examples.py runs its examples."""
 import functools
 import os
 import pathlib
 import posixpath
-import pty
 import re
-import shlex
-import subprocess
 
-from harness.client_rules import execute
-from harness.cluster import SHOAL, SLOW_S, environment, run
+from harness.cluster import run
 
 ROOT = pathlib.Path(__file__).parents[3]
 FOLDERS = 'deploy', 'gossip', 'node', 'proto', 'repair', 'ring', 'tests'
 REFERENCES = 'deploy/manual/reference/client-protocol.md', 'deploy/manual/reference/node-protocol.md'
-RECIPES = 'deploy/manual/use/recipes.md'
+CONTENTS = 'deploy/manual/README.md'
 
 
 @functools.cache
@@ -66,8 +62,12 @@ def test_every_link_leads_somewhere(_):
     assert not broken, '\n'.join(broken)
 
 
-def test_the_readme_links_to_every_page(_):
-    missing = set(pages()) - {path for path, _ in links('README.md')} - {'README.md'}
+def test_every_page_can_be_reached_from_the_readme(_):
+    missing, reached = set(pages()) - {'README.md'}, ['README.md']
+    while reached:
+        found = missing & {path for path, _ in links(reached.pop())}
+        missing -= found
+        reached += found
     assert not missing, missing
 
 
@@ -92,8 +92,10 @@ SCRIPT_COMMENT = r'(?<!\S)#[^\n]*|^ *""".*?"""'
 SOURCE_NAME = r'(?<![\w./<*$}-])(?:\.\./)*(\w[\w./-]*\.(?:[ch]|py|sh|md))(?![\w*-]|\.\w)'
 FULL_PATH = rf'(?<![\w./$}}-])(?:\.\./)*((?:{"|".join(FOLDERS)})/[\w./-]*\w)(?![\w*]|[./-]*[*{{<\w])'
 SECTION = r'([\w./-]+\.md)(?:#([\w-]+)|,[\s*#/]+"([^"]+)")'
-# These are named, and are not in the tree: the reader or a build makes them.
-MADE = {'program.c', 'deploy/.env', 'node/io/shoald', 'proto/client/shoal', 'tests/sim/sim_cluster'}
+PAGE_NAME = r'([\w./-]*\w\.md)\b(?:#([\w-]+))?'
+# These are named, and are not in the tree: the reader or a build makes them, or the system has them.
+MADE = {'program.c', 'deploy/.env', 'node/io/shoald', 'proto/client/shoal', 'tests/sim/sim_cluster',
+        'sys/queue.h'}
 
 
 def explanations():
@@ -126,78 +128,26 @@ def test_the_files_and_sections_that_pages_and_comments_name_exist(_):
     assert not unknown, '\n'.join(sorted(set(unknown)))
 
 
-def on_a_terminal(script, directory, **variables):
-    """What the user sees. It must fit into the terminal's buffer."""
-    screen, terminal = pty.openpty()
-    with open(terminal, 'wb') as output:
-        subprocess.run(['bash', '-c', script], cwd=directory, stdin=subprocess.DEVNULL, stdout=output,
-                       stderr=output, timeout=SLOW_S, env={**environment(), **variables})
-    shown = b''
-    with open(screen, 'rb', buffering=0) as file, contextlib.suppress(OSError):  # EIO marks the end
-        while part := file.read(4096):
-            shown += part
-    return shown.decode().replace('\r\n', '\n')
+def texts_for_users():
+    """The whole text of each file outside tests/ that is no page: messages, alerts, units and settings."""
+    for name in sorted(tree()):
+        if (ROOT / name).is_file() and not name.startswith('tests/') and not name.endswith(('.md', '.png')):
+            text = (ROOT / name).read_text(errors='replace')
+            yield name, re.sub(r'"\s*\\?\n\s*"', '', text)  # C continues a string on the next line
 
 
-def test_the_shell_session_of_the_readme_shows_its_true_output(cluster):
-    node = cluster.start('abc')[0]
-    built = cluster.directory / 'build/release/proto/client'
-    built.mkdir(parents=True)
-    (built / 'shoal').symlink_to(os.path.abspath(SHOAL))
-    session = snippet('README.md', 'console')
-    script = ''.join(f'echo {shlex.quote("$ " + command)}\n{command}\n'
-                     for command in re.findall(r'^\$ (.*)', session, re.M))
-    shown = on_a_terminal(script, cluster.directory, SHOAL_NODES=node.address)
-    assert re.fullmatch(re.sub(r'\w+\\\.\\\.\\\.', r'\\S+', re.escape(session)), shown), shown
-
-
-def python(cluster, name, text):
-    """Saves and runs a program. It must print what the comments behind its `print` calls say."""
-    node = cluster.nodes[0]
-    (cluster.directory / name).write_text(text)
-    said = execute(cluster.directory, '/usr/bin/python3', '-B', name, SHOAL_NODES=node.address,
-                   PYTHONPATH=str(ROOT / 'proto/client/python'))
-    assert said == ''.join(re.findall(r'print\(.*# (.*\n)', text)), said
-
-
-def test_the_python_of_the_readme_works_as_written(cluster):
-    cluster.start('abc')
-    python(cluster, 'cart.py', snippet('README.md', 'python'))
-
-
-RECIPES_IN_CONFLICT = """
-import contextlib
-from concurrent.futures import ThreadPoolExecutor
-from baskets import add, carts, products
-from locks import db, publish, reports
-
-with ThreadPoolExecutor(3) as pool:
-    list(pool.map(add, ['eve'] * 3, ['jam', 'milk', 'milk']))
-ordered = carts.read('eve')
-assert ordered.value == {b'jam': 1, b'milk': 2}
-add('eve', 'milk')
-carts.delete('eve', context=ordered.context)
-assert products('eve') == {b'milk': 1}, 'the checkout took more or less than it saw'
-with db.lock('locks', 'report') as lock:
-    publish('newer', lock.token)
-with contextlib.suppress(RuntimeError):
-    publish('of an earlier holder', lock.token - 1)
-assert reports.get('daily').value['text'] == 'newer'
-"""
-
-
-def test_the_recipes_work_as_written(cluster):
-    node, *others = cluster.start('abc')
-    for name, heading in {'names': '## Unique names', 'locks': '## Locks', 'counts': 'and quotas',
-                          'rates': '## Rate limits', 'sessions': '## Sessions',
-                          'baskets': '## A cart', 'views': '## Views and likes'}.items():
-        python(cluster, f'{name}.py', snippet(RECIPES, 'python', heading))
-    python(cluster, 'conflict.py', RECIPES_IN_CONFLICT)
-    assert node.call('get', 'rates', 'ann', {'typed': True})['expires_ms']
-    for other in others:
-        other.kill()
-    cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
-    python(cluster, 'alone.py', cart.replace("('baskets',", "('baskets', w=1, pw=0, r=1,"))
+def test_the_pages_that_messages_and_alerts_name_exist(_):
+    named = {(source, name, anchor) for source, text in texts_for_users()
+             for name, anchor in re.findall(PAGE_NAME, text)
+             if not source.endswith('.links')}  # these make further names, for the Debian packages
+    assert len(named) > 20 and any(source.startswith('node/status/') for source, _, _ in named), named
+    unknown = []
+    for source, name, anchor in sorted(named):
+        ending = '/' + re.sub(r'^.*\bmanual/', 'manual/', name.lstrip('./'))  # also as installed
+        found = [page for page in pages() if f'/{page}'.endswith(ending)]
+        if not any(not anchor or has_anchor(page, anchor) for page in found):
+            unknown.append(f'{source}: {name}#{anchor}')
+    assert not unknown, '\n'.join(unknown)
 
 
 if __name__ == '__main__':

@@ -1,30 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """deploy/cluster grows, shrinks and cuts regions. A copy of it runs here, whose build steps do nothing."""
-import os
-import pathlib
 import re
-import shutil
 import socket
 import subprocess
 
-from harness.cluster import SLOW_S, Client, environment, free_block, is_free, run, wait_until
+from harness.checkout import make_checkout
+from harness.cluster import SLOW_S, Client, free_block, is_free, run, wait_until
 
 PORT = free_block(207)  # there is no room for a second block
 
 
 def copy_of_the_script(cluster, home):
-    deploy, original = cluster.directory / 'deploy', pathlib.Path(__file__).resolve().parents[3] / 'deploy'
-    shutil.copytree(original / 'local', deploy / 'local')
-    shutil.copy(original / 'cluster', deploy)
-    (cluster.directory / 'build').symlink_to(os.environ['BUILD'])
-    for name in 'build', 'install-packages', 'ninja':
-        (deploy / name).symlink_to(shutil.which('true'))
+    environment = make_checkout(cluster.directory)
 
     def script(words, code=0, **variables):
-        done = subprocess.run([deploy / 'cluster', *words.split()], text=True, capture_output=True,
-                              timeout=2 * SLOW_S, env={
-                                  **environment(), 'PATH': f'{deploy}:{os.environ["PATH"]}', **variables,
-                                  'CLUSTER_DIR': home, 'CLUSTER_BUILD': cluster.directory / 'build'})
+        done = subprocess.run([cluster.directory / 'deploy/cluster', *words.split()], text=True,
+                              capture_output=True, timeout=2 * SLOW_S,
+                              env={**environment, **variables, 'CLUSTER_DIR': home})
         assert code in (done.returncode, None), done
         return done.stdout + done.stderr
     return script
