@@ -15,7 +15,7 @@ proto_lib = static_library('proto',
   gnu_symbol_visibility: 'hidden')
 proto_dep = declare_dependency(link_with: proto_lib, include_directories: root)
 tls_lib = static_library('tls', 'io/tls_context.c', 'io/tls_judge.c', 'io/tls_names.c',
-  'io/tls_stream.c',
+  'io/tls_served.c', 'io/tls_stream.c',
   include_directories: root, dependencies: dep_openssl, gnu_symbol_visibility: 'hidden')
 tls_dep = declare_dependency(link_with: tls_lib, dependencies: proto_dep)
 packed_json_lib = static_library('packed_json',

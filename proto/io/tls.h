@@ -63,6 +63,7 @@ struct tls_verdict {
     struct tls_period begins_last, ends_first; /* of the whole chain */
     const char *fault;           /* why clients refuse it at any time; NULL: they do not */
     char faulty[TLS_WORDS_SIZE]; /* which certificate has that fault, as in `whose` */
+    bool anchored; /* the chain ends in a root, which it includes or the system knows */
 };
 
 /* Checks a server's own certificate and its chain as a client does, but for names and trust. */
@@ -78,6 +79,10 @@ struct tls_date tls_date_of(int64_t seconds);
 
 /* Whether the context's own certificate is made out to this host name or IP address. */
 bool tls_context_covers(const struct tls_context *context, const char *host);
+/* Whether it has an IP address only as its common name or as a DNS name, where no client looks. */
+bool tls_context_misnames(const struct tls_context *context,
+                          char ret_address[static TLS_NAME_SIZE]);
+#define TLS_ADDRESS_HINT "clients accept an IP address only as subjectAltName=IP:ADDRESS"
 
 struct tls_stream;
 
@@ -93,11 +98,49 @@ struct tls_names {
 void tls_names_add(struct tls_names *names, const struct tls_context *context, const char *name);
 void tls_names_note(struct tls_names *names, const struct tls_context *context,
                     const struct tls_stream *stream, int fd);
-/* Drops those that a certificate lacks which is taken nevertheless. */
-void tls_names_forget(struct tls_names *names, const struct tls_context *context);
-/* Whether the certificate has them all. If not, `ret_error` is a sentence. */
-bool tls_names_kept(const struct tls_names *names, const struct tls_context *renewed,
-                    const struct tls_files *files, char ret_error[static TLS_ERROR_SIZE]);
+
+/* The certificate of a server, which follows its files. The old one stays in use if clients would
+ * refuse the new one: for the dates or the purpose of its chain, for a missing intermediate
+ * authority, or because it lacks a name that they have used.
+ *
+ * The owner sets `files` and zeroes the rest. One thread calls the functions. If other threads use
+ * `context`, `verdict`, `names` or `error`, it holds their lock around tls_served_renew. */
+struct tls_served {
+    struct tls_files files;
+    struct tls_context *context; /* NULL: none has been taken yet */
+    struct tls_verdict verdict;  /* on `context` */
+    struct tls_names names;
+    char error[TLS_ERROR_SIZE]; /* why the files cannot be used; "": they can */
+    uint64_t read_as, seen_as;  /* results of tls_files_stamp */
+    int64_t judged_s;           /* when the files were last read */
+};
+
+/* What the files hold now. */
+struct tls_offer {
+    struct tls_context *context; /* NULL: they cannot be read */
+    struct tls_verdict verdict;
+};
+
+enum tls_due {
+    TLS_DUE_NOT,
+    TLS_DUE_CHANGED, /* the files have changed, and are at rest */
+    TLS_DUE_AGAIN,   /* the same files may be judged differently now, because time has passed */
+};
+
+/* Call it once or twice a second. It says whether to read the files and renew. */
+enum tls_due tls_served_watch(struct tls_served *served, int64_t now_s);
+/* Without a context in the result, `ret_error` is a sentence. */
+struct tls_offer tls_served_read(struct tls_served *served, char ret_error[static TLS_ERROR_SIZE]);
+/* Takes the offer into use, or drops it and returns false. `error` is that of tls_served_read, and
+ * then says why. `*ret_is_news` is false if the last renewal failed for the same reason. */
+bool tls_served_renew(struct tls_served *served, struct tls_offer offer, int64_t now_s,
+                      char error[static TLS_ERROR_SIZE], bool *ret_is_news);
+/* Takes an offer that has a context, even if clients will refuse it. */
+void tls_served_take(struct tls_served *served, struct tls_offer offer, int64_t now_s);
+/* tls_verdict_holds for the certificate in use. */
+bool tls_served_holds(const struct tls_served *served, int64_t now_s,
+                      char ret_error[static TLS_ERROR_SIZE]);
+void tls_served_fini(struct tls_served *served);
 
 /* Both return NULL if there is no memory. With `anonymous`, the handshake also succeeds for a
  * client that shows no certificate. A client accepts only a certificate for `host`, a name or an IP

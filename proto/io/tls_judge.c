@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <time.h>
 
-enum { DAY_S = 86400, NAME_SIZE = 65 };
+enum { DAY_S = 86400, NAME_SIZE = 65, PATH_STEPS_MAX = 10 };
 
 static int64_t unix_seconds(const ASN1_TIME *moment)
 {
@@ -31,21 +31,30 @@ struct tls_date tls_date_of(int64_t seconds)
     return date;
 }
 
-/* The words go into the log, so only plain characters of the certificate's name are kept. */
-static void describe(X509 *certificate, bool own, char ret_words[static TLS_WORDS_SIZE])
+/* The words go into the log, so only plain characters of the name are kept. */
+static void describe_authority(const X509_NAME *authority, char ret_words[static TLS_WORDS_SIZE])
 {
     char name[NAME_SIZE] = "";
 
-    (void)X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name,
-                                    sizeof(name));
+    (void)X509_NAME_get_text_by_NID(authority, NID_commonName, name, sizeof(name));
     for (char *at = name; *at; at++) {
         if (*at < ' ' || *at > '~' || *at == '"' || *at == '\\')
             *at = '?';
     }
+    (void)snprintf(ret_words, TLS_WORDS_SIZE, "the authority '%s'", name);
+}
+
+static void describe(X509 *certificate, bool own, char ret_words[static TLS_WORDS_SIZE])
+{
     if (own)
         (void)snprintf(ret_words, TLS_WORDS_SIZE, "the certificate");
     else
-        (void)snprintf(ret_words, TLS_WORDS_SIZE, "the authority '%s'", name);
+        describe_authority(X509_get_subject_name(certificate), ret_words);
+}
+
+static bool is_root(X509 *certificate)
+{
+    return X509_get_extension_flags(certificate) & EXFLAG_SS;
 }
 
 static struct tls_period period_of(X509 *certificate, bool own)
@@ -95,6 +104,8 @@ static void judge_chain(SSL_CTX *ssl, struct tls_verdict *verdict)
         (void)X509_verify_cert(check);
         path = X509_STORE_CTX_get0_chain(check);
     }
+    verdict->anchored =
+        sk_X509_num(path) > 0 && is_root(sk_X509_value(path, sk_X509_num(path) - 1));
     for (int i = 1; i < sk_X509_num(path); i++) {
         const struct tls_period period = period_of(sk_X509_value(path, i), false);
 
@@ -134,6 +145,57 @@ struct tls_verdict tls_context_judge(const struct tls_context *context)
     judge_authorities(context->ssl, &verdict);
     ERR_clear_error();
     return verdict;
+}
+
+/* The last certificate that a client reaches by following those that the server sends. */
+static X509 *top_of(SSL_CTX *ssl)
+{
+    X509 *top = SSL_CTX_get0_certificate(ssl);
+    STACK_OF(X509) *sent = NULL;
+
+    (void)SSL_CTX_get0_chain_certs(ssl, &sent);
+    /* The file may be in any order. A path has at most as many steps as there are certificates. */
+    for (int step = 0; step < MIN(sk_X509_num(sent), PATH_STEPS_MAX); step++) {
+        for (int i = 0; i < sk_X509_num(sent); i++) {
+            if (X509_check_issued(sk_X509_value(sent, i), top) == X509_V_OK)
+                top = sk_X509_value(sent, i);
+        }
+    }
+    return top;
+}
+
+/* The server cannot know which authorities its clients trust, but the old chain shows what they
+ * have needed. The new chain is suspect if it ends below an intermediate that was sent so far. A
+ * certificate without any chain is also suspect if its issuer is unknown, because public
+ * authorities alternate between several intermediates. */
+bool tls_chain_kept(const struct tls_context *old, const struct tls_offer *renewed,
+                    const struct tls_files *files, char ret_error[static TLS_ERROR_SIZE])
+{
+    X509 *top = top_of(renewed->context->ssl);
+    const X509_NAME *issuer = X509_get_issuer_name(top);
+    const bool bare = top == SSL_CTX_get0_certificate(renewed->context->ssl);
+    bool was_sent = false, was_trusted = false, had_intermediate = false;
+    STACK_OF(X509) *sent = NULL;
+    char words[TLS_WORDS_SIZE];
+
+    (void)SSL_CTX_get0_chain_certs(old->ssl, &sent);
+    for (int i = 0; i < sk_X509_num(sent); i++) {
+        X509 *each = sk_X509_value(sent, i);
+
+        had_intermediate |= !is_root(each);
+        was_sent |= !is_root(each) && X509_NAME_cmp(X509_get_subject_name(each), issuer) == 0;
+        was_trusted |= X509_NAME_cmp(X509_get_issuer_name(each), issuer) == 0;
+    }
+    ERR_clear_error();
+    if (renewed->verdict.anchored || !(was_sent || (bare && had_intermediate && !was_trusted)))
+        return true;
+    describe_authority(issuer, words);
+    (void)snprintf(ret_error, TLS_ERROR_SIZE,
+                   "the chain in %.200s lacks %s, so clients could not verify it: append that "
+                   "authority's certificate (with certbot, use fullchain.pem), or restart to do "
+                   "without it",
+                   files->certificate, words);
+    return false;
 }
 
 bool tls_verdict_holds(const struct tls_verdict *verdict, const struct tls_files *files,

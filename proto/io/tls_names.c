@@ -8,16 +8,49 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
+enum { NO_ADDRESS = -2 }; /* from X509_check_ip_asc: the text is not an IP address */
+
 bool tls_context_covers(const struct tls_context *context, const char *host)
 {
     X509 *own = SSL_CTX_get0_certificate(context->ssl);
     const size_t size = strlen(host);
+    const int as_address = X509_check_ip_asc(own, host, 0);
 
+    if (as_address != NO_ADDRESS)
+        return as_address == 1;
     /* A final dot is no part of the name, and a first one would match every name below it. */
     return size > 0 && host[0] != '.' &&
-           (X509_check_ip_asc(own, host, 0) == 1 ||
-            X509_check_host(own, host, size - (host[size - 1] == '.'),
-                            X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1);
+           X509_check_host(own, host, size - (host[size - 1] == '.'),
+                           X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+}
+
+static bool is_missing_address(X509 *own, const char *text)
+{
+    uint8_t address[sizeof(struct in6_addr)];
+
+    return (inet_pton(AF_INET, text, address) == 1 || inet_pton(AF_INET6, text, address) == 1) &&
+           X509_check_ip_asc(own, text, 0) != 1;
+}
+
+bool tls_context_misnames(const struct tls_context *context, char ret_address[static TLS_NAME_SIZE])
+{
+    X509 *own = SSL_CTX_get0_certificate(context->ssl);
+    GENERAL_NAMES *names = X509_get_ext_d2i(own, NID_subject_alt_name, NULL, NULL);
+    bool found = X509_NAME_get_text_by_NID(X509_get_subject_name(own), NID_commonName, ret_address,
+                                           TLS_NAME_SIZE) > 0 &&
+                 is_missing_address(own, ret_address);
+
+    for (int i = 0; !found && i < sk_GENERAL_NAME_num(names); i++) {
+        const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+
+        if (name->type != GEN_DNS)
+            continue;
+        (void)snprintf(ret_address, TLS_NAME_SIZE, "%.*s", ASN1_STRING_length(name->d.dNSName),
+                       (const char *)ASN1_STRING_get0_data(name->d.dNSName));
+        found = is_missing_address(own, ret_address);
+    }
+    GENERAL_NAMES_free(names);
+    return found;
 }
 
 void tls_names_add(struct tls_names *names, const struct tls_context *context, const char *name)

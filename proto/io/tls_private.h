@@ -21,3 +21,12 @@ const char *tls_asked_name(const struct tls_stream *stream);
 
 /* OpenSSL's words for its last error. Clears its errors. */
 const char *tls_take_reason(void);
+
+/* Drops the names that a certificate lacks which is taken nevertheless. */
+void tls_names_forget(struct tls_names *names, const struct tls_context *context);
+/* Whether the certificate has them all. If not, `ret_error` is a sentence. */
+bool tls_names_kept(const struct tls_names *names, const struct tls_context *renewed,
+                    const struct tls_files *files, char ret_error[static TLS_ERROR_SIZE]);
+/* False, with a sentence: the new chain seems to lack an intermediate authority. */
+bool tls_chain_kept(const struct tls_context *old, const struct tls_offer *renewed,
+                    const struct tls_files *files, char ret_error[static TLS_ERROR_SIZE]);

@@ -3,9 +3,7 @@
  * The node's certificate, its key and the clients' authorities. The control's thread reads the
  * files: at the start, on a reload, and when one of them has changed. Unusable files leave the old
  * ones in use. Any thread may ask for the result.
- *
- * Files are also unusable if clients would refuse them: for the dates or the purpose of the chain,
- * or because a name is missing under which they have reached the certificate in use. */
+ * proto/io/tls.h says which files count as unusable. */
 #pragma once
 
 #include "node/node.h"
@@ -18,16 +16,10 @@
 /* Fields are private, but for `config`. */
 struct certificates {
     const struct node_config *config; /* the caller's */
-    uint64_t read_as, seen_as;        /* digests of the files' inodes, sizes and times */
-    unsigned rounds;                  /* of the watch */
     ev_timer watch;
     pthread_mutex_t mutex; /* guards what follows */
-    struct tls_context *context;
-    struct tls_verdict verdict;    /* on `context` */
-    char error[NODE_ERROR_SIZE];   /* of the files */
-    char refusal[NODE_ERROR_SIZE]; /* why clients refuse `context` now */
-    bool wanted;                   /* TLS is required, or a client has tried it */
-    struct tls_names names;
+    struct tls_served served;
+    bool wanted; /* TLS is required, or a client has tried it */
 };
 
 /* Reads the files. Not 0: `ret_error` is a sentence. certificates_fini is due either way. */

@@ -115,7 +115,8 @@ static bool listen_on(struct server *server, const char *text, enum gateway_prot
     freeaddrinfo(found);
     if (r == EADDRINUSE || server->listener_count == before)
         return server_log("cannot listen on %s: %s", text, strerror(r));
-    server_log("the gateway listens on %s%s://%s", name, server->tls ? "s" : "", text);
+    server_log("the gateway listens on %s%s://%s", name, server->certificate.context ? "s" : "",
+               text);
     return true;
 }
 
@@ -146,7 +147,7 @@ static void on_signal(struct ev_loop *loop, ev_signal *watcher, int events)
     (void)events;
     if (watcher->signum != SIGHUP)
         server_stop(server);
-    else if (server->tls)
+    else if (server->certificate.context)
         certificate_load(server);
 }
 
@@ -170,7 +171,7 @@ static void on_sweep(struct ev_loop *loop, ev_timer *watcher, int events)
     set_date(&server->gateway);
     gateway_sweep(&server->gateway);
     probes_send(server);
-    if (server->tls)
+    if (server->certificate.context)
         certificate_watch(server);
 }
 
@@ -276,7 +277,7 @@ bool gateway_serve(const struct gateway_settings *given, const struct gateway_pr
     close_listeners(&server);
     gateway_fini(&server.gateway);
     probes_close(&server);
-    tls_context_drop(server.tls);
+    tls_served_fini(&server.certificate);
     ev_loop_destroy(server.loop);
     return !server.failed;
 }

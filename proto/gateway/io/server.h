@@ -50,9 +50,7 @@ struct server {
         bool complained;
     } probe;
 
-    struct tls_context *tls;   /* NULL: plain text */
-    uint64_t read_as, seen_as; /* digests of its files' inodes, sizes and times */
-    struct tls_names names;
+    struct tls_served certificate; /* without a context: plain text */
 };
 
 static inline struct server *server_of(struct gateway *gateway)

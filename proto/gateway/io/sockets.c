@@ -45,7 +45,8 @@ static void take_records(struct client_socket *socket, struct bytes arrived)
     if (socket->shaking)
         r = tls_handshake(socket->tls, &arrived, &socket->wire);
     if (socket->shaking && r == 0)
-        tls_names_note(&server->names, server->tls, socket->tls, socket->watcher.fd);
+        tls_names_note(&server->certificate.names, server->certificate.context, socket->tls,
+                       socket->watcher.fd);
     socket->shaking = r != 0;
     if (r == 0)
         r = tls_open(socket->tls, arrived, &connection->input, &socket->wire);
@@ -90,7 +91,7 @@ void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id proto
 
         /* Unread input would make the kernel reset the connection, and drop the refusal. */
         (void)recv(fd, request, sizeof(request), 0);
-        if (!server->tls)
+        if (!server->certificate.context)
             (void)send(fd, refusal, strlen(refusal), MSG_NOSIGNAL);
         (void)close(fd);
         mem_free(socket);
@@ -101,10 +102,10 @@ void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id proto
     set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S);
     ev_io_init(&socket->watcher, on_socket, fd, EV_READ);
     ev_io_start(server->loop, &socket->watcher);
-    if (!server->tls)
+    if (!server->certificate.context)
         return;
     socket->connection->encrypted = socket->shaking = true;
-    socket->tls = tls_accept(server->tls, false);
+    socket->tls = tls_accept(server->certificate.context, false);
     if (!socket->tls)
         gateway_hang_up(socket->connection);
 }

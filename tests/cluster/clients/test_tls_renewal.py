@@ -5,6 +5,7 @@ import importlib
 import itertools
 import json
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -14,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness.certificates import Authority, connect, replace, use_tls
 from harness.client_rules import CLIENTS
-from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, wait_until, wait_whole
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, refused, run, wait_until, wait_whole
 
 sys.path.insert(0, str(CLIENTS / 'python'))
 shoal = importlib.import_module('shoal')
@@ -148,6 +149,46 @@ def test_clients_keep_their_files_while_the_changed_ones_are_unusable(cluster):
             wait_until('it uses the new files', lambda w=write: w() == 'ok')
 
 
+def test_a_renewal_must_not_lose_its_intermediate_authority(cluster):
+    root, other_root = Authority(cluster.directory), Authority(cluster.directory)
+    upper, sibling = Authority(cluster.directory, root), Authority(cluster.directory, root)
+    lower = Authority(cluster.directory, upper)
+
+    def install(issuer, *chain):
+        made = issuer.issue()
+        own = made.file.read_bytes().removesuffix(issuer.file.read_bytes())
+        replace(live, own + b''.join(each.file.read_bytes() for each in chain) + made.key.read_bytes())
+        return made.file.stem
+
+    live = cluster.directory / 'live.pem'
+    trust = root.context()
+    trust.load_verify_locations(other_root.file)
+    in_use = install(lower, lower, upper)
+    node = use_tls(cluster.add('a', tls_certificate_file=live).start(), trust)
+    wait_until('it serves', node.serves)
+    for issuer, chain, missing in ((lower, [], lower), (lower, [lower], upper), (sibling, [], sibling),
+                                   (other_root, [], other_root)):
+        install(issuer, *chain)
+        refused('refused', f"lacks the authority '{missing.file.stem}'", node.call, 'reload')
+        assert shown(node) == in_use
+    for issuer, *chain in ((sibling, sibling), (root,), (upper, upper), (other_root, other_root), (root,)):
+        in_use = install(issuer, *chain)
+        node.call('reload')
+        assert shown(node) == in_use
+
+
+def test_an_address_that_is_given_as_a_name_gets_a_warning(cluster):
+    root = Authority(cluster.directory)
+    live = replace(cluster.directory / 'live.pem', root.issue('DNS:127.0.0.1').joined())
+    node = cluster.add('a', tls_certificate_file=live, tls='optional').start()
+    wait_until('it serves', node.serves)
+    for names in 'IP:127.0.0.1,DNS:127.0.0.1', 'IP:127.0.0.1,DNS:192.0.2.7':
+        replace(live, root.issue(names).joined())
+        node.call('reload')
+    warned = re.findall(r'certificate-lacks-name name=(\S+) .*subjectAltName=IP:', node.log())
+    assert warned[0] == '127.0.0.1' and set(warned[1:]) == {'192.0.2.7'}, node.log()
+
+
 def test_the_gateway_judges_a_renewal_as_a_node_does(cluster):
     root = Authority(cluster.directory)
     first, last = root.issue(), root.issue('IP:127.0.0.1')
@@ -160,7 +201,7 @@ def test_the_gateway_judges_a_renewal_as_a_node_does(cluster):
         try:
             wait_until('it serves', lambda: shown(served))
             for bad, words in ((Authority(cluster.directory, root, -60).issue(), 'expired at'),
-                               (root.issue('DNS:localhost'), 'lacks the name 127.0.0.1')):
+                               (root.issue('DNS:localhost,DNS:127.0.0.1'), 'lacks the name 127.0.0.1')):
                 replace(live, bad.joined())
                 wait_until('it says why', lambda w=words: w in log.read_text())
                 assert shown(served) == first.file.stem
