@@ -17,6 +17,9 @@
  */
 enum { UPKEEP = AUTH_RATES, UPKEEP_PER_S = 1000 };
 
+/* A client has up to a thousand keys of one call under way, and a token has several clients. */
+enum { PREPARED_WRITES_MAX = 4000, PREPARED_S = 5 };
+
 struct told_use {
     uint8_t digest[AUTH_DIGEST_SIZE];
     uint32_t index; /* in the sender's list */
@@ -70,15 +73,39 @@ static void refuse(struct clients *clients, const struct client *client,
     clients_refuse(clients, client, request, message, &details);
 }
 
+/* A client reads a key's context before it overwrites or deletes the key. The reads of a large
+ * batch use up the rate for longer than the writes can wait. If the writes were refused, each
+ * repeat would pay for the reads again, and nothing would ever be stored. So each such read lets
+ * one write pass. That write is paid for like any other, so the average stays within the rate. */
+void rates_note_read_first(const struct clients *clients, const struct client *client)
+{
+    const uint64_t now_ns = clients->env->now_us * 1000;
+    struct tenant *tenant = client->tenant;
+
+    if (now_ns >= tenant->prepared_until_ns)
+        tenant->prepared_writes = 0;
+    tenant->prepared_writes = MIN(tenant->prepared_writes + 1, (uint64_t)PREPARED_WRITES_MAX);
+    tenant->prepared_until_ns = now_ns + PREPARED_S * SECOND_NS;
+}
+
+static bool is_prepared(const struct tenant *tenant, const struct rpc_request *request,
+                        uint64_t keys, uint64_t now_ns)
+{
+    return rpc_methods[request->method].role == AUTH_WRITE && keys <= tenant->prepared_writes &&
+           now_ns < tenant->prepared_until_ns;
+}
+
 bool rates_admit(struct clients *clients, struct client *client, const struct rpc_request *request,
                  uint64_t keys, uint64_t bytes)
 {
     const uint64_t *per_s = client_token(clients, client)->per_s;
     const uint64_t now_ns = clients->env->now_us * 1000;
     struct tenant *tenant = client->tenant;
-    unsigned rate = tenant->used_until_ns[AUTH_BYTES] > tenant->used_until_ns[AUTH_REQUESTS]
-                        ? AUTH_BYTES
-                        : AUTH_REQUESTS;
+    const bool prepared = is_prepared(tenant, request, keys, now_ns);
+    unsigned rate =
+        prepared || tenant->used_until_ns[AUTH_BYTES] > tenant->used_until_ns[AUTH_REQUESTS]
+            ? AUTH_BYTES
+            : AUTH_REQUESTS;
 
     if (rpc_method_is(request->method, RPC_UPKEEP))
         rate = UPKEEP;
@@ -95,6 +122,9 @@ bool rates_admit(struct clients *clients, struct client *client, const struct rp
         use(clients, &tenant->used_until_ns[UPKEEP], 1, UPKEEP_PER_S);
         return true;
     }
+    tenant->prepared_writes -= prepared ? keys : 0;
+    if (request->method == RPC_GET && request->options.head)
+        rates_note_read_first(clients, client);
     rates_spend(clients, client, AUTH_REQUESTS, keys);
     rates_spend(clients, client, AUTH_BYTES, bytes);
     return true;

@@ -27,6 +27,8 @@ struct tenant {
     uint64_t untold[AUTH_RATES]; /* use that the other loops do not know of */
     uint64_t turn_ns;            /* when the last refused request was told to come back */
     uint64_t answer_bytes;       /* of the last answer */
+    /* So many writes may pass the rate of requests until that time, because their reads have. */
+    uint64_t prepared_writes, prepared_until_ns;
 };
 
 /* Whether a holder of `held` may take more of something of which `used` of `max` are taken. It gets
@@ -56,5 +58,7 @@ MUST_CHECK bool rates_admit(struct clients *clients, struct client *client,
                             const struct rpc_request *request, uint64_t keys, uint64_t bytes);
 void rates_spend(struct clients *clients, const struct client *client, enum auth_rate rate,
                  uint64_t amount);
+/* It has begun a get with `head`, as clients send one before an overwrite or a delete. */
+void rates_note_read_first(const struct clients *clients, const struct client *client);
 void rates_tell(struct clients *clients); /* the other loops */
 void rates_take(struct clients *clients, struct bytes told);

@@ -198,6 +198,8 @@ static void begin_key(struct requests *requests, struct key_batch *batch, struct
     } else if (batch->full && rpc_method_is(decoded.method, RPC_READS_KEY)) {
         keep_result(requests, batch, decoded.id, bytes_of(NULL, 0));
     } else {
+        if (decoded.options.head)
+            rates_note_read_first(requests->clients, client);
         batch->under_way++;
         requests->env->request_bytes -= held; /* the batch must not crowd out its own keys */
         requests_begin(

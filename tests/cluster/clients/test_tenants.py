@@ -164,6 +164,17 @@ def metric(port, name, token):
     return found and int(found[1])
 
 
+def test_a_batch_past_the_rate_stores_the_keys_that_it_has_read(cluster):
+    (node,), tokens = start(cluster, shop={'requests_per_s': 20})
+    with package.Client(node.address, token=tokens.tokens['shop']) as db:
+        db.put_many('shop', {f'k{i}': 'v' for i in range(300)}, overwrite=True)
+    results = node.call('get_many', 'shop', [f'k{i}' for i in range(300)])['results']
+    assert [each['values'] for each in results] == [[b'v']] * 300
+    with tokens.connect(node, 'shop') as shop:  # the reads and the writes are paid for afterwards
+        answer, = shop.pipeline([('put', 'shop', 'unread', b'v')])
+        assert isinstance(answer, Refused) and answer.details['retry_after_ms'] > 15000, answer
+
+
 def test_a_rate_holds_for_all_loops_and_only_for_its_token(cluster):
     port = free_port()
     (node,), tokens = start(cluster, shop={'requests_per_s': 20}, loops=2, listen_admin=f'127.0.0.1:{port}')
