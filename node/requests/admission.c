@@ -270,6 +270,7 @@ void request_refuse_client(struct requests *requests, struct request_answer to,
     struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), request->options.retry);
     struct buffer *answer = answer_buffer(requests);
 
+    answer_note_outright(error, &details);
     rpc_error_encode(answer, request->id, error, why, &details);
     client_note_error(requests->clients, error, why, to.client);
     requests->env->counters.requests[request->method][error]++;

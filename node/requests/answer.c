@@ -128,6 +128,17 @@ static struct rpc_details tell_of_attempts(const struct request *request,
     return told;
 }
 
+/* The refusal of a retry says `may_apply`, because of the attempts before it. The gateway marks
+ * even first attempts as retries, so it needs to know that this attempt itself has done nothing. */
+void answer_note_outright(enum rpc_error error, struct rpc_details *details)
+{
+    if (details->may_apply == 1 && !details->name &&
+        (error == RPC_TOO_LARGE || error == RPC_WRONG_TYPE || error == RPC_TOO_MANY_SIBLINGS)) {
+        details->name = "outright";
+        details->number = 1;
+    }
+}
+
 enum request_next request_fail(struct requests *requests, struct request *request,
                                enum rpc_error error, const struct rpc_details *details,
                                const char *format, ...)
@@ -138,6 +149,8 @@ enum request_next request_fail(struct requests *requests, struct request *reques
     va_list arguments;
 
     assert(error != RPC_OK);
+    if (details->may_apply == 0 && !request->in_doubt && !request->forwarded_here)
+        answer_note_outright(error, &told);
     va_start(arguments, format);
     (void)vsnprintf(message, sizeof(message), format, arguments);
     va_end(arguments);

@@ -109,6 +109,8 @@ request_fail(struct requests *requests, struct request *request, enum rpc_error 
 /* Tells the peer that forwarded it that nothing was done here, so that it may ask another node. */
 enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome);
+/* For an attempt that has certainly changed nothing. */
+void answer_note_outright(enum rpc_error error, struct rpc_details *details);
 /* The member `old` lacks the feature that offers `what`. `may_refuse`: as by request_refuse. */
 enum request_next request_lack_feature(struct requests *requests, struct request *request,
                                        const char *what, const char *old, bool may_refuse);
