@@ -14,6 +14,7 @@ enum feature {
     FEATURE_REGIONS,
     FEATURE_CANCEL_REMOVAL,
     FEATURE_KEY_TTL,
+    FEATURE_RECEIPTS, /* a register may have thousands of receipts, which are packed */
     FEATURE_COUNT
 };
 
@@ -22,11 +23,10 @@ enum { FEATURES_KNOWN = (1 << FEATURE_COUNT) - 1 }; /* sets of features have a b
 /* For store/FORMAT and the clients' `hello`. */
 static inline const char *feature_name(enum feature feature)
 {
-    static const char *const names[FEATURE_COUNT] = {[FEATURE_REGISTERS] = "registers",
-                                                     [FEATURE_TYPES] = "types",
-                                                     [FEATURE_REGIONS] = "regions",
-                                                     [FEATURE_CANCEL_REMOVAL] = "cancel_removal",
-                                                     [FEATURE_KEY_TTL] = "key_ttl"};
+    static const char *const names[FEATURE_COUNT] = {
+        [FEATURE_REGISTERS] = "registers", [FEATURE_TYPES] = "types",
+        [FEATURE_REGIONS] = "regions",     [FEATURE_CANCEL_REMOVAL] = "cancel_removal",
+        [FEATURE_KEY_TTL] = "key_ttl",     [FEATURE_RECEIPTS] = "receipts"};
 
     return names[feature];
 }

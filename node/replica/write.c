@@ -21,6 +21,9 @@ int replica_write(struct replica *replica, const struct store_record *record)
     if (record->key.bucket.size == 0 && r == 0) {
         replica->register_writes[record->key.position % REGISTER_WRITE_SLOTS] = replica->appended;
         replica_need_feature(replica, FEATURE_REGISTERS);
+        if (!(replica->files.features & feature_bit(FEATURE_RECEIPTS)) &&
+            register_has_packed_receipts(record->object))
+            replica_need_feature(replica, FEATURE_RECEIPTS);
     }
     return r;
 }

@@ -121,6 +121,14 @@ bool register_has_value(const struct register_record *record)
     return register_view_of(record->state, &view) && view.has_value;
 }
 
+bool register_has_packed_receipts(struct bytes encoded_record)
+{
+    struct register_record record;
+    struct register_view view;
+
+    return decode(encoded_record, &record, &view) && view.packed_receipts.size > 0;
+}
+
 bool register_empty(const struct register_record *record, uint64_t wall_ms, struct buffer *buffer)
 {
     struct register_record head = *record;

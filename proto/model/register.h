@@ -53,6 +53,7 @@ void register_encode(const struct register_record *record, struct buffer *buffer
 /* False: the bytes are no record, or its state is malformed. */
 MUST_CHECK bool register_decode(struct bytes bytes, struct register_record *ret_record);
 bool register_has_value(const struct register_record *record); /* it may have expired */
+bool register_has_packed_receipts(struct bytes encoded_record);
 
 /* Appends the record without its value, if that had expired by `wall_ms`. False: it had not. */
 MUST_CHECK bool register_empty(const struct register_record *record, uint64_t wall_ms,

@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/model/register_state.h"
 
+#include "proto/model/receipts.h"
+
 #include <stdlib.h>
 
-enum { FLAG_VALUE = 1 << 0, FLAG_AHEAD = 1 << 1, CALLER_AT = 8 };
-
-/* As it is encoded. */
-struct receipt {
-    struct request_id id;
-    uint8_t version[8], sum[8], verdict;
-};
-static_assert(sizeof(struct receipt) == 33, "receipts are copied as they lie");
+enum { FLAG_VALUE = 1 << 0, FLAG_AHEAD = 1 << 1, FLAG_PACKED = 1 << 2, CALLER_AT = 8 };
+enum { CLOCKS_APART_MS = 1000 }; /* an id that is further ahead comes from a wrong clock */
 
 bool register_view_of(struct bytes encoded, struct register_view *ret_view)
 {
@@ -23,20 +19,37 @@ bool register_view_of(struct bytes encoded, struct register_view *ret_view)
     ret_view->expires_ms = reader_u64(&reader);
     ret_view->forgotten_ms = reader_u64(&reader);
     ret_view->receipts = reader_bytes(&reader, reader_u8(&reader) * sizeof(struct receipt));
+    ret_view->packed_receipts =
+        reader_bytes(&reader, flags & FLAG_PACKED ? reader_u32(&reader) : 0);
     ret_view->value = reader_bytes(&reader, reader_u32(&reader));
-    return !reader.failed && reader.rest.size == 0 && flags <= (FLAG_VALUE | FLAG_AHEAD) &&
+    return !reader.failed && reader.rest.size == 0 &&
+           flags <=
+               (FLAG_VALUE | FLAG_AHEAD | (ret_view->packed_receipts.size ? FLAG_PACKED : 0)) &&
            (ret_view->has_value || (ret_view->value.size == 0 && ret_view->expires_ms == 0));
+}
+
+bool register_view_receipts(const struct register_view *view, struct buffer *receipts)
+{
+    const bool whole = receipts_unpack(view->packed_receipts, receipts);
+
+    buffer_append(receipts, view->receipts.data, view->receipts.size);
+    return whole;
 }
 
 void register_view_encode(const struct register_view *view, struct buffer *buffer)
 {
     assert(view->value.size <= UINT32_MAX);
-    buffer_append_u8(buffer, (view->has_value ? FLAG_VALUE : 0) | (view->ahead ? FLAG_AHEAD : 0));
+    buffer_append_u8(buffer, (view->has_value ? FLAG_VALUE : 0) | (view->ahead ? FLAG_AHEAD : 0) |
+                                 (view->packed_receipts.size ? FLAG_PACKED : 0));
     buffer_append_u64(buffer, view->version);
     buffer_append_u64(buffer, view->expires_ms);
     buffer_append_u64(buffer, view->forgotten_ms);
     buffer_append_u8(buffer, (uint8_t)(view->receipts.size / sizeof(struct receipt)));
     buffer_append(buffer, view->receipts.data, view->receipts.size);
+    if (view->packed_receipts.size > 0) {
+        buffer_append_u32(buffer, (uint32_t)view->packed_receipts.size);
+        buffer_append(buffer, view->packed_receipts.data, view->packed_receipts.size);
+    }
     buffer_append_u32(buffer, (uint32_t)view->value.size);
     buffer_append(buffer, view->value.data, view->value.size);
 }
@@ -98,23 +111,48 @@ static int later_first(const void *a, const void *b)
     return request_id_compare(&((const struct receipt *)b)->id, &((const struct receipt *)a)->id);
 }
 
+static bool packs_receipts(const struct register_rules *rules)
+{
+    return rules->receipts_max > REGISTER_RECEIPTS_MAX;
+}
+
+/* Sorting thousands of receipts would cost more than the rest of a write. So a long list may grow a
+ * sixteenth past its limit, and is then cut back at once. */
 static void forget_receipts(struct register_state *state, const struct register_rules *rules)
 {
     struct receipt *at = (struct receipt *)state->receipts.data;
     const size_t count = state->receipts.size / sizeof(*at);
+    const size_t slack = packs_receipts(rules) ? rules->receipts_max / 16 : 0;
+    const size_t limit = count > rules->receipts_max + slack ? rules->receipts_max : count;
     size_t kept = 0;
 
-    if (count > rules->receipts_max)
+    if (count > limit)
         qsort(at, count, sizeof(*at), later_first);
     for (size_t i = 0; i < count; i++) {
         const uint64_t id_ms = time_of(&at[i]);
 
-        if (kept < rules->receipts_max && id_ms + rules->purge_delay_ms >= rules->wall_ms)
+        if (kept < limit && id_ms + rules->purge_delay_ms >= rules->wall_ms)
             at[kept++] = at[i];
         else
             state->forgotten_ms = MAX(state->forgotten_ms, id_ms);
     }
     state->receipts.size = kept * sizeof(*at);
+}
+
+/* Packs all receipts but the latest, which it returns. Purging needs only that one's time. */
+static struct bytes pack_receipts(struct register_state *state, struct buffer *packed)
+{
+    struct receipt *at = (struct receipt *)state->receipts.data;
+    const size_t last = state->receipts.size / sizeof(*at) - 1;
+    const struct receipt displaced = at[last];
+    size_t latest = last;
+
+    for (size_t i = 0; i < last; i++)
+        latest = time_of(&at[i]) > time_of(&at[latest]) ? i : latest;
+    at[last] = at[latest];
+    at[latest] = displaced;
+    receipts_pack(bytes_of(at, last * sizeof(*at)), packed);
+    return bytes_of(&at[last], sizeof(*at));
 }
 
 /* --- numbers --- */
@@ -197,7 +235,8 @@ void register_state_load(struct register_state *state, const struct register_rec
                                      .receipts = state->receipts,
                                      .value = view.value};
     buffer_clear(&state->receipts);
-    buffer_append(&state->receipts, view.receipts.data, view.receipts.size);
+    if (!register_view_receipts(&view, &state->receipts))
+        state->forgotten_ms = register_latest_id_ms(view.forgotten_ms, view.receipts);
     if (state->expires_ms != 0 && state->expires_ms <= rules->wall_ms)
         remove_value(state);
 }
@@ -261,6 +300,23 @@ static bool id_is_ahead(const struct register_state *state, uint64_t id_ms, uint
                        REGISTER_ID_AHEAD_MS;
 }
 
+/* The receipts with the earliest ids are dropped first. If a client whose clock is ahead could fill
+ * the list, the ids of clients with a right clock would be too old as soon as they were made. So
+ * ids from the future get only a quarter of the list. */
+static bool future_is_full(const struct register_state *state, uint64_t id_ms,
+                           const struct register_rules *rules)
+{
+    const struct receipt *at = (const struct receipt *)state->receipts.data;
+    const uint64_t present_ms = MAX(rules->wall_ms, state->forgotten_ms) + CLOCKS_APART_MS;
+    size_t count = 0;
+
+    if (id_ms <= present_ms || !packs_receipts(rules))
+        return false;
+    for (size_t i = 0; i < state->receipts.size / sizeof(*at); i++)
+        count += time_of(&at[i]) > present_ms;
+    return count >= rules->receipts_max / 4;
+}
+
 struct register_outcome register_state_apply(struct register_state *state,
                                              const struct register_request *request,
                                              const struct register_rules *rules)
@@ -282,7 +338,7 @@ struct register_outcome register_state_apply(struct register_state *state,
                                          .after_ms =
                                              MAX(state->forgotten_ms, last ? time_of(last) : 0)};
     }
-    if (id_is_ahead(state, id_ms, rules->wall_ms))
+    if (id_is_ahead(state, id_ms, rules->wall_ms) || future_is_full(state, id_ms, rules))
         return (struct register_outcome){.verdict = REGISTER_ID_AHEAD};
     outcome = try_write(state, request, rules);
     /* The first attempt of a refused retry may still arrive, and must be refused too. */
@@ -294,14 +350,20 @@ struct register_outcome register_state_apply(struct register_state *state,
 void register_state_save(struct register_state *state, const struct register_rules *rules,
                          struct buffer *buffer)
 {
-    assert(rules->receipts_max <= UINT8_MAX);
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+    struct bytes receipts;
+
     forget_receipts(state, rules);
+    receipts = buffer_bytes(&state->receipts);
+    if (receipts.size > REGISTER_RECEIPTS_MAX * sizeof(struct receipt))
+        receipts = pack_receipts(state, &packed);
     register_view_encode(&(struct register_view){.has_value = state->has_value,
                                                  .ahead = state->ahead,
                                                  .version = state->version,
                                                  .expires_ms = state->expires_ms,
                                                  .forgotten_ms = state->forgotten_ms,
-                                                 .receipts = buffer_bytes(&state->receipts),
+                                                 .receipts = receipts,
+                                                 .packed_receipts = buffer_bytes(&packed),
                                                  .value = state->value},
                          buffer);
 }

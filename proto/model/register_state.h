@@ -2,15 +2,18 @@
  *
  * The state of a register, and what requests do to it. Only a proposer changes a state.
  *
- *     state     flags u8 (1: has a value, 2: ahead) | version u64 | expires_ms u64
- *               | forgotten_ms u64 | u8 count, receipts | u32 size, value
- *     receipt   request id | version u64 | sum i64 | verdict u8 */
+ *     state     flags u8 (1: has a value, 2: ahead, 4: packed) | version u64 | expires_ms u64
+ *               | forgotten_ms u64 | u8 count, receipts | if packed: u32 size, packed receipts
+ *               | u32 size, value
+ *
+ * receipts.h has both forms of a receipt. The one with the latest id is never packed. */
 #pragma once
 
 #include "proto/model/register.h"
 
 enum {
-    REGISTER_RECEIPTS_MAX = 128,
+    REGISTER_RECEIPTS_MAX = 128,         /* more are packed, which a node before 0.5 cannot read */
+    REGISTER_PACKED_RECEIPTS_MAX = 4000, /* enough for 40 s at 100 writes a second */
     REGISTER_EPOCH_VERSIONS = 1 << 24,
     REGISTER_ID_AHEAD_MS = 60000,
 };
@@ -85,9 +88,11 @@ struct register_state {
 struct register_view {
     bool has_value, ahead;
     uint64_t version, expires_ms, forgotten_ms;
-    struct bytes receipts, value;
+    struct bytes receipts, packed_receipts, value;
 };
 MUST_CHECK bool register_view_of(struct bytes encoded, struct register_view *ret_view);
+/* Appends all its receipts, unpacked. False: some are malformed, and were left out. */
+MUST_CHECK bool register_view_receipts(const struct register_view *view, struct buffer *receipts);
 void register_view_encode(const struct register_view *view, struct buffer *buffer);
 /* The `after_version` with which an import writes a register that has `version` in the file. */
 uint64_t register_import_floor(uint64_t version, uint64_t wall_ms);

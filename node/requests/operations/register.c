@@ -91,7 +91,7 @@ static enum request_next fail_for_id(struct requests *requests, struct request *
         return request_fail(
             requests, request, RPC_BAD_REQUEST, &details,
             "`request_id` must begin with the Unix time in milliseconds; its time is "
-            "more than a minute ahead of this node's clock");
+            "too far ahead of the cluster's clock");
     }
     details.name = "after_ms";
     details.number = MAX(request->proposing.outcome.after_ms, requests->env->wall_ms);

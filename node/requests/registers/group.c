@@ -71,6 +71,9 @@ static struct register_rules rules_of(const struct requests *requests,
                                       const struct proposer *proposer)
 {
     const struct node_config *config = &requests->env->config;
+    const unsigned receipts_max = cluster_lacks_feature(requests->cluster, FEATURE_RECEIPTS)
+                                      ? REGISTER_RECEIPTS_MAX
+                                      : REGISTER_PACKED_RECEIPTS_MAX;
 
     return (struct register_rules){
         .wall_ms = requests->env->wall_ms,
@@ -79,7 +82,7 @@ static struct register_rules rules_of(const struct requests *requests,
         .epoch_versions = config->register_epoch_versions ? config->register_epoch_versions
                                                           : REGISTER_EPOCH_VERSIONS,
         .receipts_max =
-            config->register_receipts_max ? config->register_receipts_max : REGISTER_RECEIPTS_MAX};
+            config->register_receipts_max ? config->register_receipts_max : receipts_max};
 }
 
 /* A write without an id needs one, in case its round must be repeated. Each `struct request`

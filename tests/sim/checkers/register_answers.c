@@ -88,12 +88,15 @@ void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
                              .end_us = cluster->heap.now_us,
                              .outcome = HISTORY_DONE,
                              .version = view->has_value ? view->version : 0};
+    CLEANUP(buffer_fini) struct buffer receipts = {0};
 
+    if (!register_view_receipts(view, &receipts))
+        register_broken(cluster, key, "a majority has malformed receipts");
     if (view->has_value && !history_value_decode(view->value, &get.value))
         register_broken(cluster, key, "a majority has a value that nobody wrote");
     (void)history_add(&held->history, &get);
     cluster->register_checker.states++;
-    for (struct reader reader = {.rest = view->receipts}; reader.rest.size > 0;) {
+    for (struct reader reader = {.rest = buffer_bytes(&receipts)}; reader.rest.size > 0;) {
         const struct request_id *id = (const void *)reader_bytes(&reader, sizeof(*id)).data;
         const uint64_t version = reader_u64(&reader), sum = reader_u64(&reader);
         const bool wrote = reader_u8(&reader) == REGISTER_DONE;

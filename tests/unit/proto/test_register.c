@@ -57,12 +57,31 @@ static void load(struct copy *copy, struct register_record *ret_record)
     register_state_load(&copy->state, ret_record, &copy->rules);
 }
 
+static void save(struct copy *copy, const struct register_record *before)
+{
+    struct buffer next = {0};
+
+    register_encode(&(struct register_record){.step = before->step + 1}, &next);
+    register_state_save(&copy->state, &copy->rules, &next);
+    buffer_fini(&copy->bytes);
+    copy->bytes = next;
+}
+
+static struct register_view view_of(struct copy *copy)
+{
+    struct register_record record;
+    struct register_view view;
+
+    load(copy, &record);
+    assert_true(register_view_of(record.state, &view));
+    return view;
+}
+
 /* A request without an id gets a new caller, a millisecond later. */
 static struct register_outcome run(struct copy *copy, struct register_request request)
 {
     struct register_outcome outcome;
     struct register_record record;
-    struct buffer next = {0};
 
     if (request_id_unix_ms(&request.id) == 0)
         request.id = id_at(++copy->rules.wall_ms, 100 + copy->callers++);
@@ -70,10 +89,7 @@ static struct register_outcome run(struct copy *copy, struct register_request re
     outcome = register_state_apply(&copy->state, &request, &copy->rules);
     if (!copy->state.changed)
         return outcome;
-    register_encode(&(struct register_record){.step = record.step + 1}, &next);
-    register_state_save(&copy->state, &copy->rules, &next);
-    buffer_fini(&copy->bytes);
-    copy->bytes = next;
+    save(copy, &record);
     load(copy, &record);
     return outcome;
 }
@@ -277,6 +293,73 @@ static void test_an_id_far_ahead_of_clock_and_register_is_refused(void **state)
     assert_int_equal(outlook_of(copy).end_ms, edge_ms + 1);
 }
 
+static void test_a_busy_register_keeps_thousands_of_outcomes_in_little_room(void **state)
+{
+    enum { WRITES = 4400, KEPT = REGISTER_PACKED_RECEIPTS_MAX };
+    struct copy *copy = *state;
+    struct register_outcome outcome;
+
+    copy->rules.receipts_max = KEPT;
+    copy->rules.purge_delay_ms = 60000;
+    for (unsigned i = 0; i < WRITES; i++) { /* a hundred a second, ten in each round */
+        const struct register_request add = {.action = REGISTER_ADD,
+                                             .id = id_at(copy->rules.wall_ms += 10, i),
+                                             .amount = i % 2 ? -3 : 1,
+                                             UNBOUNDED};
+        struct register_record record;
+
+        if (i % 10 == 0)
+            load(copy, &record);
+        assert_int_equal(register_state_apply(&copy->state, &add, &copy->rules).version, FIRST + i);
+        if (i % 10 == 9)
+            save(copy, &(struct register_record){0});
+    }
+    assert_in_range(copy->bytes.size, 12 * KEPT, 16 * KEPT);
+    assert_true(register_has_packed_receipts(buffer_bytes(&copy->bytes)));
+    for (unsigned i = WRITES - KEPT; i < WRITES; i += 222) {
+        outcome = RUN(ADD, .id = id_at(NOW_MS + 10 * (i + 1), i), .retry = true);
+        assert_true(outcome.version == FIRST + i && outcome.sum == 1 - (int64_t)i &&
+                    !outcome.changed);
+    }
+    assert_int_equal(RUN(ADD, .id = id_at(NOW_MS + 10, 0)).verdict, REGISTER_ID_TOO_OLD);
+    copy->rules.wall_ms += 2 * copy->rules.purge_delay_ms;
+    RUN(PUT);
+    assert_false(register_has_packed_receipts(buffer_bytes(&copy->bytes)));
+}
+
+static void test_a_clock_that_is_ahead_leaves_room_for_the_right_ones(void **state)
+{
+    struct copy *copy = *state;
+    unsigned done = 0;
+
+    copy->rules.receipts_max = 160;
+    for (unsigned i = 0; i < 200; i++)
+        done += RUN(DELETE, .id = id_at(NOW_MS + 30000 + i, 1000 + i)).verdict == REGISTER_DONE;
+    assert_int_equal(done, 40);
+    for (unsigned i = 0; i < 200; i++)
+        assert_int_equal(RUN(DELETE).verdict, REGISTER_DONE);
+    assert_int_equal(RUN(DELETE, .id = id_at(NOW_MS + 30000, 1000)).version, FIRST);
+    assert_int_equal(register_latest_id_ms(0, view_of(copy).receipts), NOW_MS + 30039);
+}
+
+static void test_malformed_packed_receipts_count_as_forgotten(void **state)
+{
+    struct copy *copy = *state;
+    struct register_view view;
+    struct buffer cut = {0};
+
+    copy->rules.receipts_max = 160;
+    for (unsigned i = 0; i < 140; i++)
+        RUN(PUT);
+    view = view_of(copy);
+    view.packed_receipts.size = 5;
+    register_encode(&(struct register_record){.step = 1}, &cut);
+    register_view_encode(&view, &cut);
+    buffer_fini(&copy->bytes);
+    copy->bytes = cut;
+    assert_int_equal(RUN(PUT, .id = id_at(NOW_MS + 100, 199)).verdict, REGISTER_ID_TOO_OLD);
+}
+
 #define WITH_COPY(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -294,6 +377,9 @@ int main(void)
         WITH_COPY(test_a_late_first_attempt_of_a_refused_retry_is_refused),
         WITH_COPY(test_an_id_whose_receipt_may_be_gone_is_not_applied),
         WITH_COPY(test_an_id_far_ahead_of_clock_and_register_is_refused),
+        WITH_COPY(test_a_busy_register_keeps_thousands_of_outcomes_in_little_room),
+        WITH_COPY(test_a_clock_that_is_ahead_leaves_room_for_the_right_ones),
+        WITH_COPY(test_malformed_packed_receipts_count_as_forgotten),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
