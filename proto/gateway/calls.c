@@ -127,5 +127,7 @@ uint64_t gateway_wake_us(const struct gateway *gateway)
 {
     if (!TAILQ_EMPTY(&gateway->due) || !STAILQ_EMPTY(&gateway->refusals))
         return 0;
-    return STAILQ_EMPTY(&gateway->pauses) ? UINT64_MAX : STAILQ_FIRST(&gateway->pauses)->due_us;
+    return MIN(budget_wake_us(gateway), STAILQ_EMPTY(&gateway->pauses)
+                                            ? UINT64_MAX
+                                            : STAILQ_FIRST(&gateway->pauses)->due_us);
 }

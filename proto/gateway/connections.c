@@ -10,7 +10,11 @@ enum {
     SLOW_US = 30 * SECOND_US,
     SLOW_US_PER_BYTE = 32,
     LINGER_US = 2 * SECOND_US, /* for a client to read its last answer and close */
-    SMALL_SIZE = 4 << 10,
+    /* While others wait for memory, a client that holds much may fall only so far behind. */
+    PRESSED_SLOW_US = 5 * SECOND_US,
+    SPARES_MAX = 128,
+    SPARE_US = 5 * SECOND_US,
+    SHRINK_SIZE = 256 << 10,
     /* A stop closes a connection that has been idle so long. A busy one is read a little longer,
      * since its next request may be on its way. */
     STOP_IDLE_US = 100 * 1000,
@@ -29,7 +33,9 @@ void gateway_init(struct gateway *gateway, const struct gateway_settings *settin
     *gateway = (struct gateway){.settings = settings, .driver = driver};
     TAILQ_INIT(&gateway->connections);
     TAILQ_INIT(&gateway->unserved);
+    TAILQ_INIT(&gateway->spares);
     TAILQ_INIT(&gateway->due);
+    TAILQ_INIT(&gateway->waiting);
     TAILQ_INIT(&gateway->tenants);
     STAILQ_INIT(&gateway->pauses);
     STAILQ_INIT(&gateway->refusals);
@@ -45,6 +51,10 @@ static void connection_free(struct gateway_connection *connection)
         TAILQ_REMOVE(&gateway->due, connection, due_link);
     if (!connection->served)
         TAILQ_REMOVE(&gateway->unserved, connection, unserved_link);
+    if (connection->spare)
+        TAILQ_REMOVE(&gateway->spares, connection, unserved_link);
+    gateway->spare_count -= connection->spare;
+    budget_settle(connection);
     TAILQ_REMOVE(&gateway->connections, connection, link);
     gateway->connection_count--;
     gateway->memory -= connection->counted;
@@ -102,7 +112,7 @@ static bool make_room(struct gateway *gateway)
 {
     struct gateway_connection *oldest = TAILQ_FIRST(&gateway->unserved);
 
-    if (gateway->connection_count < gateway->settings->connections_max)
+    if (gateway->connection_count - gateway->spare_count < gateway->settings->connections_max)
         return true;
     for (unsigned i = 0; oldest && oldest->calls > 0 && i < 64; i++)
         oldest = TAILQ_NEXT(oldest, unserved_link);
@@ -113,12 +123,30 @@ static bool make_room(struct gateway *gateway)
     return true;
 }
 
+/* A full gateway must still answer /healthz and /metrics. Only its request tells what a client
+ * wants, so each HTTP client beyond the limit gets a spare place for one request. */
+static void make_spare(struct gateway_connection *connection)
+{
+    struct gateway *gateway = connection->gateway;
+    struct gateway_connection *oldest = TAILQ_FIRST(&gateway->spares);
+
+    if (gateway->spare_count == SPARES_MAX) {
+        oldest->counters->refused += !oldest->gone && !(oldest->progress & GATEWAY_CLOSE);
+        gateway_hang_up(oldest);
+        connection_free(oldest);
+    }
+    connection->spare = connection->served = true;
+    gateway->spare_count++;
+    TAILQ_INSERT_TAIL(&gateway->spares, connection, unserved_link);
+}
+
 struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_protocol_id id,
                                           void *socket)
 {
+    const bool has_room = make_room(gateway);
     struct gateway_connection *connection;
 
-    if (!make_room(gateway)) {
+    if (!has_room && id != GATEWAY_HTTP) {
         gateway->counters[id].refused++;
         return NULL;
     }
@@ -133,7 +161,10 @@ struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_
     connection->counters->connections++;
     gateway->connection_count++;
     TAILQ_INSERT_TAIL(&gateway->connections, connection, link);
-    TAILQ_INSERT_TAIL(&gateway->unserved, connection, unserved_link);
+    if (has_room)
+        TAILQ_INSERT_TAIL(&gateway->unserved, connection, unserved_link);
+    else
+        make_spare(connection);
     return connection;
 }
 
@@ -143,6 +174,7 @@ void gateway_received(struct gateway_connection *connection, size_t size)
         buffer_clear(&connection->input);
     else if (connection->read_by_us)
         connection->read_by_us += size * SLOW_US_PER_BYTE;
+    gateway_count_memory(connection);
     gateway_touch(connection);
 }
 
@@ -158,13 +190,6 @@ void gateway_sent(struct gateway_connection *connection, size_t size)
 void gateway_request_began(struct gateway_connection *connection)
 {
     connection->read_by_us = 0;
-}
-
-bool gateway_has_room(const struct gateway_connection *connection, size_t size)
-{
-    const size_t others = connection->gateway->memory - connection->counted;
-
-    return size <= SMALL_SIZE || others + size <= GATEWAY_MEMORY_MAX;
 }
 
 static bool output_is_full(const struct gateway_connection *connection)
@@ -220,18 +245,19 @@ static void set_deadlines(struct gateway_connection *connection)
         connection->read_by_us = MIN(connection->read_by_us, now_us + SLOW_US);
 }
 
-/* An idle connection keeps no buffers. */
-static void count_memory(struct gateway_connection *connection)
+/* An idle connection keeps no buffers, and a busy one none that an earlier request has enlarged. */
+static void shrink_buffers(struct gateway_connection *connection)
 {
-    size_t size;
+    struct buffer *input = &connection->input;
 
-    if (connection->input.size == 0 || connection->gone)
-        buffer_fini(&connection->input);
+    if (input->size == 0 || connection->gone) {
+        buffer_fini(input);
+    } else if (input->capacity > SHRINK_SIZE && input->size < input->capacity / 4) {
+        input->data = mem_resize(input->data, input->size, 1);
+        input->capacity = input->size;
+    }
     if (connection->output.size == 0 || connection->gone)
         buffer_fini(&connection->output);
-    size = connection->input.size + connection->output.size + connection->unsent + connection->held;
-    connection->gateway->memory += size - connection->counted;
-    connection->counted = size;
 }
 
 static void attend(struct gateway_connection *connection)
@@ -247,7 +273,10 @@ static void attend(struct gateway_connection *connection)
     if (was_full && !output_is_full(connection))
         gateway_touch(connection);
     set_deadlines(connection);
-    count_memory(connection);
+    if (connection->gone && connection->protocol->orphaned)
+        connection->protocol->orphaned(connection);
+    shrink_buffers(connection);
+    budget_settle(connection);
     if (connection->gone && connection->wait_id &&
         connection->gateway->driver->abandon(connection->tenant, connection->wait_id))
         connection->calls--;
@@ -255,57 +284,61 @@ static void attend(struct gateway_connection *connection)
         connection_free(connection);
 }
 
-/* The size of an answer is not known beforehand, so gateway_has_room alone is no bound. */
-static void evict_largest(struct gateway *gateway)
-{
-    struct gateway_connection *largest = NULL, *connection;
-
-    TAILQ_FOREACH(connection, &gateway->connections, link)
-    {
-        if (!largest || connection->counted > largest->counted)
-            largest = connection;
-    }
-    if (largest)
-        evict(largest);
-}
-
 void gateway_run(struct gateway *gateway)
 {
     struct gateway_connection *connection;
 
     calls_end_due(gateway);
+    if (budget_wake_us(gateway) <= gateway->now_us)
+        budget_wake(gateway);
     /* Each has one turn, so that none can hold up the loop. */
     for (unsigned left = gateway->connection_count;
          left > 0 && (connection = TAILQ_FIRST(&gateway->due)); left--) {
         TAILQ_REMOVE(&gateway->due, connection, due_link); /* NOLINT(clang-analyzer-unix.Malloc) */
         connection->is_due = false;
         attend(connection);
-        if (gateway->memory > 2 * (size_t)GATEWAY_MEMORY_MAX)
-            evict_largest(gateway);
     }
+    while ((connection = budget_victim(gateway)))
+        evict(connection);
 }
 
-static void sweep(struct gateway_connection *connection)
+/* `early_us` brings its deadlines forward. */
+static bool is_slow(const struct gateway_connection *connection, uint64_t early_us)
+{
+    const uint64_t now_us = connection->gateway->now_us + early_us;
+
+    return (connection->read_by_us && now_us > connection->read_by_us) ||
+           (connection->write_by_us && now_us > connection->write_by_us);
+}
+
+static void sweep(struct gateway_connection *connection, bool pressed)
 {
     const struct gateway *gateway = connection->gateway;
     const uint64_t now_us = gateway->now_us;
     const bool idle = connection->progress == 0 && !connection->write_by_us && !connection->is_due;
+    /* An idle connection can hold an open transaction. */
+    const bool hoards = pressed && budget_holds_much(connection) &&
+                        (is_slow(connection, SLOW_US - PRESSED_SLOW_US) ||
+                         (idle && now_us > connection->active_us + PRESSED_SLOW_US));
 
-    if ((connection->read_by_us && now_us > connection->read_by_us) ||
-        (connection->write_by_us && now_us > connection->write_by_us))
+    if (hoards || is_slow(connection, 0))
         evict(connection);
+    else if (connection->spare && now_us > connection->opened_us + SPARE_US)
+        gateway_hang_up(connection);
     else if (gateway->stopping && idle && now_us >= connection->active_us + STOP_IDLE_US)
         gateway_hang_up(connection);
 }
 
 void gateway_sweep(struct gateway *gateway)
 {
+    const bool pressed = budget_is_pressed(gateway);
     struct gateway_connection *connection;
 
     TAILQ_FOREACH(connection, &gateway->connections, link)
     {
-        sweep(connection);
+        sweep(connection, pressed);
     }
+    budget_wake(gateway);
     tenants_sweep(gateway, false);
 }
 

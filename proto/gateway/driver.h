@@ -29,6 +29,7 @@ struct gateway_driver {
     void (*hang_up)(struct gateway_connection *connection); /* closes and frees the socket */
     /* Cancels a wait. False: it is too late, and the reply will come. */
     bool (*abandon)(struct gateway_tenant *tenant, uint64_t id);
+    void (*measure)(struct gateway *gateway); /* sets `handle_memory`; it may be NULL */
 };
 
 void gateway_init(struct gateway *gateway, const struct gateway_settings *settings,
@@ -43,7 +44,6 @@ const struct gateway_protocol *gateway_protocol(enum gateway_protocol_id id);
 /* These report that bytes were read or written; `size` may be 0. */
 void gateway_received(struct gateway_connection *connection, size_t size);
 void gateway_sent(struct gateway_connection *connection, size_t size);
-void gateway_touch(struct gateway_connection *connection); /* gateway_run will attend to it */
 bool gateway_wants_input(const struct gateway_connection *connection);
 void gateway_hang_up(struct gateway_connection *connection);
 
@@ -55,7 +55,20 @@ void gateway_sweep(struct gateway *gateway);
 void gateway_stop(struct gateway *gateway);
 bool gateway_has_stopped(const struct gateway *gateway);
 
+size_t gateway_budget(const struct gateway_settings *settings); /* in bytes */
+uint64_t gateway_connections_in_budget(const struct gateway_settings *settings);
+size_t gateway_memory_used(const struct gateway *gateway);
+/* If so, the driver keeps and reads as little as possible. */
+bool gateway_memory_is_tight(const struct gateway *gateway);
+
 /* Between the core's files. */
+void budget_settle(struct gateway_connection *connection); /* at the end of its turn */
+void budget_stop_waiting(struct gateway_connection *connection);
+uint64_t budget_wake_us(const struct gateway *gateway);
+void budget_wake(struct gateway *gateway);             /* lets those that wait ask again */
+bool budget_is_pressed(const struct gateway *gateway); /* one has waited long for the others */
+bool budget_holds_much(const struct gateway_connection *connection);
+struct gateway_connection *budget_victim(const struct gateway *gateway);
 void calls_end_due(struct gateway *gateway);
 bool tenants_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
 void tenants_leave(struct gateway_connection *connection);

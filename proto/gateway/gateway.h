@@ -27,7 +27,6 @@ enum {
     GATEWAY_REQUEST_SIZE_MAX = 16 << 20, /* a protocol refuses a larger request, and closes */
     GATEWAY_PIPELINE_MAX = 512,          /* with so many requests unanswered, it pauses */
     GATEWAY_OUTPUT_MAX = 1 << 20,        /* with so much unsent, `advance` is not called */
-    GATEWAY_MEMORY_MAX = 256 << 20,      /* `input`, `output` and `held` of all connections */
     GATEWAY_TENANTS_MAX = 128,           /* tokens in use at a time; each has a libshoal handle */
 };
 
@@ -44,11 +43,13 @@ struct gateway_connection;
 struct gateway_protocol {
     const char *name;      /* the label in metrics */
     size_t state_size;     /* of connection->state, which begins as zeroes; idle ones have it too */
-    const char *refusal;   /* is sent to a client that finds too many connections */
+    const char *refusal;   /* for a client that finds too many connections; HTTP has spare ones */
     const char *needs_tls; /* is sent to a client that omits TLS */
     size_t output_max;     /* if it needs more than GATEWAY_OUTPUT_MAX */
     /* If it leaves input unparsed because `output` is full, it returns GATEWAY_WORKING. */
     unsigned (*advance)(struct gateway_connection *connection);
+    /* Optional. It takes the place of `advance` once the socket is closed. */
+    void (*orphaned)(struct gateway_connection *connection);
     void (*end)(struct gateway_connection *connection); /* frees what the state points to */
 };
 
@@ -57,7 +58,7 @@ extern const struct gateway_protocol http_protocol, redis_protocol;
 
 /* Of one protocol. */
 struct gateway_counters {
-    uint64_t connections, accepted, refused, evicted;
+    uint64_t connections, accepted, refused, evicted, memory_waits;
     uint64_t requests, client_errors, server_errors;
     struct histogram latency_us;
 };
@@ -74,8 +75,9 @@ struct gateway {
     uint64_t certificate_until_s; /* Unix time; 0: no TLS */
     bool certificate_unusable;    /* the files have changed, and cannot be used */
     struct gateway_counters counters[GATEWAY_PROTOCOLS];
-    size_t memory;
-    unsigned connection_count, tenant_count;
+    size_t memory;        /* `input`, `output`, `unsent` and `held` of all connections */
+    size_t handle_memory; /* of libshoal's handles; the driver measures it */
+    unsigned connection_count, spare_count, tenant_count;
 
     struct redis_keys *redis; /* what the Redis connections share */
 
@@ -83,7 +85,11 @@ struct gateway {
     bool needs_guard; /* it listens beyond loopback, so it serves only if `guarded` */
     uint64_t stop_us;
     /* `unserved`: those for which no node has done anything yet, oldest first. */
-    TAILQ_HEAD(, gateway_connection) connections, unserved, due;
+    TAILQ_HEAD(, gateway_connection) connections, unserved, spares, due;
+    TAILQ_HEAD(, gateway_connection) waiting; /* for memory, the longest first */
+    struct gateway_connection *overdrawn;     /* it may use more than its share (budget.c) */
+    size_t refused_at;   /* the memory in use when one was refused; with less, they ask again */
+    uint64_t retried_us; /* when they last did */
     TAILQ_HEAD(gateway_tenants, gateway_tenant) tenants;       /* the one used last is first */
     STAILQ_HEAD(gateway_calls, gateway_call) pauses, refusals; /* oldest first */
 };
@@ -96,6 +102,7 @@ struct gateway_connection {
     struct buffer output; /* append to it, in `advance` or in a `done` */
     size_t held;          /* bytes that the protocol keeps elsewhere; it updates this itself */
     bool encrypted;
+    bool spare;       /* it is beyond the limit of connections, and may only ask for monitoring */
     bool input_ended; /* the client has half-closed, and still gets its answers */
     bool gone;        /* the socket is closed: `advance` is not called again */
 
@@ -103,8 +110,10 @@ struct gateway_connection {
     struct gateway_counters *counters;
     struct gateway_tenant *tenant;
     void *socket; /* the driver's */
-    TAILQ_ENTRY(gateway_connection) link, unserved_link, due_link;
-    bool is_due, served;
+    TAILQ_ENTRY(gateway_connection) link, unserved_link, due_link, waiting_link;
+    bool is_due, served, still_waits;
+    size_t wanted; /* how much memory it waits for, as budget.c weighs it; 0: none */
+    uint64_t waiting_since_us;
     unsigned progress, calls;
     uint64_t wait_id;       /* libshoal's, if its call waits for a change; else 0 */
     size_t unsent, counted; /* bytes that the driver holds; its share of gateway->memory */
@@ -132,6 +141,10 @@ enum gateway_login { GATEWAY_LOGIN_OK, GATEWAY_LOGIN_MALFORMED, GATEWAY_LOGIN_FU
 MUST_CHECK enum gateway_login gateway_login(struct gateway_connection *connection,
                                             struct bytes token);
 
+/* Whether a node has accepted the connection's token, and none has refused it since. */
+bool gateway_token_is_proven(const struct gateway_connection *connection);
+void gateway_token_was_refused(struct gateway_connection *connection);
+
 /* The handle with the connection's rights, also for shoal_unix_ms. Do not keep it. NULL: there is
  * none now; libshoal's functions accept that. */
 struct shoal *gateway_handle(struct gateway_connection *connection);
@@ -157,9 +170,21 @@ void gateway_pause(struct gateway_call *call);
 void gateway_hold(struct gateway_connection *connection);
 void gateway_release(struct gateway_connection *connection, bool served);
 
-/* Whether a request of this size may be received now; if not, the protocol refuses it. Small ones
- * always may. Far above GATEWAY_MEMORY_MAX, the core closes the connections that hold most. */
-bool gateway_has_room(const struct gateway_connection *connection, size_t size);
+void gateway_touch(struct gateway_connection *connection); /* it gets a turn in gateway_run */
+
+/* Whether the connection may hold `more` bytes than it does. If so, add them to `held` at once. If
+ * not, keep nothing new: `advance` is called when memory has been freed, and must ask again.
+ * GATEWAY_TO_FINISH says that the connection cannot give back what it holds until it gets more. */
+enum gateway_need { GATEWAY_TO_BEGIN, GATEWAY_TO_FINISH };
+MUST_CHECK bool gateway_has_room(struct gateway_connection *connection, size_t more,
+                                 enum gateway_need need);
+/* Call it when `held` or `output` has grown outside `advance`, so that others do not get that room.
+ */
+void gateway_count_memory(struct gateway_connection *connection);
+/* After a no: a request that has not begun should now be refused. */
+bool gateway_has_waited_too_long(const struct gateway_connection *connection);
+size_t gateway_room_max(const struct gateway *gateway);   /* a request that needs more is refused */
+size_t gateway_answer_max(const struct gateway *gateway); /* of an answer with many keys */
 
 /* Call it for each request that has arrived whole: the next one gets its own time to arrive. */
 void gateway_request_began(struct gateway_connection *connection);

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-gateway_sources = files('calls.c', 'connections.c', 'metrics.c', 'tenants.c', 'text.c')
+gateway_sources = files('budget.c', 'calls.c', 'connections.c', 'metrics.c', 'tenants.c', 'text.c')
 gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
   'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
+gateway_sources += files('redis/room.c')
 
 gateway_sources += files('http/answer.c', 'http/batch.c', 'http/json.c', 'http/keys.c', 'http/locks.c',
-  'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/routes.c')
+  'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/repeats.c', 'http/room.c',
+  'http/routes.c')
 
 # Debian 12 ships llhttp as C sources, in the package that provides llhttp-dev.
 dep_llhttp = dependency('libllhttp', version: '>=8.1', method: 'pkg-config', required: false)

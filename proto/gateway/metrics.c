@@ -33,6 +33,8 @@ static void add_protocols(const struct gateway *gateway, struct buffer *text)
         {NAME("refused_total"), "Connections that were refused at the limit.", AT(refused)},
         {NAME("evicted_total"), "Connections that were closed as slow or to make room.",
          AT(evicted)},
+        {NAME("memory_waits_total"), "Times that a connection had to wait for memory.",
+         AT(memory_waits)},
         {NAME("requests_total"), "Requests that were answered.", AT(requests)},
         {NAME("client_errors_total"), "Requests that were wrong or not allowed.",
          AT(client_errors)},
@@ -71,6 +73,12 @@ void gateway_metrics(const struct gateway *gateway, struct buffer *text)
     add_gauge(text, NAME("nodes_answer"), "1: a node has answered lately.", gateway->nodes_answer);
     add_gauge(text, NAME("callers"), "Tokens in use.", gateway->tenant_count);
     add_gauge(text, NAME("buffer_bytes"), "Requests and answers in memory.", gateway->memory);
+    add_gauge(text, NAME("memory_bytes"), "What counts toward the memory budget.",
+              gateway_memory_used(gateway));
+    add_gauge(text, NAME("memory_max_bytes"), "The memory budget.",
+              gateway_budget(gateway->settings));
+    add_gauge(text, NAME("connections_max"), "The limit of connections.",
+              gateway->settings->connections_max);
     if (gateway->certificate_until_s == 0)
         return;
     add_gauge(text, NAME("certificate_expiry_seconds"),

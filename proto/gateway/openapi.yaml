@@ -221,7 +221,7 @@ paths:
     parameters: *named
     post:
       operationId: acquireLock
-      summary: Acquires a lock. It is the register of this name, as in the libraries.
+      summary: Acquires a lock, or with `lease` renews it. The lock is the register of this name, as in the libraries.
       parameters:
         - *base64
         - *timeout
@@ -229,16 +229,20 @@ paths:
         - &lockTtl {name: ttl_ms, in: query, schema: {type: integer, minimum: 100, maximum: 86400000, default: 10000}}
         - {name: wait_ms, in: query, schema: {type: integer, minimum: 0, maximum: 60000, default: 0}}
         - {name: holder, in: query, description: Begins the register's value., schema: {type: string, maxLength: 255}}
+        - name: lease
+          in: query
+          description: Renews the lock as PATCH does, for clients that lack that method. It excludes `wait_ms` and `holder`.
+          schema: {type: string}
       responses:
         "200": &held
           description: The lock is held.
           content: {application/json: {schema: {$ref: "#/components/schemas/Lock"}}}
-        "409": {description: "`locked`: another holder had it until the wait was over.", content: *error}
+        "409": {description: "`locked`: another holder had it until the wait was over. `lost`: the lease is over.", content: *error}
         default: *failure
     patch:
       operationId: renewLock
       summary: Renews a lock for `ttl_ms` from now.
-      parameters: [*base64, *timeout, &lease {name: lease, in: query, required: true, schema: {type: string}}, *lockTtl]
+      parameters: [*base64, *timeout, &lease {name: lease, in: query, required: true, schema: {type: string}}, *lockTtl, *once]
       responses:
         "200": *held
         "409": &lost {description: "`lost`: the lease has expired, or was released.", content: *error}
@@ -246,7 +250,7 @@ paths:
     delete:
       operationId: releaseLock
       summary: Releases a lock. It never removes another holder's.
-      parameters: [*base64, *timeout, *lease]
+      parameters: [*base64, *timeout, *lease, *once]
       responses:
         "204": {description: Done.}
         "409": *lost
@@ -371,14 +375,18 @@ components:
     idempotencyKey:
       name: Idempotency-Key
       in: header
-      description: A new UUID of version 7. With it, the write can be repeated for a minute at any gateway.
+      description: >-
+        A new UUID of version 7. With it, the same request can be repeated at any gateway, and takes effect once.
+        A register remembers it for a minute, or until 4,000 later writes have arrived.
       schema: {type: string}
-    ifMatch: {name: If-Match, in: header, description: "ETags, or `*` for any value.", schema: {type: string}}
+    ifMatch: {name: If-Match, in: header, description: "ETags, which may be weak, or `*` for any value.", schema: {type: string}}
     ifNoneMatch: {name: If-None-Match, in: header, description: "ETags, or `*` for absent.", schema: {type: string}}
 
   headers:
     Context:
-      description: For the next write. A put omits it if the key has values that its client has not seen.
+      description: >-
+        For the next write. A put omits it if the key has values that its client has not seen. A context of more
+        than 2,560 characters is replaced by `too-large`, which no write accepts; JSON answers have all of it.
       schema: {type: string}
     Explain: {description: "With `explain`, a line for each node.", schema: {type: string}}
     ETag: {description: The register's version in double quotes., schema: {type: string, pattern: '^"[1-9][0-9]*"$'}}
@@ -388,7 +396,8 @@ components:
       description: >-
         400: the request is wrong. 401: the token is missing or unknown. 403: the token does not allow it, or a web
         page has sent it. 404, 405, 415, 421, 431, 505: HTTP's own faults. 409: the key's state does not allow it.
-        413: too large. 501: a node is too old. 502: a node's answer is not understood. 503: not available now.
+        413: too large. 422: the time in the Idempotency-Key is too far from the present.
+        501: a node is too old. 502: a node's answer is not understood. 503: not available now.
         504: no answer in time. 507: the cluster is full.
       headers:
         Retry-After: {description: "Seconds; with 503, 504 and 507.", schema: {type: integer}}

@@ -3,6 +3,8 @@
 
 #include "proto/base/base.h"
 
+enum { GATEWAY_MEMORY_MIB_MIN = 128, GATEWAY_MEMORY_MIB_DEFAULT = 512 };
+
 /* From the command line. A text that was not given is NULL. */
 struct gateway_settings {
     const char *http, *redis; /* HOST:PORT to listen on */
@@ -12,4 +14,5 @@ struct gateway_settings {
     const char *certificate_file, *key_file, *client_ca_file;
     bool insecure; /* listen beyond loopback although the nodes ask for no tokens */
     uint64_t connections_max;
+    uint64_t memory_mib; /* the budget; 0: the default */
 };

@@ -124,6 +124,17 @@ enum gateway_login gateway_login(struct gateway_connection *connection, struct b
     return join(connection, token) ? GATEWAY_LOGIN_OK : GATEWAY_LOGIN_FULL;
 }
 
+bool gateway_token_is_proven(const struct gateway_connection *connection)
+{
+    return connection->tenant && connection->tenant->has_token && connection->tenant->proven;
+}
+
+void gateway_token_was_refused(struct gateway_connection *connection)
+{
+    if (connection->tenant && connection->tenant->has_token)
+        connection->tenant->proven = false;
+}
+
 bool tenants_lack_token(const struct gateway_connection *connection)
 {
     return connection->gateway->guarded && connection->tenant && !connection->tenant->has_token;

@@ -41,6 +41,7 @@ cluster_tests = {
   'grow': 'members change under load',
   'guards': 'mistakes do not widen access',
   'gateway': 'the gateway keeps to tokens and limits',
+  'gateway_memory': 'the gateway stays within its memory budget',
   'http': 'HTTP answers as the OpenAPI file says',
   'http_generated': 'a client that is generated from the OpenAPI file works',
   'hostile': 'what no client sends does no harm',

@@ -139,6 +139,8 @@ const struct flag help_flags[] = {
      "listen beyond loopback although the nodes ask for no token"},
     {"max-connections", FLAG_NUMBER, ARGUMENT(gateway.connections_max), 0, 1, 1000000, "NUMBER",
      "connections of clients (16384)"},
+    {"max-memory-mib", FLAG_NUMBER, ARGUMENT(gateway.memory_mib), 0, GATEWAY_MEMORY_MIB_MIN,
+     1 << 20, "MIB", "memory for requests and answers; large ones wait for it (512)"},
     {"serve-certificate-file", FLAG_TEXT, ARGUMENT(gateway.certificate_file), 0, 0, 0, "FILE",
      "serve only TLS, with this certificate and its chain"},
     {"serve-key-file", FLAG_TEXT, ARGUMENT(gateway.key_file), 0, 0, 0, "FILE",

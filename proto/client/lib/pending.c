@@ -8,7 +8,7 @@
 
 #include <errno.h>
 
-enum { PLACE_BITS = 15, KEPT_PLACES_MAX = 1024 };
+enum { PLACE_BITS = 15, KEPT_PLACES_MAX = 1024, TRIMMED_ABOVE = 1024 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
 enum { REQUEST_SIZE_LARGE = 4 << 10 };
@@ -38,7 +38,26 @@ void pending_fini(struct pending_table *table)
         shoal_reply_fini(&table->at[i].reply);
     }
     mem_free(table->at);
+    mem_free(table->generations);
     pending_init(table);
+}
+
+/* The generations are kept, because a late answer may still name a place. */
+void pending_trim(struct pending_table *table)
+{
+    struct pending_table empty;
+
+    if (table->used > 0 || table->capacity <= TRIMMED_ABOVE)
+        return;
+    pending_init(&empty);
+    empty.serial = table->serial;
+    empty.locks = table->locks;
+    empty.generations = table->generations ? TAKE(table->generations)
+                                           : mem_alloc(SHOAL_REQUESTS_MAX * sizeof(uint16_t));
+    for (unsigned i = 0; i < table->capacity; i++)
+        empty.generations[i] = table->at[i].generation;
+    pending_fini(table);
+    *table = empty;
 }
 
 static uint16_t place_of(const struct pending_table *table, const struct pending *pending)
@@ -316,7 +335,8 @@ static int grow(struct pending_table *table)
         return -ENOMEM;
     table->at = mem_resize(table->at, capacity, sizeof(*table->at));
     for (unsigned i = table->capacity; i < capacity; i++) {
-        table->at[i] = (struct pending){.state = PENDING_FREE};
+        table->at[i] = (struct pending){
+            .state = PENDING_FREE, .generation = table->generations ? table->generations[i] : 0};
         enter(table, &table->at[i], false);
     }
     table->capacity = capacity;

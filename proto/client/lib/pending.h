@@ -83,6 +83,7 @@ struct pending_table {
     uint64_t bytes;       /* of the requests, under way and done */
     uint64_t reply_bytes; /* of the results that wait to be taken */
     struct pending *at;
+    uint16_t *generations; /* of all places, once pending_trim has freed some; else NULL */
     struct pending_list free, waiting, paused, done, hidden;
     uint64_t serial;
     unsigned locks; /* of the handle; places are kept for their requests */
@@ -90,6 +91,7 @@ struct pending_table {
 
 void pending_init(struct pending_table *table);
 void pending_fini(struct pending_table *table);
+void pending_trim(struct pending_table *table); /* frees the places of a large, unused table */
 
 /* Whether a request can be sent at all: 0, or an outcome of enum shoal_outcome. */
 MUST_CHECK int pending_check(const struct shoal_request *request);

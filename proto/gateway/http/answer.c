@@ -8,6 +8,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+/* nginx takes 4 KiB of headers, and counts a server that sends more as failed. */
+enum { CONTEXT_SIZE_MAX = 1920 };   /* 2,560 in base64 */
+enum { JSON_COPIED_MAX = 1 << 20 }; /* longer JSON is measured first, and encoded into the output */
+
 /* No browser may guess a type, run a value as a script or a page, or keep it. */
 static const char fixed_headers[] = "Cache-Control: no-store\r\n"
                                     "X-Content-Type-Options: nosniff\r\n"
@@ -45,7 +49,9 @@ void http_header_number(struct http_request *request, const char *name, uint64_t
 
 void http_header_context(struct http_request *request, struct shoal_bytes context)
 {
-    if (context.size > 0)
+    if (context.size > CONTEXT_SIZE_MAX)
+        text_add(begin_header(request, http_field_names[FIELD_CONTEXT]), HTTP_CONTEXT_TOO_LARGE);
+    else if (context.size > 0)
         base64_encode(http_bytes(context), begin_header(request, http_field_names[FIELD_CONTEXT]));
 }
 
@@ -80,26 +86,27 @@ static enum gateway_result result_of(unsigned status)
     return status < 500 ? GATEWAY_CLIENT_ERROR : GATEWAY_SERVER_ERROR;
 }
 
-void http_answer(struct http_request *request, unsigned status, const char *type,
-                 struct shoal_bytes body)
+bool http_answer_head(struct http_request *request, unsigned status, const char *type, size_t size)
 {
     struct buffer *output = &request->call.connection->output;
     const bool head = request->parser.method == HTTP_HEAD;
+    const bool has_body = type && !head && !request->call.connection->gone;
 
-    if (request->answered)
-        return;
+    if (request->answered || (has_body && status < 400 && !http_reserve_answer(request, size)))
+        return false;
     request->answered = true;
     request->keep_alive &= !request->gateway->stopping;
     if (type)
         text_add(begin_header(request, "Content-Type"), type);
     if (type && !(head && status == 300)) /* the values were not read */
-        http_header_number(request, "Content-Length", body.size);
+        http_header_number(request, "Content-Length", size);
     if (!request->keep_alive || request->parser.http_minor == 0)
         text_add(begin_header(request, "Connection"), request->keep_alive ? "keep-alive" : "close");
     if (status == 401)
         text_add(begin_header(request, "WWW-Authenticate"), "Bearer");
     text_add(begin_header(request, "Date"), request->gateway->date);
-    buffer_reserve(output, request->headers.size + sizeof(fixed_headers) + 64);
+    buffer_reserve(output,
+                   request->headers.size + sizeof(fixed_headers) + 64 + (has_body ? size : 0));
     text_add(output, "HTTP/1.1 ");
     add_number(output, status);
     text_add(output, " ");
@@ -108,26 +115,60 @@ void http_answer(struct http_request *request, unsigned status, const char *type
     text_add(output, "\r\n");
     text_add(output, fixed_headers);
     text_add(output, "\r\n");
-    if (type && !head)
-        buffer_append(output, body.data, body.size);
     gateway_request_ended(request->call.connection, result_of(status), request->began_us);
+    request->reserved = 0;
+    http_count_memory(request);
+    return has_body;
 }
 
-static int collect(const char *text, size_t size, void *buffer)
+void http_answer(struct http_request *request, unsigned status, const char *type,
+                 struct shoal_bytes body)
 {
-    buffer_append(buffer, text, size);
+    if (http_answer_head(request, status, type, body.size))
+        buffer_append(&request->call.connection->output, body.data, body.size);
+    gateway_count_memory(request->call.connection);
+}
+
+struct collector {
+    struct buffer *text;
+    size_t size, size_max;
+};
+
+static int collect(const char *text, size_t size, void *context)
+{
+    struct collector *collector = context;
+
+    collector->size += size;
+    if (collector->size <= collector->size_max)
+        buffer_append(collector->text, text, size);
     return 0;
 }
 
+size_t http_encode_json(const json_t *json, struct buffer *text, size_t size_max)
+{
+    struct collector collector = {.text = text, .size_max = size_max};
+    const int r = json_dump_callback(json, collect, &collector, JSON_COMPACT);
+
+    assert(r == 0);
+    return collector.size;
+}
+
+/* JSON can be six times as long as the bytes that it stands for. */
 void http_answer_json(struct http_request *request, unsigned status, json_t *json)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
-    const int r = json_dump_callback(json, collect, &text, JSON_COMPACT);
+    struct buffer *output = &request->call.connection->output;
+    const size_t size = http_encode_json(json, &text, JSON_COPIED_MAX);
 
-    assert(r == 0);
+    if (http_answer_head(request, status, HTTP_JSON, size + 1)) {
+        if (text.size == size)
+            buffer_append(output, text.data, size);
+        else
+            (void)http_encode_json(json, output, size);
+        text_add(output, "\n");
+    }
     json_decref(json);
-    text_add(&text, "\n");
-    http_answer(request, status, HTTP_JSON, http_view(&text));
+    gateway_count_memory(request->call.connection);
 }
 
 json_t *http_json_error(const char *code, const char *message)
@@ -144,7 +185,7 @@ json_t *http_json_error(const char *code, const char *message)
 bool http_refuse(struct http_request *request, unsigned status, const char *code,
                  const char *format, ...)
 {
-    char message[512];
+    char message[HTTP_MESSAGE_SIZE];
     va_list arguments;
 
     va_start(arguments, format);
@@ -156,26 +197,28 @@ bool http_refuse(struct http_request *request, unsigned status, const char *code
     return false;
 }
 
-json_t *http_json_failure(const struct shoal_reply *reply)
+json_t *http_json_failure(const struct http_request *request, const struct shoal_reply *reply)
 {
-    json_t *json = http_json_error(reply->code, reply->message);
-    char id[2 * SHOAL_REQUEST_ID_SIZE + 1];
+    char id[2 * SHOAL_REQUEST_ID_SIZE + 1], message[HTTP_MESSAGE_SIZE];
+    const bool for_key = http_explain_key(request, reply, message);
+    const bool may_apply = http_may_apply(request, reply);
+    json_t *json = http_json_error(reply->code, for_key ? message : reply->message);
 
-    json_object_set_new(json, "may_apply", json_boolean(reply->may_apply == 1));
+    json_object_set_new(json, "may_apply", json_boolean(may_apply));
     if (*shoal_reason_of(reply))
         json_object_set_new(json, "reason", json_string(shoal_reason_of(reply)));
     if (reply->retry_after_ms >= 0)
         http_set_number(json, "retry_after_ms", (uint64_t)reply->retry_after_ms);
     if (strcmp(reply->code, "conflict") == 0)
         http_set_number(json, "version", shoal_register_of(reply).version);
-    if (reply->may_apply == 1 && !sodium_is_zero(reply->request_id, SHOAL_REQUEST_ID_SIZE)) {
+    if (may_apply && !for_key && !sodium_is_zero(reply->request_id, SHOAL_REQUEST_ID_SIZE)) {
         (void)sodium_bin2hex(id, sizeof(id), reply->request_id, SHOAL_REQUEST_ID_SIZE);
         json_object_set_new(json, "idempotency_key", json_string(id));
     }
     return json;
 }
 
-static unsigned status_of(const struct shoal_reply *reply)
+static unsigned status_of(const struct http_request *request, const struct shoal_reply *reply)
 {
     static const struct {
         unsigned status;
@@ -192,7 +235,10 @@ static unsigned status_of(const struct shoal_reply *reply)
     };
     struct wanted needs = {.name = "needs", .type = PACKED_STR};
     struct shoal_bytes details = reply->result;
+    char message[HTTP_MESSAGE_SIZE];
 
+    if (http_explain_key(request, reply, message))
+        return 422; /* no 504, because another repeat would not help */
     if (strcmp(reply->code, "unauthorized") == 0) {
         const bool known = wanted_read(&details, &needs, 1) && needs.found &&
                            !bytes_equal(needs.value.bytes, bytes_of_string("token"));
@@ -208,12 +254,14 @@ static unsigned status_of(const struct shoal_reply *reply)
 
 void http_fail(struct http_request *request, const struct shoal_reply *reply)
 {
-    json_t *failure = http_json_failure(reply);
-    const unsigned status = status_of(reply);
+    json_t *failure = http_json_failure(request, reply);
+    const unsigned status = status_of(request, reply);
 
     /* For a wrong token, libshoal would say that no node can be reached. */
     if (status == 401 && !*shoal_reason_of(reply))
         json_object_set_new(failure, "message", json_string(HTTP_TOKEN_ADVICE));
+    if (status == 401)
+        gateway_token_was_refused(request->call.connection);
     if (status >= 503)
         http_header_number(request, "Retry-After", (MAX(reply->retry_after_ms, 1) + 999) / 1000);
     http_answer_json(request, status, failure);

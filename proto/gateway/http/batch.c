@@ -9,7 +9,11 @@
 
 #include <stdlib.h>
 
-enum { ITEMS_MAX = 1000, ANSWER_SIZE_MAX = 32 << 20 };
+enum {
+    ITEMS_MAX = 1000,
+    ITEM_SIZE = 2 << 10, /* in the memory budget: the item, its place in libshoal, a short result */
+    SHORT_SIZE = 1 << 10, /* of an encoded result */
+};
 
 struct item {
     struct gateway_call call;
@@ -17,67 +21,125 @@ struct item {
     struct shoal_request plain;
     bool has_version;
     int64_t version;
-    json_t *result;
+    struct buffer result; /* encoded */
 };
 
 struct http_batch {
-    size_t count, left, size; /* `size` is of the results so far */
-    bool in_doubt;            /* a write has failed and may apply */
+    size_t count, left, failed;
+    size_t size;   /* of the results so far that are not short */
+    bool full;     /* the answer takes no more of those */
+    bool dropped;  /* one had no room in the memory budget, so the gets are repeated later */
+    bool in_doubt; /* a write has failed and may apply */
     struct item items[];
 };
 
+static void drop_results(struct http_batch *batch)
+{
+    for (size_t i = 0; i < batch->count; i++)
+        buffer_fini(&batch->items[i].result);
+}
+
 void http_batch_free(struct http_batch *batch)
 {
-    for (size_t i = 0; batch && i < batch->count; i++)
-        json_decref(batch->items[i].result);
+    if (batch)
+        drop_results(batch);
     mem_free(batch);
 }
 
-size_t http_batch_size(const struct http_batch *batch)
+static size_t memory_of(const struct http_batch *batch)
 {
-    return batch ? batch->count * sizeof(struct item) + batch->size : 0;
+    return batch->count * ITEM_SIZE + batch->size;
 }
 
 static void answer(struct http_request *request)
 {
-    json_t *results = json_array();
-    size_t failed = 0;
+    static const char opening[] = "{\"results\":[", closing[] = "]}\n";
+    struct buffer *output = &request->call.connection->output;
+    struct http_batch *batch = request->batch;
+    size_t size = strlen(opening) + strlen(closing);
 
-    for (size_t i = 0; i < request->batch->count; i++) {
-        json_t *result = request->batch->items[i].result;
-
-        failed += json_object_get(result, "error") != NULL;
-        json_array_append(results, result);
+    for (size_t i = 0; i < batch->count; i++)
+        size += (i > 0) + batch->items[i].result.size;
+    if (!http_answer_head(request, batch->failed ? 207 : 200, HTTP_JSON, size))
+        return;
+    text_add(output, opening);
+    for (size_t i = 0; i < batch->count; i++) {
+        buffer_append(output, ",", i > 0);
+        buffer_append(output, batch->items[i].result.data, batch->items[i].result.size);
     }
-    http_answer_json(request, failed ? 207 : 200, json_pack("{s:o}", "results", results));
+    text_add(output, closing);
+    gateway_count_memory(request->call.connection);
+    drop_results(batch);
 }
+
+static void keep_error(struct item *item, json_t *error)
+{
+    json_auto_t *result = json_pack("{s:o}", "error", error);
+
+    buffer_fini(&item->result);
+    (void)http_encode_json(result, &item->result, SIZE_MAX);
+    item->request->batch->failed++;
+}
+
+/* False: the answer is full. */
+static bool keep_state(struct item *item, const struct shoal_reply *reply)
+{
+    struct http_request *request = item->request;
+    struct http_batch *batch = request->batch;
+    const bool reads = item->plain.method == SHOAL_GET;
+    const size_t room = reads ? gateway_answer_max(request->gateway) - batch->size : SIZE_MAX;
+    json_auto_t *state = NULL;
+    size_t size;
+
+    if (batch->full && reply->result.size > SHORT_SIZE)
+        return false;
+    state = http_json_state(reply);
+    size = http_encode_json(state, &item->result, MAX(room, (size_t)SHORT_SIZE));
+    if (size <= SHORT_SIZE)
+        return true;
+    if (size > room) {
+        batch->full = true;
+        return false;
+    }
+    batch->size += size;
+    if (!reads) {
+        request->reserved += size; /* a write cannot be done again */
+    } else if (batch->dropped || !http_try_reserve(request, memory_of(batch))) {
+        batch->dropped = true;
+        drop_results(batch);
+        request->reserved = batch->count * ITEM_SIZE;
+    }
+    http_count_memory(request);
+    return true;
+}
+
+static void submit_all(struct http_request *request);
 
 static void on_item(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct item *item = CONTAINER_OF(call, struct item, call);
-    struct http_batch *batch = item->request->batch;
-    const size_t size = batch->size + reply->result.size;
+    struct http_request *request = item->request;
+    struct http_batch *batch = request->batch;
 
     if (reply->failed) {
-        batch->in_doubt |= reply->may_apply == 1;
+        batch->in_doubt |= http_may_apply(request, reply);
         http_forget_id(reply);
-        item->result = json_pack("{s:o}", "error", http_json_failure(reply));
-    } else if (item->plain.method == SHOAL_GET &&
-               (size > ANSWER_SIZE_MAX || !gateway_has_room(call->connection, size))) {
-        item->result =
-            json_pack("{s:o}", "error",
-                      http_json_error("too_large", "the answer is full; get this key again"));
-    } else {
-        item->result = http_json_state(reply);
-        batch->size = size;
+        keep_error(item, http_json_failure(request, reply));
+    } else if (!call->connection->gone && !keep_state(item, reply)) {
+        keep_error(item, http_json_error("too_large", "the answer is full; get this key again"));
     }
     if (--batch->left > 0)
         return;
-    if (reply->failed && strcmp(reply->code, "unauthorized") == 0 && batch->size == 0 &&
-        !batch->in_doubt)
-        http_fail(item->request, reply);
-    else
-        answer(item->request);
+    if (batch->dropped && !call->connection->gone) {
+        drop_results(batch);
+        if (http_reserve(request, memory_of(batch), submit_all))
+            submit_all(request);
+    } else if (reply->failed && strcmp(reply->code, "unauthorized") == 0 &&
+               batch->failed == batch->count && !batch->in_doubt) {
+        http_fail(request, reply);
+    } else {
+        answer(request);
+    }
 }
 
 static bool read_item(struct http_request *request, json_t *json, struct item *item)
@@ -127,23 +189,44 @@ static bool keys_differ(struct http_request *request)
     return true;
 }
 
+/* Gets are sent one by one, because a node's answer to a batch of them can have 16 MiB, which the
+ * gateway would have to receive whether it has room or not. */
 static void submit(struct http_request *request, struct item *item)
 {
     const enum shoal_method method = item->plain.method - SHOAL_GET + SHOAL_REGISTER_GET;
+    const bool reads = item->plain.method == SHOAL_GET;
     struct shoal_register_request one = http_register_request(request, method);
 
     item->request = request;
     item->call = (struct gateway_call){.connection = request->call.connection, .done = on_item};
     if (!request->options.registers) {
-        GATEWAY_SUBMIT(&item->call, shoal_batch_submit, &item->plain);
+        if (!reads)
+            http_toggle_id(http_plain_mask(&item->plain.options), item->plain.options.request_id);
+        GATEWAY_SUBMIT(&item->call, (reads ? shoal_submit : shoal_batch_submit), &item->plain);
         return;
     }
     one.key = item->plain.key;
     one.value = item->plain.value;
     one.options.condition = item->has_version ? SHOAL_IF_MATCH : SHOAL_ALWAYS;
     one.options.version = (uint64_t)item->version;
-    http_toggle_id(&one, one.options.retry_of);
-    GATEWAY_SUBMIT(&item->call, shoal_register_batch_submit, &one);
+    http_toggle_id(http_register_mask(&one), one.options.retry_of);
+    GATEWAY_SUBMIT(&item->call, (reads ? shoal_register_submit : shoal_register_batch_submit),
+                   &one);
+}
+
+static void submit_all(struct http_request *request)
+{
+    struct http_batch *batch = request->batch;
+
+    batch->left = batch->count;
+    batch->failed = batch->size = 0;
+    batch->full = batch->dropped = false;
+    for (size_t i = 0; i < batch->count; i++)
+        submit(request, &batch->items[i]);
+    if (batch->count == 0)
+        answer(request);
+    else if (batch->items[0].plain.method != SHOAL_GET)
+        http_free_json(request); /* libshoal has copies */
 }
 
 static bool read_batch(struct http_request *request)
@@ -169,8 +252,10 @@ static bool read_batch(struct http_request *request)
         return HTTP_BAD(request, "registers have no quorums or other options of plain keys");
     if (plain.method == SHOAL_GET)
         plain.options.set &= ~(uint32_t)(SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY);
+    if (!http_reserve(request, count * ITEM_SIZE, http_batch))
+        return false;
     request->batch = mem_alloc(sizeof(struct http_batch) + count * sizeof(struct item));
-    request->batch->count = request->batch->left = count;
+    request->batch->count = count;
     for (size_t i = 0; i < count; i++) {
         request->batch->items[i].plain = plain;
         if (!read_item(request, json_array_get(items, i), &request->batch->items[i]))
@@ -181,10 +266,6 @@ static bool read_batch(struct http_request *request)
 
 void http_batch(struct http_request *request)
 {
-    if (!read_batch(request))
-        return;
-    for (size_t i = 0; i < request->batch->count; i++)
-        submit(request, &request->batch->items[i]);
-    if (request->batch->count == 0)
-        answer(request);
+    if (read_batch(request))
+        submit_all(request);
 }

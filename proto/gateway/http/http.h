@@ -2,7 +2,8 @@
  *
  * The gateway's HTTP interface; ../openapi.yaml describes it. A connection works on one request at
  * a time. protocol.c receives it, routes.c admits it and finds its handler, query.c reads its
- * options, and the handler answers through answer.c, at once or when its calls have ended. */
+ * options, and the handler answers through answer.c, at once or when its calls have ended.
+ * room.c keeps a request within the memory budget, and repeats.c handles Idempotency-Key. */
 #pragma once
 
 #include "proto/client/shoal.h"
@@ -21,6 +22,11 @@
 #define HTTP_TOKEN_ADVICE                                                                          \
     "the token is missing or unknown; send the last word of its file as Authorization: Bearer "    \
     "TOKEN"
+
+/* Stands in Shoal-Context for a context that would take the headers past a proxy's limit. Without
+ * the header, a client would send its next put without a context, and overwrite what it never saw.
+ */
+#define HTTP_CONTEXT_TOO_LARGE "too-large"
 
 /* The headers that the gateway reads. */
 enum http_field {
@@ -57,9 +63,12 @@ struct http_request {
 
     llhttp_t parser;
     bool has_head, complete, keep_alive, answered;
-    bool waits;    /* for a change; a stop or the client's close ends that */
-    int field;     /* whose value comes next; -1: one that is not read */
-    size_t length; /* of the message so far */
+    bool admitted;      /* its body may be received */
+    bool owes_continue; /* the client waits for 100 Continue */
+    size_t declared;    /* by Content-Length */
+    bool waits;         /* for a change; a stop or the client's close ends that */
+    int field;          /* whose value comes next; -1: one that is not read */
+    size_t length;      /* of the message so far */
     struct bytes target, fields[FIELD_COUNT]; /* `data` is NULL for a header that is absent */
     struct buffer tags[2];                    /* all lines of If-Match, and of If-None-Match */
     struct buffer body, context;
@@ -67,12 +76,20 @@ struct http_request {
 
     struct shoal_bytes bucket, key;
     struct http_options options;
-    json_t *json; /* the body of a POST */
+    json_t *json;     /* the body of a POST */
+    size_t json_size; /* an estimate of its memory */
+
+    size_t reserved; /* in the memory budget, for its body and later for its answer */
+    size_t wanted; /* it waits until it can reserve so much, and then calls `resume`; 0: no wait */
+    void (*resume)(struct http_request *request);
+    void (*reread)(struct http_request *request); /* the handler of a GET */
+    uint64_t id_mask; /* turns its Idempotency-Key into the request id, and back */
 
     /* What a handler keeps between its calls. */
     enum shoal_type type;
     struct shoal_register_request write;
     unsigned attempts;
+    bool removes; /* elements or fields of a data type */
     struct http_lock *lock;
     struct http_batch *batch;
 
@@ -110,9 +127,36 @@ static inline struct shoal_bytes http_view(const struct buffer *buffer)
 
 /* routes.c */
 void http_route(struct http_request *request);
+/* Checks the token before a large body is kept. False also while a node is asked about it. */
+MUST_CHECK bool http_admit(struct http_request *request);
 /* Returns what precedes the separator, or all, and leaves what follows it; NULL if it is absent. */
 struct bytes http_split(struct bytes *rest, char separator);
 struct bytes http_trim(struct bytes text);
+
+/* room.c. These return false also if the request has to wait. */
+void http_count_memory(struct http_request *request);
+/* Raises `reserved` to `size`. If there is no room now, it neither waits nor answers. */
+MUST_CHECK bool http_try_reserve(struct http_request *request, size_t size);
+/* The same, but without room `resume` is called when there is some. It may be NULL. */
+MUST_CHECK bool http_reserve(struct http_request *request, size_t size,
+                             void (*resume)(struct http_request *request));
+MUST_CHECK bool http_reserve_body(struct http_request *request, size_t size);
+MUST_CHECK bool http_reserve_answer(struct http_request *request, size_t size);
+
+/* repeats.c. The nodes take a write with a known id for a repeat, so the id must depend on all that
+ * decides what is written. A mask is a digest of that. */
+uint64_t http_register_mask(const struct shoal_register_request *write);
+uint64_t http_plain_mask(const struct shoal_options *options);
+uint64_t http_change_mask(const struct shoal_change_request *change);
+/* Turns an Idempotency-Key into the write's request id, or back; zeroes stay. */
+void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE]);
+MUST_CHECK bool http_read_idempotency_key(struct http_request *request, struct bytes text);
+bool http_may_apply(const struct http_request *request, const struct shoal_reply *reply);
+/* Whether a register has refused the write for the time in its Idempotency-Key. If so, this writes
+ * the message for the client. */
+enum { HTTP_MESSAGE_SIZE = 512 };
+bool http_explain_key(const struct http_request *request, const struct shoal_reply *reply,
+                      char ret_message[static HTTP_MESSAGE_SIZE]);
 
 /* query.c. `accepted` names parameters and headers, with a space before and after each. */
 MUST_CHECK bool http_read_options(struct http_request *request, struct bytes query,
@@ -131,16 +175,22 @@ void http_header_context(struct http_request *request, struct shoal_bytes contex
 /* For HEAD, only the size of `body` counts. */
 void http_answer(struct http_request *request, unsigned status, const char *type,
                  struct shoal_bytes body);
+/* Writes all but the body. True: append its `size` bytes to the connection's output now. */
+MUST_CHECK bool http_answer_head(struct http_request *request, unsigned status, const char *type,
+                                 size_t size);
+/* Appends as much of the text as fits into `size_max` bytes, and returns the size of all of it. */
+size_t http_encode_json(const json_t *json, struct buffer *text, size_t size_max);
 void http_answer_json(struct http_request *request, unsigned status, json_t *json); /* takes it */
 bool http_refuse(struct http_request *request, unsigned status, const char *code,
                  const char *format, ...) __attribute__((format(printf, 4, 5)));
 #define HTTP_BAD(request, ...) http_refuse(request, 400, "bad_request", __VA_ARGS__)
 void http_fail(struct http_request *request, const struct shoal_reply *reply);
 json_t *http_json_error(const char *code, const char *message);
-json_t *http_json_failure(const struct shoal_reply *reply);
+json_t *http_json_failure(const struct http_request *request, const struct shoal_reply *reply);
 
 /* json.c */
-MUST_CHECK bool http_read_json(struct http_request *request);
+MUST_CHECK bool http_read_json(struct http_request *request); /* frees the body */
+void http_free_json(struct http_request *request);
 /* Refuses all but an object with some of these members, which are written like `accepted`. */
 MUST_CHECK bool http_read_object(struct http_request *request, json_t *object, const char *members);
 /* The view lives as long as `json`, which it changes, so it is read once. */
@@ -173,14 +223,8 @@ void http_lock(struct http_request *request);
 void http_batch(struct http_request *request);
 
 void http_batch_free(struct http_batch *batch);
-size_t http_batch_size(const struct http_batch *batch);
 /* Makes a put without a context overwrite, and refuses a named delete without one. */
 MUST_CHECK bool http_complete_write(struct http_request *request, struct shoal_request *write);
 /* With the request's bucket, key, timeout_ms, ttl_ms and Idempotency-Key. */
 struct shoal_register_request http_register_request(const struct http_request *request,
                                                     enum shoal_method method);
-/* Turns an Idempotency-Key into the write's request id, or back; zeroes stay. A register takes any
- * write with a known id for a repeat, so the id must depend on what is written. Gateways of all
- * versions must compute the same. */
-void http_toggle_id(const struct shoal_register_request *write,
-                    uint8_t id[static SHOAL_REQUEST_ID_SIZE]);

@@ -8,7 +8,8 @@
 
 #include <inttypes.h>
 
-enum { VALUES_MAX = 1 << 16 }; /* in a body; each takes jansson about 100 bytes */
+enum { VALUES_MAX = 1 << 16 }; /* in a body */
+enum { VALUE_OVERHEAD = 128 }; /* what jansson takes for each, beside its text */
 
 bool http_lists(const char *words, struct bytes word)
 {
@@ -19,7 +20,7 @@ bool http_lists(const char *words, struct bytes word)
     return false;
 }
 
-static bool has_too_many_values(struct bytes text)
+static size_t count_values(struct bytes text)
 {
     size_t count = 0;
     bool quoted = false;
@@ -31,7 +32,7 @@ static bool has_too_many_values(struct bytes text)
         count += !quoted && (byte == ',' || byte == '[' || byte == '{');
         i += byte == '\\';
     }
-    return count > VALUES_MAX;
+    return count;
 }
 
 /* A form of a web page cannot have this type, even in a browser that sends no Origin. */
@@ -39,6 +40,7 @@ bool http_read_json(struct http_request *request)
 {
     struct bytes type = request->fields[FIELD_CONTENT_TYPE], text = buffer_bytes(&request->body);
     json_error_t error;
+    size_t count;
 
     if (!text_is(http_trim(http_split(&type, ';')), HTTP_JSON)) {
         return http_refuse(request, 415, "bad_request",
@@ -46,12 +48,21 @@ bool http_read_json(struct http_request *request)
     }
     if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0)
         text = bytes_of(text.data + 3, text.size - 3);
-    if (has_too_many_values(text))
+    count = count_values(text);
+    if (count > VALUES_MAX)
         return http_refuse(request, 413, "too_large", "a body has at most 65,536 JSON values");
     request->json = json_loadb(text.size ? (const char *)text.data : "", text.size,
                                JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
+    request->json_size = text.size + count * VALUE_OVERHEAD;
+    buffer_fini(&request->body);
     return request->json || HTTP_BAD(request, "the body is not JSON in UTF-8: %s, at byte %d",
                                      error.text, error.position);
+}
+
+void http_free_json(struct http_request *request)
+{
+    json_decref(TAKE(request->json));
+    request->json_size = 0;
 }
 
 bool http_read_object(struct http_request *request, json_t *object, const char *members)

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 enum { WAIT_MS_DEFAULT = 30000 };
+enum { EXPLAIN_SIZE_MAX = 900 }; /* so that the headers stay below 4 KiB, also with a context */
 
 static struct shoal_request plain_request(const struct http_request *request,
                                           enum shoal_method method)
@@ -19,7 +20,8 @@ static struct shoal_request plain_request(const struct http_request *request,
 /* False: the reply is a failure, and the request is answered. */
 static bool succeeded(struct http_request *request, const struct shoal_reply *reply)
 {
-    for (unsigned i = 0; i < reply->explanation_count; i++) {
+    for (unsigned i = 0; i < reply->explanation_count && request->headers.size < EXPLAIN_SIZE_MAX;
+         i++) {
         const struct shoal_explanation *each = &reply->explanations[i];
         char text[256];
 
@@ -65,6 +67,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
 
     if (reply->method == SHOAL_DELETE && request->context.size == 0)
         http_forget_id(reply);
+    http_toggle_id(request->id_mask, reply->request_id);
     if (!succeeded(request, reply))
         return;
     http_header_context(request, reply->context);
@@ -103,8 +106,12 @@ static void submit_write(struct http_request *request, enum shoal_method method)
 
     write.value = http_view(&request->body);
     request->call.done = on_write;
-    if (http_complete_write(request, &write))
-        GATEWAY_SUBMIT(&request->call, shoal_submit, &write);
+    if (!http_complete_write(request, &write))
+        return;
+    request->id_mask = http_plain_mask(&write.options);
+    http_toggle_id(request->id_mask, write.options.request_id);
+    GATEWAY_SUBMIT(&request->call, shoal_submit, &write);
+    buffer_fini(&request->body); /* libshoal has a copy */
 }
 
 void http_key_put(struct http_request *request)
@@ -195,8 +202,9 @@ static void on_change(struct gateway_call *call, struct shoal_reply *reply)
     struct shoal_typed typed = {0};
     json_t *state;
 
-    if (json_array_size(json_object_get(request->json, "remove")) > 0 && !http_is_named(request))
+    if (request->removes && !http_is_named(request))
         http_forget_id(reply);
+    http_toggle_id(request->id_mask, reply->request_id);
     if (!succeeded(request, reply))
         return;
     state = json_object();
@@ -292,5 +300,9 @@ void http_typed_change(struct http_request *request)
     change.edits = (const struct shoal_edit *)edits.data;
     change.edit_count = edits.size / sizeof(struct shoal_edit);
     request->call.done = on_change;
+    request->removes = json_array_size(json_object_get(request->json, "remove")) > 0;
+    request->id_mask = http_change_mask(&change);
+    http_toggle_id(request->id_mask, change.options.request_id);
     GATEWAY_SUBMIT(&request->call, shoal_change_submit, &change);
+    http_free_json(request); /* libshoal has a copy */
 }

@@ -3,8 +3,10 @@
  * Locks. They are the registers of the libraries' locks, so both kinds exclude each other. The
  * value is HOLDER:LEASE, where the lease is a random text by which any gateway knows the holder.
  * The gateway keeps nothing between requests: the holder renews the lock itself. */
+#include "proto/base/hash.h"
 #include "proto/base/memory.h"
 #include "proto/gateway/http/http.h"
+#include "proto/model/register_state.h"
 
 enum {
     LEASE_SIZE = 2 * SHOAL_REQUEST_ID_SIZE,
@@ -12,11 +14,15 @@ enum {
     ATTEMPTS_MAX = 8, /* against other requests of the same holder */
 };
 
+enum lock_action { LOCK_ACQUIRE, LOCK_RENEW, LOCK_RELEASE };
+
 struct http_lock {
+    enum lock_action action;
     char value[255 + 1 + LEASE_SIZE + 1];
     size_t size;
     uint64_t ttl_ms, until_us, sent_us;
-    bool watched; /* the last call was a wait */
+    bool watched;      /* the last call was a wait */
+    bool names_delete; /* a release sends its next delete under its Idempotency-Key */
 };
 
 static const char *lease_of(const struct http_lock *lock)
@@ -48,6 +54,10 @@ static void submit(struct http_request *request, enum shoal_method method, uint6
         next.options.ttl_ms = lock->ttl_ms;
     next.options.condition = method == SHOAL_REGISTER_GET ? SHOAL_ALWAYS : SHOAL_IF_MATCH;
     next.options.version = version;
+    if (method == SHOAL_REGISTER_DELETE && lock->names_delete) {
+        memcpy(next.options.retry_of, request->options.plain.request_id, SHOAL_REQUEST_ID_SIZE);
+        http_toggle_id(digest64(bytes_of(lease_of(lock), LEASE_SIZE)), next.options.retry_of);
+    }
     lock->sent_us = request->gateway->now_us;
     request->waits = false;
     request->call.done = method == SHOAL_REGISTER_GET ? on_read : on_write;
@@ -82,7 +92,7 @@ static void on_read(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct http_request *request = http_request_of(call);
     const struct shoal_register found = shoal_register_of(reply);
-    const unsigned method = request->parser.method;
+    const enum lock_action action = request->lock->action;
     const bool watched = request->lock->watched;
     uint64_t version;
 
@@ -92,9 +102,12 @@ static void on_read(struct gateway_call *call, struct shoal_reply *reply)
     } else if (request->answered || call->connection->gone) {
         http_refuse(request, 409, "locked", "the client has stopped waiting for the lock");
     } else if (is_mine(request->lock, found)) {
-        submit(request, method == HTTP_DELETE ? SHOAL_REGISTER_DELETE : SHOAL_REGISTER_TOUCH,
+        submit(request, action == LOCK_RELEASE ? SHOAL_REGISTER_DELETE : SHOAL_REGISTER_TOUCH,
                found.version);
-    } else if (method != HTTP_POST) {
+    } else if (request->lock->names_delete) {
+        /* No register has this version. The delete succeeds only as a repeat of one that did. */
+        submit(request, SHOAL_REGISTER_DELETE, REGISTER_VERSION_MAX);
+    } else if (action != LOCK_ACQUIRE) {
         http_refuse(request, 409, "lost", "this lease has expired, or was released");
     } else if (!found.exists) {
         submit(request, SHOAL_REGISTER_PUT, 0);
@@ -124,12 +137,19 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     struct http_request *request = http_request_of(call);
     const uint64_t version = shoal_register_of(reply).version;
     const bool puts = reply->method == SHOAL_REGISTER_PUT;
+    char message[HTTP_MESSAGE_SIZE];
+    /* After a refusal the key is used up, or of no use. The lease alone keeps the release safe. */
+    const bool goes_on =
+        reply->failed &&
+        (strcmp(reply->code, "conflict") == 0 ||
+         (request->lock->names_delete && http_explain_key(request, reply, message)));
 
+    request->lock->names_delete = false;
     if (!reply->failed && reply->method == SHOAL_REGISTER_DELETE) {
         http_answer(request, 204, NULL, shoal_view(NULL, 0));
     } else if (!reply->failed) {
         grant(request, version);
-    } else if (strcmp(reply->code, "conflict") != 0) {
+    } else if (!goes_on) {
         /* The lease names the attempt: a repeat with it finds a lock that was stored. */
         memcpy(reply->request_id, request->options.plain.request_id, SHOAL_REQUEST_ID_SIZE);
         http_fail(request, reply);
@@ -158,11 +178,15 @@ static void draw_lease(struct http_request *request, char ret_lease[static LEASE
 void http_lock(struct http_request *request)
 {
     const struct http_options *options = &request->options;
-    const bool acquires = request->parser.method == HTTP_POST;
+    const bool acquires = request->parser.method == HTTP_POST && !http_has_option(request, "lease");
     const struct shoal_bytes holder = options->holder.size ? options->holder : shoal_text("http");
     struct http_lock *lock = request->lock = mem_alloc(sizeof(*lock));
     char *lease = lock->value + holder.size + 1;
 
+    lock->action = acquires                                ? LOCK_ACQUIRE
+                   : request->parser.method == HTTP_DELETE ? LOCK_RELEASE
+                                                           : LOCK_RENEW;
+    lock->names_delete = lock->action == LOCK_RELEASE && http_is_named(request);
     lock->ttl_ms =
         http_has_option(request, "ttl_ms") ? options->plain.ttl_ms : SHOAL_LOCK_TTL_MS_DEFAULT;
     lock->until_us = request->gateway->now_us + options->wait_ms * 1000;
@@ -175,6 +199,9 @@ void http_lock(struct http_request *request)
         memcpy(lease, options->lease.data, options->lease.size);
     if (strspn(lease, "0123456789abcdef") != LEASE_SIZE)
         HTTP_BAD(request, "lease is the text that the POST of this lock returned");
+    else if (!acquires &&
+             (http_has_option(request, "wait_ms") || http_has_option(request, "holder")))
+        HTTP_BAD(request, "a POST with a lease renews the lock, and takes no wait_ms or holder");
     else if (lock->ttl_ms < SHOAL_LOCK_TTL_MS_MIN || lock->ttl_ms > LOCK_TTL_MS_MAX)
         HTTP_BAD(request, "a lock's ttl_ms is 100 to 86,400,000");
     else

@@ -75,10 +75,8 @@ static int on_value(llhttp_t *parser, const char *at, size_t size)
 
 static bool admit_size(struct http_request *request, uint64_t size)
 {
-    if (size > GATEWAY_REQUEST_SIZE_MAX)
-        return http_refuse(request, 413, "too_large", "a body has at most 16 MiB");
-    return gateway_has_room(request->call.connection, size) ||
-           http_refuse(request, 503, "overloaded", "the gateway's buffers are full");
+    return size <= GATEWAY_REQUEST_SIZE_MAX ||
+           http_refuse(request, 413, "too_large", "a body has at most 16 MiB");
 }
 
 static int on_head(llhttp_t *parser)
@@ -93,8 +91,9 @@ static int on_head(llhttp_t *parser)
         return HTTP_BAD(request, "the only Transfer-Encoding is chunked, in HTTP/1.1") - 1;
     if (!admit_size(request, parser->content_length))
         return -1;
-    if (parser->http_minor > 0 && text_is(request->fields[FIELD_EXPECT], "100-continue"))
-        text_add(&request->call.connection->output, "HTTP/1.1 100 Continue\r\n\r\n");
+    request->declared = parser->content_length;
+    request->owes_continue =
+        parser->http_minor > 0 && text_is(request->fields[FIELD_EXPECT], "100-continue");
     return 0;
 }
 
@@ -164,10 +163,11 @@ static void end(struct gateway_connection *connection)
     buffer_fini(&request->body);
     buffer_fini(&request->context);
     buffer_fini(&request->headers);
-    json_decref(request->json);
+    http_free_json(request);
     http_batch_free(request->batch);
     mem_free(request->lock);
     mem_free(request);
+    connection->held = 0;
 }
 
 enum head_scan { HEAD_PARTIAL, HEAD_WHOLE, HEAD_MALFORMED };
@@ -213,18 +213,31 @@ static void take_head(struct gateway_connection *connection, struct bytes *input
             HTTP_BAD(state->request, "this is not HTTP/1.1");
         return;
     }
-    if (scan == HEAD_PARTIAL && input->size < HEAD_SIZE_MAX &&
-        gateway_has_room(connection, input->size))
+    if (scan == HEAD_PARTIAL && input->size < HEAD_SIZE_MAX)
         return;
     state->request = request_new(connection, bytes_of(NULL, 0));
     if (scan == HEAD_MALFORMED) {
         HTTP_BAD(state->request, "this is not plain HTTP/1.1, whose lines end with CR LF and are "
                                  "not folded");
-    } else if (input->size >= HEAD_SIZE_MAX) {
-        http_refuse(state->request, 431, "too_large", "a request's head has at most 128 KiB");
     } else {
-        http_refuse(state->request, 503, "overloaded", "the gateway's buffers are full");
+        http_refuse(state->request, 431, "too_large", "a request's head has at most 128 KiB");
     }
+}
+
+/* False: the request is answered, or it waits for a node's word on its token or for memory. */
+static bool may_receive_body(struct http_request *request, size_t arrived)
+{
+    const bool chunked = request->fields[FIELD_TRANSFER_ENCODING].data;
+
+    if (!http_admit(request) ||
+        !http_reserve_body(request, chunked ? request->body.size + arrived : request->declared))
+        return false;
+    if (request->body.capacity < request->declared)
+        buffer_reserve(&request->body, request->declared);
+    if (request->owes_continue)
+        text_add(&request->call.connection->output, "HTTP/1.1 100 Continue\r\n\r\n");
+    request->owes_continue = false;
+    return true;
 }
 
 /* Receives until the request is whole, and then begins it. */
@@ -233,16 +246,22 @@ static void receive(struct gateway_connection *connection, struct bytes *input)
     struct http_state *state = connection->state;
     struct http_request *request = state->request;
 
-    if (request && request->complete)
+    if (request && request->complete) {
+        if (request->wanted && !request->answered &&
+            http_reserve(request, request->wanted, request->resume))
+            request->resume(request);
         return;
+    }
     if (!request)
         take_head(connection, input);
     request = state->request;
-    if (request && !request->complete && !request->answered && input->size > 0)
+    if (request && !request->complete && !request->answered &&
+        may_receive_body(request, input->size) && input->size > 0)
         skip(input, parse(request, *input));
     if (request && request->complete) {
         gateway_request_began(connection);
         request->began_us = connection->gateway->now_us;
+        request->reserved = 0; /* from now on the copies themselves count */
         http_route(request);
     }
 }
@@ -267,8 +286,12 @@ static unsigned work(struct gateway_connection *connection, struct bytes *input)
 
         receive(connection, input);
         request = state->request;
-        if (!request || (!request->complete && !request->answered))
-            return request || input->size > 0 ? GATEWAY_PARTIAL : 0;
+        if (!request)
+            return input->size > 0 ? GATEWAY_PARTIAL : 0;
+        if (!request->complete && !request->answered)
+            return request->admitted && !request->wanted
+                       ? GATEWAY_PARTIAL
+                       : GATEWAY_PARTIAL | GATEWAY_WORKING | GATEWAY_PAUSED;
         if (request->waits && !request->answered)
             end_wait_early(request);
         if (!request->answered)
@@ -286,26 +309,23 @@ static unsigned advance(struct gateway_connection *connection)
 {
     struct bytes input = buffer_bytes(&connection->input);
     const unsigned progress = work(connection, &input);
-    const struct http_request *request = ((struct http_state *)connection->state)->request;
+    struct http_request *request = ((struct http_state *)connection->state)->request;
 
     if (input.size < connection->input.size)
         buffer_consume(&connection->input, connection->input.size - input.size);
-    connection->held =
-        request ? request->head_size + request->body.size + http_batch_size(request->batch) : 0;
+    if (request)
+        http_count_memory(request);
     return progress;
 }
 
-#define CLOSING(status, headers, length, body)                                                     \
-    "HTTP/1.1 " status "\r\n" headers "Connection: close\r\nContent-Type: " HTTP_JSON              \
+#define CLOSING(status, length, body)                                                              \
+    "HTTP/1.1 " status "\r\nConnection: close\r\nContent-Type: " HTTP_JSON                         \
     "\r\nContent-Length: " length "\r\n\r\n" body "\n"
 
 const struct gateway_protocol http_protocol = {
     .name = "http",
     .state_size = sizeof(struct http_state),
-    .refusal = CLOSING("503 Service Unavailable", "Retry-After: 1\r\n", "73",
-                       "{\"code\":\"overloaded\",\"message\":\"too many connections\","
-                       "\"may_apply\":false}"),
-    .needs_tls = CLOSING("400 Bad Request", "", "66",
+    .needs_tls = CLOSING("400 Bad Request", "66",
                          "{\"code\":\"bad_request\",\"message\":\"use https://\","
                          "\"may_apply\":false}"),
     .advance = advance,

@@ -11,7 +11,6 @@
 #include <inttypes.h>
 
 enum kind { QUORUM, BOOLEAN, NUMBER32, NUMBER, NAME, TEXT, CURSOR };
-#define DAY_MS UINT64_C(86400000)
 
 #define PLAIN(name, bit) #name, SHOAL_OPTION_##bit, offsetof(struct http_options, plain.name)
 #define OWN(name)        #name, 0, offsetof(struct http_options, name)
@@ -192,25 +191,6 @@ static bool finish_texts(struct http_request *request)
     return true;
 }
 
-/* The nodes remember writes for a time, so an id must tell its age. */
-static bool read_idempotency_key(struct http_request *request, struct bytes text)
-{
-    struct shoal_options *options = &request->options.plain;
-    const uint64_t now_ms = shoal_unix_ms(NULL);
-    size_t size;
-    const int r = sodium_hex2bin(options->request_id, SHOAL_REQUEST_ID_SIZE,
-                                 (const char *)text.data, text.size, "-\"", &size, NULL);
-    const uint64_t id_ms = bytes_load_big64(options->request_id) >> 16;
-
-    if (r || size != SHOAL_REQUEST_ID_SIZE || id_ms > now_ms + DAY_MS || id_ms + DAY_MS < now_ms) {
-        return HTTP_BAD(request, "an Idempotency-Key is a new UUID of version 7: 12 hexadecimal "
-                                 "digits of Unix milliseconds, then 20 random ones");
-    }
-    options->set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
-    options->retry = true; /* another gateway may have sent it */
-    return true;
-}
-
 static bool read_headers(struct http_request *request, const char *accepted)
 {
     const struct bytes context = request->fields[FIELD_CONTEXT];
@@ -224,13 +204,18 @@ static bool read_headers(struct http_request *request, const char *accepted)
                             i >= FIELD_IF_MATCH ? "; only /v1/registers has conditions" : "");
         }
     }
+    if (text_is(context, HTTP_CONTEXT_TOO_LARGE)) {
+        return HTTP_BAD(request,
+                        "this key's context is too large for a header; take it from the JSON of "
+                        "a get under /v1/batch, /v1/sets or /v1/maps, and write there too");
+    }
     if (context.data) {
         if (!http_decode_base64(context, &request->context) || request->context.size == 0)
             return HTTP_BAD(request, "Shoal-Context is the text that a GET of this key returned");
         request->options.plain.context = http_view(&request->context);
         request->options.plain.set |= SHOAL_OPTION_CONTEXT;
     }
-    return !key.data || reads || read_idempotency_key(request, key);
+    return !key.data || reads || http_read_idempotency_key(request, key);
 }
 
 bool http_read_options(struct http_request *request, struct bytes query, const char *accepted)

@@ -2,8 +2,10 @@
  *
  * Registers, with the conditions of RFC 9110, section 13. A register's version is its ETag. The
  * usual conditions are those of the nodes. For any other, the gateway reads the version, judges it,
- * and writes only if it is still the same. */
-#include "proto/base/hash.h"
+ * and writes only if it is still the same.
+ *
+ * A proxy that compresses an answer makes its ETag weak: "17" becomes W/"17". The version is still
+ * exact, so If-Match accepts that, although the RFC asks for a strong comparison. */
 #include "proto/gateway/http/http.h"
 #include "proto/wire/rpc.h"
 
@@ -16,7 +18,7 @@ enum { ATTEMPTS_MAX = 16 };
 struct tags {
     bool given, malformed, any, matches;
     unsigned count;
-    uint64_t first; /* as a version; 0: it is weak, or none */
+    uint64_t first; /* as a version; 0: it is no version */
 };
 
 static uint64_t version_of(struct bytes digits)
@@ -50,8 +52,8 @@ static struct tags read_tags(const struct http_request *request, enum http_field
         weak = bytes_equal(http_trim(before), bytes_of_string("W/"));
         tag = version_of(http_split(&inside, '"'));
         tags.malformed |= !inside.data || (!weak && http_trim(before).size > 0);
-        tags.matches |= version && tag == version && (!weak || field == FIELD_IF_NONE_MATCH);
-        if (tags.count++ == 0 && !weak)
+        tags.matches |= version && tag == version;
+        if (tags.count++ == 0)
             tags.first = tag;
         rest = inside;
     }
@@ -112,19 +114,6 @@ struct shoal_register_request http_register_request(const struct http_request *r
     made.options.force = request->options.force;
     memcpy(made.options.retry_of, options->request_id, SHOAL_REQUEST_ID_SIZE);
     return made;
-}
-
-void http_toggle_id(const struct shoal_register_request *write,
-                    uint8_t id[static SHOAL_REQUEST_ID_SIZE])
-{
-    const uint64_t number =
-        write->method == SHOAL_REGISTER_TOUCH ? write->options.ttl_ms : (uint64_t)write->amount;
-    uint64_t digest;
-
-    if (sodium_is_zero(id, SHOAL_REQUEST_ID_SIZE))
-        return;
-    digest = prng_mix(digest64(http_bytes(write->value)) ^ write->method);
-    bytes_store64(id + 8, bytes_load64(id + 8) ^ prng_mix(digest ^ number));
 }
 
 static void on_get(struct gateway_call *call, struct shoal_reply *reply)
@@ -211,7 +200,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     if (method != SHOAL_REGISTER_DELETE)
         add_etag(request, result.version);
     if (reply->failed) {
-        http_toggle_id(&request->write, reply->request_id);
+        http_toggle_id(request->id_mask, reply->request_id);
         http_fail(request, reply);
     } else if (method == SHOAL_REGISTER_ADD) {
         http_answer_json(request, 200,
@@ -258,6 +247,7 @@ void http_register_write(struct http_request *request)
                                                 [HTTP_POST] = SHOAL_REGISTER_ADD,
                                                 [HTTP_PATCH] = SHOAL_REGISTER_TOUCH};
     struct shoal_register_request *write = &request->write;
+    bool translated;
 
     *write = http_register_request(request, methods[request->parser.method]);
     if (write->method == SHOAL_REGISTER_PUT)
@@ -265,10 +255,12 @@ void http_register_write(struct http_request *request)
     if (!conditions_are_well_formed(request) ||
         (write->method == SHOAL_REGISTER_ADD && !read_addition(request, write)))
         return;
-    http_toggle_id(write, write->options.retry_of);
+    translated = translate(request, &write->options);
+    request->id_mask = http_register_mask(write);
+    http_toggle_id(request->id_mask, write->options.retry_of);
     if (write->method == SHOAL_REGISTER_TOUCH && !http_has_option(request, "ttl_ms"))
         HTTP_BAD(request, "PATCH sets the expiry, and needs ttl_ms; 0 is never");
-    else if (translate(request, &write->options))
+    else if (translated)
         submit_write(request);
     else if (http_is_named(request))
         HTTP_BAD(request, "with an Idempotency-Key, the condition is one ETag or *");

@@ -34,15 +34,16 @@ static const struct route {
     {"sets", HTTP_POST, http_typed_change, CHANGES, SHOAL_TYPE_SET},
     {"maps", HTTP_GET, http_typed_get, READS, SHOAL_TYPE_MAP},
     {"maps", HTTP_POST, http_typed_change, CHANGES, SHOAL_TYPE_MAP},
-    {"locks", HTTP_POST, http_lock, " ttl_ms wait_ms holder Idempotency-Key ", 0},
-    {"locks", HTTP_PATCH, http_lock, " ttl_ms lease ", 0},
-    {"locks", HTTP_DELETE, http_lock, " lease ", 0},
+    {"locks", HTTP_POST, http_lock, " ttl_ms wait_ms holder lease Idempotency-Key ", 0},
+    {"locks", HTTP_PATCH, http_lock, " ttl_ms lease Idempotency-Key ", 0},
+    {"locks", HTTP_DELETE, http_lock, " lease Idempotency-Key ", 0},
     {"wait", HTTP_GET, http_wait, " n r pr sloppy lww notfound_ok wait_ms version registers ", 0},
     {"list", HTTP_GET, http_list, PAGES "registers ", 0},
     {"scan", HTTP_GET, http_scan, PAGES "after before reverse limit ", 0},
     {"batch", HTTP_POST, http_batch,
      " n r pr w pw dw sloppy lww notfound_ok overwrite ttl_ms registers Idempotency-Key ", 0},
 };
+enum { UNCHECKED_BODY_SIZE_MAX = 4 << 10 }; /* it has arrived with its head anyway */
 static const char without_key[] = " list scan batch ";
 
 struct bytes http_split(struct bytes *rest, char separator)
@@ -123,6 +124,44 @@ static bool log_in(struct http_request *request)
         return http_refuse(request, 503, "overloaded", "too many different tokens are in use");
     return login == GATEWAY_LOGIN_OK ||
            http_refuse(request, 401, "unauthorized", HTTP_TOKEN_ADVICE);
+}
+
+static bool refuse_spare(struct http_request *request)
+{
+    if (!request->call.connection->spare)
+        return true;
+    request->call.connection->counters->refused++;
+    return http_refuse(request, 503, "overloaded", "too many connections");
+}
+
+static void on_ping(struct gateway_call *call, struct shoal_reply *reply)
+{
+    struct http_request *request = http_request_of(call);
+
+    request->admitted = !reply->failed;
+    if (reply->failed)
+        http_fail(request, reply);
+}
+
+bool http_admit(struct http_request *request)
+{
+    struct gateway_connection *connection = request->call.connection;
+    struct shoal_request ping = {.method = SHOAL_PING};
+
+    if (request->admitted || connection->calls > 0)
+        return request->admitted;
+    if (request->declared <= UNCHECKED_BODY_SIZE_MAX &&
+        !request->fields[FIELD_TRANSFER_ENCODING].data)
+        return request->admitted = true;
+    if (!refuse_spare(request) || !log_in(request))
+        return false;
+    request->admitted = gateway_token_is_proven(connection) ||
+                        !(request->gateway->guarded || request->gateway->needs_guard);
+    if (!request->admitted) {
+        request->call.done = on_ping;
+        GATEWAY_SUBMIT(&request->call, shoal_submit, &ping);
+    }
+    return request->admitted;
 }
 
 /* These show no data, and need no token. */
@@ -210,6 +249,7 @@ void http_route(struct http_request *request)
     const unsigned method = request->parser.method;
     const struct route *route;
 
+    request->keep_alive &= !request->call.connection->spare;
     if (!host.data && request->parser.http_minor > 0) {
         HTTP_BAD(request, "the header Host is missing");
         return;
@@ -219,7 +259,7 @@ void http_route(struct http_request *request)
         host = http_split(&path, '/');
     }
     if (((method == HTTP_GET || method == HTTP_HEAD) && serve_monitoring(request, path)) ||
-        !keep_out_pages(request, host))
+        !refuse_spare(request) || !keep_out_pages(request, host))
         return;
     route = find_route(request, is(http_split(&path, '/'), "v1") ? http_split(&path, '/')
                                                                  : bytes_of(NULL, 0));
@@ -227,5 +267,6 @@ void http_route(struct http_request *request)
         !read_names(request, route, path) || !log_in(request) || !read_body(request, route))
         return;
     request->type = route->type;
+    request->reread = route->method == HTTP_GET ? route->handler : NULL;
     route->handler(request);
 }

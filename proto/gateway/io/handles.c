@@ -4,10 +4,12 @@
  * without a token. Its pings tell whether the node answers, and whether it asks for tokens. */
 #include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
+#include "proto/client/lib/footprint.h"
 #include "proto/client/lib/watch/waits.h"
 #include "proto/gateway/io/server.h"
 
 enum { PROBE_PAUSE_US = 2000 * 1000 };
+enum { HANDLE_SIZE = 128 << 10 }; /* its read buffer, its layout and its sockets */
 
 static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
 {
@@ -55,6 +57,28 @@ void handles_close(struct gateway *gateway, struct gateway_tenant *tenant)
 bool handles_abandon(struct gateway_tenant *tenant, uint64_t id)
 {
     return waits_abandon(&tenant->shoal->client, id);
+}
+
+void handles_measure(struct gateway *gateway)
+{
+    const struct handle *handle;
+
+    gateway->handle_memory = 0;
+    LIST_FOREACH(handle, &server_of(gateway)->handles, link)
+    {
+        if (handle->tenant)
+            gateway->handle_memory += HANDLE_SIZE + client_footprint(&handle->shoal->client);
+    }
+}
+
+void handles_trim(struct server *server)
+{
+    struct handle *handle;
+
+    LIST_FOREACH(handle, &server->handles, link)
+    {
+        client_trim(&handle->shoal->client);
+    }
 }
 
 static void end_round(struct server *server)

@@ -4,6 +4,7 @@
 #include "proto/gateway/io/server.h"
 
 #include "proto/base/address.h"
+#include "proto/base/memory.h"
 #include "proto/client/io/socket.h"
 #include "proto/client/lib/endpoint.h"
 
@@ -16,13 +17,15 @@
 #include <unistd.h>
 
 enum { CONNECTIONS_DEFAULT = 16384, ACCEPTS_MAX = 64, SPARE_DESCRIPTORS = 4096 };
+enum { MAPPED_SIZE = 4 << 20, HEAP_SLACK = 16 << 20 }; /* for mem_keep_little */
 static const double sweep_s = 0.5, stop_sweep_s = 0.05;
 
 static const struct gateway_driver driver = {.open = handles_open,
                                              .close = handles_close,
                                              .flush = sockets_flush,
                                              .hang_up = sockets_hang_up,
-                                             .abandon = handles_abandon};
+                                             .abandon = handles_abandon,
+                                             .measure = handles_measure};
 
 bool server_log(const char *format, ...)
 {
@@ -169,6 +172,7 @@ static void on_sweep(struct ev_loop *loop, ev_timer *watcher, int events)
     for (unsigned i = 0; i < server->listener_count; i++)
         ev_io_start(loop, &server->listeners[i].watcher);
     set_date(&server->gateway);
+    handles_trim(server);
     gateway_sweep(&server->gateway);
     probes_send(server);
     if (server->certificate.context)
@@ -189,6 +193,24 @@ static void after_wait(struct ev_loop *loop, ev_check *watcher, int events)
     ((struct server *)ev_userdata(loop))->gateway.now_us = shoal_now_us();
 }
 
+/* Freed blocks stay in the heap, where a large buffer cannot use them. So after much has been
+ * freed, their pages are returned to the system. */
+static void tend_memory(struct server *server)
+{
+    struct gateway *gateway = &server->gateway;
+    size_t used;
+
+    if (gateway_memory_is_tight(gateway))
+        handles_trim(server);
+    handles_measure(gateway);
+    used = gateway_memory_used(gateway);
+    server->memory_peak = MAX(server->memory_peak, used);
+    if (server->memory_peak - used > gateway_budget(&server->settings) / 8) {
+        mem_trim();
+        server->memory_peak = used;
+    }
+}
+
 /* The first step takes the nodes' answers, and the second sends what the clients have asked. */
 static void before_wait(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
@@ -202,6 +224,7 @@ static void before_wait(struct ev_loop *loop, ev_prepare *watcher, int events)
     (void)handles_step(server);
     gateway_run(gateway);
     wait_ms = handles_step(server);
+    tend_memory(server);
     wake_us = gateway_wake_us(gateway);
     wait_us = MIN(wake_us - MIN(wake_us, gateway->now_us),
                   (uint64_t)(wait_ms < 0 ? SHOAL_TIMEOUT_MS_MAX : wait_ms) * 1000);
@@ -257,12 +280,24 @@ static void fit_descriptors(struct gateway_settings *settings)
     settings->connections_max = MIN(settings->connections_max, room);
 }
 
+static void fit_budget(struct gateway_settings *settings, bool limit_given)
+{
+    const uint64_t room = gateway_connections_in_budget(settings);
+
+    if (room < settings->connections_max && limit_given)
+        server_log("warning: --max-memory-mib allows only %llu connections",
+                   (unsigned long long)room);
+    settings->connections_max = MIN(settings->connections_max, room);
+    mem_keep_little(MAPPED_SIZE, HEAP_SLACK);
+}
+
 bool gateway_serve(const struct gateway_settings *given, const struct gateway_program *program)
 {
     struct server server = {.program = program, .settings = *given};
     struct gateway_settings *settings = &server.settings;
 
     fit_descriptors(settings);
+    fit_budget(settings, given->connections_max > 0);
     gateway_init(&server.gateway, settings, &driver);
     server.loop = ev_default_loop(EVFLAG_NOENV);
     if (!server.loop || getrandom(&server.gateway.prng, sizeof(server.gateway.prng), 0) < 0)

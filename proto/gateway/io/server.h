@@ -42,6 +42,8 @@ struct server {
     ev_timer wake, sweep;
     ev_signal signals[3];
 
+    size_t memory_peak; /* since the heap was last trimmed */
+
     LIST_HEAD(, handle) handles;
     struct {
         unsigned waiting, open, guarded; /* nodes, in this round */
@@ -69,6 +71,8 @@ void sockets_hang_up(struct gateway_connection *connection);
 bool handles_open(struct gateway *gateway, struct gateway_tenant *tenant, const char *token);
 void handles_close(struct gateway *gateway, struct gateway_tenant *tenant);
 bool handles_abandon(struct gateway_tenant *tenant, uint64_t id);
+void handles_measure(struct gateway *gateway);
+void handles_trim(struct server *server); /* frees the buffers that they do not use now */
 /* Steps those that have work. Returns the milliseconds until one has more; -1: never. */
 int handles_step(struct server *server);
 MUST_CHECK bool probes_open(struct server *server); /* false: the cause was printed */

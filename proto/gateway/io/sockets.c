@@ -10,7 +10,16 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { READ_SIZE = 64 << 10, KEEPALIVE_S = 120 };
+enum { READ_SIZE = 64 << 10, TIGHT_READ_SIZE = 4 << 10, KEEPALIVE_S = 120 };
+enum { CHUNK_SIZE = 256 << 10 };
+
+/* Output that waits for `wire`. One large buffer would have to be copied as it grows, and could not
+ * be freed before all of it is sent. */
+struct chunk {
+    STAILQ_ENTRY(chunk) link;
+    struct buffer bytes;
+    size_t sealed; /* TLS: so much has gone to `wire` */
+};
 
 struct client_socket {
     ev_io watcher;
@@ -20,12 +29,41 @@ struct client_socket {
     bool shut;             /* the end of the stream was sent */
     struct buffer wire;
     size_t sent; /* of `wire` */
+    STAILQ_HEAD(, chunk) chunks;
+    size_t chunks_size;
 };
+
+static void push_chunk(struct client_socket *socket)
+{
+    struct chunk *chunk = mem_alloc(sizeof(*chunk));
+
+    chunk->bytes = socket->connection->output;
+    socket->connection->output = (struct buffer){0};
+    socket->chunks_size += chunk->bytes.size;
+    STAILQ_INSERT_TAIL(&socket->chunks, chunk, link);
+}
+
+/* The caller frees the bytes. */
+static struct buffer pop_chunk(struct client_socket *socket)
+{
+    CLEANUP(mem_freep) struct chunk *chunk = STAILQ_FIRST(&socket->chunks);
+
+    STAILQ_REMOVE_HEAD(&socket->chunks, link);
+    socket->chunks_size -= chunk->bytes.size;
+    return chunk->bytes;
+}
+
+static void drop_chunks(struct client_socket *socket)
+{
+    while (!STAILQ_EMPTY(&socket->chunks))
+        mem_free(pop_chunk(socket).data);
+}
 
 /* The alert or sentence in `wire` is still sent. */
 static void give_up_tls(struct client_socket *socket)
 {
     tls_free(TAKE(socket->tls));
+    drop_chunks(socket);
     buffer_clear(&socket->connection->output);
     socket->connection->progress = GATEWAY_CLOSE;
 }
@@ -61,7 +99,11 @@ static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
     static uint8_t data[READ_SIZE];
     struct client_socket *socket = CONTAINER_OF(watcher, struct client_socket, watcher);
     struct gateway_connection *connection = socket->connection;
-    const ssize_t size = events & EV_READ ? recv(watcher->fd, data, sizeof(data), 0) : -1;
+    /* Thousands of sockets may be readable before their protocols can ask for room. */
+    const size_t room = connection->held < READ_SIZE && gateway_memory_is_tight(connection->gateway)
+                            ? TIGHT_READ_SIZE
+                            : READ_SIZE;
+    const ssize_t size = events & EV_READ ? recv(watcher->fd, data, room, 0) : -1;
 
     (void)loop;
     if (size > 0 && socket->tls)
@@ -85,6 +127,7 @@ void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id proto
     struct client_socket *socket = mem_alloc(sizeof(*socket));
     const char *refusal = gateway_protocol(protocol)->refusal;
 
+    STAILQ_INIT(&socket->chunks);
     socket->connection = gateway_accept(&server->gateway, protocol, socket);
     if (!socket->connection) {
         char request[4096];
@@ -110,24 +153,47 @@ void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id proto
         gateway_hang_up(socket->connection);
 }
 
-/* Moves the output to `wire` when that is empty, so that no bytes are ever shifted. */
+/* Seals the next piece of the output, so that a large answer is never in memory twice. */
+static bool seal_next(struct client_socket *socket)
+{
+    struct chunk *chunk;
+    size_t size;
+
+    if (STAILQ_EMPTY(&socket->chunks) && socket->connection->output.size > 0)
+        push_chunk(socket);
+    chunk = STAILQ_FIRST(&socket->chunks);
+    if (!chunk) {
+        if (socket->connection->progress & GATEWAY_CLOSE)
+            tls_close(socket->tls, &socket->wire);
+        return true;
+    }
+    size = MIN(chunk->bytes.size - chunk->sealed, (size_t)CHUNK_SIZE);
+    if (tls_seal(socket->tls, bytes_of(chunk->bytes.data + chunk->sealed, size), &socket->wire) !=
+        0)
+        return false;
+    chunk->sealed += size;
+    if (chunk->sealed == chunk->bytes.size)
+        mem_free(pop_chunk(socket).data);
+    return true;
+}
+
+/* Moves output to `wire` when that is empty, so that no bytes are ever shifted. */
 static bool fill_wire(struct client_socket *socket)
 {
     struct gateway_connection *connection = socket->connection;
 
     buffer_fini(&socket->wire);
     socket->sent = 0;
-    if (!connection->encrypted) {
+    if (connection->encrypted && socket->tls && !socket->shaking)
+        return seal_next(socket);
+    if (connection->encrypted) {
+        buffer_clear(&connection->output);
+    } else if (!STAILQ_EMPTY(&socket->chunks)) {
+        socket->wire = pop_chunk(socket);
+    } else {
         socket->wire = connection->output;
         connection->output = (struct buffer){0};
-    } else if (socket->tls && !socket->shaking) {
-        if (connection->output.size &&
-            tls_seal(socket->tls, buffer_bytes(&connection->output), &socket->wire) != 0)
-            return false;
-        if (connection->progress & GATEWAY_CLOSE)
-            tls_close(socket->tls, &socket->wire);
     }
-    buffer_clear(&connection->output);
     return true;
 }
 
@@ -157,7 +223,9 @@ bool sockets_flush(struct gateway_connection *connection)
 
     if (!send_wire(socket))
         return false;
-    connection->unsent = socket->wire.size - socket->sent;
+    if (connection->output.size >= CHUNK_SIZE)
+        push_chunk(socket);
+    connection->unsent = socket->wire.size + socket->chunks_size;
     if ((connection->progress & GATEWAY_CLOSE) && connection->unsent == 0) {
         if (connection->input_ended || (!socket->shut && shutdown(socket->watcher.fd, SHUT_WR) < 0))
             return false;
@@ -182,6 +250,7 @@ void sockets_hang_up(struct gateway_connection *connection)
     ev_io_stop(server_of(connection->gateway)->loop, &socket->watcher);
     (void)close(socket->watcher.fd);
     tls_free(socket->tls);
+    drop_chunks(socket);
     buffer_fini(&socket->wire);
     mem_free(socket);
 }

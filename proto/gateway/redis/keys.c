@@ -101,12 +101,17 @@ static struct redis_key *key_of(const struct redis_session *session, struct byte
     return key;
 }
 
+void redis_keys_requeue(struct redis_step *step)
+{
+    step->queue = key_of(step->root->session, step->key);
+    TAILQ_INSERT_TAIL(&step->queue->steps, step, link);
+}
+
 void redis_keys_queue(struct redis_command *root, struct redis_step *step)
 {
     step->root = root;
     root->session->load++;
-    step->queue = key_of(root->session, step->key);
-    TAILQ_INSERT_TAIL(&step->queue->steps, step, link);
+    redis_keys_requeue(step);
     redis_hold_bytes(root, sizeof(struct redis_key) + step->key.size);
     redis_wait(root);
 }
@@ -132,8 +137,10 @@ static void drop_hopeless(struct redis_key *key)
     const uint64_t answered_us = key->failed ? 0 : key->keys->answered_us;
 
     for (struct redis_step *step = TAILQ_FIRST(&key->steps), *next; step; step = next) {
+        const uint64_t queued_us = MAX(step->root->began_us, step->root->resumed_us);
+
         next = TAILQ_NEXT(step, link);
-        if (key->keys->gateway->now_us >= MAX(step->root->began_us, answered_us) + REDIS_TIMEOUT_US)
+        if (key->keys->gateway->now_us >= MAX(queued_us, answered_us) + REDIS_TIMEOUT_US)
             redis_fail(step->root, "timeout", "the cluster has not answered earlier commands");
         if (step->root->answer.size == 0)
             return;

@@ -207,12 +207,22 @@ static bool take_reply(struct redis_command *command, const struct shoal_reply *
              (listing->job == JOB_SCAN &&
               (listing->found >= listing->wanted || listing->pages == SCAN_PAGES_MAX)))
         write_result(command);
-    else if (listing->keys.size > REDIS_ANSWER_SIZE_MAX)
-        redis_fail(command, "too_large", "the answer would exceed 64 MiB; use SCAN");
+    else if (listing->keys.size > gateway_answer_max(session->connection->gateway))
+        redis_fail(command, "too_large", "the answer would be too large; use SCAN");
     else if (session->connection->gone && listing->job != JOB_FLUSH)
         redis_fail(command, "unreachable", "the client is gone");
     renew_deadline(session);
     return command->answer.size == 0;
+}
+
+/* The next page is likely to add as much as the earlier ones did. */
+static bool has_room_for_page(struct redis_session *session)
+{
+    const struct redis_listing *listing = session->listing;
+
+    return listing->keys.size == 0 || session->connection->gone ||
+           gateway_has_room(session->connection, listing->keys.size / listing->pages,
+                            GATEWAY_TO_FINISH);
 }
 
 static void call_done(struct gateway_call *call, struct shoal_reply *reply)
@@ -221,7 +231,10 @@ static void call_done(struct gateway_call *call, struct shoal_reply *reply)
     struct redis_command *command = TAILQ_FIRST(&session->commands);
 
     if (!reply || (!reply->failed && take_reply(command, reply))) {
-        ask(session);
+        if (has_room_for_page(session))
+            ask(session);
+        else
+            gateway_pause(call);
         return;
     }
     if (reply->failed) {

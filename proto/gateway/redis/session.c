@@ -8,8 +8,6 @@
 enum {
     /* A connection begins only so many commands that their answers are likely to fit into this. */
     WINDOW_SIZE = 8 << 20,
-    /* Many clients send a whole pipeline before they read its first answer. */
-    OUTPUT_MAX = 128 << 20,
     FIRST_TYPICAL_SIZE = 256 << 10,
     STRANGER_REQUEST_SIZE_MAX = 16 << 10, /* before AUTH, if the nodes ask for tokens */
 };
@@ -57,7 +55,7 @@ static void free_one(struct redis_command *command)
         redis_keys_drop(&command->steps[i]);
         buffer_fini(&command->steps[i].answer);
     }
-    command->session->connection->held -= command->size + command->answer_size;
+    command->session->connection->held -= command->size + command->answer_size + command->reserved;
     buffer_fini(&command->answer);
     if (command->steps != &command->only_step)
         mem_free(command->steps);
@@ -174,9 +172,9 @@ static void write_answer(const struct redis_command *command, struct buffer *out
     } else if (!(command->spec->begin == redis_exec ? write_transaction : write_steps)(command,
                                                                                        output)) {
         output->size = start;
-        resp_error(output, "%s the answer would exceed %d MiB",
+        resp_error(output, "%s the answer would exceed %zu MiB",
                    command->wrote ? "UNKNOWN the command has taken effect, but" : "ERR",
-                   REDIS_ANSWER_SIZE_MAX >> 20);
+                   gateway_answer_max(command->session->connection->gateway) >> 20);
     }
 }
 
@@ -272,33 +270,42 @@ static const char *size_problem(const struct redis_session *session, size_t size
         return "NOAUTH Authentication required.";
     if (size > GATEWAY_REQUEST_SIZE_MAX)
         return "ERR Protocol error: a request may have at most 16 MiB";
-    return gateway_has_room(session->connection, size)
-               ? NULL
-               : "OOM the gateway has no memory for a request of this size now";
+    if (redis_request_memory(&session->scanner) > gateway_room_max(session->connection->gateway))
+        return "OOM a request of this size needs a gateway with a higher --max-memory-mib";
+    return NULL;
 }
 
-/* Sets session->next, unless the request is empty. False: there is no whole request. */
-static bool parse(struct redis_session *session, struct reader *input)
+enum parsed { PARSED_WHOLE, PARSED_PART, PARSED_NO_ROOM };
+
+/* Sets session->next, if there is a whole request and it is not empty. */
+static enum parsed parse(struct redis_session *session, struct reader *input)
 {
     struct resp_scanner *scanner = &session->scanner;
     const int r = resp_scan(scanner, input->rest);
     const char *problem = size_problem(session, MAX(scanner->needed, scanner->size));
 
+    if (r != RESP_E_MALFORMED && !problem &&
+        !redis_reserve_request(session, redis_request_memory(scanner))) {
+        if (session->load > 0 || !gateway_has_waited_too_long(session->connection))
+            return PARSED_NO_ROOM;
+        problem = "OOM other large requests and answers fill the gateway's memory";
+    }
     if (r == RESP_E_MALFORMED)
         resp_error(new_answer(session), "ERR Protocol error: %s", scanner->problem);
     else if (problem)
         resp_error(new_answer(session), "%s", problem);
     session->closing = r == RESP_E_MALFORMED || problem;
     if (r || problem)
-        return false;
+        return PARSED_PART;
     const struct bytes request = reader_bytes(input, scanner->size);
 
+    redis_release_request(session);
     if (scanner->count > 0) {
         gateway_request_began(session->connection);
         session->next = command_new(session, request, scanner->count);
     }
     *scanner = (struct resp_scanner){0};
-    return true;
+    return PARSED_WHOLE;
 }
 
 static bool is_busy(const struct redis_session *session)
@@ -306,7 +313,8 @@ static bool is_busy(const struct redis_session *session)
     if (session->load == 0)
         return false;
     /* Most commands count twice in `load`: as themselves, and as their step. */
-    return session->blocked || (session->next && is_barrier(session->next)) ||
+    return session->blocked || session->postponed > 0 ||
+           (session->next && is_barrier(session->next)) ||
            session->load / 2 >= GATEWAY_PIPELINE_MAX ||
            session->load / 2 * session->typical_size >= WINDOW_SIZE ||
            session->connection->held >= session->queued_size + 2 * (size_t)WINDOW_SIZE;
@@ -316,7 +324,7 @@ static unsigned advance(struct gateway_connection *connection)
 {
     struct redis_session *session = connection->state;
     struct reader input = {.rest = buffer_bytes(&connection->input)};
-    bool starved = false;
+    enum parsed parsed = PARSED_WHOLE;
 
     if (!session->connection) {
         session->connection = session->call.connection = connection;
@@ -326,21 +334,34 @@ static unsigned advance(struct gateway_connection *connection)
         TAILQ_INIT(&session->queued);
         redis_keys_open(connection->gateway);
     }
-    for (answer_ready(session); !session->closing && !starved; answer_ready(session)) {
-        if (connection->output.size + connection->unsent >= OUTPUT_MAX || is_busy(session))
+    for (answer_ready(session); !session->closing && parsed == PARSED_WHOLE;
+         answer_ready(session)) {
+        if (connection->output.size + connection->unsent >= REDIS_OUTPUT_MAX || is_busy(session))
             break;
         if (session->next)
             begin(TAKE(session->next));
         else
-            starved = !parse(session, &input);
+            parsed = parse(session, &input);
     }
     buffer_consume(&connection->input, connection->input.size - input.rest.size);
+    redis_resume(session);
     redis_keys_run(connection->gateway);
     if (session->closing && session->load == 0)
         return GATEWAY_CLOSE;
-    if (session->closing || !starved)
+    if (session->closing || parsed != PARSED_PART)
         return GATEWAY_WORKING | GATEWAY_PAUSED;
     return (session->load > 0 ? GATEWAY_WORKING : 0) | (input.rest.size > 0 ? GATEWAY_PARTIAL : 0);
+}
+
+/* A command that has begun is finished, so its postponed steps must go on. */
+static void orphaned(struct gateway_connection *connection)
+{
+    struct redis_session *session = connection->state;
+
+    if (session->postponed == 0)
+        return;
+    redis_resume(session);
+    redis_keys_run(connection->gateway);
 }
 
 static void end(struct gateway_connection *connection)
@@ -364,7 +385,8 @@ const struct gateway_protocol redis_protocol = {
     .state_size = sizeof(struct redis_session),
     .refusal = "-ERR max number of clients reached\r\n",
     .needs_tls = "-ERR this gateway requires TLS\r\n",
-    .output_max = OUTPUT_MAX,
+    .output_max = REDIS_OUTPUT_MAX,
     .advance = advance,
+    .orphaned = orphaned,
     .end = end,
 };

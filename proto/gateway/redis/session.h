@@ -9,6 +9,7 @@
  *     action.c        what a step does to its key
  *     keys.c          queues the steps of each key
  *     turn.c          carries out the queued steps with requests to the key's register
+ *     room.c          lets requests and answers wait for the memory budget
  *     transaction.c   WATCH, MULTI and EXEC
  *     connect.c       what clients send to connect
  *     listing.c       SCAN, KEYS, DBSIZE and FLUSHDB */
@@ -20,7 +21,8 @@
 
 enum {
     REDIS_DATABASES = 16,
-    REDIS_ANSWER_SIZE_MAX = 64 << 20,
+    /* Many clients send a whole pipeline before they read its first answer. */
+    REDIS_OUTPUT_MAX = 128 << 20,
     REDIS_TIMEOUT_US = SHOAL_TIMEOUT_MS_DEFAULT * 1000,
 };
 
@@ -57,6 +59,7 @@ struct redis_step {
     bool taken;    /* by the key's present turn */
     bool held;     /* its conditions held */
     bool saw_value;
+    bool postponed;      /* it has left the queue until there is room for its answer */
     uint64_t give_up_us; /* 0 until its first conflict */
     struct buffer answer;
 };
@@ -68,8 +71,10 @@ struct redis_command {
     struct redis_session *session;
     const struct redis_spec *spec; /* NULL: unknown */
     uint64_t began_us;
-    size_t size;          /* its share of connection->held */
-    size_t answer_size;   /* of its steps' answers */
+    size_t size;             /* its share of connection->held */
+    size_t answer_size;      /* of its steps' answers */
+    size_t wanted, reserved; /* for the answers of its postponed steps, and of resumed ones */
+    uint64_t resumed_us;
     unsigned waiting;     /* for so many steps or calls */
     struct buffer answer; /* if it is not empty, the steps' answers do not count */
     bool cluster_failed;
@@ -97,6 +102,8 @@ struct redis_session {
     size_t load;                    /* `commands` and their steps */
     size_t typical_size;            /* of its recent answers */
     uint64_t passed_in; /* the last search of turn.c that passed over one of its steps */
+    size_t reserved;    /* for the request that is arriving */
+    unsigned postponed; /* steps */
     bool blocked, closing;
 
     uint64_t id;
@@ -138,8 +145,19 @@ void redis_keys_open(struct gateway *gateway);
 void redis_keys_close(struct gateway *gateway);
 /* A command's steps for one key must be queued without others between them. */
 void redis_keys_queue(struct redis_command *root, struct redis_step *step);
-void redis_keys_run(struct gateway *gateway);  /* begins the work on what was queued */
-void redis_keys_drop(struct redis_step *step); /* only when the process ends */
+void redis_keys_requeue(struct redis_step *step); /* one that was postponed */
+void redis_keys_run(struct gateway *gateway);     /* begins the work on what was queued */
+void redis_keys_drop(struct redis_step *step);    /* takes it out of its queue */
+
+/* room.c. After a false, the connection gets a turn when memory has been freed. */
+size_t redis_request_memory(const struct resp_scanner *scanner);
+MUST_CHECK bool redis_reserve_request(struct redis_session *session, size_t size);
+void redis_release_request(struct redis_session *session);
+MUST_CHECK bool redis_answer_fits(struct redis_command *root, size_t size);
+/* Adds to connection->held, but takes first from what the command has reserved. */
+void redis_use_room(struct redis_command *root, size_t size);
+void redis_postpone(struct redis_step *step, size_t size);
+void redis_resume(struct redis_session *session); /* queues postponed steps while there is room */
 
 /* transaction.c */
 void redis_watch(struct redis_command *command);

@@ -17,6 +17,8 @@
 enum {
     TURN_STEPS_MAX = 1024, /* a turn looks so far, and on to the end of that command */
     MIXING_LOAD = 8,
+    SHORT_VALUE_SIZE = 256, /* an answer with such a value does not ask for room */
+    WRITE_COPIES = 2,       /* the value as it was read, and as it is changed */
     EXPIRY_GRID_MS = 32,
 };
 
@@ -31,7 +33,9 @@ struct redis_turn {
     bool several_commands;
     bool in_doubt; /* an attempt of its write may have been applied */
     uint64_t deadline_us;
-    uint64_t version; /* that it has read */
+    uint64_t version;                 /* that it has read */
+    struct gateway_connection *payer; /* it holds `copies_size` while the turn writes */
+    size_t copies_size;
     struct gateway_call call;
     struct shoal_register_request request;
     struct shoal_reply read, failure;
@@ -178,17 +182,56 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
         return;
     step->held = redis_apply(&step->action, &turn->state, root->session->resp3, &step->answer);
     step->saw_value |= turn->state.exists;
-    if (root->answer_size + step->answer.size > REDIS_ANSWER_SIZE_MAX ||
+    if (root->answer_size + step->answer.size > gateway_answer_max(turn->key->keys->gateway) ||
         root->session->connection->gone)
         buffer_fini(&step->answer);
     root->answer_size += step->answer.size;
-    root->session->connection->held += step->answer.size;
+    redis_use_room(root, step->answer.size);
+    if (turn->state.changed && turn->read.result.size > SHORT_VALUE_SIZE && !turn->payer) {
+        turn->payer = root->session->connection;
+        turn->copies_size = WRITE_COPIES * turn->read.result.size;
+        redis_use_room(root, turn->copies_size);
+    }
+}
+
+/* The most that a step adds to its connection's memory. Any answer may show the value. */
+static size_t memory_of(const struct redis_turn *turn, const struct redis_step *step)
+{
+    const bool may_write = step->plan != PLAN_READ && !turn->payer;
+
+    return (1 + may_write * WRITE_COPIES) * turn->state.value.size;
+}
+
+/* The steps of a command for one key stay together, which keeps a transaction atomic. */
+static bool command_fits(const struct redis_turn *turn, const struct redis_step *first)
+{
+    size_t size = memory_of(turn, first);
+
+    if (turn->state.value.size <= SHORT_VALUE_SIZE)
+        return true;
+    for (const struct redis_step *step = TAILQ_NEXT(first, link); step && step->root == first->root;
+         step = TAILQ_NEXT(step, link))
+        size += turn->state.value.size;
+    return redis_answer_fits(first->root, size);
+}
+
+/* Postpones the steps that were not applied, of the sessions that `search` has passed over. */
+static void postpone_rest(struct redis_turn *turn, uint64_t search, size_t size)
+{
+    for (struct redis_step *step = TAILQ_FIRST(&turn->key->steps), *next; step; step = next) {
+        next = TAILQ_NEXT(step, link);
+        if (!step->taken && step->root->session->passed_in == search)
+            redis_postpone(step, step->plan == PLAN_READ ? size : (1 + WRITE_COPIES) * size);
+    }
 }
 
 static void apply_steps(struct redis_turn *turn, const struct shoal_register *old)
 {
+    const uint64_t search = ++turn->key->keys->searches;
+    const struct redis_command *last = NULL;
     struct redis_step *step = NULL;
     unsigned left = turn->taken;
+    size_t unfit_size = 0;
 
     turn->version = old->version;
     turn->state =
@@ -197,8 +240,22 @@ static void apply_steps(struct redis_turn *turn, const struct shoal_register *ol
                              .expires_ms = old->expires_ms,
                              .now_ms = shoal_unix_ms(gateway_handle(turn->call.connection)),
                              .room = turn->state.room};
-    while ((step = next_taken(turn, step, &left)))
-        apply_step(turn, step);
+    while ((step = next_taken(turn, step, &left))) {
+        struct redis_session *session = step->root->session;
+
+        if (step->root != last && session->passed_in != search && !command_fits(turn, step)) {
+            session->passed_in = search;
+            unfit_size = MAX(unfit_size, turn->state.value.size);
+        }
+        last = step->root;
+        step->taken = session->passed_in != search;
+        if (step->taken)
+            apply_step(turn, step);
+        else
+            turn->taken--;
+    }
+    if (unfit_size > 0)
+        postpone_rest(turn, search, unfit_size);
 }
 
 enum ending { END_DONE, END_FAILED, END_LOST, END_SPLIT };
@@ -233,6 +290,8 @@ static void end_turn(struct redis_turn *turn, enum ending ending)
     struct redis_keys *keys = key->keys;
     unsigned left = turn->taken;
 
+    if (turn->payer)
+        TAKE(turn->payer)->held -= turn->copies_size;
     for (struct redis_step *step = next_taken(turn, NULL, &left), *next; step; step = next) {
         next = next_taken(turn, step, &left);
         end_taken(turn, step, ending);

@@ -161,6 +161,8 @@ def test_connections_and_unread_answers_are_bounded(cluster):
         wait_until('there is room', lambda: each(None, 'HEAD', KEY).status == 200)
     assert silent.recv(1) == b''
     assert gateway.http()(503, 'GET', KEY).json['code'] == 'overloaded'
+    for path in '/healthz', '/readyz', '/metrics':  # monitoring gets a spare place for one request
+        assert gateway.http()(200, 'GET', path).headers['Connection'] == 'close'
     assert http.metric('refused_total') >= 1 and http.metric('evicted_total') == 1
 
 

@@ -6,6 +6,7 @@ import itertools
 import re
 import subprocess
 import threading
+import time
 
 from harness.cluster import SHOAL, SLOW_S, run, wait_until
 from harness.gateway import METHODS, SPECIFICATION, Gateway, quote, specification, uuid7
@@ -104,13 +105,13 @@ def test_registers_follow_the_conditions_of_http(cluster):
         assert http(304, 'GET', path, If_None_Match=tags).headers['ETag'] == first
         http(412, 'PUT', path, 'two', If_None_Match=tags)
         http(412, 'DELETE', path, If_None_Match=tags)
-    for tags in f'W/{first}', '"1", "2"', f'"0{first[1:]}', '"x"':
+    for tags in 'W/"1"', '"1", "2"', f'"0{first[1:]}', '"x"':
         http(412, 'GET', path, If_Match=tags)
         http(412, 'PUT', path, 'two', If_Match=tags)
     for tags in first.strip('"'), '', '"1', f'*, {first}':
         http(400, 'PUT', path, 'two', If_Match=tags)
     assert http(200, 'GET', path, If_None_Match='"1"').body == b'one'
-    second = http(204, 'PUT', path, 'two', If_Match=first).headers['ETag']
+    second = http(204, 'PUT', path, 'two', If_Match=f'W/{first}').headers['ETag']
     http(412, 'PUT', path, 'three', If_Match=first)
     http(204, 'PUT', path, 'three', If_Match=f'{first}, {second}')
     http(204, 'PUT', path, BIG, If_None_Match=first, If_Match='*')
@@ -202,10 +203,15 @@ def test_waits_and_locks(cluster):
     assert b'its client closes' in gateway.exchange(leaves.encode())
     waiter = gateway.http().send('POST', lock + '?wait_ms=60000&ttl_ms=600000')
     renewed = http(200, 'PATCH', f'{lock}?lease={first["lease"]}&ttl_ms=600000').json
-    http(204, 'DELETE', f'{lock}?lease={first["lease"]}')
+    http(200, 'POST', f'{lock}?lease={first["lease"]}&ttl_ms=600000', Idempotency_Key=uuid7())
+    http(400, 'POST', f'{lock}?lease={first["lease"]}&wait_ms=5')
+    release = {'Idempotency_Key': uuid7()}
+    http(204, 'DELETE', f'{lock}?lease={first["lease"]}', **release)
     second = waiter.receive(200).json
+    http(204, 'DELETE', f'{lock}?lease={first["lease"]}', **release)  # a repeat leaves the successor alone
+    http(409, 'DELETE', f'{lock}?lease={first["lease"]}', Idempotency_Key=uuid7())
     assert second['fencing_token'] > renewed['fencing_token'] > first['fencing_token']
-    for method in 'PATCH', 'DELETE':
+    for method in 'POST', 'PATCH', 'DELETE':
         assert http(409, method, f'{lock}?lease={first["lease"]}').json['code'] == 'lost'
     http(400, 'DELETE', lock)
     http(200, 'PATCH', f'{lock}?lease={second["lease"]}&ttl_ms=100')
@@ -274,6 +280,52 @@ def test_another_write_with_the_same_name_is_no_repeat(cluster):
     failed = http(None, 'PUT', path + '?timeout_ms=100', 'v', **named).json
     node.resume()
     assert failed['idempotency_key'] == named['Idempotency_Key'], failed
+
+
+def test_a_write_with_another_condition_bound_or_expiry_is_no_repeat(cluster):
+    _, _, http = start(cluster)
+    path, named = '/v1/registers/b/k', {'Idempotency_Key': uuid7()}
+    first = http(204, 'PUT', path, '1', **named).headers['ETag']
+    http(412, 'PUT', path, '1', If_None_Match='*', **named)
+    assert http(204, 'PUT', path, '1', If_Match=first, **named).headers['ETag'] != first
+    http(204, 'PUT', path + '?ttl_ms=600000', '1', **named)
+    assert 'Shoal-Expires-Ms' in http(200, 'GET', path).headers
+    http(409, 'POST', path, {'add': 1, 'max': 1}, **named)
+    assert http(200, 'POST', path, {'add': 1, 'max': 2}, **named).json['count'] == '2'
+    http(204, 'PUT', '/v1/keys/b/k', 'v', **named)
+    http(204, 'PUT', '/v1/keys/b/k?ttl_ms=1', 'v', **named)
+    wait_until('the second put expires', lambda: http(None, 'GET', '/v1/keys/b/k').status == 404)
+
+
+def test_a_named_write_that_is_refused_outright_cannot_apply(cluster):
+    _, _, http = start(cluster)
+    http(200, 'POST', '/v1/counters/b/c', {'add': 1})
+    for status, *request in ((413, 'PUT', '/v1/keys/b/k', bytes(2 << 20)),
+                             (400, 'PUT', '/v1/keys/b/k?w=9', 'v'),
+                             (413, 'PUT', '/v1/registers/b/k', bytes(2 << 20)),
+                             (409, 'POST', '/v1/sets/b/c', {'add': ['a']})):
+        failure = http(status, *request, Idempotency_Key=uuid7()).json
+        assert failure['may_apply'] is False and 'idempotency_key' not in failure, (request[:2], failure)
+
+
+def test_a_busy_register_remembers_each_key_whatever_the_clocks_of_others(cluster):
+    (node,), _, http = start(cluster)
+    wait_until('all members keep many outcomes', lambda: 'receipts' in node.call('hello')['features'])
+
+    def sell(name, status=200):
+        return http(status, 'POST', '/v1/registers/b/stock', {'add': -1}, Idempotency_Key=name).json
+
+    def off_by(seconds):
+        return f'{int((time.time() + seconds) * 1000):012x}{uuid7()[12:]}'
+    mine = uuid7()
+    first = sell(mine)
+    for _ in range(150):
+        sell(off_by(30))
+    assert sell(uuid7())['count'] == '-152'
+    assert sell(mine) == first
+    ahead, behind = sell(off_by(600), 422), sell(off_by(-600), 422)
+    assert 'ahead' in ahead['message'] and 'clock' in behind['message'], (ahead, behind)
+    assert http(200, 'GET', '/v1/registers/b/stock').body == b'-152'
 
 
 def test_the_file_names_exactly_the_parameters_that_are_accepted(cluster):

@@ -125,27 +125,82 @@ static void test_slow_clients_are_closed_and_idle_or_steady_ones_are_not(void **
     gateway_fini(&gateway);
 }
 
-static void test_full_buffers_refuse_large_requests_and_then_close_the_largest(void **state)
+/* The client reads its answers steadily, and so many bytes of them are left. */
+static void hold(struct client *client, size_t size)
 {
-    struct client hoards, large, small;
+    client->connection->unsent = size;
+    client->connection->write_by_us = 0;
+    send_text(client, "");
+}
+
+static const char asks_to_put[] =
+    "PUT /v1/keys/b/k HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 8000000\r\n\r\n";
+
+static void test_a_large_request_waits_for_memory_and_small_ones_go_on(void **state)
+{
+    struct client hoards, large, late, small;
 
     (void)state;
     dial(&hoards);
     dial(&large);
+    dial(&late);
     dial(&small);
-    hoards.connection->unsent = GATEWAY_MEMORY_MAX - MIB;
-    send_text(&hoards, "");
-    send_text(&large, large_put);
-    assert_string_equal(large.status, "503");
-    hoards.connection->unsent = GATEWAY_MEMORY_MAX + MIB;
-    send_text(&hoards, "");
-    send_text(&small, "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n");
-    assert_string_equal(small.status, "200");
-    hoards.connection->unsent = 2 * (size_t)GATEWAY_MEMORY_MAX + 1;
-    send_text(&hoards, "");
-    pass(3);
-    assert_true(!hoards.connection && !large.connection && small.connection);
-    assert_int_equal(gateway.memory, 0);
+    hold(&hoards, (size_t)400 * MIB);
+    send_text(&large, asks_to_put);
+    assert_true(!*large.status && !gateway_wants_input(large.connection));
+    send_text(&small, "PUT /v1/keys/b/k HTTP/1.1\r\nExpect: 100-continue\r\n"
+                      "Content-Length: 50000\r\n\r\n");
+    assert_string_equal(small.status, "100");
+    hold(&hoards, (size_t)100 * MIB);
+    pass(1);
+    assert_string_equal(large.status, "100");
+    gateway_hang_up(large.connection);
+
+    hold(&hoards, (size_t)400 * MIB);
+    send_text(&late, asks_to_put);
+    for (unsigned second = 0; second < 30; second++) {
+        assert_string_equal(late.status, "");
+        hold(&hoards, (size_t)400 * MIB);
+        pass(1);
+    }
+    assert_string_equal(late.status, "503");
+    gateway_fini(&gateway);
+}
+
+static void test_a_stalled_client_is_closed_early_only_if_others_wait(void **state)
+{
+    struct client hoards, large;
+
+    (void)state;
+    dial(&hoards);
+    dial(&large);
+    hold(&hoards, (size_t)400 * MIB);
+    pass(10);
+    assert_non_null(hoards.connection);
+    send_text(&large, asks_to_put);
+    pass(2);
+    assert_null(hoards.connection);
+    assert_string_equal(large.status, "100");
+    gateway_fini(&gateway);
+}
+
+static void test_past_the_budget_only_the_largest_connection_is_closed(void **state)
+{
+    struct client larger, large, probe;
+
+    (void)state;
+    dial(&larger);
+    dial(&large);
+    dial(&probe);
+    hold(&larger, (size_t)300 * MIB);
+    hold(&large, (size_t)195 * MIB);
+    send_text(&probe, "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_string_equal(probe.status, "200");
+    assert_non_null(larger.connection);
+    hold(&large, (size_t)200 * MIB);
+    pass(1);
+    assert_true(!larger.connection && large.connection && probe.connection);
+    assert_int_equal(gateway.memory, 200 * MIB);
     gateway_fini(&gateway);
 }
 
@@ -193,8 +248,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_slow_clients_are_closed_and_idle_or_steady_ones_are_not,
                                set_up),
-        cmocka_unit_test_setup(test_full_buffers_refuse_large_requests_and_then_close_the_largest,
-                               set_up),
+        cmocka_unit_test_setup(test_a_large_request_waits_for_memory_and_small_ones_go_on, set_up),
+        cmocka_unit_test_setup(test_a_stalled_client_is_closed_early_only_if_others_wait, set_up),
+        cmocka_unit_test_setup(test_past_the_budget_only_the_largest_connection_is_closed, set_up),
         cmocka_unit_test_setup(test_wrong_tokens_displace_no_good_one, set_up),
     };
 

@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Idempotency-Key. The gateway remembers nothing: it turns the key into a request id, by which the
+ * nodes recognise a repeat. Every gateway must compute the same id, also during an upgrade. */
+#include "proto/base/hash.h"
+#include "proto/client/lib/answers/wanted.h"
+#include "proto/client/lib/reply.h"
+#include "proto/gateway/http/http.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define DAY_MS UINT64_C(86400000)
+
+static uint64_t time_of(const uint8_t id[static SHOAL_REQUEST_ID_SIZE])
+{
+    return bytes_load_big64(id) >> 16;
+}
+
+/* The nodes remember writes for a time, so an id must tell its age. */
+bool http_read_idempotency_key(struct http_request *request, struct bytes text)
+{
+    struct shoal_options *options = &request->options.plain;
+    const uint64_t now_ms = shoal_unix_ms(NULL);
+    size_t size;
+    const int r = sodium_hex2bin(options->request_id, SHOAL_REQUEST_ID_SIZE,
+                                 (const char *)text.data, text.size, "-\"", &size, NULL);
+    const uint64_t id_ms = time_of(options->request_id);
+
+    if (r || size != SHOAL_REQUEST_ID_SIZE || id_ms > now_ms + DAY_MS || id_ms + DAY_MS < now_ms) {
+        return HTTP_BAD(request,
+                        "an Idempotency-Key is a new UUID of version 7: 12 hexadecimal "
+                        "digits with the present time in Unix milliseconds, then 20 random ones");
+    }
+    options->set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
+    options->retry = true; /* another gateway may have sent it */
+    return true;
+}
+
+/* --- ids --- */
+
+/* A part that the request lacks leaves the mask alone. So a write without condition, bounds,
+ * context or expiry has the same id as at a gateway of release 0.4, which ignored those. */
+static uint64_t add_part(uint64_t mask, char part, bool given, uint64_t value)
+{
+    return given ? prng_mix(prng_mix(mask + (uint8_t)part) ^ value) : mask;
+}
+
+uint64_t http_register_mask(const struct shoal_register_request *write)
+{
+    const struct shoal_register_options *options = &write->options;
+    const bool touches = write->method == SHOAL_REGISTER_TOUCH;
+    uint64_t mask = prng_mix(digest64(http_bytes(write->value)) ^ write->method);
+
+    mask = prng_mix(mask ^ (touches ? options->ttl_ms : (uint64_t)write->amount));
+    mask = add_part(mask, 'e', options->condition == SHOAL_IF_EXISTS, 0);
+    mask = add_part(mask, 'm', options->condition == SHOAL_IF_MATCH, options->version);
+    mask = add_part(mask, 't', !touches && options->ttl_ms, options->ttl_ms);
+    mask = add_part(mask, '<', options->has_min, (uint64_t)options->min);
+    return add_part(mask, '>', options->has_max, (uint64_t)options->max);
+}
+
+/* The nodes themselves compare the value. */
+uint64_t http_plain_mask(const struct shoal_options *options)
+{
+    const bool adds_sibling = (options->set & SHOAL_OPTION_OVERWRITE) && !options->overwrite;
+    const struct bytes context = http_bytes(options->context);
+    uint64_t mask = add_part(0, 'c', context.size > 0, context.size ? digest64(context) : 0);
+
+    mask = add_part(mask, 't', options->set & SHOAL_OPTION_TTL_MS, options->ttl_ms);
+    mask = add_part(mask, 'k', options->set & SHOAL_OPTION_KEY_TTL_MS, options->ttl_ms);
+    mask = add_part(mask, 'l', options->set & SHOAL_OPTION_LWW, options->lww);
+    return add_part(mask, 's', adds_sibling, 0);
+}
+
+uint64_t http_change_mask(const struct shoal_change_request *change)
+{
+    return add_part(http_plain_mask(&change->options), 'x', change->has_expiry, change->expires_ms);
+}
+
+void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE])
+{
+    if (!sodium_is_zero(id, SHOAL_REQUEST_ID_SIZE))
+        bytes_store64(id + 8, bytes_load64(id + 8) ^ mask);
+}
+
+/* --- failures --- */
+
+static bool has_detail(const struct shoal_reply *reply, const char *name)
+{
+    struct wanted detail = {.name = name, .type = PACKED_UINT};
+    struct shoal_bytes details = reply->result;
+
+    return wanted_read(&details, &detail, 1) && detail.found;
+}
+
+/* A write with an Idempotency-Key goes to the nodes as a retry, so all their errors say
+ * `may_apply`. That is wrong if this request was never sent, or if its only attempt was refused
+ * outright. */
+bool http_may_apply(const struct http_request *request, const struct shoal_reply *reply)
+{
+    if (reply->may_apply != 1 || !http_is_named(request))
+        return reply->may_apply == 1;
+    if (reply->attempts != 1)
+        return reply->attempts > 1;
+    return !http_lists(" bad_request unauthorized context_expired ",
+                       bytes_of_string(reply->code)) &&
+           !reply_has_reason(reply, REASON_RATE_LIMIT) && !has_detail(reply, "outright");
+}
+
+bool http_explain_key(const struct http_request *request, const struct shoal_reply *reply,
+                      char ret_message[static HTTP_MESSAGE_SIZE])
+{
+    const bool too_old = strcmp(reply->code, "unknown") == 0 && has_detail(reply, "after_ms");
+    const bool ahead =
+        strcmp(reply->code, "bad_request") == 0 && strstr(reply->message, "`request_id`");
+    int64_t age_ms;
+
+    if (!http_is_named(request) || !(too_old || ahead))
+        return false;
+    age_ms = (int64_t)(shoal_unix_ms(gateway_handle(request->call.connection)) -
+                       time_of(request->options.plain.request_id));
+    if (ahead) {
+        (void)snprintf(ret_message, HTTP_MESSAGE_SIZE,
+                       "the time in the Idempotency-Key is %.1f s ahead of the cluster's clock; "
+                       "correct the clock of the machine that made it",
+                       (double)-age_ms / 1000);
+    } else {
+        (void)snprintf(ret_message, HTTP_MESSAGE_SIZE,
+                       "the time in the Idempotency-Key is %.1f s ago, and the register has "
+                       "forgotten writes of that age. If this is a repeat, read the register to "
+                       "learn what happened; if it is not, correct the clock of the machine that "
+                       "made the key",
+                       (double)age_ms / 1000);
+    }
+    return true;
+}
