@@ -62,15 +62,10 @@ def test_a_node_waits_for_each_address_that_it_listens_on(cluster):
         wait_until('it serves', lambda: ' serving layout=' in node.log())
 
 
-def test_systemd_never_gives_up_a_node_that_waits_for_its_address(cluster):
-    node = cluster.add('a')
-    Faults(node).missing_ip = 0x7f000001
-    node.start()
-    seconds = int(wait_until('it waits', lambda: re.search(r'tries_left=(\d+)', node.log()))[1])
-    node.kill()
+def test_systemd_never_gives_up_a_node_that_cannot_start(cluster):
     unit = dict(re.findall(r'^(\w+)=(.*)', (ROOT / 'deploy/shoald.service').read_text(), re.M))
     assert unit['Restart'] == 'on-failure'
-    assert (int(unit['StartLimitBurst']) - 1) * seconds > int(unit['StartLimitIntervalSec'])
+    assert unit['StartLimitIntervalSec'] == '0' and int(unit['RestartSec']) >= 1
 
 
 def test_a_restored_token_works_at_once_on_open_connections(cluster):
