@@ -51,7 +51,19 @@ groups:
         expr: shoal_disk_failed == 1
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} writes nothing any more: its disk failed"
+          summary: "{{ $labels.instance }} takes no writes: its disk reports errors or hangs"
+      - alert: ShoalDiskSlow
+        expr: avg_over_time(shoal_disk_slow[10m]) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has a slow disk, so requests go around it; its log has the details"
+      - alert: ShoalUdpBlocked
+        expr: shoal_peer_udp_blocked == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.peer }} answers {{ $labels.instance }} by TCP and not by UDP: check the firewall"
       - alert: ShoalDiskNearlyFull
         expr: shoal_disk_floor > 0
         for: 1m

@@ -63,6 +63,13 @@ void node_free(struct node *node)
     mem_free(node);
 }
 
+static uint32_t disk_flags(const struct replica *replica)
+{
+    if (replica->disk.health != DISK_FAILED)
+        return replica->disk.health == DISK_SLOW ? NOTE_DISK_SLOW : 0;
+    return NOTE_DISK_FAILED | (replica->disk_mended ? NOTE_DISK_MENDED : 0);
+}
+
 static void tell_facts(struct node *node)
 {
     const bool lacks_votes = node->background.reporting.lacks_votes;
@@ -74,7 +81,7 @@ static void tell_facts(struct node *node)
                  (node->replica.votes.catching_up_why[0] ? NOTE_CATCHING_UP : 0) |
                  (lacks_votes ? NOTE_UNCOMPARED : 0) | (node->stopping.drained ? NOTE_DRAINED : 0) |
                  (node->env.phase == NODE_STOPPED ? NOTE_ENDED : 0) |
-                 (node->stopping.clean ? NOTE_CLEAN : 0),
+                 (node->stopping.clean ? NOTE_CLEAN : 0) | disk_flags(&node->replica),
         .time_offset_ms = node->env.wall_is_known ? node->peers.time.offset_us / 1000 : 0,
         .tokens_digest = member_tokens_digest(&node->clients.auth),
         .store_id = node->env.store_id};
@@ -86,7 +93,7 @@ static void tell_facts(struct node *node)
 /* Tells the other modules what the store has reached. */
 static void spread_store_news(struct node *node, bool had_failed)
 {
-    assert(node->replica.disk_failed || !had_failed); /* a disk failure is final */
+    assert(node->replica.disk_failed || !had_failed); /* it lasts until a restart */
     if (node->replica.disk_failed && !had_failed) {
         clients_close_all(&node->clients);
         peers_close_all(&node->peers);
@@ -162,7 +169,7 @@ static void check_drained(struct node *node)
 static void check_ended(struct node *node)
 {
     bool synced = node->replica.synced >= node->replica.appended;
-    bool clean = synced && !node->replica.disk_failed;
+    bool clean = synced && (!node->replica.disk_failed || node->replica.disk_mended);
 
     assert(!node->stopping.ending || node->env.phase >= NODE_STOPPING);
     if (!node->stopping.ending || node->env.phase == NODE_STOPPED ||

@@ -22,7 +22,8 @@
  * and no sync is under way, and at the latest 100 ms after a write. A write that failed is emitted
  * again under the same number, at another place, and effects keep waiting for it. When the core
  * gives up on the disk it says EFFECT_DISK_FAILED and the driver drops every effect that waits.
- * Effects whose `after` is dropped are never carried out.
+ * Effects whose `after` is dropped are never carried out. The core still repeats its unsynced
+ * writes from time to time, and the driver writes and syncs them as before.
  *
  * A write that found no space is emitted again later, for the same place. A write without bytes
  * touches no file.
@@ -47,7 +48,15 @@ enum node_file { NODE_FILE_CLUSTER = 1, NODE_FILE_FORMAT, NODE_FILE_STATE };
 struct after {
     uint64_t write; /* 0: nothing to wait for */
     bool synced;    /* else: written */
+    /* Of an answer to a client: the low bits of its request's deadline; 0: none. If the write hangs
+     * beyond that, the driver closes the connection, so that the client asks another node. */
+    uint32_t due_ms;
 };
+
+static inline bool after_is_overdue(struct after after, uint64_t now_ms)
+{
+    return after.due_ms != 0 && (int32_t)((uint32_t)now_ms - after.due_ms) > 0;
+}
 
 enum effect_kind {
     EFFECT_CLIENT_SEND = 1, /* to, bytes, after: one MessagePack-RPC message */
@@ -165,7 +174,7 @@ struct event {
     unsigned lane; /* LINK_UP, LINK_DOWN of a dialled one: as in LINK_OPEN */
     uint64_t write;
     int error;
-    uint64_t took_us; /* DISK_READ: by the disk; 0: it came from memory */
+    uint64_t took_us; /* WRITTEN, SYNCED, DISK_READ: by the disk; 0: a read came from memory */
     uint64_t free_bytes, total_bytes;
     uint64_t allocated_bytes; /* DISK_SPACE: unused, in files that this loop has for its log */
     struct address address;

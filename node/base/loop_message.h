@@ -21,7 +21,7 @@ enum note_kind {
     /* a loop to the control */
     NOTE_HELLO = 1, /* what its store says: HAS_STATE, incarnation, store_id */
     NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, UNCOMPARED, DRAINED, ENDED, CLEAN; tokens_digest,
-                       time_offset_ms */
+                       time_offset_ms; DISK_SLOW, DISK_FAILED, DISK_MENDED */
     NOTE_LEARNED,   /* bytes = a layout that a peer sent */
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
@@ -76,6 +76,9 @@ enum note_flag {
     NOTE_PURGE_MANY = 1 << 13,  /* many keys wait to be purged: stable epochs should be short */
     NOTE_PURGE_NONE = 1 << 14,  /* none waits: this loop needs no further stable epoch */
     NOTE_GAVE_WAY = 1 << 15,    /* with NOTE_OUT: its cluster was formed by mistake */
+    NOTE_DISK_SLOW = 1 << 20,
+    NOTE_DISK_FAILED = 1 << 21,
+    NOTE_DISK_MENDED = 1 << 22, /* with NOTE_DISK_FAILED: the failed store has saved all writes */
 };
 
 struct note {

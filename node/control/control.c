@@ -238,9 +238,11 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
         control->phase = JOINING;
         control_publish(control);
         control_form(control);
-    } else if (news & (NOTE_CATCHING_UP | NOTE_UNCOMPARED) || new_tokens) {
+    } else if (news & (NOTE_CATCHING_UP | NOTE_UNCOMPARED | NOTE_DISK_SLOW | NOTE_DISK_FAILED) ||
+               new_tokens) {
         control_publish(control);
     }
+    control_restart_if_mended(control);
     check_stop(control);
 }
 

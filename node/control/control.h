@@ -39,5 +39,7 @@ MUST_CHECK bool control_allows_keys(const struct control *control, const uint32_
                                     unsigned count, char ret_why[static NODE_ERROR_SIZE]);
 /* Whether the data directory has a store that was set aside. The next step tells the members. */
 void control_note_aside(struct control *control, bool has_aside);
+/* Whether some loop has stood still for DISK_HUNG_MS, which it cannot report by itself. */
+void control_note_hung_loop(struct control *control, bool hangs);
 /* Its part of the node's numbers: gossip and members. */
 void control_metrics(const struct control *control, struct metrics *metrics);

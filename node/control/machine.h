@@ -51,6 +51,7 @@ struct control {
     bool form_due;         /* gossip brought news: look at the formation after the step */
     bool publish_due;      /* likewise: this node's record has changed */
     bool has_aside;        /* the data directory has a store that was set aside */
+    bool loop_hangs;       /* some loop has been stuck in a system call for DISK_HUNG_MS */
     struct member_pace pace;
     struct buffer expect;             /* sorted names of `expect`, each ended by a newline */
     char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
@@ -126,6 +127,10 @@ const struct layout_member *control_unseen(const struct control *control, unsign
 bool control_note_addresses(struct control *control); /* true: the cluster file is outdated */
 void control_call_absent(struct control *control);
 void control_doubt_address(struct control *control, const struct address *address);
+
+/* disks.c */
+enum disk_health control_disk_health(const struct control *control);
+void control_restart_if_mended(struct control *control);
 
 /* founding.c */
 void control_ask_seeds(struct control *control);

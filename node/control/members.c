@@ -59,6 +59,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->room_bytes = control->first_room_bytes;
     meta->port_step = config->loop_port_step;
     meta->pace = control->pace;
+    meta->disk = control_disk_health(control);
 }
 
 static struct member_meta *meta_of(struct control *control, uint64_t id)

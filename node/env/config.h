@@ -73,6 +73,7 @@ struct node_config {
 
     uint32_t log_level, slow_request_ms, stop_timeout_ms;
     bool core_dumps;
+    bool assume_no_rollback;
 
     unsigned bucket_count;
     const struct node_bucket *buckets;

@@ -117,6 +117,8 @@ static const struct setting table[] = {
      "=Process\nerror, warning, info or debug"},
     {"slow_request", LIVE, SETTING_DURATION, AT(slow_request_ms), 0, 600000, {.number = 1000},
      "requests that take longer are logged with what they waited for; 0: none"},
+    {"assume_no_rollback", START, SETTING_BOOLEAN, AT(assume_no_rollback), 0, 0, {.number = false},
+     "the disk is never rolled back to a snapshot, so registers work at once after a power loss"},
     {"core_dumps", START, SETTING_BOOLEAN, AT(core_dumps), 0, 0, {.number = false},
      "allow core dumps, which hold the cluster key"},
     {"stop_timeout", LIVE, SETTING_DURATION, AT(stop_timeout_ms), 0, 600000, {.number = 10000},

@@ -56,6 +56,7 @@ static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
 {
     sum->routed_around = sum->routed_around || part->routed_around;
     sum->blocks_purge |= part->blocks_purge;
+    sum->udp_blocked |= part->udp_blocked;
     sum->mean_us = MAX(sum->mean_us, part->mean_us);
     sum->p95_us = MAX(sum->p95_us, part->p95_us);
     sum->clock_difference_us = MAX(sum->clock_difference_us, part->clock_difference_us);
@@ -438,7 +439,10 @@ static void whole_text(const struct metrics *m, struct buffer *text)
           m->load.copies.registers_stopped);
     gauge(text, "shoal_store_set_aside",
           "1 while the data directory has an old store that may hold last copies.", m->has_aside);
-    gauge(text, "shoal_disk_failed", "1 once the disk failed: no writes any more.",
+    gauge(text, "shoal_disk_slow", "1 while the disk is so slow that requests go around this node.",
+          m->load.disk_slow > 0);
+    gauge(text, "shoal_disk_failed",
+          "1 while the disk reports errors or hangs, so that this node takes no writes.",
           m->load.disk_failed > 0);
     gauge(text, "shoal_tokens_stale",
           "1 if the last reload of client_auth_file failed: revoked tokens still work.",
@@ -495,7 +499,8 @@ static uint64_t peer_value(const struct metrics_peer *peer, unsigned which)
     const uint64_t values[] = {
         peer->routed_around, peer->mean_us,           peer->p95_us,
         peer->outstanding,   peer->outstanding_bytes, peer->clock_difference_us,
-        peer->hints,         peer->hints_age_us,      peer->blocks_purge};
+        peer->hints,         peer->hints_age_us,      peer->blocks_purge,
+        peer->udp_blocked};
 
     return values[which];
 }
@@ -522,6 +527,8 @@ static void peers_text(const struct metrics *metrics, struct buffer *text)
          "How long hints have been waiting for the peer; at most this node's uptime.",
          EXPOSITION_MICROSECONDS},
         {"shoal_peer_blocks_purge", "1 while dead keys on this node wait for the peer.",
+         EXPOSITION_NUMBER},
+        {"shoal_peer_udp_blocked", "1 while the peer answers by TCP and not by UDP.",
          EXPOSITION_NUMBER},
     };
 

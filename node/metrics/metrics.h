@@ -43,8 +43,8 @@ struct loop_status {
     uint64_t plain_clients, tls_clients;
     uint64_t hints, hint_bytes;
     uint64_t purge_waiting, strip_waiting, unconfirmed, purged, dead_bytes;
-    uint64_t disk_failed, machine_crashed; /* loops */
-    uint64_t doubted;                      /* partitions that do not vote on registers */
+    uint64_t disk_slow, disk_failed, machine_crashed; /* loops */
+    uint64_t doubted;                                 /* partitions that do not vote on registers */
     struct report_copies copies;
     /* These do not. */
     uint64_t space_limit;                             /* enum store_space_limit */
@@ -78,7 +78,7 @@ struct metrics_peer {
     char name[NODE_NAME_SIZE_MAX + 1];
     uint64_t id;
     uint64_t starts; /* grows when the member restarts; 0: gossip has not shown it */
-    bool routed_around, blocks_purge;
+    bool routed_around, blocks_purge, udp_blocked;
     bool stopped, catching_up; /* according to gossip */
     uint64_t mean_us, p95_us, outstanding, outstanding_bytes, clock_difference_us;
     uint64_t hints, hints_age_us;

@@ -3,7 +3,10 @@
  * Notices a slow link to one peer in this region. A write needs only a majority, so nothing slows
  * the clients down, and the copies for that peer would queue until all its calls time out. Pings
  * wait in the same queue, but for no disk. While they are slow, the link gets only as many copies
- * as it carries in a moment. Hints and repair bring the rest. */
+ * as it carries in a moment. Hints and repair bring the rest.
+ *
+ * A peer with a slow disk is spared in the same way. Each copy that it has not acknowledged keeps a
+ * request in this node's memory, and too many of those would overload a healthy node. */
 #include "node/peers/private.h"
 
 enum {
@@ -13,7 +16,8 @@ enum {
     HOLD_MS = 3000,         /* ... for this time */
     ALLOWED_MS = 200,       /* of the link's rate may be under way, with a round trip */
     SMOOTHING_MS = 250,
-    STUCK_TIMES = 4, /* the allowed bytes: no call would be answered soon */
+    SICK_DISK_BYTES = 256 << 10, /* may wait for a peer whose disk is slow */
+    STUCK_TIMES = 4,             /* the allowed bytes: no call would be answered soon */
 };
 
 static uint64_t allowed_bytes(const struct backlog *backlog)
@@ -50,11 +54,13 @@ void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms)
         (void)lane_ping(peers, lane, 0);
     }
     backlog->slow = peers->awake_ms < backlog->until_awake_ms;
-    peers->some_slow |= backlog->slow;
+    peers->some_slow |= backlog->slow || peer->disk_is_sick;
 }
 
 bool peer_is_backlogged(const struct peer *peer)
 {
+    if (peer->disk_is_sick && peer->interactive.outstanding_bytes > SICK_DISK_BYTES)
+        return true;
     return peer->backlog.slow &&
            peer->interactive.outstanding_bytes > allowed_bytes(&peer->backlog);
 }

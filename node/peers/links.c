@@ -81,6 +81,17 @@ void lane_close(struct peers *peers, struct lane *lane)
     lose_link(peers, lane);
 }
 
+void lane_open(struct peers *peers, const struct lane *lane)
+{
+    effects_add(peers->env->effects,
+                &(struct effect){.kind = EFFECT_LINK_OPEN,
+                                 .to = lane->peer->id,
+                                 .lane = lane_number(lane),
+                                 .address = lane->peer->address,
+                                 .slack_ms = (uint16_t)peer_slack_ms(lane->peer)},
+                bytes_of(NULL, 0));
+}
+
 void lane_dial(struct peers *peers, struct lane *lane)
 {
     uint64_t wait = (uint64_t)DIAL_MS_MIN << MIN(lane->dial_failures, 5U);
@@ -91,13 +102,7 @@ void lane_dial(struct peers *peers, struct lane *lane)
     lane->dialling = true;
     lane->dialled_ms = peers->env->now_ms;
     lane->dial_ms = peers->env->now_ms + wait / 2 + prng_below(&peers->env->prng, wait);
-    effects_add(peers->env->effects,
-                &(struct effect){.kind = EFFECT_LINK_OPEN,
-                                 .to = lane->peer->id,
-                                 .lane = lane_number(lane),
-                                 .address = lane->peer->address,
-                                 .slack_ms = (uint16_t)peer_slack_ms(lane->peer)},
-                bytes_of(NULL, 0));
+    lane_open(peers, lane);
 }
 
 uint64_t peers_link_node(const struct peers *peers, uint64_t link)
@@ -121,6 +126,8 @@ void peers_link_up(struct peers *peers, const struct event *event)
 
     assert(!(event->from & LOCAL_LINK));
     assert(!map_get(&peers->links, event->from));
+    if (lane && !lane->dialling) /* the link is closed below */
+        tcp_check_ended(peers, lane->peer, !event->proven || event->proven == event->peer);
     /* A hello needs this run's incarnation. With an older one the peer would take this process for
      * a duplicate. */
     if (!peers->env->incarnation || (event->peer && (!lane || !lane->dialling || lane->link))) {
@@ -179,7 +186,9 @@ void peers_link_down(struct peers *peers, const struct event *event)
         lose_link(peers, link->lane);
     } else if (link) {
         link_free(peers, link->id);
-    } else if (!event->from && lane && lane->dialling) {
+    } else if (!event->from && lane && !lane->dialling) {
+        tcp_check_ended(peers, lane->peer, false);
+    } else if (!event->from && lane) {
         lane->dialling = false;
         lane->dial_failures++;
         if (event->bytes.size == 0) {

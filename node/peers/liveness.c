@@ -197,6 +197,7 @@ void peers_tick(struct peers *peers)
         check_age(peers, &peer->interactive);
         check_bulk(peers, peer, &room);
         backlog_tick(peers, peer, passed_ms);
+        tcp_check_tick(peers, peer);
         heard |= peer_usable(peer);
     }
     check_alone(peers, heard);

@@ -13,6 +13,7 @@ peers_lib = static_library('peers',
   'probes.c',
   'local_loops.c',
   'table.c',
+  'tcp_check.c',
   dependencies: [cluster_dep])
 peers_dep = declare_dependency(link_with: peers_lib, dependencies: [cluster_dep])
 unit_tests += {'node/peers/peers': peers_dep, 'node/peers/flow': peers_dep}

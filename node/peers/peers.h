@@ -60,6 +60,13 @@ struct backlog {
     bool slow; /* until then: the link carries less than is sent */
 };
 
+/* Of a peer that gossip calls dead (tcp_check.c). */
+struct tcp_check {
+    uint64_t next_ms; /* 0: it is not dead */
+    unsigned answers; /* in a row */
+    bool dialling;
+};
+
 /* One loop of another node, or a local loop. */
 struct peer {
     uint64_t id;
@@ -69,6 +76,7 @@ struct peer {
     bool gone;            /* gossip says dead, left or removed */
     bool ignored;         /* it is being removed: no request goes to it */
     bool behind;          /* it may have missed writes, and has not compared since */
+    bool disk_is_sick;    /* gossip says that its disk is slow or has failed */
     struct address address;
     uint64_t features; /* of its hello */
     struct latency latency;
@@ -78,6 +86,7 @@ struct peer {
     struct path *path;            /* to its region; NULL: it is in this one */
     struct probe_bases bases;
     struct backlog backlog;
+    struct tcp_check tcp_check;
     uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
     struct remote_clock clock;
     struct peer_wall wall;
@@ -184,7 +193,7 @@ struct peers {
     uint64_t heard_awake_ms; /* when some peer was last usable */
     bool reached;            /* some other node, since this one started */
     bool alone;              /* for a while no peer was usable, of two or more */
-    bool some_slow;          /* the link to some peer is slow */
+    bool some_slow;          /* the link to some peer is slow, or its disk */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
     struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
@@ -248,9 +257,13 @@ static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
-/* Its link is slow and has enough to carry. A write that can do without it should. */
+/* What a slow or failed disk adds to the cost of a node, so that it is asked after all others. */
+enum { SICK_DISK_COST = 1 << 29 };
+/* Its link or its disk is slow, and has enough to do. A write that can do without it should. */
 bool peer_is_backlogged(const struct peer *peer);
 bool peer_is_stuck(const struct peer *peer); /* the same, with a queue of seconds */
+/* Gossip calls it dead, but it answers by TCP. So the network probably drops UDP. */
+bool peer_lacks_udp(const struct peer *peer);
 /* Since when it owes a reply and has sent no byte, in `awake_ms`. */
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer);
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */

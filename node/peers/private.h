@@ -48,6 +48,10 @@ MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
 /* backlog.c */
 void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms);
 
+/* tcp_check.c. The second takes the end of a dial that no lane waits for. */
+void tcp_check_tick(struct peers *peers, struct peer *peer);
+void tcp_check_ended(struct peers *peers, struct peer *peer, bool answered);
+
 /* paths.c */
 void paths_init(struct peers *peers);
 void paths_tick(struct peers *peers, uint64_t passed_ms);
@@ -67,6 +71,7 @@ uint64_t path_window(const struct peers *peers, const struct path *path, const s
 
 /* links.c */
 const char *peer_name(const struct peers *peers, const struct peer *peer);
+void lane_open(struct peers *peers, const struct lane *lane); /* only asks the driver */
 void lane_dial(struct peers *peers, struct lane *lane);
 void lane_close(struct peers *peers, struct lane *lane); /* its calls are lost */
 void links_check_hellos(struct peers *peers);

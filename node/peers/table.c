@@ -79,6 +79,7 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
         peer->compared_ms = 0; /* that was about other partitions */
     }
     peer->address = address;
+    peer->disk_is_sick = member->meta.disk != DISK_WELL;
     peer->loops = member->meta.loops;
     peer->interactive.down |= gone && member->state == GOSSIP_DEAD;
     if (gone && !peer->gone)

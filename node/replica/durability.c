@@ -7,7 +7,7 @@
 
 #include <inttypes.h>
 
-enum { NOTE_MS = 10000 }; /* between two attempts to write to a disk that failed */
+enum { NOTE_MS = 10000 }; /* between two attempts to save store/state on a disk that failed */
 
 struct after replica_after(const struct replica *replica, bool synced)
 {
@@ -64,6 +64,17 @@ static void store_has_opened(struct replica *replica)
     replica->env->facts_changed = true;
 }
 
+/* If the process ends now, acknowledged writes may be gone, so store/state must say that. The
+ * failed disk may refuse this file too, and no event reports it, so the attempt is repeated. */
+static void note_writes_at_risk(struct replica *replica)
+{
+    if (!replica->disk_failed || replica->env->now_ms < replica->files.note_ms ||
+        (!replica_writes_at_risk(replica) && !replica->files.lost_history))
+        return;
+    replica->files.note_ms = replica->env->now_ms + NOTE_MS;
+    replica_save_state(replica, false);
+}
+
 /* Takes over what the store reached: written, synced, open, failed. */
 static void follow_store(struct replica *replica)
 {
@@ -79,11 +90,17 @@ static void follow_store(struct replica *replica)
         replica->disk_failed = true;
         effects_log(
             replica->env->effects, LOG_ERROR,
-            "disk-failed hint=\"this node writes nothing any more; remove the cause and start it "
-            "again; if the disk is broken, copy what is readable to a new one\"");
-        if (replica->sync_in_doubt) /* acknowledged writes may be gone after a restart */
-            store_files_note_lost(replica);
+            "disk-failed data_dir=\"%s\" hint=\"this node takes no writes, keeps trying the "
+            "disk, and restarts by itself when that works; if the disk is broken, copy "
+            "what is readable to a new one\"",
+            disk_watch_name(replica).text);
+        disk_watch_judge(replica);
     }
+    if (status.mended && !replica->disk_mended) {
+        replica->disk_mended = true;
+        replica->env->facts_changed = true;
+    }
+    note_writes_at_risk(replica);
     if (status.opened && !replica->open && replica->env->phase == NODE_OPENING)
         store_has_opened(replica);
     if (!replica->files.log_noted && status.log_end.segment > replica->files.log_end.segment &&
@@ -98,9 +115,13 @@ void replica_disk_event(struct replica *replica, const struct event *event)
 {
     struct store_result result;
 
-    if (event->kind == EVENT_SYNC_FAILED || event->kind == EVENT_SYNCED)
-        replica->sync_in_doubt = event->kind == EVENT_SYNC_FAILED;
+    if (event->kind == EVENT_SYNC_FAILED)
+        replica->doubted_write = replica->written;
+    else if (event->kind == EVENT_WRITTEN || event->kind == EVENT_SYNCED)
+        disk_watch_finished(replica, event->kind == EVENT_WRITTEN ? DISK_WRITES : DISK_SYNCS,
+                            event->took_us);
     if (store_step(replica->store, event, replica->env->effects, &result)) {
+        disk_watch_finished(replica, DISK_READS, event->took_us);
         if (event->took_us > 0)
             latency_add(&replica->disk_latency, event->took_us);
         else /* from memory: else one slow read would send gets to other owners for ever */
@@ -144,9 +165,8 @@ void replica_tick(struct replica *replica)
     damaged_names_tick(replica);
     sorted_tick(replica);
     late_retries_tick(replica);
-    if (replica->disk_failed && replica->files.lost_history &&
-        replica->env->now_ms >= replica->files.note_ms + NOTE_MS)
-        store_files_note_lost(replica);
+    disk_watch_judge(replica);
+    note_writes_at_risk(replica);
 }
 
 bool replica_idle(const struct replica *replica)

@@ -2,6 +2,7 @@
 replica_lib = static_library('replica',
   'damage/damaged_names.c',
   'damage/markers.c',
+  'disk_watch.c',
   'durability.c',
   'hint_intake.c',
   'join.c',

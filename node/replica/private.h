@@ -8,6 +8,12 @@
 /* replica.c: divides anew the memory that the keys leave */
 void replica_limit_memory(struct replica *replica);
 
+/* The store has failed, and writes that it has acknowledged are safe only in its memory. */
+static inline bool replica_writes_at_risk(const struct replica *replica)
+{
+    return replica->disk_failed && replica->synced < replica->doubted_write;
+}
+
 /* What the replica keeps for a link on which a peer asks. */
 struct reply_link {
     uint64_t unsent; /* bytes of large records that were read for it and have not left */
@@ -99,6 +105,5 @@ void late_retries_tick(struct replica *replica); /* fills in the times that were
 
 /* store_files.c */
 void store_files_begin(struct replica *replica, const struct note *note);
-void store_files_note_lost(struct replica *replica);
 /* A record that needs the feature was appended in this turn: store/FORMAT names it first. */
 void replica_need_feature(struct replica *replica, enum feature feature);

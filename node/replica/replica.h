@@ -8,6 +8,7 @@
 #pragma once
 
 #include "node/replica/damage/markers.h"
+#include "node/replica/disk_watch.h"
 #include "node/replica/join.h"
 #include "node/replica/lag.h"
 #include "node/replica/records.h"
@@ -33,9 +34,10 @@ struct replica {
     struct store *store;                /* NULL until the control has told the incarnation */
     bool open;                          /* the store has read its log */
     uint64_t appended, written, synced; /* write numbers */
-    bool disk_failed;
-    bool disk_stalled;                /* store_stalled: no answer may wait for the disk */
-    bool sync_in_doubt;               /* a sync failed, and none has succeeded since */
+    bool disk_failed;       /* the store has failed, which lasts until the node restarts */
+    bool disk_mended;       /* it has saved all its writes since, so a restart loses nothing */
+    bool disk_stalled;      /* store_stalled: no answer may wait for the disk */
+    uint64_t doubted_write; /* a sync has failed for the writes up to this one */
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
     enum store_space_limit logged_space_limit;
     bool no_copies, no_repair; /* there was no room for them when the disk was last measured */
@@ -69,6 +71,7 @@ struct replica {
     struct handoff_receiver hint_receiver;
     uint64_t hint_log_ms; /* not before */
 
+    struct disk_watch disk;
     struct votes votes;
     struct trust trust;
     struct headroom headroom;

@@ -20,7 +20,8 @@ void replica_save_state(struct replica *replica, bool clean)
                               .incarnation = replica->env->incarnation,
                               .loops = replica->env->config.loops,
                               .clean = clean && !replica->files.crash_unnoted,
-                              .lost_history = replica->files.lost_history,
+                              .lost_history =
+                                  replica->files.lost_history || replica_writes_at_risk(replica),
                               .recovered = replica->files.recovered};
 
     assert(file.incarnation != 0);
@@ -48,16 +49,6 @@ void replica_save_state(struct replica *replica, bool clean)
         (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);
     store_file_encode(&file, &buffer);
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
-}
-
-/* The failed disk may refuse this write too, and no event reports that. So replica_tick repeats it
- * while the process lives. */
-void store_files_note_lost(struct replica *replica)
-{
-    assert(replica->disk_failed);
-    replica->files.lost_history = true;
-    replica->files.note_ms = replica->env->now_ms;
-    replica_save_state(replica, false);
 }
 
 static struct bytes format_text(const struct replica *replica, char ret_text[static FORMAT_SIZE])

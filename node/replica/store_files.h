@@ -18,7 +18,7 @@ struct store_files {
     bool machine_crashed;        /* the boot id changed without a clean stop */
     bool crash_unnoted;          /* and the log has no record of that yet (store_options) */
     bool log_noted;              /* store/state names a segment of this run */
-    uint64_t note_ms;            /* when store/state was last told that history is lost */
+    uint64_t note_ms;            /* a failed store saves store/state again then */
     uint64_t stored_incarnation; /* at the start, like the next */
     struct store_log_end log_end;
     uint64_t stored_epoch;                 /* in store/state at the start */

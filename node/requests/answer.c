@@ -97,6 +97,21 @@ static enum rpc_error note_answer(struct requests *requests, const struct reques
     return error;
 }
 
+/* An answer may show a record that is not written yet, so it normally waits for all writes. That
+ * costs nothing unless the disk is slow. Then an answer that only other nodes have made leaves at
+ * once. */
+static struct after disk_wait_of(const struct requests *requests, const struct request *request)
+{
+    struct after after = replica_after(requests->replica, false);
+
+    if (requests_disk_is_sick(requests) &&
+        (request->stage == REQUEST_FORWARDED ||
+         (request->stage == REQUEST_READING && !request_reads_own_copy(request))))
+        after.write = 0;
+    after.due_ms = (uint32_t)request->deadline_ms;
+    return after;
+}
+
 void request_answer(struct requests *requests, struct request *request, const struct buffer *buffer)
 {
     enum rpc_error error = RPC_OK;
@@ -111,7 +126,7 @@ void request_answer(struct requests *requests, struct request *request, const st
     if (request->stage == REQUEST_FORWARDED)
         error = note_answer(requests, request, buffer_bytes(buffer));
     slow_log_request_end(requests, request, error);
-    send_answer(requests, request, buffer, true, replica_after(requests->replica, false));
+    send_answer(requests, request, buffer, true, disk_wait_of(requests, request));
 }
 
 /* Sets `may_apply`: although this attempt fails, an earlier one may be applied. */

@@ -181,10 +181,24 @@ static bool coordinates(const struct request *request)
            (place->self < (int)place->list.owner_count || request->forwarded_here);
 }
 
+static bool has_owner_with_good_disk(const struct requests *requests, const struct request *request)
+{
+    const int owner = forwarding_cheapest_owner(requests, request);
+
+    return owner >= 0 && !request_peer(requests, request, (unsigned)owner)->disk_is_sick;
+}
+
+/* A coordinator writes its own copy before it sends any other, so its slow disk would delay the
+ * whole write. As one of the other owners it delays nothing. */
 enum request_next forwarding_route(struct requests *requests, struct request *request)
 {
     request_arm(requests, request);
-    return coordinates(request) ? REQUEST_WRITES : REQUEST_FORWARDS;
+    if (!coordinates(request))
+        return REQUEST_FORWARDS;
+    request->forwarding.spares_disk = requests->replica->disk.health == DISK_SLOW &&
+                                      !request->forwarded_here &&
+                                      has_owner_with_good_disk(requests, request);
+    return request->forwarding.spares_disk ? REQUEST_FORWARDS : REQUEST_WRITES;
 }
 
 enum request_next forwarding_start(struct requests *requests, struct request *request)
@@ -194,6 +208,10 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
     assert(!request->answered);
     mark_repeated(request);
     do {
+        if (request->forwarding.spares_disk && !has_owner_with_good_disk(requests, request)) {
+            request->forwarding.spares_disk = false;
+            return request->operation->here;
+        }
         target = gives_up(request) ? -1 : request->operation->choose_owner(requests, request);
         if (target < 0 && request->options.sloppy &&
             request->forwarding.refusal != MESSAGE_OVERLOADED && !all_owners_full(request))

@@ -56,6 +56,16 @@ static inline struct peer *request_peer(const struct requests *requests,
     return requests_peer(requests, &request->place, target);
 }
 
+static inline bool requests_disk_is_sick(const struct requests *requests)
+{
+    return requests->replica->disk.health != DISK_WELL;
+}
+
+static inline bool request_reads_own_copy(const struct request *request)
+{
+    return request->reading.own.op.key.key.data != NULL;
+}
+
 static inline bool request_repeatable(const struct request *request)
 {
     return request->operation->repeatable && request->operation->repeatable(request);

@@ -164,6 +164,15 @@ enum request_next reading_go_on(struct requests *requests, struct request *reque
     return REQUEST_ENDS;
 }
 
+/* A node with a sick disk asks itself last, so a hedge would read its own copy. The answer would
+ * then wait for that disk, however soon the others reply. */
+static bool may_hedge(const struct requests *requests, const struct request *request)
+{
+    return requests->hedge_credit >= HEDGE_COST &&
+           (!requests_disk_is_sick(requests) || request->place.self < 0 ||
+            request_reads_own_copy(request));
+}
+
 /* One step of the read quorum. Adds the targets that cannot be asked to `failed`, by bit. */
 static enum request_next read_step(struct requests *requests, struct request *request,
                                    struct read_event *event, uint32_t *failed)
@@ -172,7 +181,7 @@ static enum request_next read_step(struct requests *requests, struct request *re
 
     if (request->read_quorum.finished) /* it waits only for other regions */
         return reading_go_on(requests, request, false);
-    if (event->kind == READ_HEDGE && requests->hedge_credit < HEDGE_COST)
+    if (event->kind == READ_HEDGE && !may_hedge(requests, request))
         return REQUEST_WAITS;
     if (event->kind == READ_FAILED && waits_for_leaver(requests, request, event))
         return REQUEST_WAITS;
@@ -345,7 +354,8 @@ enum request_next reading_start(struct requests *requests, struct request *reque
         const struct peer *peer = request_peer(requests, request, i);
         uint64_t cost =
             peer ? peer_cost(requests->peers, peer)
-                 : requests->replica->disk_latency.mean_us * requests->replica->reads.count;
+                 : requests->replica->disk_latency.mean_us * requests->replica->reads.count +
+                       (requests_disk_is_sick(requests) ? SICK_DISK_COST : 0);
         bool behind =
             peer ? peer->behind
                  : requests->replica->votes.repair &&

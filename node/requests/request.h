@@ -35,6 +35,7 @@ struct request_forwarding {
     uint32_t tried;                 /* the targets that were asked to coordinate, by bit */
     uint32_t refusal;               /* enum message_outcome: why the last one refused */
     uint8_t refusals[PREFLIST_MAX]; /* the same by target */
+    bool spares_disk; /* this owner has a slow disk, and coordinates only if no better one does */
 };
 
 /* Where the answer goes: to a client of this loop, or over the link that forwarded the request. */

@@ -246,6 +246,32 @@ static bool is_hopeless(struct write_quorum *write, const struct owner_set *quor
     return true;
 }
 
+/* A silent node may only be paused, so its ack is normally awaited until the deadline. But if the
+ * silent nodes could make the quorum among themselves, this node is probably the one that is cut
+ * off, for example because its large packets are lost. Then the client needs the rest of its time
+ * to try another node. */
+static void give_up_on_silent(struct write_quorum *write)
+{
+    const struct owner_set *quorum = &write->quorum;
+    struct write_quorum without = *write;
+    struct copies best;
+    unsigned silent = 0;
+
+    for (unsigned i = 0; i < write->count; i++) {
+        if (write->targets[i].state == WRITE_ACKED || !write->targets[i].down)
+            continue;
+        silent += i < write->owner_count;
+        if (write->targets[i].state != WRITE_ASKED)
+            continue;
+        without.targets[i].state = WRITE_REFUSED;
+        without.targets[i].outcome = MESSAGE_NOT_READY;
+    }
+    best = count_copies(&without, quorum->owners, true);
+    if (!satisfied(quorum, &best) && silent >= MAX(quorum->w, MAX(quorum->pw, quorum->dw)) &&
+        silent >= 2)
+        *write = without;
+}
+
 static unsigned owners_without(const struct owner_set *quorum, const struct copies *copies)
 {
     return (unsigned)__builtin_popcount(quorum->owners) - copies->owners;
@@ -284,6 +310,8 @@ void write_quorum_step(struct write_quorum *write, const struct write_event *eve
     ret_effects->ask_count = 0;
     ret_effects->answer = false;
     apply_put_event(write, event, ret_effects);
+    if (event->kind == WRITE_DOWN && !write->answered)
+        give_up_on_silent(write);
     if (!write->answered)
         write->answered = ret_effects->answer = decide(write, event);
     write->finished = write->answered;

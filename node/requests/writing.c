@@ -295,7 +295,12 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
         requests->env->config.inflight_bytes_max);
 }
 
-/* Counts nodes behind a slow link as down, if the owners with good links make the quorum. */
+static bool is_slow(const struct peer *peer)
+{
+    return peer->backlog.slow || peer->disk_is_sick;
+}
+
+/* Counts nodes with a slow link or disk as down, if the other owners make the quorum. */
 static void spare_slow_links(const struct requests *requests, const struct request *request,
                              bool down[static PREFLIST_MAX])
 {
@@ -304,7 +309,7 @@ static void spare_slow_links(const struct requests *requests, const struct reque
     assert(request->place.list.owner_count <= request->place.list.count);
     for (unsigned i = 0; i < request->place.list.owner_count; i++)
         good += (int)i == request->place.self ||
-                (!down[i] && !request_peer(requests, request, i)->backlog.slow);
+                (!down[i] && !is_slow(request_peer(requests, request, i)));
     if (request->place.other_owners || good < MAX(request->w, MAX(request->pw, request->dw)))
         return;
     for (unsigned i = 0; i < request->place.list.count; i++) {

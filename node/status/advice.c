@@ -203,6 +203,43 @@ static unsigned count_weakened(const struct adviser *adviser, uint64_t id)
 
 #define START_IT "%s does not answer: start it, or check its network"
 
+/* True: the member runs, so neither starting nor replacing it would help. */
+static bool advise_on_udp(struct adviser *adviser, const struct layout_member *member)
+{
+    const struct cluster_member *gossiped = cluster_find(&adviser->node->cluster, member->id);
+    char address[ADDRESS_TEXT_SIZE];
+
+    if (!gossiped || !peer_lacks_udp(peer_of(&adviser->node->peers, member->id)))
+        return false;
+    address_text(&gossiped->address, address);
+    advise(adviser, (struct subject){"member", member->name, true}, "",
+           "%s answers by TCP at %s, but not by UDP, so it counts as dead. Let UDP pass between "
+           "the node ports of all members, in both directions",
+           member->name, address);
+    return true;
+}
+
+static void advise_on_disk(struct adviser *adviser, unsigned index)
+{
+    const struct layout_member *member = &adviser->layout->members[index];
+    const struct cluster_member *gossiped = cluster_find(&adviser->node->cluster, member->id);
+
+    if (!gossiped || gossiped->meta.disk == DISK_WELL || !stays(adviser, index) ||
+        !is_in_state(adviser, index, "alive"))
+        return;
+    if (gossiped->meta.disk == DISK_SLOW) {
+        advise(adviser, (struct subject){"disk", member->name, false}, "",
+               "the disk of %s is slow, so requests go around that node where they can. Its log "
+               "has the details under disk-slow",
+               member->name);
+        return;
+    }
+    advise(adviser, (struct subject){"disk", member->name, true}, "",
+           "the disk of %s reports errors or hangs, so that node takes no writes. It goes on by "
+           "itself when the disk works again; otherwise see manual/operate/disks.md",
+           member->name);
+}
+
 static void advise_on_member(struct adviser *adviser, unsigned index)
 {
     const struct layout_member *member = &adviser->layout->members[index];
@@ -255,7 +292,8 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     for (unsigned i = 0; i < layout->member_count; i++) {
         const struct layout_member *member = &layout->members[i];
 
-        if (adviser->doubts.silent[i] && stays(adviser, i) &&
+        advise_on_disk(adviser, i);
+        if (adviser->doubts.silent[i] && stays(adviser, i) && !advise_on_udp(adviser, member) &&
             adviser->region_up[member->region] > 0)
             advise_on_member(adviser, i);
         if (flags_of(adviser, i) & MEMBER_ASIDE && !member->removed) {

@@ -140,7 +140,8 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->copies = node->background.reporting.own.copies;
     status->reporting = node->background.reporting.own;
     status->memory_max = node->env.config.memory_max;
-    status->disk_failed = node->replica.disk_failed;
+    status->disk_slow = node->replica.disk.health == DISK_SLOW;
+    status->disk_failed = node->replica.disk.health == DISK_FAILED;
     status->machine_crashed = node->replica.files.machine_crashed;
     memcpy(status->catching_up, node->replica.votes.catching_up_why, sizeof(status->catching_up));
     mark_routed_around(node, status->routed_around);

@@ -56,6 +56,7 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
         }
         shown->epoch_wait_ms = epoch_wait_ms(node, member->id);
         shown->routed_around = !peer_usable(peer);
+        shown->udp_blocked = peer_lacks_udp(peer);
         shown->blocks_purge = member->id == metrics->load.purge_blocker;
         shown->hints = node->replica.store ? store_hints_count(node->replica.store, member->id) : 0;
         if (shown->hints > 0 && node->background.partners[i].hints_since_ms > 0) {
@@ -182,8 +183,8 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
     observe_waiting(node, waiting);
     if (node->env.phase >= NODE_STOPPING)
         why = "it is stopping";
-    else if (node->replica.disk_failed)
-        why = "its disk failed: it writes nothing any more";
+    else if (node->replica.disk.health == DISK_FAILED)
+        why = "its disk failed: it takes no writes until the disk works again";
     else if (node->env.phase == NODE_OPENING)
         why = "it is still reading its store";
     else if ((node->env.phase == NODE_JOINING || !node->cluster.layout) && !waiting[0])

@@ -245,6 +245,8 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
     pack_entry_bool(buffer, "stray", cluster_is_stray(&node->cluster, member->id));
     pack_entry_uint(buffer, "incarnation", member->incarnation);
     pack_entry_bool(buffer, "routed_around", status_routed_around(node, sum, member->id));
+    pack_entry_bool(buffer, "udp_blocked", peer_lacks_udp(peer));
+    pack_entry_str(buffer, "disk", disk_health_name(meta->disk));
     pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(&node->peers, peer) : 0);
     pack_wall(peer_wall(peer), buffer);
     pack_entry_uint(buffer, "layout", meta->layout_digest);

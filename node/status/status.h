@@ -63,7 +63,7 @@
  *
  * Each piece of **advice** has:
  *
- * - `about`, `name`: majority, registers, removal, region, member or aside; and the member or
+ * - `about`, `name`: majority, registers, removal, region, member, disk or aside; and the member or
  *   region, or empty.
  * - `alarm`, `text`: whether it is urgent; the problem and the safe step.
  * - `command`: the words after "shoal" that the text leads to, or empty.
@@ -90,6 +90,8 @@
  * - `partitions`, `layout`: how many it owns, and the digest of its layout.
  * - `stray`: the layout leaves it out.
  * - `routed_around`: this node alone believes that it is down.
+ * - `udp_blocked`: it counts as dead, but answers by TCP.
+ * - `disk`: well, slow or failed, as it has last reported. A node before 0.5 always shows well.
  * - `latency_us`: its recent time for reads, or the age of an unanswered one; 0 if unknown.
  * - `clock_offset_ms`: its wall clock minus this node's, exact to a round trip, or nil.
  * - `clock_differs`: that offset has passed 500 ms, and has not fallen to 250 ms since.

@@ -15,6 +15,7 @@
 #include "node/store/recovery/scan.h"
 #include "node/store/sorted/store_sorted.h"
 #include "node/store/upkeep/compaction.h"
+#include "node/store/upkeep/failure.h"
 #include "node/store/upkeep/mend.h"
 #include "node/store/upkeep/scrub.h"
 #include "proto/base/map.h"
@@ -46,6 +47,7 @@ struct store {
     struct store_compaction compaction;
     struct store_checkpoint checkpoint;
     struct store_scrub scrub;
+    struct store_failure failure;
     struct store_sorted sorted;
     struct map pending; /* by tag */
     struct pending *free_pending;

@@ -321,28 +321,6 @@ static bool read_done(struct store *store, const struct event *event, struct eff
 
 /* --- The disk --- */
 
-static void disk_failed(struct store *store, const struct event *event, struct effects *effects)
-{
-    assert(event->kind == EVENT_WRITE_FAILED || event->kind == EVENT_SYNC_FAILED);
-    if (store->failed || store_space_stall(store, event, effects))
-        return;
-    if (store->failed_once) {
-        store->failed = true;
-        effects_log(effects, LOG_ERROR, "store-failed error=\"%s\" write=%llu",
-                    strerror(event->error), (unsigned long long)event->write);
-        effects_signal(effects, EFFECT_DISK_FAILED, 0);
-        return;
-    }
-    store->failed_once = true;
-    effects_log(effects, LOG_ERROR, "write-repeated error=\"%s\" write=%llu",
-                strerror(event->error), (unsigned long long)event->write);
-    /* After a failed sync no byte since the last good one can be trusted; a failed write says
-     * nothing about those before it. */
-    store_checkpoint_abandon(store, effects);
-    store_writer_repeat(&store->writer, event->kind == EVENT_WRITE_FAILED ? event->write : 0,
-                        effects);
-}
-
 static void disk_written(struct store *store, const struct event *event, struct effects *effects)
 {
     store_writer_written(&store->writer, event->write);
@@ -351,8 +329,6 @@ static void disk_written(struct store *store, const struct event *event, struct 
 
 static void disk_synced(struct store *store, const struct event *event)
 {
-    if (store->failed)
-        return;
     if (event->write > store->writer.synced)
         store->failed_once = false;
     store_writer_synced(&store->writer, event->write);
@@ -378,7 +354,7 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     else if (event->kind == EVENT_SYNCED)
         disk_synced(store, event);
     else if (event->kind == EVENT_WRITE_FAILED || event->kind == EVENT_SYNC_FAILED)
-        disk_failed(store, event, effects);
+        store_failure_event(store, event, effects);
     return false;
 }
 
@@ -439,7 +415,9 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
     store->now_ms = MAX(store->now_ms, now_ms);
     if (store->recovery)
         store_recovery_tick(store, effects);
-    else if (!store->failed)
+    else if (store->failed)
+        store_failure_tick(store, effects);
+    else
         store_space_tick(store, effects);
     if (can_write(store) && !store->stopping)
         store_mend_tick(store, effects);
@@ -567,6 +545,7 @@ void store_status(const struct store *store, struct store_status *ret_status)
         .log_end = store->options.log_end,
         .opened = !store->recovery,
         .failed = store->failed,
+        .mended = store_is_mended(store),
         .failed_once = store->failed_once,
         .compactions = store->compactions,
         .checkpoints = store->checkpoints,

@@ -33,7 +33,7 @@ enum store_outcome {
     STORE_E_UNREADABLE, /* there was something and it is damaged: a fault, never "absent" */
     STORE_E_REFUSED,    /* a read error; the record may be intact, so nothing may replace it */
     STORE_E_FULL,       /* refused: no room (free disk space, memory, unsynced bytes) */
-    STORE_E_FAILED,     /* the disk failed twice; nothing is written any more */
+    STORE_E_FAILED,     /* the disk failed twice; no change is accepted any more */
     STORE_E_LATER,      /* the record is large, and this turn has read enough of those */
     STORE_E_MARKED,     /* only a damage marker is there (store_put_marker) */
 };
@@ -143,6 +143,7 @@ struct store_status {
     uint64_t written, synced;           /* write numbers */
     struct store_log_end log_end; /* to be kept beside the log, and be told to the next start */
     bool opened, failed, failed_once;
+    bool mended; /* it has failed, and has since synced all its writes (upkeep/failure.h) */
     uint64_t compactions, checkpoints;
     uint64_t scrubs,
         scrub_pending_bytes; /* finished passes; what the current one has yet to read */

@@ -82,7 +82,7 @@ static void print_alarms(const json_t *status, const json_t *layout)
         puts("  ALARM          no machine of the others answers: probably this node is cut off; "
              "look at its network");
     if (json_get_bool(status, "disk_failed"))
-        puts("  ALARM          the disk failed: this node writes nothing any more");
+        puts("  ALARM          the disk failed: this node takes no writes until it works again");
     if (json_get_string(status, "tokens_error")[0])
         printf("  ALARM          revoked tokens still work: %s\n",
                json_get_string(status, "tokens_error"));

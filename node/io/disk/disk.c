@@ -12,7 +12,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum { STOP_S = 10, LOOKS_PER_SEGMENT = 16 /* at the free space, where it is short */ };
+enum { STOP_S = 10 };
 static const double background_sync_s = 0.1, space_s = 1., waits_check_s = 0.02;
 
 struct sync_item {
@@ -74,108 +74,12 @@ int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loo
     return worker_start(&disk->closer, loop);
 }
 
-/* The descriptor's write, or why it cannot be carried out. */
-static int write_segment(struct disk *disk, const struct effect *effect, struct bytes bytes,
-                         bool *ret_created)
+void disk_sync_soon(struct disk *disk)
 {
-    struct segment *segment;
-    int r = segments_open(&disk->segments, effect->file, true, &segment, ret_created);
-
-    if (r < 0)
-        return r;
-    if (*ret_created)
-        disk->directory_unsynced = true;
-    if (segment->sync_failed)
-        return -EIO;
-    segment->unsynced = true;
-    r = segment_write(segment, effect->offset, bytes);
-    if (r == 0)
-        mapped_segment_note(&segment->window, effect->offset, bytes.size);
-    if (r == 0 && effect->file < STORE_CHECKPOINT) {
-        disk->log_file = effect->file;
-        disk->log_end = effect->offset + bytes.size;
-    }
-    return r;
-}
-
-static bool lacks_space(int r)
-{
-    return r == -ENOSPC || r == -EDQUOT;
-}
-
-/* The log may take the space of any loop's spares. A checkpoint can be done without. */
-static int write_with_room(struct disk *disk, const struct effect *effect, struct bytes bytes,
-                           bool *ret_created)
-{
-    int r;
-
-    if (bytes.size == 0)
-        return 0;
-    if (effect->offset == 0)
-        disk_prepare_file(disk);
-    do
-        r = write_segment(disk, effect, bytes, ret_created);
-    while (lacks_space(r) && effect->file < STORE_CHECKPOINT && disk->data &&
-           data_dir_make_room(disk->data, disk->store));
-    return r;
-}
-
-static void write_failed(struct disk *disk, const struct effect *effect, int r)
-{
-    const char *hint = "";
-
-    if (lacks_space(r))
-        hint = " hint=\"make room on this disk: writes then go on\"";
-    else if (r == -EFBIG)
-        hint = " hint=\"raise the file size limit (ulimit -f, LimitFSIZE)\"";
-    if (!disk->write_failed || !lacks_space(r)) /* not for each new attempt */
-        log_write(LOG_ERROR, "write-failed segment=%" PRIx64 " write=%" PRIu64 " error=\"%s\"%s",
-                  effect->file, effect->write, strerror(-r), hint);
-    disk->write_failed = true;
-    disk->counters.writes_failed++;
-    feed_event(disk->feed,
-               (struct event){.kind = EVENT_WRITE_FAILED, .write = effect->write, .error = -r});
-}
-
-/* After a failed sync what is in doubt may come again under its old numbers. */
-static bool in_order(const struct disk *disk, uint64_t write)
-{
-    if (disk->in_doubt)
-        return write > disk->synced && write <= disk->written + 1;
-    return write == disk->written + 1;
-}
-
-void disk_write(struct disk *disk, const struct effect *effect, struct bytes bytes)
-{
-    uint64_t begun_us = clock_us();
-    bool created = false;
-    int r;
-
-    if (!in_order(disk, effect->write)) {
-        /* The core had not yet heard of the failure when it sent this. */
-        assert(disk->write_failed || disk->in_doubt);
+    if (ev_is_active(&disk->background))
         return;
-    }
-    r = write_with_room(disk, effect, bytes, &created);
-    if (r < 0) {
-        write_failed(disk, effect, r);
-        return;
-    }
-    histogram_add(&disk->counters.write_us, &histogram_time, clock_us() - begun_us);
-    disk->counters.write_bytes += bytes.size;
-    disk->write_failed = false;
-    disk->in_doubt = false;
-    disk->written = effect->write;
-    if (!ev_is_active(&disk->background)) {
-        ev_timer_set(&disk->background, background_sync_s, 0.);
-        ev_timer_start(disk->loop, &disk->background);
-    }
-    feed_event(disk->feed, (struct event){.kind = EVENT_WRITTEN, .write = disk->written});
-    /* A fast writer fills a small disk between two turns of the timer. */
-    if (created || (disk->segments.space != SEGMENTS_AMPLE &&
-                    disk->counters.write_bytes - disk->told_at_bytes >=
-                        disk->segments.size / LOOKS_PER_SEGMENT))
-        disk_tell_space(disk);
+    ev_timer_set(&disk->background, background_sync_s, 0.);
+    ev_timer_start(disk->loop, &disk->background);
 }
 
 static void run_unlink(struct job *job)
@@ -262,6 +166,7 @@ static void sync_failed(struct disk *disk, const struct sync_job *sync)
 {
     disk->counters.syncs_failed++;
     disk->in_doubt = true;
+    disk_drop_writes(disk);
     disk->directory_unsynced = disk->directory_unsynced || sync->directory;
     log_write(LOG_ERROR, "sync-failed write=%" PRIu64 " error=\"%s\"", sync->target,
               strerror(sync->error));
@@ -290,7 +195,9 @@ static void done_sync(struct job *job)
     } else {
         histogram_add(&disk->counters.sync_us, &histogram_time, sync->took_us);
         disk->synced = sync->target;
-        feed_event(disk->feed, (struct event){.kind = EVENT_SYNCED, .write = disk->synced});
+        feed_event(
+            disk->feed,
+            (struct event){.kind = EVENT_SYNCED, .write = disk->synced, .took_us = sync->took_us});
     }
     mem_free(sync);
 }
@@ -348,8 +255,11 @@ void disk_turn_end(struct disk *disk, bool sync_wanted)
 
 bool disk_fini(struct disk *disk)
 {
-    bool stopped = worker_stop(&disk->syncer, STOP_S);
+    bool stopped;
 
+    disk_drop_writes(disk);
+    stopped = !disk->writes.has_helper || worker_stop(&disk->writer, STOP_S);
+    stopped = worker_stop(&disk->syncer, STOP_S) && stopped;
     disk_drop_reads(disk);
     stopped = worker_stop(&disk->reader, STOP_S) && stopped;
     stopped = worker_stop(&disk->closer, STOP_S) && stopped; /* the others give it work */

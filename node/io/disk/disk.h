@@ -3,11 +3,12 @@
  * Carries out the core's disk effects on the log's segments and tells it what came of them; the
  * rules are in node/base/effect.h.
  *
- * Writes go to the page cache at once, on the loop. Syncs, unlinks and the making of spare files
- * (segment_pool.h) run one after the other on a helper thread. Reads are tried without waiting -
- * through a mapping where the bytes are known to be in memory - and go to a second helper thread
- * when they are not, or when a turn has read its share. A third one closes the files that are
- * given up, so that neither the loop nor a sync waits while the kernel frees them. */
+ * Writes go to the page cache at once, on the loop, unless they have become slow (write.c). Syncs,
+ * unlinks and the making of spare files (segment_pool.h) run one after the other on a helper
+ * thread. Reads are tried without waiting - through a mapping where the bytes are known to be in
+ * memory - and go to a second helper thread when they are not, or when a turn has read its share. A
+ * third one closes the files that are given up, so that neither the loop nor a sync waits while the
+ * kernel frees them. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"
@@ -34,6 +35,14 @@ struct coming_reads {
     unsigned count, capacity;
 };
 
+/* Writes that go through the helper thread. */
+struct slow_writes {
+    struct write_job *first, *last; /* the helper has the first one */
+    uint64_t until_us;              /* until then new writes go there too */
+    bool last_was_slow;
+    bool has_helper; /* it starts with the first slow write */
+};
+
 struct disk_counters {
     uint64_t write_bytes, writes_failed, syncs_failed;
     uint64_t reads_here, reads_elsewhere; /* on the loop; by the helper thread */
@@ -49,7 +58,8 @@ struct disk {
     const struct data_dir *data; /* leads to the spares of other loops; NULL: there are none */
     unsigned loops;              /* that share the file system */
     struct segments segments;
-    uint64_t written, synced; /* write numbers */
+    uint64_t taken, written, synced; /* write numbers; the helper may lag behind `taken` */
+    struct slow_writes writes;
     bool syncing;
     bool sync_overdue;
     bool directory_unsynced;
@@ -72,7 +82,7 @@ struct disk {
     uint64_t helper_bytes;
     uint64_t helper_bytes_max; /* the caller may set it, to save memory; 0: no lower limit */
     struct buffer scratch;
-    struct worker syncer, reader, closer;
+    struct worker syncer, reader, closer, writer;
     ev_timer background, space;
 };
 
@@ -93,6 +103,10 @@ void disk_unlink(struct disk *disk, const struct effect *effect);
 void disk_prepare_file(struct disk *disk); /* before its first write */
 void disk_tell_space(struct disk *disk);   /* and makes spares */
 bool disk_wants_spare(struct disk *disk);  /* of a segment that is given up */
+
+/* Only for disk.c and write.c. */
+void disk_sync_soon(struct disk *disk);
+void disk_drop_writes(struct disk *disk); /* no write that is under way will be reported */
 
 void disk_drop_reads(struct disk *disk); /* only for disk_fini */
 /* Only for read.c: whether the thread has had a major page fault since the last call. */

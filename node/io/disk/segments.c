@@ -299,7 +299,7 @@ bool segments_forget(struct segments *segments, uint64_t id)
     if (at == segments->count || segments->at[at]->id != id)
         return true;
     segment = segments->at[at];
-    sound = !segment->sync_failed;
+    sound = !segment->sync_failed && !segment->unsound;
     segments->count--;
     memmove(&segments->at[at], &segments->at[at + 1],
             (segments->count - at) * sizeof(struct segment *));

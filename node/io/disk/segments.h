@@ -20,6 +20,7 @@ struct segment {
     unsigned users;   /* jobs on helper threads */
     bool unsynced;    /* written since its last sync began */
     bool sync_failed; /* the file is never written or synced again */
+    bool unsound;     /* a write has failed or was abandoned: the file must not become a spare */
     bool unlinked;
     uint64_t read_to;    /* end of its last large read */
     uint64_t spare_size; /* of its file, if that was a spare when it was opened; else 0 */

@@ -371,13 +371,16 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
         feed_event(&loop->feed, (struct event){.kind = EVENT_TICK, .worked_us = loop->turn_us.sum});
 }
 
-/* A full disk may hold up a write for hours. Clients whose answers wait for it should ask again. */
-static void close_stalled_clients(struct loop *loop)
+/* A disk that is full or hangs may hold up a write for hours. Clients whose answers wait for it
+ * should ask again. */
+static void close_stalled_clients(struct loop *loop, uint64_t now_ms)
 {
+    const bool stalls = loop->disk.write_failed || loop->disk.taken > loop->disk.written;
     const struct effect *effect;
 
-    for (unsigned i = 0; loop->disk.write_failed && (effect = held_at(&loop->deferred, i)); i++) {
-        if (effect->kind == EFFECT_CLIENT_SEND)
+    for (unsigned i = 0; stalls && (effect = held_at(&loop->deferred, i)); i++) {
+        if (effect->kind == EFFECT_CLIENT_SEND &&
+            (loop->disk.write_failed || after_is_overdue(effect->after, now_ms)))
             client_port_close(&loop->clients, effect->to);
     }
 }
@@ -403,7 +406,7 @@ static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
 
     (void)ev;
     (void)events;
-    close_stalled_clients(loop);
+    close_stalled_clients(loop, now_ms);
     limit_buffers(loop);
     client_port_sweep(&loop->clients, now_ms);
     connections_sweep(&loop->links.connections, now_ms);

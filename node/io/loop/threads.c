@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/loop/threads.h"
 
+#include "node/base/disk_health.h"
+#include "node/io/log.h"
 #include "proto/base/memory.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { HANG_CHECK_S = 5, HUNG_CHECKS = DISK_HUNG_MS / 1000 / HANG_CHECK_S };
 
 static void *run_loop(void *argument)
 {
@@ -56,6 +60,39 @@ static int start_all(struct threads *threads, char *ret_error)
     return 0;
 }
 
+/* A loop that hangs in a write cannot say so, and gossip would call its node well for ever. This
+ * counts checks instead of seconds, so that a pause of the whole process is no hang. */
+static void on_hang_check(struct ev_loop *ev, ev_timer *timer, int events)
+{
+    struct threads *threads = CONTAINER_OF(timer, struct threads, hang_check);
+    bool hangs = false;
+
+    (void)ev;
+    (void)events;
+    for (unsigned i = 0; i < threads->count; i++) {
+        struct thread *thread = threads->all[i];
+        const uint64_t turned_us = loop_turned_us(&thread->loop);
+
+        thread->still_checks = turned_us == thread->seen_turned_us ? thread->still_checks + 1 : 0;
+        thread->seen_turned_us = turned_us;
+        if (thread->still_checks == HUNG_CHECKS)
+            log_write(LOG_ERROR, "loop-hangs loop=%u hint=\"it probably waits for the disk\"", i);
+        hangs |= thread->still_checks >= HUNG_CHECKS;
+    }
+    control_note_hung_loop(threads->control, hangs);
+}
+
+static int run_control(struct threads *threads)
+{
+    int r;
+
+    ev_timer_init(&threads->hang_check, on_hang_check, HANG_CHECK_S, HANG_CHECK_S);
+    ev_timer_start(threads->control_loop.ev, &threads->hang_check);
+    r = control_loop_run(&threads->control_loop, threads->control);
+    ev_timer_stop(threads->control_loop.ev, &threads->hang_check);
+    return r;
+}
+
 static int join_all(struct threads *threads)
 {
     int exit_code = 0;
@@ -102,7 +139,7 @@ int threads_run(const struct threads_options *options, const struct threads_hook
         r = start_all(threads, ret_error);
     if (r != 0)
         return -EINVAL; /* the process ends: its sockets and threads with it */
-    r = control_loop_run(&threads->control_loop, threads->control);
+    r = run_control(threads);
     loops_code = join_all(threads);
     hooks->end(hooks->context);
     release_threads(threads);

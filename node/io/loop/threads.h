@@ -22,12 +22,15 @@ struct thread {
     struct loop loop;
     struct node *node;
     int exit_code;
+    uint64_t seen_turned_us; /* loop_turned_us at the last check, by the control's thread */
+    unsigned still_checks;   /* how many checks in a row have seen that value */
 };
 
 struct threads {
     struct post post;
     struct control_loop control_loop;
     struct control *control;
+    ev_timer hang_check;
     unsigned count;
     struct thread *all[LOOPS_MAX];
 };

@@ -9,7 +9,8 @@ static enum doubt doubt_at_start(const struct node_config *config, const struct 
     if (config->state_copied || (!file->clean && config->log_copied))
         return DOUBT_COPIED;
     /* A snapshot of a running node's disk looks like a power loss. */
-    if (!file->clean && (!config->boot_id[0] || strcmp(file->boot_id, config->boot_id) != 0))
+    if (!file->clean && !config->assume_no_rollback &&
+        (!config->boot_id[0] || strcmp(file->boot_id, config->boot_id) != 0))
         return DOUBT_CRASHED;
     return DOUBT_NONE;
 }
@@ -38,11 +39,14 @@ void trust_begin(struct replica *replica)
     }
 }
 
-/* Damage to the last synced write looks the same, and a reply may have relied on that write. */
+/* Damage to the last synced write looks the same, and a reply may have relied on that write. But
+ * most power losses of a busy node leave an unfinished write, so assume_no_rollback accepts it. */
 void trust_log_was_cut(struct replica *replica)
 {
     assert(!replica->votes.repair);
     if (replica->trust.doubt != DOUBT_NONE || replica->env->config.trust_store)
+        return;
+    if (replica->env->config.assume_no_rollback && replica->files.machine_crashed)
         return;
     replica->trust.doubt = DOUBT_CUT;
     replica_save_state(replica, false);
@@ -112,7 +116,7 @@ const char *trust_explain(enum doubt doubt)
                           "owners, or a doubtful start" COMPARE OR_TRUST,
         [DOUBT_CUT] = "the last write in the log is unfinished or damaged" COMPARE OR_TRUST,
         [DOUBT_CRASHED] = "the machine went down without a clean stop, or its disk is a "
-                          "snapshot" COMPARE OR_TRUST,
+                          "snapshot" COMPARE OR_TRUST "; see also the setting assume_no_rollback",
         [DOUBT_COPIED] = "the store's files are copies" COMPARE OR_TRUST,
         [DOUBT_OLDER] = "a member knew a later start of this node" COMPARE OR_TRUST,
         [DOUBT_LOST] = ("the store is new or has lost data" COMPARE),

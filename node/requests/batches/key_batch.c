@@ -19,6 +19,7 @@ struct key_batch {
     unsigned under_way;
     uint64_t held;         /* bytes counted in env->request_bytes */
     uint64_t shown_write;  /* the results may show what the own store has appended up to this */
+    uint32_t due_ms;       /* as in struct after */
     struct buffer message; /* of the key that began last */
     struct map written;    /* hashes of the registers whose writes may be under way */
 
@@ -74,8 +75,9 @@ static void send_results(struct requests *requests, const struct key_batch *batc
                  bytes_of(batch->results.data + batch->places[i].at, batch->places[i].size));
     clients_count_answer(requests->clients, rpc_batch_method(batch->keys.method), RPC_OK,
                          batch->arrived_us, bytes_of(batch->bucket, batch->bucket_size));
-    clients_send(requests->clients, batch->client, answer,
-                 (struct after){.write = unwritten ? batch->shown_write : 0});
+    clients_send(
+        requests->clients, batch->client, answer,
+        (struct after){.write = unwritten ? batch->shown_write : 0, .due_ms = batch->due_ms});
 }
 
 /* Ends a batch that has nothing left to begin or to wait for. */
@@ -151,6 +153,7 @@ void key_batch_answer(struct requests *requests, struct key_batch *batch, unsign
     assert(batch->under_way > 0 && !after.synced);
     keep_result(requests, batch, index, answer);
     batch->shown_write = MAX(batch->shown_write, after.write);
+    batch->due_ms = after.due_ms ? after.due_ms : batch->due_ms;
     batch->under_way--;
     end_if_done(requests, batch);
 }

@@ -17,7 +17,10 @@ static void get_plan_read(struct requests *requests, struct request *request,
         place_add_former_owners(requests->cluster, &request->place);
         options->context = &request->context;
     }
-    options->ask_all = prng_chance(&requests->env->prng, requests->env->config.read_repair_chance);
+    /* An answer that includes this node's copy waits for its disk, so a sick one is left out. */
+    options->ask_all =
+        prng_chance(&requests->env->prng, requests->env->config.read_repair_chance) &&
+        !requests_disk_is_sick(requests);
     if (request->reading.hint_for) { /* the new hint must have all that any owner has */
         options->want_full = options->ask_all = true;
         options->n = request->place.list.owner_count;

@@ -212,17 +212,26 @@ static bool seems_frozen(const struct requests *requests, const struct peer *pee
            peer_is_stuck(peer);
 }
 
-/* The first owner that is up, so that proposers rarely compete. */
+/* The first owner that is up, so that proposers rarely compete. A proposer writes its own record
+ * before each round, so one with a slow disk comes after the others. All nodes learn that by
+ * gossip, and so still agree on the proposer. */
 static int choose_proposer(const struct requests *requests, const struct request *request)
 {
+    int first_sick = -1;
+
     for (unsigned i = 0; i < request->place.list.owner_count; i++) {
-        if (!(request->forwarding.tried & (1U << i)) &&
-            !request_target_down(requests, request, i) &&
-            ((int)i == request->place.self ||
-             !seems_frozen(requests, request_peer(requests, request, i))))
+        const struct peer *peer = request_peer(requests, request, i);
+        const bool is_self = (int)i == request->place.self;
+
+        if (request->forwarding.tried & (1U << i) || request_target_down(requests, request, i) ||
+            (!is_self && seems_frozen(requests, peer)))
+            continue;
+        if (is_self ? !requests_disk_is_sick(requests) : !peer->disk_is_sick)
             return (int)i;
+        if (first_sick < 0)
+            first_sick = (int)i;
     }
-    return forwarding_cheapest_owner(requests, request);
+    return first_sick >= 0 ? first_sick : forwarding_cheapest_owner(requests, request);
 }
 
 static enum request_next watch_proposer(struct requests *requests, struct request *request)

@@ -403,13 +403,14 @@ static void test_a_failed_disk_is_told_again_that_history_is_lost(void **state)
 
     form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
-    f->rig.machines[1].syncs_fail = 2;
+    f->rig.machines[1].syncs_fail = 1000;
     f->rig.machines[1].replaces_fail = 2;
     (void)node_rig_put(&f->rig, 0, key, text("v"), NULL);
     node_rig_run(&f->rig, 500);
     assert_int_equal(f->rig.machines[1].replaces_fail, 1);
     node_rig_run(&f->rig, 20500);
     node_rig_kill(&f->rig, 1);
+    f->rig.machines[1].syncs_fail = 0;
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 5000);
     set_quorum(f, RPC_OPTION_PR, 3);
@@ -443,7 +444,7 @@ static void test_gets_turn_to_others_when_the_own_disk_hangs(void **state)
 
 static void test_a_write_that_the_own_disk_holds_up_is_handed_on(void **state)
 {
-    enum { HALF_MS = 2500, LAN_MS = 20 };
+    enum { HALF_MS = 400, LAN_MS = 20 }; /* too short for the disk to count as slow */
     static const unsigned owners[] = {0, 1, 2};
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
@@ -452,10 +453,12 @@ static void test_a_write_that_the_own_disk_holds_up_is_handed_on(void **state)
     form(f, 4, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
+    f->options.set = RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 2 * HALF_MS;
     for (unsigned at = 0; at < 4; at += 3) { /* at the owner itself; at one that hands it to it */
         node_rig_run(&f->rig, 500);          /* it is on disk only */
         f->rig.machines[0].reads_stall = true;
-        put = node_rig_put(&f->rig, at, key, text("w"), NULL);
+        put = node_rig_put(&f->rig, at, key, text("w"), &f->options);
         node_rig_run(&f->rig, HALF_MS - 200);
         assert_string_equal(code(f, put), "no answer");
         f->rig.cut[1][at] = f->rig.cut[2][at] = true;
@@ -500,6 +503,23 @@ static void test_an_owner_answers_too_late_while_the_own_disk_still_hangs(void *
     assert_int_equal(f->rig.answers[put].count, 1);
 }
 
+static void test_a_slow_disk_shows_nothing_that_it_has_not_written(void **state)
+{
+    struct fixture *f = *state;
+    uint32_t get;
+
+    form(f, 1, 1);
+    f->rig.machines[0].writes_stall = true;
+    (void)node_rig_put(&f->rig, 0, "k", text("v"), NULL);
+    node_rig_run(&f->rig, 1000);
+    get = node_rig_get(&f->rig, 0, "k", NULL);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, get), "no answer");
+    f->rig.machines[0].writes_stall = false;
+    node_rig_release(&f->rig);
+    assert_int_equal(node_rig_values(&f->rig, get), 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -520,6 +540,7 @@ int main(void)
         TEST(test_gets_turn_to_others_when_the_own_disk_hangs),
         TEST(test_a_write_that_the_own_disk_holds_up_is_handed_on),
         TEST(test_an_owner_answers_too_late_while_the_own_disk_still_hangs),
+        TEST(test_a_slow_disk_shows_nothing_that_it_has_not_written),
     };
 
     if (hash_start() < 0)

@@ -114,8 +114,8 @@ function memberAlarms(answer, member, self) {
     [has?.disk_left_ms && has.disk_left_ms < ROOM_LEFT_MS,
       `While purging waits, ${name}'s disk lasts about ${elapsed(has?.disk_left_ms ?? 0)}. `
       + 'Bring the missing members back, or make room. See which:', command('status', member)],
-    [has?.disk_failed, `The disk of ${name} has failed. Copy what is readable to a new one, `
-      + 'start the node, and then:', command('repair --wait', self)],
+    [has?.disk_failed, `The disk of ${name} has failed. The node goes on by itself if it recovers. `
+      + 'If not, copy what is readable to a new one, start the node, and then:', command('repair --wait', self)],
     [has?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,
       command('add NEW --wait', self)],
     [has?.memory_max && (has.memory_bytes ?? 0) >= has.memory_max,

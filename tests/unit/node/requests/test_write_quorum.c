@@ -259,6 +259,35 @@ static void test_a_coordinating_fallback_cannot_meet_pw_2(void **state)
     assert_int_equal(f->put.lacks, WRITE_LACKS_PW);
 }
 
+static void test_it_gives_up_early_when_all_others_are_silent(void **state)
+{
+    struct fixture *f = *state;
+
+    start(f, 0);
+    step(f, WRITE_ACK, 0);
+    for (unsigned target = 1; target < 5; target++) {
+        assert_false(f->effects.answer); /* some fallback may still answer */
+        step(f, WRITE_DOWN, target);
+    }
+    assert_true(f->effects.answer);
+    assert_int_equal(f->put.outcome, WRITE_E_UNAVAILABLE);
+}
+
+static void test_it_waits_for_one_silent_owner_that_it_needs(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options = (struct write_options){.w = 3, .pw = 3};
+    start(f, 0);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_ACK, 1);
+    step(f, WRITE_DOWN, 2); /* no other coordinator could do without it */
+    assert_false(f->effects.answer);
+    step(f, WRITE_ACK, 2);
+    assert_true(f->effects.answer);
+    assert_int_equal(f->put.outcome, WRITE_OK);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -277,6 +306,8 @@ int main(void)
         TEST(test_it_fails_at_once_when_no_other_owner_can_be_covered),
         TEST(test_a_coordinating_fallback_cannot_meet_pw_2),
         TEST(test_a_coordinating_fallback_covers_any_one_owner),
+        TEST(test_it_gives_up_early_when_all_others_are_silent),
+        TEST(test_it_waits_for_one_silent_owner_that_it_needs),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

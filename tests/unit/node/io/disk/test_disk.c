@@ -370,6 +370,52 @@ static void test_only_segments_are_listed_by_id(void **state)
     mem_free(segments);
 }
 
+/* As if a write had just been slow. */
+static void use_write_helper(struct fixture *fixture)
+{
+    assert_int_equal(worker_start(&fixture->disk.writer, fixture->loop), 0);
+    fixture->disk.writes.has_helper = true;
+    fixture->disk.writes.until_us = UINT64_MAX;
+}
+
+static void test_writes_that_wait_for_the_helper_are_joined(void **state)
+{
+    struct fixture *fixture = *state;
+
+    use_write_helper(fixture);
+    for (uint64_t i = 0; i < 4; i++) {
+        const struct effect effect = {
+            .kind = EFFECT_DISK_WRITE, .write = i + 1, .file = 3, .offset = i};
+
+        disk_write(&fixture->disk, &effect, bytes_of(&"abcd"[i], 1));
+    }
+    disk_turn_end(&fixture->disk, true);
+    assert_false(fixture->disk.syncing); /* nothing counts as written yet */
+    expect(fixture, EVENT_WRITTEN, 1);
+    expect(fixture, EVENT_WRITTEN, 4);
+    disk_turn_end(&fixture->disk, true);
+    expect(fixture, EVENT_SYNCED, 4);
+    read_at(fixture, 3, 0, 4);
+    expect_read(fixture, "abcd");
+}
+
+/* The core repeats these writes under the same numbers, so a report would be taken for theirs. */
+static void test_writes_that_were_dropped_after_a_failed_sync_are_not_reported(void **state)
+{
+    struct fixture *fixture = *state;
+
+    use_write_helper(fixture);
+    write_at(fixture, 1, 3, "one");
+    write_at(fixture, 2, 4, "two");
+    disk_drop_writes(&fixture->disk);
+    write_at(fixture, 1, 5, "one again");
+    expect(fixture, EVENT_WRITTEN, 1);
+    read_at(fixture, 5, 0, 9);
+    expect_read(fixture, "one again");
+    write_at(fixture, 2, 6, "two again");
+    expect(fixture, EVENT_WRITTEN, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -395,6 +441,8 @@ int main(void)
         TEST(test_a_segment_may_be_unlinked_before_it_is_read),
         TEST(test_only_who_reads_on_is_read_ahead_for),
         TEST(test_only_segments_are_listed_by_id),
+        TEST(test_writes_that_wait_for_the_helper_are_joined),
+        TEST(test_writes_that_were_dropped_after_a_failed_sync_are_not_reported),
 #undef TEST
     };
 

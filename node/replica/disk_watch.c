@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replica/private.h"
+
+#include <inttypes.h>
+
+enum { SLOW_HOLD_MS = 10000 };
+
+/* A write only reaches the page cache, which takes microseconds, and every answer waits for it. A
+ * sync may take far longer before it hurts, because a quorum can do without one owner's sync. */
+static const struct {
+    const char *name;
+    uint64_t slow_ms, overdue_ms;
+} limits[DISK_WORK_KINDS] = {
+    [DISK_WRITES] = {"writes", 25, 500},
+    [DISK_SYNCS] = {"syncs", 500, 2000},
+    [DISK_READS] = {"reads", 250, 2000},
+};
+
+struct effects_quoted disk_watch_name(const struct replica *replica)
+{
+    const char *data_dir = replica->env->config.data_dir;
+
+    return effects_quote(data_dir ? data_dir : "");
+}
+
+static void find_slow(struct replica *replica, enum disk_work work, uint64_t took_ms)
+{
+    struct disk_watch *watch = &replica->disk;
+    const struct env *env = replica->env;
+
+    if (env->now_ms >= watch->slow_until_ms && watch->health == DISK_WELL) {
+        effects_log(env->effects, LOG_WARNING,
+                    "disk-slow data_dir=\"%s\" loop=%u slow=%s ms=%" PRIu64
+                    " hint=\"requests go around this node where they can; check the disk, its "
+                    "limits, and what else uses it\"",
+                    disk_watch_name(replica).text, env->config.loop, limits[work].name, took_ms);
+    }
+    watch->slow_until_ms = env->now_ms + SLOW_HOLD_MS;
+}
+
+/* A sample counts as twice the limit at most. So it takes three slow ones in a row, or more than
+ * half of many, and one pause of the whole machine proves nothing. */
+void disk_watch_finished(struct replica *replica, enum disk_work work, uint64_t took_us)
+{
+    const uint64_t slow_us = limits[work].slow_ms * 1000;
+    uint64_t *mean_us = &replica->disk.work[work].mean_us;
+
+    replica->disk.work[work].moved_awake_ms = replica->peers->awake_ms;
+    *mean_us = (3 * *mean_us + MIN(took_us, 2 * slow_us)) / 4;
+    if (*mean_us > slow_us)
+        find_slow(replica, work, took_us / 1000);
+}
+
+/* A write that waits for space is not the disk's fault, and has an alarm of its own. */
+static bool is_under_way(const struct replica *replica, enum disk_work work)
+{
+    if (work == DISK_WRITES)
+        return replica->appended > replica->written && !replica->disk_stalled;
+    return work == DISK_SYNCS ? replica->written > replica->synced : replica->reads.count > 0;
+}
+
+static enum disk_health find_health(struct replica *replica)
+{
+    const uint64_t awake_ms = replica->peers->awake_ms;
+    bool hangs = false;
+
+    if (replica->disk_failed)
+        return DISK_FAILED;
+    for (enum disk_work work = 0; work < DISK_WORK_KINDS; work++) {
+        uint64_t *moved_ms = &replica->disk.work[work].moved_awake_ms;
+
+        if (!is_under_way(replica, work))
+            *moved_ms = awake_ms;
+        if (awake_ms >= *moved_ms + limits[work].overdue_ms)
+            find_slow(replica, work, awake_ms - *moved_ms);
+        /* One unreadable sector does not keep a node from writing. */
+        hangs |= work != DISK_READS && awake_ms >= *moved_ms + DISK_HUNG_MS;
+    }
+    if (hangs)
+        return DISK_FAILED;
+    return replica->env->now_ms < replica->disk.slow_until_ms ? DISK_SLOW : DISK_WELL;
+}
+
+void disk_watch_judge(struct replica *replica)
+{
+    const enum disk_health health = find_health(replica);
+    struct env *env = replica->env;
+
+    if (health == replica->disk.health)
+        return;
+    replica->disk.health = health;
+    env->facts_changed = true;
+    if (health == DISK_WELL) {
+        effects_log(env->effects, LOG_INFO, "disk-well loop=%u", env->config.loop);
+    } else if (health == DISK_FAILED && !replica->disk_failed) {
+        effects_log(env->effects, LOG_ERROR,
+                    "disk-hangs data_dir=\"%s\" loop=%u hint=\"a write or a sync has not returned "
+                    "for %d s; this node goes on as soon as it does\"",
+                    disk_watch_name(replica).text, env->config.loop, DISK_HUNG_MS / 1000);
+    }
+}
