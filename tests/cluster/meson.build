@@ -104,6 +104,7 @@ cluster_tests = {
   'wan': 'the packet relay delays, limits, loses and cuts',
   'watch': 'the libraries and the tool follow a key',
   'whole_keys': 'a put stores all parts of a key, or none',
+  'sick_disk': 'requests go around a slow disk, and a failed one recovers',
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.

@@ -37,7 +37,8 @@ static struct controls {
     int64_t missing_ip;    /* not 0: no socket can be bound to this IPv4 address */
     int64_t lookup_ms;     /* each lookup of pod.test takes so much longer */
     int64_t lookups_stale; /* so many of the next lookups of pod.test give 127.0.0.2 */
-    int64_t only_port; /* not 0: sockets with another local port cannot send, without io_uring */
+    int64_t only_port;   /* not 0: sockets with another local port cannot send, without io_uring */
+    int64_t writes_fail; /* not 0: each pwrite is EIO */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -86,18 +87,25 @@ int fsync(int fd)
     return (int)syscall(SYS_fsync, fd);
 }
 
+static bool write_fails(void)
+{
+    wait_for_disk(true);
+    if (!controls || !__atomic_load_n(&controls->writes_fail, __ATOMIC_RELAXED))
+        return false;
+    errno = EIO;
+    return true;
+}
+
 /* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
 ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
 {
-    wait_for_disk(true);
-    return syscall(SYS_pwrite64, fd, data, size, offset);
+    return write_fails() ? -1 : syscall(SYS_pwrite64, fd, data, size, offset);
 }
 
 /* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
 ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset)
 {
-    wait_for_disk(true);
-    return syscall(SYS_pwritev, fd, parts, count, offset, 0);
+    return write_fails() ? -1 : syscall(SYS_pwritev, fd, parts, count, offset, 0);
 }
 
 int connect(int fd, const struct sockaddr *addr, socklen_t len)

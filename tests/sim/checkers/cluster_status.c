@@ -29,7 +29,8 @@ static bool is_true(const msgpack_object *map, const char *key)
     return found && found->type == MSGPACK_OBJECT_BOOLEAN && found->via.boolean;
 }
 
-/* All members are known and believed alive, by gossip and on the data path. */
+/* All members are known and believed alive, by gossip and on the data path. A disk that had
+ * failed must have recovered without an operator. */
 static bool check_members(const struct sim_cluster *cluster, const msgpack_object *status)
 {
     const msgpack_object *members = unpack_find(status, "members");
@@ -41,7 +42,8 @@ static bool check_members(const struct sim_cluster *cluster, const msgpack_objec
     for (uint32_t i = 0; i < members->via.array.size; i++) {
         const msgpack_object *member = &members->via.array.ptr[i];
 
-        alive += is_text(member, "state", "alive") && !is_true(member, "routed_around");
+        alive += is_text(member, "state", "alive") && !is_true(member, "routed_around") &&
+                 !is_true(member, "udp_blocked") && !is_text(member, "disk", "failed");
     }
     return alive == __builtin_popcount(cluster->driver.members);
 }

@@ -47,7 +47,6 @@ struct register_copy {
     unsigned asked, other;  /* the owners in that epoch, by bit: for reads, in the other layout */
     struct buffer unsynced; /* the write's number and the rank of each such record */
     uint64_t synced_rank;   /* the highest that any process of the machine has synced */
-    bool disk_doubted;      /* a sync has failed, so a power loss may take synced records */
 };
 
 struct register_key {
@@ -114,7 +113,6 @@ void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
 void register_checker_stepped(struct sim_cluster *cluster, const struct driver_part *part);
 void register_checker_purged(struct sim_cluster *cluster, unsigned machine,
                              const struct store_record *stored);
-void register_checker_doubted(struct sim_cluster *cluster, unsigned machine);
 /* The machine has lost its power, or, if `wiped`, any of its data. */
 void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped);
 void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t rank);

@@ -100,12 +100,6 @@ static void excuse(struct sim_cluster *cluster, unsigned key, const char *why)
                ledger_key_name(register_names[key]), why);
 }
 
-void register_checker_doubted(struct sim_cluster *cluster, unsigned machine)
-{
-    for (unsigned key = 0; key < REGISTER_KEYS; key++)
-        cluster->register_checker.keys[key].copies[machine].disk_doubted = true;
-}
-
 /* Every quorum then has a majority of the owners in another region. */
 static bool are_one_of_several_sites(const struct sim_cluster *cluster, unsigned losers,
                                      unsigned owners)
@@ -125,7 +119,8 @@ void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool w
         const unsigned from = membership_owners(cluster, epoch->from, held->at.position);
         const unsigned to = membership_owners(cluster, epoch->to, held->at.position);
 
-        if (!((from | to) >> machine & 1) || !(wiped || held->copies[machine].disk_doubted))
+        if (!((from | to) >> machine & 1) ||
+            !(wiped || driver_lost_sync(&cluster->driver, machine)))
             continue;
         held->losers |= 1U << machine;
         if (count_of(held->losers) > 1 &&

@@ -15,6 +15,13 @@ static uint64_t soon(struct driver *driver, uint32_t us_max)
     return driver->heap->now_us + 1 + prng_below(&driver->prng, (uint64_t)us_max + 1);
 }
 
+static uint64_t after_hang(struct driver *driver, uint32_t us_max, uint64_t hangs_until_us)
+{
+    const uint64_t at_us = soon(driver, us_max);
+
+    return MAX(at_us, hangs_until_us);
+}
+
 /* Never 0, which means that the disk was not filled. */
 static uint64_t file_bytes(const struct machine *machine)
 {
@@ -112,7 +119,11 @@ static void begin_write(struct driver *driver, struct driver_part *part)
     if (part->writing || !part->writes)
         return;
     part->writing = true;
-    driver_push(driver, part, DRIVER_WRITE, soon(driver, part->machine->knobs.write_us_max), NULL);
+    part->write_began_us = driver->heap->now_us;
+    driver_push(driver, part, DRIVER_WRITE,
+                after_hang(driver, part->machine->knobs.write_us_max,
+                           part->machine->knobs.writes_hang_until_us),
+                NULL);
 }
 
 static void add_write(struct driver *driver, struct driver_part *part, const struct effect *effect,
@@ -130,12 +141,14 @@ static void add_write(struct driver *driver, struct driver_part *part, const str
 }
 
 /* Clients whose answers are dropped are closed: they need not wait for their timeouts. */
-static void close_unanswered(struct driver *driver, struct driver_part *part)
+static void close_unanswered(struct driver *driver, struct driver_part *part, bool all)
 {
+    const uint64_t now_ms = driver_clock_us(driver, part->machine) / 1000;
+
     for (unsigned i = 0; i < part->deferred_count; i++) {
         struct effect close = part->held[i].effect;
 
-        if (close.kind != EFFECT_CLIENT_SEND)
+        if (close.kind != EFFECT_CLIENT_SEND || !(all || after_is_overdue(close.after, now_ms)))
             continue;
         close.kind = EFFECT_CLIENT_CLOSE;
         driver_carry_out(driver, part, &close, bytes_of(NULL, 0));
@@ -159,7 +172,7 @@ void driver_disk_effect(struct driver *driver, struct driver_part *part,
     } else {
         assert(effect->kind == EFFECT_DISK_FAILED);
         part->disk_failed = driver->any_disk_failed = true;
-        close_unanswered(driver, part);
+        close_unanswered(driver, part, true);
         drop_held(part);
     }
 }
@@ -184,7 +197,7 @@ void driver_want_sync(struct driver *driver, struct driver_part *part)
     uint64_t now_us = driver->heap->now_us;
     bool wanted = part->unsynced_since_us > 0 && now_us >= part->unsynced_since_us + SYNC_EVERY_US;
 
-    if (part->syncing || part->synced == part->written || part->disk_failed)
+    if (part->syncing || part->synced == part->written)
         return;
     for (unsigned i = 0; i < part->deferred_count && !wanted; i++)
         wanted =
@@ -196,13 +209,17 @@ void driver_want_sync(struct driver *driver, struct driver_part *part)
     part->sync_mark = disk_mark(&part->disk);
     part->sync_changes = part->changes;
     part->sync_began_us = now_us;
-    driver_push(driver, part, DRIVER_SYNC, soon(driver, part->machine->knobs.sync_us_max), NULL);
+    driver_push(driver, part, DRIVER_SYNC,
+                after_hang(driver, part->machine->knobs.sync_us_max,
+                           part->machine->knobs.syncs_hang_until_us),
+                NULL);
 }
 
 /* What is not synced will come again, elsewhere and under the same numbers. */
 static void doubt(struct driver_part *part)
 {
     drop_writes(part);
+    part->doubted = MAX(part->doubted, part->written);
     part->written = part->synced;
 }
 
@@ -270,7 +287,8 @@ static int write_error(struct driver *driver, const struct driver_part *part)
 /* The disk is done with all that waits, up to a write that fails. */
 static void on_write(struct driver *driver, struct driver_part *part)
 {
-    struct event event = {.kind = EVENT_WRITTEN};
+    struct event event = {.kind = EVENT_WRITTEN,
+                          .took_us = driver->heap->now_us - part->write_began_us};
     uint32_t life = part->machine->life;
     int error = 0;
     unsigned count = 0;
@@ -295,7 +313,9 @@ static void on_write(struct driver *driver, struct driver_part *part)
 
 static void on_sync(struct driver *driver, struct driver_part *part)
 {
-    struct event event = {.kind = EVENT_SYNCED, .write = part->sync_covers};
+    struct event event = {.kind = EVENT_SYNCED,
+                          .write = part->sync_covers,
+                          .took_us = driver->heap->now_us - part->sync_began_us};
 
     assert(part->syncing);
     part->syncing = false;
@@ -363,6 +383,7 @@ void driver_disk_end(struct driver *driver, struct driver_part *part)
         if (part->unsynced_since_us == 0)
             part->unsynced_since_us = driver->heap->now_us;
     }
+    part->lost_sync |= part->doubted > part->synced;
     drop_writes(part);
     drop_held(part);
     mem_free(part->held);
@@ -373,14 +394,22 @@ void driver_disk_end(struct driver *driver, struct driver_part *part)
     part->no_space = false;
 }
 
+bool driver_lost_sync(const struct driver *driver, unsigned machine)
+{
+    bool lost = false;
+
+    for (unsigned i = MACHINE_LOOP; i < DRIVER_PARTS_MAX; i++)
+        lost |= driver->machines[machine].parts[i].lost_sync;
+    return lost;
+}
+
 void driver_space(struct driver *driver, struct driver_part *part)
 {
     struct event space = {.kind = EVENT_DISK_SPACE,
                           .free_bytes = free_bytes_of(part->machine),
                           .total_bytes = DRIVER_SPACE};
 
-    if (part->no_space) /* as the real driver does twice a second */
-        close_unanswered(driver, part);
+    close_unanswered(driver, part, part->no_space); /* as the real driver does twice a second */
     driver_step(driver, part, &space);
 }
 

@@ -50,6 +50,8 @@ enum driver_kind {
 struct driver_machine_knobs {
     uint32_t write_us_max, sync_us_max, read_us_max;
     uint32_t write_fails_per_million, sync_fails_per_million;
+    /* A write or sync that begins before this time does not end before it. */
+    uint64_t writes_hang_until_us, syncs_hang_until_us;
     uint32_t replace_fails_per_million; /* FILE_REPLACE: the process ends */
     bool loops_lag;                     /* they take no notes, so they stay in their epoch */
     uint64_t free_bytes;                /* of DRIVER_SPACE */
@@ -70,6 +72,7 @@ struct driver_part {
     unsigned number; /* MACHINE_CONTROL, or MACHINE_LOOP + the loop's */
     struct disk disk;
     bool state_copied; /* store/state was restored, and not written since */
+    bool lost_sync;    /* a process has ended before it had made up for a failed sync */
 
     /* the process; all of it ends with it */
     struct control *control; /* of MACHINE_CONTROL; NULL: none runs */
@@ -97,6 +100,8 @@ struct driver_part {
     uint64_t sync_covers, sync_began_us; /* of the sync under way */
     uint64_t changes, sync_changes;      /* writes ever, and those the sync under way covers */
     unsigned sync_mark;
+    uint64_t write_began_us;
+    uint64_t doubted; /* a sync has failed, and this write must be synced to make up for it */
     uint64_t unsynced_since_us; /* when the oldest write that is not synced was made; 0: none */
 };
 
@@ -190,7 +195,7 @@ struct driver_config {
     unsigned busy_percent; /* of their time that the loops report as work */
     uint64_t repair_bytes_per_s, wan_rate;
     const char *regions[NETWORK_SITES]; /* the setting `region` at each site; NULL: none */
-    bool insecure;
+    bool insecure, assume_no_rollback;
 };
 
 struct driver_wire; /* a stream, as seen by its two ends */
@@ -273,6 +278,8 @@ bool driver_rotate(struct driver *driver, unsigned index);
 void driver_event(struct driver *driver, const struct heap_event *event);
 void driver_network(struct driver *driver, const struct network_event *event);
 
+/* Whether a failed sync may have cost it writes. One that was made up for does not count. */
+bool driver_lost_sync(const struct driver *driver, unsigned machine);
 bool driver_disk_failed(const struct driver *driver, unsigned machine); /* some loop gave it up */
 
 /* For the clients of the simulator: a stream to the client port of one of a node's loops. */

@@ -71,6 +71,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .join = machine->joins,
         .has_seeds = true,
         .trust_store = machine->trust_store,
+        .assume_no_rollback = driver->config.assume_no_rollback,
         .siblings_max = driver->config.siblings_max,
         .epoch_ms = driver->config.epoch_ms,
         .purge_delay_ms = driver->config.purge_delay_ms,
@@ -116,7 +117,7 @@ static int make_part(struct driver *driver, struct driver_part *part, struct nod
     config->seed = prng_next(&driver->prng);
     config->new_store_id = prng_next(&driver->prng) | 1;
     part->stopped = part->disk_failed = false;
-    part->written = part->synced = 0;
+    part->written = part->synced = part->doubted = 0;
     part->idle_ticks = 0;
     if (part->number == MACHINE_CONTROL) {
         for (unsigned i = 0; i < config->loops; i++)

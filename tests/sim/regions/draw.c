@@ -164,7 +164,7 @@ void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *st
     }
     style->pause_us_max = MAX(style->pause_us_max, (uint32_t)PAUSE_US_MIN);
     regions->weather = weathers[prng_below(&regions->prng, ARRAY_SIZE(weathers))];
-    if (cluster->options.faults != 0)
+    if (cluster->options.faults != 0 || cluster->options.sick_disks)
         regions->weather =
             cluster->options.faults == FAULT_MEMBERS ? REGIONS_COMMANDS : REGIONS_STORMY;
     if (regions->founded == 1 && regions->weather != REGIONS_STORMY)

@@ -112,7 +112,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     bool kept;
 
     options.scripted = true;
-    options.registers = fnmatch("?(regions_)registers*", scenario->name, FNM_EXTMATCH) == 0;
+    options.registers = fnmatch("?(regions_|sick_)registers*", scenario->name, FNM_EXTMATCH) == 0;
     options.regions = scenario->regions;
     options.types = fnmatch("types_*", scenario->name, 0) == 0;
     options.n_max = scenario->copies > 0 ? scenario->copies : 3;
@@ -139,7 +139,8 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only, 
     static const struct scenario *const lists[] = {
         scenarios_basic,   scenarios_clocks,     scenarios_expiry,  scenarios_library,
         scenarios_members, scenarios_operations, scenarios_purge,   scenarios_registers,
-        scenarios_repair,  scenarios_types,      scenarios_waiting, scenarios_regions};
+        scenarios_repair,  scenarios_types,      scenarios_waiting, scenarios_regions,
+        scenarios_sickness};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

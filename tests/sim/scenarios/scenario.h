@@ -22,8 +22,8 @@ struct scenario {
 
 extern const struct scenario scenarios_basic[], scenarios_clocks[], scenarios_expiry[],
     scenarios_library[], scenarios_members[], scenarios_operations[], scenarios_purge[],
-    scenarios_registers[], scenarios_regions[], scenarios_repair[], scenarios_types[],
-    scenarios_waiting[];
+    scenarios_registers[], scenarios_regions[], scenarios_repair[], scenarios_sickness[],
+    scenarios_types[], scenarios_waiting[];
 
 /* One step of a script, for one of its subjects. */
 struct step {
@@ -40,7 +40,8 @@ struct verb {
     unsigned variant;
 };
 
-enum { REGISTER_VERBS = 5 };
+enum { REGISTER_VERBS = 5, SICKNESS_VERBS = 19 };
+extern const struct verb sickness_verbs[SICKNESS_VERBS];
 extern const struct verb register_verbs[REGISTER_VERBS];
 extern const struct verb region_verbs[]; /* a NULL name ends them */
 

@@ -86,7 +86,6 @@ static void on_synced(void *context, unsigned machine, unsigned loop, uint64_t c
 
 static void on_doubted(void *context, unsigned machine, unsigned loop)
 {
-    register_checker_doubted(context, machine);
     ((struct sim_cluster *)context)->types_checker.doubted |= 1U << machine;
     checker_doubted(&((struct sim_cluster *)context)->checker, machine, loop);
 }
@@ -235,7 +234,10 @@ static uint32_t draw_faults(struct sim_cluster *cluster)
     enabled &= (uint32_t)prng_next(&cluster->prng); /* a quarter of them */
     enabled |= FAULT_MEMBERS | (prng_chance(&cluster->prng, 400000) ? FAULT_GIVE_UP : 0);
     if (prng_chance(&cluster->prng, 50000))
-        enabled = FAULT_MEMBERS; /* then no request may fail */
+        enabled = FAULT_MEMBERS;     /* then no request may fail */
+    if (cluster->options.sick_disks) /* with few others, so that these happen often */
+        enabled = (enabled & (FAULT_OPERATOR | (uint32_t)prng_next(&cluster->prng))) |
+                  FAULT_SLOW_DISK | FAULT_BAD_DISK | FAULT_POWER;
     if (cluster->options.faults != 0)
         enabled = cluster->options.faults;
     if (cluster->n_max == 1 &&
@@ -265,6 +267,15 @@ static void draw_wrong_clock(struct sim_cluster *cluster)
     client_ahead_ms = faults_choose_wrong_clock(&cluster->faults);
     if (cluster->workload.library)
         library_set_clock(cluster->workload.library, client_ahead_ms);
+}
+
+/* The setting promises that no store goes back in time. Damage to the end of a log does that too,
+ * because it looks like a write that a power loss has cut short. */
+static void draw_no_rollback(struct sim_cluster *cluster)
+{
+    cluster->driver.config.assume_no_rollback =
+        !cluster->options.scripted && !(cluster->faults.enabled & (FAULT_RESTORE | FAULT_DAMAGE)) &&
+        prng_mix(cluster->options.seed ^ FAULT_POWER) % 2 == 0;
 }
 
 static void hook_up(struct sim_cluster *cluster)
@@ -324,6 +335,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
                 prng_next(&cluster->prng));
     regions_draw_weather(cluster);
     draw_wrong_clock(cluster);
+    draw_no_rollback(cluster);
     registers_init(cluster);
     types_init(cluster);
     waiters_init(cluster);

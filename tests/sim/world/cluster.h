@@ -38,6 +38,7 @@ struct cluster_options {
     bool waiters;      /* the same for requests that wait for a change */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
     bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
+    bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool all_features; /* the run has regions, registers, types, waiters and some scans */
     bool no_regions, no_types, no_waiters; /* the seed does not add these */

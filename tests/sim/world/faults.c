@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/world/faults.h"
 
+#include "node/base/disk_health.h"
 #include "tests/sim/world/workload.h"
 
 #include <stdio.h>
@@ -72,7 +73,8 @@ void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled,
                               .kind = kind,
                               .skew_ms_max = 60000,
                               .wrong_clock = -1,
-                              .prng = {.state = seed}};
+                              .prng = {.state = seed},
+                              .disk_prng = {.state = prng_mix(seed)}};
     faults->pause_us_max = (uint32_t)between(faults, SECOND_US / 4, 3 * SECOND_US);
     faults->down_max = prng_chance(&faults->prng, 200000) ? faults->driver->nodes : 2;
     faults->victim = (unsigned)prng_below(&faults->prng, faults->driver->nodes);
@@ -167,8 +169,9 @@ static void watch(struct faults *faults, bool all)
         if (driver_is_member(faults->driver, i) && machine->key_step < faults->key_step &&
             prng_chance(&faults->prng, 500000))
             (void)driver_rotate(faults->driver, i);
-        if (machine->running && driver_disk_failed(faults->driver, i) &&
-            (all || prng_chance(&faults->prng, 100000)))
+        /* An impatient operator. Once the faults have ended, the node must recover by itself. */
+        if (machine->running && driver_disk_failed(faults->driver, i) && !all &&
+            prng_chance(&faults->prng, 50000))
             driver_kill(faults->driver, i);
         if (machine->running || machine->retired)
             continue;
@@ -286,20 +289,52 @@ static void hurt_process(struct faults *faults, uint32_t fault, unsigned index)
         faults->revive_us[index] = now_us(faults) + between(faults, 10000, 8 * SECOND_US);
 }
 
-static void hurt_disk(struct faults *faults, uint32_t fault, unsigned index)
+/* Writes or syncs do not return until the fault ends, which may be after the node has given up. */
+static uint64_t hang_disk(struct faults *faults, struct driver_machine_knobs *knobs,
+                          uint64_t until_us)
+{
+    if (prng_chance(&faults->disk_prng, 200000) && faults->wakes_us <= now_us(faults))
+        faults->wakes_us = until_us += DISK_HUNG_MS * UINT64_C(1000);
+    if (prng_chance(&faults->disk_prng, 500000))
+        knobs->writes_hang_until_us = until_us;
+    else
+        knobs->syncs_hang_until_us = until_us;
+    return until_us;
+}
+
+/* Every write, every sync or both fail: for a moment, as when a path to network storage fails over,
+ * or for seconds. */
+static uint64_t break_disk(struct faults *faults, struct driver_machine_knobs *knobs,
+                           uint64_t until_us)
+{
+    const uint64_t broken = 1 + prng_below(&faults->disk_prng, 3);
+
+    knobs->write_fails_per_million = broken & 1 ? 1000000 : 0;
+    knobs->sync_fails_per_million = broken & 2 ? 1000000 : 0;
+    if (prng_chance(&faults->disk_prng, 500000))
+        return until_us;
+    return now_us(faults) + 1 + prng_below(&faults->disk_prng, SECOND_US / 2);
+}
+
+/* Returns when the fault ends. */
+static uint64_t hurt_disk(struct faults *faults, uint32_t fault, unsigned index, uint64_t until_us)
 {
     struct driver_machine_knobs *knobs = &faults->driver->machines[index].knobs;
 
-    if (fault == FAULT_SLOW_DISK) {
+    if (fault == FAULT_REPLACE) {
+        knobs->replace_fails_per_million = 300000;
+    } else if (prng_chance(&faults->disk_prng, 400000)) {
+        return fault == FAULT_SLOW_DISK ? hang_disk(faults, knobs, until_us)
+                                        : break_disk(faults, knobs, until_us);
+    } else if (fault == FAULT_SLOW_DISK) {
         knobs->write_us_max = (uint32_t)between(faults, 1000, 300000);
         knobs->sync_us_max = (uint32_t)between(faults, 10000, 2 * SECOND_US);
         knobs->read_us_max = (uint32_t)between(faults, 1000, 300000);
-    } else if (fault == FAULT_REPLACE) {
-        knobs->replace_fails_per_million = 300000;
     } else {
         knobs->write_fails_per_million = prng_chance(&faults->prng, 500000) ? 50000 : 0;
         knobs->sync_fails_per_million = prng_chance(&faults->prng, 500000) ? 100000 : 0;
     }
+    return until_us;
 }
 
 uint64_t faults_draw_space_limit(struct faults *faults)
@@ -405,7 +440,7 @@ static void happen(struct faults *faults, uint32_t fault)
     } else if (fault == FAULT_CLIENT_CUT) {
         cut_client(faults, index);
     } else {
-        hurt_disk(faults, fault, index);
+        until_us = hurt_disk(faults, fault, index, until_us);
     }
     plan(faults, faults->kind + 1, fault << 8 | index, until_us);
 }

@@ -16,8 +16,8 @@ enum fault {
     FAULT_ONE_WAY = 1 << 6,
     FAULT_LOSS = 1 << 7,
     FAULT_DELAY = 1 << 8,
-    FAULT_SLOW_DISK = 1 << 9,
-    FAULT_BAD_DISK = 1 << 10, /* writes and syncs fail, of one machine */
+    FAULT_SLOW_DISK = 1 << 9, /* or its writes or syncs hang */
+    FAULT_BAD_DISK = 1 << 10, /* some or all writes and syncs of one machine fail */
     FAULT_WIPE = 1 << 11,     /* a node starts again without its store */
     FAULT_SKEW = 1 << 12,
     FAULT_REPLACE = 1 << 13,    /* replacing a small file fails: the process ends */
@@ -41,8 +41,8 @@ enum { FAULTS_NO_COPIES = DRIVER_SPACE / 100 * 11 }; /* free bytes: enough for p
 
 struct faults {
     struct driver *driver;
-    struct prng prng;
-    uint32_t enabled; /* enum fault */
+    struct prng prng, disk_prng; /* the second draws how a disk is sick */
+    uint32_t enabled;            /* enum fault */
     uint32_t pause_us_max;
     uint32_t skew_ms_max; /* of FAULT_SKEW */
     int wrong_clock;      /* the only machine whose clock may be wrong; -1: any may be */
@@ -52,7 +52,7 @@ struct faults {
     bool moves[DRIVER_NODES];         /* at its next start */
     uint64_t changed_us;              /* when a fault last began or ended */
     uint64_t next_us;                 /* when the next one begins */
-    uint64_t wakes_us;                /* the end of FAULT_SLEEP */
+    uint64_t wakes_us;                /* the end of FAULT_SLEEP, or of a disk's long hang */
     unsigned key_step;                /* that all nodes are to reach */
     uint64_t revive_us[DRIVER_NODES]; /* when its process is started again; 0: not planned */
     uint32_t kind;                    /* of the heap's events; the next one too */

@@ -150,7 +150,7 @@ void network_send(struct network *network, unsigned from, unsigned to, struct by
 
     network->sent_datagrams[from]++;
     network->sent_bytes[from] += bytes.size;
-    if (is_blocked(network, from, to) ||
+    if (is_blocked(network, from, to) || network_between(network, from, to)->datagrams_blocked ||
         prng_chance(&network->prng, conditions->loss_per_million) ||
         line_drops_datagram(network, line))
         return;

@@ -34,8 +34,9 @@ struct network_conditions {
     uint32_t delay_max_us;     /* uniform between the two */
     uint32_t slow_per_million; /* delayed up to slow_max_us more: reordering, clogging */
     uint32_t slow_max_us;
-    bool blocked;         /* nothing passes in this direction */
-    bool streams_blocked; /* only datagrams do */
+    bool blocked;           /* nothing passes in this direction */
+    bool streams_blocked;   /* only datagrams do */
+    bool datagrams_blocked; /* only streams do */
 };
 
 /* A local network that works: 100 to 500 us, nothing lost. */
