@@ -572,6 +572,7 @@ void control_metrics(const struct control *control, struct metrics *metrics)
 
     static_assert((int)METRICS_UNSEEN == (int)GOSSIP_REMOVED + 1, "one for each state");
     metrics->has_aside = control->has_aside;
+    metrics->load.disk_failed += control->loop_hangs; /* such a loop cannot report it */
     if (!control->gossip)
         return;
     gossip = gossip_counters(control->gossip);
