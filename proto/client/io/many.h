@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Drives a blocking call with many requests: it keeps up to a thousand under way, and puts each
+ * reply into the place of its request. Plain keys (call_many.c) and registers (register_many.c)
+ * have different types of request, and different rules for several requests of one key. */
+#pragma once
+
+#include "proto/base/bytes.h"
+#include "proto/client/shoal.h"
+#include "proto/client/shoal_batch.h"
+
+#define MANY_NONE SIZE_MAX
+
+/* What the driver needs to know of a request of either type. */
+struct many_summary {
+    enum shoal_method method;
+    struct shoal_bytes bucket, key;
+    uint64_t tag;
+    bool writes;
+    bool is_retry; /* an earlier call may have applied it */
+};
+
+struct many_row {
+    size_t earlier;     /* it begins only when that request is done; or MANY_NONE */
+    size_t replaced_by; /* it is not sent, and gets a copy of that request's reply; or MANY_NONE */
+    bool done;
+    bool in_doubt; /* its write, or that of an `earlier` one, may still apply */
+};
+
+struct many;
+
+struct many_kind {
+    int (*check)(const struct many *many, size_t index);
+    struct many_summary (*summary)(const struct many *many, size_t index);
+    /* The request is sent with `index` as its tag. */
+    int (*submit)(struct shoal *shoal, const struct many *many, size_t index, uint64_t *ret_id);
+    /* Sets `earlier` or `replaced_by` of requests that have the same bucket and key. */
+    void (*order)(struct many *many, const size_t *indexes, size_t count);
+};
+
+struct many {
+    const struct many_kind *kind;
+    size_t count;
+    /* An array of the kind's requests. With `keys` or `pairs` it is one request, which they
+     * complete. */
+    const void *requests;
+    const struct shoal_bytes *keys;
+    const struct shoal_pair *pairs;
+    struct shoal_reply *replies;
+
+    /* These belong to the driver. */
+    struct many_row *rows;
+    size_t begun, done, failed_in_a_row;
+    uint64_t first_id;
+    const char *stopped; /* why no more are submitted */
+};
+
+/* Where in `requests` the request is. */
+static inline size_t many_place(const struct many *many, size_t index)
+{
+    return many->keys || many->pairs ? 0 : index;
+}
+
+/* Puts in the request's key and value, if they come from `keys` or `pairs`. */
+void many_complete(const struct many *many, size_t index, struct shoal_bytes *key,
+                   struct shoal_bytes *value);
+MUST_CHECK int many_call(struct shoal *shoal, struct many *many);
