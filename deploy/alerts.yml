@@ -243,3 +243,43 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "no backup has succeeded lately: look at the log of the backup job"
+
+  # These stay silent where no gateway is scraped. manual/operate/gateway.md says what to do.
+  - name: shoal-gateway
+    rules:
+      - alert: ShoalGatewayDown
+        expr: up{job="shoal-gateway"} == 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the gateway {{ $labels.instance }} does not answer"
+      - alert: ShoalGatewayCutOff
+        expr: shoal_gateway_nodes_answer == 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "no node answers the gateway {{ $labels.instance }}"
+      - alert: ShoalGatewayFails
+        expr: rate(shoal_gateway_server_errors_total[5m]) > 0.05 * rate(shoal_gateway_requests_total[5m])
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "more than 5 % of the requests at the gateway {{ $labels.instance }} fail: see `shoal status`"
+      - alert: ShoalGatewayFull
+        expr: rate(shoal_gateway_refused_total[5m]) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the gateway {{ $labels.instance }} refuses connections: raise --max-connections"
+      - alert: ShoalGatewayShortOfMemory
+        expr: rate(shoal_gateway_memory_waits_total[5m]) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "clients of the gateway {{ $labels.instance }} wait for memory: raise --max-memory-mib"
+      - alert: ShoalGatewayCertificate
+        expr: shoal_gateway_certificate_unusable == 1 or shoal_gateway_certificate_expiry_seconds - time() < 7 * 86400
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the gateway {{ $labels.instance }} needs a new certificate, or cannot use it: see its log"

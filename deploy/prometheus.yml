@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Scrapes the six nodes of `deploy/cluster up`, and warns by alerts.yml:
+# Scrapes the six nodes and the gateway of `deploy/cluster up`, and warns by alerts.yml:
 #
 #   prometheus --config.file deploy/prometheus.yml --storage.tsdb.path /tmp/prometheus
 #
@@ -21,3 +21,6 @@ scrape_configs:
           - 127.0.0.1:7604
           - 127.0.0.1:7605
           - 127.0.0.1:7606
+  - job_name: shoal-gateway
+    static_configs:
+      - targets: [127.0.0.1:7480]

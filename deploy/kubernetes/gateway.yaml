@@ -49,7 +49,7 @@ spec:
               sleep: {seconds: 5}  # it serves until the Service has stopped sending to it
           resources:
             requests: {cpu: 100m, memory: 128Mi}
-            limits: {cpu: "1", memory: 1Gi}
+            limits: {cpu: "1", memory: 1Gi}  # at least 1.25 times --max-memory-mib, which is 512
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

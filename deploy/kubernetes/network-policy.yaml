@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Optional: says who may connect to the nodes. It needs a pod network that enforces such policies.
+# Optional: says who may connect to the nodes and the gateways. It needs a pod network that enforces
+# such policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -28,3 +29,27 @@ spec:
             matchLabels: {kubernetes.io/metadata.name: monitoring}
       ports:
         - {port: admin}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: shoal-gateway
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: shoal-gateway}
+  policyTypes: [Ingress]
+  ingress:
+    # The same applications as above. Otherwise any pod could reach the nodes through a gateway.
+    - from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels: {shoal-client: "true"}
+      ports:
+        - {port: http}
+        - {port: redis}
+    # The metrics are on the HTTP port. Its other paths need a token.
+    - from:
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: monitoring}
+      ports:
+        - {port: http}

@@ -10,6 +10,7 @@ import socket
 from harness.certificates import Authority
 from harness.cluster import free_port, refused, run, shoal, shoald, wait_delivered, wait_until, wait_whole
 from harness.faults import Faults
+from harness.gateway import Gateway
 
 BUCKET = 'admin'
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -236,11 +237,19 @@ def exported(nodes):
     return {re.sub(r'\{.*', '', series) for node in nodes for series in metrics(node)}
 
 
+def exported_by_a_gateway(cluster, nodes):
+    authority = Authority(cluster.directory)
+    own, context = authority.issue(), authority.context()
+    gateway = Gateway(cluster, nodes, '--serve-certificate-file', own.file, '--serve-key-file', own.key)
+    text = gateway.start(context).http(None, context)(200, 'GET', '/metrics').body.decode()
+    return set(re.findall(r'^\w+', text, re.M))
+
+
 def test_what_deploy_shows_and_alerts_on_exists(cluster):
     names = {'up'}  # Prometheus's own
     nodes = started(cluster, tls='optional', **Authority(cluster.directory).issue().settings)
     nodes[0].call('ping', {'backup_done': True})
-    names |= exported(nodes)
+    names |= exported(nodes) | exported_by_a_gateway(cluster, nodes)
     board = json.loads((ROOT / 'deploy/grafana-dashboard.json').read_text())
     queries = [target['expr'] for panel in board['panels'] for target in panel.get('targets', [])]
     queries += [variable['query'] for variable in board['templating']['list']

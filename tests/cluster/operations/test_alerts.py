@@ -47,6 +47,23 @@ EU, US = ',region="eu"', ',region="us"'
 STALLED = 'a has data to move and makes no progress; `shoal status` says why'
 DAMAGE = 'a has unreadable records: look at its disk'
 CASES = [
+    case('ShoalGatewayDown', 'ticket', 2, {**A, 'job': 'shoal-gateway'}, 'the gateway a does not answer',
+         {**of('up', ',job="shoal-gateway"', a=NO, z='0 1x9'), **of('up', JOB, y=NO)}),
+    case('ShoalGatewayCutOff', 'page', 2, A, 'no node answers the gateway a',
+         of('shoal_gateway_nodes_answer', a=NO, z='0 1x9')),
+    case('ShoalGatewayFails', 'page', 11, A,
+         'more than 5 % of the requests at the gateway a fail: see `shoal status`',
+         {**of('shoal_gateway_requests_total', a='0+100x30', z='0+100x30'),
+          **of('shoal_gateway_server_errors_total', a='0+6x30', z='0+4x30')}),
+    case('ShoalGatewayFull', 'ticket', 11, A, 'the gateway a refuses connections: raise --max-connections',
+         of('shoal_gateway_refused_total', a='0+1x30', z='0 500x30')),
+    case('ShoalGatewayShortOfMemory', 'ticket', 16, A,
+         'clients of the gateway a wait for memory: raise --max-memory-mib',
+         of('shoal_gateway_memory_waits_total', a='0+1x30', z='0 500x30')),
+    *(case('ShoalGatewayCertificate', 'ticket', 5, A,
+           'the gateway a needs a new certificate, or cannot use it: see its log', series)
+      for series in (of('shoal_gateway_certificate_unusable', a=YES, z='1 0x9'),
+                     of('shoal_gateway_certificate_expiry_seconds', a=f'{6 * DAY}x9', z=f'{8 * DAY}x9'))),
     case('ShoalNodeDown', 'ticket', 2, {**A, 'job': 'shoal'}, 'a does not answer: others stand in for it',
          {**of('up', JOB, a=NO, z='0 1x9'), **of('up', ',job="other"', y=NO)}),
     case('ShoalNodesDown', 'page', 7, {},

@@ -42,7 +42,9 @@ def check_optional_parts(plane, directory):
     kustomization = folder / 'kustomization.yaml'
     kustomization.write_text(kustomization.read_text().replace('# - network-policy', '- network-policy'))
     assert 'networkpolicy' in kubectl(plane, 'apply', '-k', folder, '--validate=strict', '--dry-run=server')
-    monitor = json.loads(kubectl(plane, 'label', '--local', f'-f{folder}/pod-monitor.yaml', 'a=b', '-ojson'))
+    of_nodes = folder / 'nodes-monitor.yaml'  # the second document is for the gateways
+    of_nodes.write_text((folder / 'pod-monitor.yaml').read_text().partition('\n---\n')[0])
+    monitor = json.loads(kubectl(plane, 'label', '--local', f'-f{of_nodes}', 'a=b', '-ojson'))
     pod = plane.call('GET', f'{PODS}/shoal-0')
     assert monitor['spec']['selector']['matchLabels'].items() <= pod['metadata']['labels'].items()
     assert pod['metadata']['labels'][monitor['spec']['jobLabel']] == 'shoal'
