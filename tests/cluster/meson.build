@@ -65,6 +65,7 @@ cluster_tests = {
   'pace': 'operators steer background work',
   'pause': 'a node that hangs is routed around',
   'protocol': 'answers are as documented',
+  'proxies': 'the gateway works behind nginx and HAProxy',
   'purge': 'dead keys are purged',
   'python_client': 'the Python client keeps the rules',
   'python_places': 'the Python client works wherever programs call it',

@@ -82,6 +82,7 @@ class Answer:
 
 class Http:
     """One connection. Further keywords of a request are headers, with _ for -."""
+    check = staticmethod(check_answer)
 
     def __init__(self, port, token=None, context=None):
         self.headers = {'Authorization': f'Bearer {token}'} if token else {}
@@ -100,7 +101,7 @@ class Http:
     def receive(self, status=None):
         answer = Answer(self.connection.getresponse())
         assert status in (None, answer.status), (self.asked[:2], answer)
-        check_answer(*self.asked, answer)
+        self.check(*self.asked, answer)
         return answer
 
     def __call__(self, status, method, target, body=None, **headers):
