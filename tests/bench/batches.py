@@ -8,8 +8,6 @@ way, but at least 100. The last row is the time that a Python program waits for 
 takes turns, and a row shows the medians of its rounds."""
 import argparse
 import os
-import subprocess
-import tempfile
 import time
 
 import redis
@@ -17,8 +15,8 @@ import redis
 import clients
 import speed
 from clients import KEYS, VALUE, shoal
-from harness.cluster import SHOAL, Cluster, free_port
-from redis_peer import PROGRAM
+from harness.cluster import SHOAL, temporary_cluster
+from harness.redis_port import start_original
 from rounds import print_medians
 
 BATCH = 100
@@ -68,21 +66,13 @@ def main():
     parser.add_argument('--keys', type=int, default=100000)
     parser.add_argument('--rounds', type=int, default=3)
     parser.add_argument('--seconds', type=int, default=1)
-    arguments, port = parser.parse_args(), free_port()
-    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory, subprocess.Popen(
-            ['redis-server', '--bind', '127.0.0.1', '--port', str(port), '--save', ''],
-            executable=PROGRAM, cwd=directory, stdout=subprocess.DEVNULL) as server:
-        cluster = Cluster(directory)
-        try:
-            nodes = cluster.start('abc', loops=1, segment_bytes='64 MiB')
-            for connections in speed.CONNECTIONS, 1:
-                compare_cpu(nodes, connections, arguments)
-            compare_python(nodes[0], port, arguments.rounds)
-            print(f'load average {os.getloadavg()[0]:.1f}')
-        finally:
-            server.kill()
-            faults = cluster.end()
-        assert not faults, faults
+    arguments = parser.parse_args()
+    with temporary_cluster() as cluster:
+        nodes = cluster.start('abc', loops=1, segment_bytes='64 MiB')
+        for connections in speed.CONNECTIONS, 1:
+            compare_cpu(nodes, connections, arguments)
+        compare_python(nodes[0], start_original(cluster).port, arguments.rounds)
+        print(f'load average {os.getloadavg()[0]:.1f}')
 
 
 if __name__ == '__main__':

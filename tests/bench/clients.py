@@ -15,7 +15,6 @@ import shutil
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
 import redis
@@ -27,8 +26,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 CLIENTS = HERE.parents[1] / 'proto/client'
 sys.path[:0] = [str(HERE.parent / 'cluster'), str(CLIENTS / 'python')]
 import shoal  # noqa: E402
-from harness.cluster import Cluster, free_port, wait_until  # noqa: E402
-from redis_peer import PROGRAM  # noqa: E402
+from harness.cluster import temporary_cluster, wait_until  # noqa: E402
+from harness.redis_port import start_original  # noqa: E402
 
 IOREDIS = 'ioredis@5.4.1'
 KEYS = [f'key{number:013}' for number in range(6400)]  # more than the Python client remembers
@@ -126,17 +125,10 @@ def main():
     parser.add_argument('--nodes', type=int, default=3, choices=range(1, 7))
     parser.add_argument('--rounds', type=int, default=5)
     parser.add_argument('--only-batches', action='store_true', help='measure only the batches of registers')
-    arguments, port = parser.parse_args(), free_port()
-    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory, subprocess.Popen(
-            ['redis-server', '--bind', '127.0.0.1', '--port', str(port), '--save', '', '--appendonly', 'yes'],
-            executable=PROGRAM, cwd=directory, stdout=subprocess.DEVNULL) as server:
-        cluster = Cluster(directory)
-        try:
-            within = compare(cluster, port, arguments)
-        finally:
-            server.kill()
-            faults = cluster.end()
-        assert not faults, faults
+    arguments = parser.parse_args()
+    with temporary_cluster() as cluster:
+        server = start_original(cluster, '--appendonly', 'yes')
+        within = compare(cluster, server.port, arguments)
     sys.exit(int(not within))
 
 

@@ -3,8 +3,6 @@
 """What counters and sets cost, beside puts and beside redis with two replicas and WAIT 1; and how large
 a counter gets through restarts. `tests/bench/run types` builds and starts this."""
 import argparse
-import os
-import pathlib
 import signal
 import sys
 import tempfile
@@ -14,11 +12,10 @@ from collections.abc import Callable
 
 from steady_load import Load  # first, because it adds the folder of the harness to the path
 import msgpack
-from harness import cluster as harness
-from harness.cluster import Cluster, Node, free_port, patiently, wait_whole
-from redis_peer import Redis
+from cpu_time import cpu_s
+from harness.cluster import Cluster, Node, free_port, patiently, wait_until, wait_whole
+from redis_peer import Peer, start_valkey
 from rounds import Figures, print_medians
-from speed import cpu_s
 
 CONNECTIONS = 17  # to each of three nodes
 SET_KEYS = {10: 2000, 1000: 100}  # by the number of elements
@@ -33,12 +30,12 @@ def stored_bytes(node: Node, write: Callable[[], object]) -> int:
                         if line.startswith(b'shoal_put_object_bytes_sum'))
     before = total()
     write()
-    harness.wait_until('the metrics show the write', lambda: total() > before)
+    wait_until('the metrics show the write', lambda: total() > before)
     return round(total() - before)
 
 
 class Bench:
-    def __init__(self, nodes: list[Node], redis: Redis, keys: int, seconds: int) -> None:
+    def __init__(self, nodes: list[Node], redis: Peer, keys: int, seconds: int) -> None:
         self.nodes, self.redis, self.keys, self.seconds = nodes, redis, keys, seconds
         self.loads: dict[str, Load] = {}
         self.prepare('put', f'--keys {keys} --value-size 100', 'update', keys)
@@ -74,10 +71,7 @@ class Bench:
         return (cpu_s(pids) - before) / result['requests'] * 1e6
 
     def costs(self) -> Figures:
-        pids = [process.pid for process in self.redis.processes]
-        before = cpu_s(pids)
-        count = self.redis.increment(51, 16, self.keys, self.seconds)['requests']
-        return {"redis's increment": (cpu_s(pids) - before) / count * 1e6,
+        return {"redis's increment": self.redis.run(51, 16, self.seconds)['cpu'],
                 **{name: self.shoal_us(load) for name, load in self.loads.items()}}
 
     def rates(self) -> Figures:
@@ -88,7 +82,7 @@ class Bench:
         load.close()
         assert not result['errors'], result
         return {'Shoal': result['per_second'],
-                'redis': self.redis.increment(51, 16, 1, self.seconds)['per_second']}
+                'redis': self.redis.run(51, 16, self.seconds, keys=1)['rate']}
 
 
 def start(cluster: Cluster, **settings: object) -> list[Node]:
@@ -135,10 +129,9 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
     with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
         cluster = Cluster(directory)
-        redis = Redis(pathlib.Path(os.environ['BUILD'], 'tests/bench/redis_load'), 1, 1)
         try:
             if arguments.rounds:
-                redis.start(pathlib.Path(directory), harness)
+                redis = Peer(start_valkey(cluster, None), arguments.keys, 0)
                 bench = Bench(start(cluster, segment_bytes=None), redis, arguments.keys, arguments.seconds)
                 print_medians('CPU us of three nodes per operation', bench.costs, arguments.rounds, [
                     ('increment', 'put'), ('increment', "redis's increment"),
@@ -152,7 +145,6 @@ def main() -> None:
             if arguments.restarts:
                 print_size(start(cluster, epoch_ms=3000), arguments.restarts, arguments.pause_ms)
         finally:
-            redis.end()
             cluster.end()
 
 

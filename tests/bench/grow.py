@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a change of members costs: run by `tests/bench/run grow`.
 
-Prints the table for manual/reference/benchmarks.md. Exits with 1 if a figure misses its required bound."""
+Prints a table. Exits with 1 if a figure misses its required bound."""
 import argparse
 import collections
 import contextlib

@@ -13,17 +13,13 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
+from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import SHOAL, Cluster, environment  # noqa: E402
 
 
 def mebibytes(pid, field):
     found = re.search(rf'{field}:\s+(\d+) kB', pathlib.Path(f'/proc/{pid}/status').read_text())
     return int(found[1]) / 1024 if found else 0
-
-
-def cpu_seconds(nodes):
-    stats = [pathlib.Path(f'/proc/{node.pid}/stat').read_text().split() for node in nodes]
-    return sum(int(stat[13]) + int(stat[14]) for stat in stats) / os.sysconf('SC_CLK_TCK')
 
 
 def heap(nodes):
@@ -33,7 +29,8 @@ def heap(nodes):
 
 def measure(nodes, keys, output, *command):
     """Prints a row, and returns the tool's peak memory."""
-    begun, nodes_s, tool_s = time.monotonic(), cpu_seconds(nodes), sum(os.times()[2:4])
+    pids = [node.pid for node in nodes]
+    begun, nodes_s, tool_s = time.monotonic(), cpu_s(pids), sum(os.times()[2:4])
     before, growth, peak = heap(nodes), 0, 0
     with open(output, 'wb') as file, subprocess.Popen(
             [SHOAL, '--node', nodes[0].address, *command], stdout=file, stderr=subprocess.PIPE,
@@ -44,7 +41,7 @@ def measure(nodes, keys, output, *command):
         assert tool.returncode == 0, tool.stderr.read()
     print(f'{keys:10,} keys  {command[0]:6} {time.monotonic() - begun:6.1f} s  CPU a key: '
           f'tool {(sum(os.times()[2:4]) - tool_s) / keys * 1e6:4.1f} us, '
-          f'nodes {(cpu_seconds(nodes) - nodes_s) / keys * 1e6:4.1f} us  '
+          f'nodes {(cpu_s(pids) - nodes_s) / keys * 1e6:4.1f} us  '
           f'memory: tool {peak:.1f} MiB, nodes +{growth:.1f} MiB', flush=True)
     return peak
 

@@ -4,7 +4,6 @@
 run by `tests/bench/run nodes`. Exits with 1 if either takes more than a minute."""
 import argparse
 import collections
-import os
 import pathlib
 import re
 import sys
@@ -12,14 +11,10 @@ import tempfile
 import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
+from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import Cluster, Node, Refused  # noqa: E402
 
 REQUIRED_S = 60
-
-
-def cpu_s(node: Node) -> float:
-    fields = pathlib.Path(f'/proc/{node.pid}/stat').read_text().rpartition(')')[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf('SC_CLK_TCK')
 
 
 def works(node: Node, count: int) -> bool:
@@ -49,7 +44,8 @@ def start_all(what: str, nodes: list[Node], seconds: float) -> bool:
     events = collections.Counter(event for node in nodes for event in re.findall(
         r' link-(up|lost) ', node.log()))
     print(f'| {len(nodes)} nodes {what} | {"not within " if waiting else ""}{took:.1f} s; '
-          f'CPU {sum(map(cpu_s, nodes)):.0f} s; {events["up"]:,} links made, {events["lost"]:,} lost |')
+          f'CPU {cpu_s(node.pid for node in nodes):.0f} s; '
+          f'{events["up"]:,} links made, {events["lost"]:,} lost |')
     return not waiting and took <= REQUIRED_S
 
 

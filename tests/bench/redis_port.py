@@ -11,9 +11,10 @@ import subprocess
 import sys
 import tempfile
 
-from speed import cpu_s  # first, because it adds the folder of the harness to the path
-from harness.cluster import Cluster, Node, wait_until
-from harness.redis_port import Server, start, start_original
+from redis_peer import start_valkey  # first, because it adds the folder of the harness to the path
+from cpu_time import cpu_s
+from harness.cluster import Cluster, Node
+from harness.redis_port import Server, start
 from rounds import undisturbed
 
 KEYS, VALUE, CONNECTIONS, IDLE = 10000, 'v' * 100, 50, 10000
@@ -31,15 +32,6 @@ def load(port: int, words: list[str], depth: int, count: int, groups: list[list[
     return [float(said.splitlines()[-1].split('","')[1]), *(each / count * 1e6 for each in spent)]
 
 
-def start_originals(cluster: Cluster) -> list[Server]:
-    durable = '--appendonly', 'yes', '--appendfsync', 'always', '--repl-diskless-sync-delay', '0'
-    primary = start_original(cluster, *durable)
-    replicas = [start_original(cluster, *durable, '--replicaof', '127.0.0.1', primary.port) for _ in range(2)]
-    client = primary.connect()
-    wait_until('there are two replicas', lambda: client('info', 'replication').count(b'state=online') == 2)
-    return [primary, *replicas]
-
-
 def idle_mib(gateway: Server) -> float:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     clients = [gateway.connect() for _ in range(IDLE)]
@@ -52,10 +44,10 @@ def idle_mib(gateway: Server) -> float:
 
 def report(cluster: Cluster, count: int, rounds: int) -> None:
     nodes, gateway = start(cluster, segment_bytes=None)
-    originals = start_originals(cluster)
+    originals = start_valkey(cluster, 'always')
     pairs = [word for key in range(KEYS) for word in (f'k:{key:012}', VALUE)]
     assert all(server.connect()('mset', *pairs) == 'OK' for server in (gateway, originals[0]))
-    other = 'Valkey' if originals[0].is_valkey else 'Redis'
+    other = originals[0].name
     print(f'{"":<18}{"depth":>6}{"per s":>9}{"gateway us":>12}{"nodes us":>10}{"ratio":>7}'
           f'{other + " per s":>14}{"us":>6}')
     for name, words in LOADS.items():

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""What registers cost, beside plain keys and three nodes of etcd; how one register takes many writers;
-and how long it pauses when its proposer fails. `tests/bench/run registers` builds and starts this."""
+"""What registers cost, beside plain keys; how one register takes many writers; and how long it pauses
+when its proposer fails. `tests/bench/run registers` builds and starts this, and `tests/bench/run compare`
+measures registers beside etcd."""
 import argparse
-import pathlib
 import signal
 import sys
 import tempfile
@@ -11,23 +11,21 @@ import threading
 from collections.abc import Callable
 
 from steady_load import Load, Result  # first, because it adds the folder of the harness to the path
-from etcd_peer import Etcd
+from cpu_time import cpu_s
 from harness.cluster import Cluster, Node, wait_until, wait_whole
 from rounds import Figures, print_medians
-from speed import cpu_s
 
 VALUE_SIZE = 100
 CONNECTIONS = 21  # to each of three nodes
 
 
 class Bench:
-    def __init__(self, nodes: list[Node], etcd: Etcd, keys: int, seconds: int) -> None:
-        self.nodes, self.etcd, self.seconds = nodes, etcd, seconds
+    def __init__(self, nodes: list[Node], keys: int, seconds: int) -> None:
+        self.nodes, self.seconds = nodes, seconds
         flags = f'--keys {keys} --value-size {VALUE_SIZE} --depth 3'
         self.plain, self.registers = (Load(nodes[0], flags, CONNECTIONS) for _ in range(2))
         self.plain.run(f'--mode insert --requests {keys}')
         self.registers.run(f'--mode register-put --requests {8 * keys}')  # nearly all keys get a value
-        etcd.put(63, bytes(VALUE_SIZE), 0)
 
     def shoal_us(self, load: Load, flags: str) -> float:
         pids = [node.pid for node in self.nodes]
@@ -36,16 +34,9 @@ class Bench:
         assert not result['errors'], result
         return (cpu_s(pids) - before) / result['requests'] * 1e6
 
-    def etcd_us(self) -> float:
-        pids = [process.pid for process in self.etcd.processes]
-        before = cpu_s(pids)
-        count = self.etcd.put(63, bytes(VALUE_SIZE), self.seconds)
-        return (cpu_s(pids) - before) / count * 1e6
-
     def costs(self) -> Figures:
         return {'conditional put': self.shoal_us(self.registers, '--mode register-put'),
                 'put with dw=2': self.shoal_us(self.plain, '--mode update --dw 2'),
-                "etcd's conditional put": self.etcd_us(),
                 'get of a register': self.shoal_us(self.registers, '--mode register-get'),
                 'get with r=2': self.shoal_us(self.plain, '--mode get')}
 
@@ -80,11 +71,9 @@ class Bench:
 
 def report(bench: Bench, rounds: int) -> None:
     print_medians('CPU us of three nodes per operation', bench.costs, rounds,
-                  [('conditional put', "etcd's conditional put"), ('conditional put', 'put with dw=2'),
-                   ('get of a register', 'get with r=2')])
+                  [('conditional put', 'put with dw=2'), ('get of a register', 'get with r=2')])
     bench.plain.close()
     bench.registers.close()
-    bench.etcd.close()
     print_medians('successful writes a second to one register, by writers', bench.rates, rounds,
                   [('register-add, 64', 'register-add, 1'), ('register-put, 64', 'register-put, 1')])
     print('longest pause in s, without an error or a double count')
@@ -101,12 +90,11 @@ def main() -> None:
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
     with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
-        cluster, etcd = Cluster(directory), Etcd(pathlib.Path(directory), arguments.keys)
+        cluster = Cluster(directory)
         try:
             nodes = cluster.start('abc', segment_bytes=None)
-            report(Bench(nodes, etcd, arguments.keys, arguments.seconds), arguments.rounds)
+            report(Bench(nodes, arguments.keys, arguments.seconds), arguments.rounds)
         finally:
-            etcd.close()
             cluster.end()
 
 

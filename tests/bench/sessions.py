@@ -15,9 +15,9 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
+from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import Cluster, Refused, wait_until  # noqa: E402
 from repair import PATIENCE_S, bench, figure, insert  # noqa: E402
-from speed import cpu_s  # noqa: E402
 
 TTL_S = 10
 PERIODS = 10

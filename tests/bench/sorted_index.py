@@ -19,6 +19,7 @@ import time
 from collections.abc import Callable
 
 import data_set
+from cpu_time import cpu_s
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
 from harness.cluster import Cluster, Node, Refused, shoal, temporary_cluster, wait_until  # noqa: E402
@@ -108,14 +109,11 @@ def row_loaded(data: pathlib.Path, keys: int) -> None:
 
 
 def cpu_us(nodes: list[Node], job: Callable[[], object], count: int) -> float:
-    def used() -> int:
-        return sum(int(task.read_text().split()[0]) for node in nodes if node.running()
-                   for task in pathlib.Path(f'/proc/{node.pid}/task').glob('*/schedstat'))
-
-    before = used()
+    pids = [node.pid for node in nodes if node.running()]
+    before = cpu_s(pids)
     for _ in range(count):
         job()
-    return (used() - before) / count / 1e3
+    return (cpu_s(pids) - before) / count * 1e6
 
 
 def row_queue(_data: pathlib.Path, _keys: int) -> None:

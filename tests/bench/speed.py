@@ -9,7 +9,7 @@ makes them take turns, round by round, so that both see the same machine. All sh
 generators too.
 
 The figure to trust is CPU us/op: user and system time of all threads of the three servers in the
-measured window (/proc/PID/task/*/schedstat), divided by the operations answered in it. Operations/s
+measured window, divided by the operations answered in it. Operations/s
 and latencies depend on what else the machine does: the load average stands beside them.
 
     tests/bench/run [--quick] [--markdown] [--keys N] [--seconds S] [--rounds N] [--only ROW,ROW]
@@ -17,7 +17,7 @@ and latencies depend on what else the machine does: the load average stands besi
 
 --quick takes seconds instead of minutes. --profile records the nodes with perf during the rows (perf
 record -g; perf report -i DIRECTORY/ROW.perf shows where the time goes). --build measures what was
-built elsewhere. --peers adds redis with two replicas and WAIT 1 to the rows "put w=2".
+built elsewhere. --peers adds Valkey, with two replicas, WAIT 1 and no log, to the rows "put w=2".
 --before adds three nodes of another build to all rows.
 
 The row "open loop" sends puts at fixed times, at 30 % of the rate that the nodes reached in "put w=2"
@@ -33,7 +33,7 @@ import sys
 import tempfile
 import time
 
-from redis_peer import Redis
+from cpu_time import cpu_s
 from rounds import undisturbed
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -52,26 +52,10 @@ ROWS = [
 ]
 
 
-def cpu_s(pids):
-    """CPU time of all threads, user and system."""
-    total = 0
-    for pid in pids:
-        for path in pathlib.Path(f'/proc/{pid}/task').glob('*/schedstat'):
-            total += int(path.read_text().split()[0])
-    return total / 1e9
-
-
 def figures(result, servers_s, generator_s):
     return {'cpu': servers_s / result['requests'] * 1e6,
             'generator': generator_s / result['requests'] * 1e6, 'rate': result['per_second'],
             **{key: result[f'{key}_us'] for key in ('p50', 'p99', 'p999')}}
-
-
-def run_redis(redis, depth, seconds):
-    pids = [process.pid for process in redis.processes]
-    before, children = cpu_s(pids), sum(os.times()[2:4])
-    result = redis.put(3 * CONNECTIONS, depth, seconds)
-    return figures(result, cpu_s(pids) - before, sum(os.times()[2:4]) - children)
 
 
 class System:
@@ -161,7 +145,7 @@ def measure(arguments, systems, redis):
             def one_round():
                 each = {system: systems[system].run(line) for system in systems}
                 if arguments.peers and name == 'put w=2':
-                    each['redis'] = run_redis(redis, depth, arguments.seconds)
+                    each['redis'] = redis.run(3 * CONNECTIONS, depth, arguments.seconds)
                 return each
 
             # Further inserts would change the number of keys.
@@ -233,7 +217,7 @@ def arguments_parse():
     parser.add_argument('--rounds', type=int)
     parser.add_argument('--only', type=lambda text: text.split(','))
     parser.add_argument('--profile')
-    parser.add_argument('--build', type=pathlib.Path, default=ROOT / 'build' / 'release')
+    parser.add_argument('--build', type=pathlib.Path, default=os.environ.get('BUILD', ROOT / 'build/release'))
     arguments = parser.parse_args()
     if 'open loop' in (arguments.only or []):
         arguments.only.append('put w=2')
@@ -243,8 +227,9 @@ def arguments_parse():
     return arguments
 
 
-def start_nodes(nodes, cluster):
+def start_nodes(nodes, cluster, program=None):
     for node in nodes:
+        node.program = program or node.program
         node.settings['segment_bytes'] = '64 MiB'
         node.start()
     cluster.wait_whole(nodes)
@@ -256,11 +241,12 @@ def main():
     directory = arguments.build.resolve()
     os.environ['SHOALD'] = str(directory / 'node/io/shoald')
     os.environ['SHOAL'] = str(directory / 'proto/client/shoal')
-    from harness import cluster  # pylint: disable=import-outside-toplevel  # It reads the variables.
+    os.environ['BUILD'] = str(directory)
+    from harness import cluster  # It reads the variables.
+    from redis_peer import Peer, start_valkey
     data = pathlib.Path(tempfile.mkdtemp(prefix='shoal-bench-'))
     shoal_cluster = cluster.Cluster(data)
     floor, systems = [], {}
-    redis = Redis(directory / 'tests/bench/redis_load', arguments.keys, VALUE_SIZE)
     begun = time.monotonic()
     load = os.getloadavg()[0]
     try:
@@ -271,12 +257,10 @@ def main():
                                   ['--no-route'])
         for name, program in ('before', arguments.before), ('shoal', cluster.SHOALD):
             if program:
-                cluster.SHOALD = program
-                nodes = start_nodes(shoal_cluster.add_group('abc'), cluster)
+                nodes = start_nodes(shoal_cluster.add_group('abc'), cluster, program)
                 systems[name] = System([node.pid for node in nodes], os.environ['SHOAL'],
                                        [node.client_port for node in nodes], [])
-        if arguments.peers:
-            redis.start(data, cluster)
+        redis = arguments.peers and Peer(start_valkey(shoal_cluster, None), arguments.keys, VALUE_SIZE)
         measured = measure(arguments, systems, redis)
         conditions = (
             f'{arguments.keys:,} keys, {VALUE_SIZE}-byte values, {3 * CONNECTIONS} connections, '
@@ -288,7 +272,6 @@ def main():
         else:
             print(conditions)
     finally:
-        redis.end()
         for system in systems.values():
             system.end()
         for process in floor:

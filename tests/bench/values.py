@@ -4,7 +4,7 @@
 
     tests/bench/run values [--peers] [--before SHOALD] [--rounds N] [100 4096 65536 cold]
 
-A size compares the CPU of three nodes with that of another build (--before) and of redis with two
+A size compares the CPU of three nodes with that of another build (--before) and of Valkey with two
 replicas (--peers), as speed.py does. All answer the same number of requests in turns. CPU time counts
 from the first round to the last, so that it includes the compaction that puts cause.
 
@@ -21,7 +21,8 @@ import sys
 import tempfile
 from typing import Any, Callable
 
-from redis_peer import Redis
+from cpu_time import cpu_s
+from redis_peer import Peer, start_valkey
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
 BUILD = pathlib.Path(os.environ['BUILD'])
@@ -38,9 +39,9 @@ Load = tuple[list[int], Callable[[], int]]  # the servers, and a round that retu
 def compare(name: str, loads: dict[str, Load], rounds: int) -> None:
     for _, run in loads.values():
         run()  # opens the connections
-    before = {system: speed.cpu_s(pids) for system, (pids, _) in loads.items()}
+    before = {system: cpu_s(pids) for system, (pids, _) in loads.items()}
     done = [{system: run() for system, (_, run) in loads.items()} for _ in range(rounds)]
-    cpu = {system: (speed.cpu_s(pids) - before[system]) / sum(each[system] for each in done) * 1e6
+    cpu = {system: (cpu_s(pids) - before[system]) / sum(each[system] for each in done) * 1e6
            for system, (pids, _) in loads.items()}
     print(f'{name:32} CPU us/op {cpu["shoal"]:7.1f}',
           *(f' {cpu["shoal"] / us:.2f} x {system} ({us:.1f})' for system, us in cpu.items()
@@ -54,15 +55,13 @@ def shoal_load(system: Any, flags: str, requests: int) -> Load:
     return system.pids, run
 
 
-def redis_load(redis: Redis, gets: bool, depth: int) -> Load:
-    send = redis.get if gets else redis.put
-    return ([process.pid for process in redis.processes],
-            lambda: send(3 * speed.CONNECTIONS, depth, 1)['requests'])
+def redis_load(redis: Peer, gets: bool, depth: int) -> Load:
+    words = ['get'] if gets else []
+    return redis.pids, lambda: int(redis.run(3 * speed.CONNECTIONS, depth, 1, *words)['requests'])
 
 
 def start(group: Any, program: str, names: str, flags: list[str]) -> tuple[Any, list[Any]]:
-    setattr(cluster, 'SHOALD', program)
-    nodes = speed.start_nodes(group.add_group(names), cluster)
+    nodes = speed.start_nodes(group.add_group(names), cluster, program)
     return speed.System([node.pid for node in nodes], os.environ['SHOAL'],
                         [node.client_port for node in nodes], flags), nodes
 
@@ -70,7 +69,7 @@ def start(group: Any, program: str, names: str, flags: list[str]) -> tuple[Any, 
 def measure_size(arguments: argparse.Namespace, programs: dict[str, str], size: int) -> None:
     keys, depth, rows = SIZES[size]
     common = f'--keys {keys} --value-size {size} --depth {depth}'
-    redis, systems = Redis(BUILD / 'tests/bench/redis_load', keys, size), {}
+    systems = {}
     with tempfile.TemporaryDirectory(prefix='shoal-bench-') as path:
         group = cluster.Cluster(path)
         try:
@@ -78,15 +77,14 @@ def measure_size(arguments: argparse.Namespace, programs: dict[str, str], size: 
                 systems[name], _ = start(group, program, 'abc', [])
                 systems[name].run(f'--mode insert --requests {keys} {common}')
             if arguments.peers:
-                redis.start(pathlib.Path(path), cluster)
+                redis = Peer(start_valkey(group, None), keys, size)
             for row, requests in rows.items():
                 loads = {name: shoal_load(system, f'--mode {row} {common}', requests)
                          for name, system in systems.items()}
                 if arguments.peers:
-                    loads['redis'] = redis_load(redis, row != 'update', depth)
+                    loads[redis.name] = redis_load(redis, row != 'update', depth)
                 compare(f'{size} B, {row}, depth {depth}', loads, arguments.rounds)
         finally:
-            redis.end()
             for system in systems.values():
                 system.end()
             group.end()

@@ -12,8 +12,8 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / 'cluster'))
+from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import Client, Cluster, Node  # noqa: E402
-from speed import cpu_s  # noqa: E402
 
 CONNECTIONS = 30
 WAIT_MS = 60000

@@ -12,9 +12,9 @@ import sys
 import tempfile
 
 sys.path[:0] = (str(pathlib.Path(__file__).parents[2] / folder) for folder in ('cluster', 'bench'))
+from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import Cluster, Node, wait_until  # noqa: E402
 from harness.gateway import Gateway  # noqa: E402
-from speed import cpu_s  # noqa: E402
 
 KEYS = 10000
 SCRIPT = '''local requests, at = {}, 0

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 
 sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[2] / name) for name in ('bench', 'cluster')]
 import data_set  # noqa: E402
+from cpu_time import cpu_s  # noqa: E402
 from harness.changes import command, newcomers  # noqa: E402
 from harness.cluster import Cluster, Node, wait_whole  # noqa: E402
 
@@ -24,11 +25,9 @@ CHECKPOINTS = '*.index'
 Costs = dict[tuple[str, bool], tuple[float, float]]  # by (what, its work grows with the keys): CPU, time
 
 
-def cpu_s(cluster: Cluster) -> float:
+def spent_s(cluster: Cluster) -> float:
     """Of running nodes, and of all children that have ended. The tool's own share is small."""
-    threads = [path for node in cluster.nodes if node.running()
-               for path in pathlib.Path(f'/proc/{node.pid}/task').glob('*/schedstat')]
-    return sum(int(path.read_text().split()[0]) for path in threads) / 1e9 + sum(os.times()[2:4])
+    return cpu_s(node.pid for node in cluster.nodes if node.running()) + sum(os.times()[2:4])
 
 
 def wait_keys(nodes: list[Node], keys: int) -> None:
@@ -44,9 +43,9 @@ def measure(cluster: Cluster, data: pathlib.Path, keys: int, short: bool) -> Cos
 
     @contextlib.contextmanager
     def timed(what: str, grows: bool) -> Iterator[None]:
-        cpu, begun = cpu_s(cluster), time.monotonic()
+        cpu, begun = spent_s(cluster), time.monotonic()
         yield
-        costs[what, grows] = cpu_s(cluster) - cpu, time.monotonic() - begun
+        costs[what, grows] = spent_s(cluster) - cpu, time.monotonic() - begun
         print(f'{keys:,} keys: {what}: CPU %.2f s in %.1f s' % costs[what, grows], file=sys.stderr)
 
     def start() -> None:

@@ -11,10 +11,7 @@
     kvrocks     saturated puts and gets of 100 B, beside Kvrocks with WAIT 1
 
 The first two rows are open loops: a latency counts from the time at which its request was due. In the
-others the systems take turns. Figures are medians of the rounds. TMPDIR must lie on a disk.
-Valkey and Kvrocks are taken from the PATH or from build/conda/bin:
-
-    micromamba create -y -p "$PWD/build/conda" -c conda-forge valkey-server kvrocks"""
+others the systems take turns. Figures are medians of the rounds. TMPDIR must lie on a disk."""
 import argparse
 import contextlib
 import os
@@ -23,21 +20,20 @@ import signal
 import statistics
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1]))
 import data_set  # noqa: E402
-from disk_peers import Peer, start_kvrocks, start_valkey  # noqa: E402
+from cpu_time import cpu_s, cpu_s_when_idle  # noqa: E402
 from harness.cluster import SHOAL, SHOALD, Cluster, Node, Skipped, wait_whole  # noqa: E402
 from harness.redis_port import wait_voting  # noqa: E402
+from redis_peer import Peer, start_kvrocks, start_valkey  # noqa: E402
 from rounds import Figures  # noqa: E402
-from speed import CONNECTIONS, System, cpu_s  # noqa: E402
+from speed import CONNECTIONS, System  # noqa: E402
 
 OVERWRITE_KEYS, OVERWRITE_SIZE = 100000, 4096
 LARGE_KEYS, LARGE_SIZE = 3000, 65536
 SMALL_KEYS, SMALL_SIZE = 20000, 100
-IDLE_S, IDLE_SHARE = 0.3, 0.05  # servers are idle if they use less than this share of a core for so long
 Measure = Callable[[], Figures]
 
 
@@ -52,9 +48,6 @@ class Shoal:
         result = dict(self.system.run(f'{self.flags} {flags}'))
         assert self.system.errors == 0, 'requests failed, so the figures would mean nothing'
         return result
-
-    def cpu_s(self) -> float:
-        return float(cpu_s(self.system.pids))
 
     def compacted(self) -> int:
         """Segments that the first node has given up. Their ids count from 1."""
@@ -105,15 +98,12 @@ def show_ratios(title: str, one: Figures, other: Figures) -> None:
     print(f'  {title}: {", ".join(ratios)}', flush=True)
 
 
-def with_aftermath(measure: Measure, cpu: Callable[[], float], seconds: int) -> Figures:
+def with_aftermath(measure: Measure, pids: list[int], seconds: int) -> Figures:
     """Adds the CPU of the compaction or the log rewrite that goes on after the round's last request."""
     result = measure()
-    ended = last = cpu()
-    while True:
-        time.sleep(IDLE_S)
-        before, last = last, cpu()
-        if last - before < IDLE_S * IDLE_SHARE:
-            return {**result, 'cpu': result['cpu'] + (before - ended) / (result['rate'] * seconds) * 1e6}
+    ended = cpu_s(pids)
+    later_us = (cpu_s_when_idle(pids) - ended) * 1e6
+    return {**result, 'cpu': result['cpu'] + later_us / (result['rate'] * seconds)}
 
 
 def take_turns(measures: dict[str, Measure], rounds: int) -> None:
@@ -184,11 +174,11 @@ def compare(arguments: argparse.Namespace, title: str, shoals: dict[str, Shoal],
 
     def of_shoal(shoal: Shoal) -> Measure:
         return lambda: with_aftermath(lambda: shoal.run(f'{flags} --depth {depth} --seconds {seconds}'),
-                                      shoal.cpu_s, seconds)
+                                      shoal.system.pids, seconds)
 
     def of_peer(peer: Peer) -> Measure:
         return lambda: with_aftermath(lambda: peer.run(3 * CONNECTIONS, depth, seconds, *words),
-                                      peer.cpu_s, seconds)
+                                      peer.pids, seconds)
 
     print(f'{title}, depth {depth}')
     take_turns({**{name: of_shoal(shoal) for name, shoal in shoals.items()},
@@ -204,8 +194,8 @@ def start_all(arguments: argparse.Namespace, cluster: Cluster, keys: int, size: 
 
 
 def valkey(cluster: Cluster, appendfsync: str, keys: int, size: int) -> dict[str, Peer]:
-    servers = start_valkey(cluster, appendfsync)
-    return {'Valkey' if servers[0].is_valkey else 'Redis': Peer(servers, keys, size)}
+    peer = Peer(start_valkey(cluster, appendfsync), keys, size)
+    return {peer.name: peer}
 
 
 def large(arguments: argparse.Namespace) -> None:
