@@ -19,6 +19,7 @@ cluster_tests = {
   'backup_files': 'backups are checked, encrypted and thinned out',
   'backup_history': 'backups under faults restore what was there',
   'batches': 'many keys go in one request',
+  'benchmarks': 'the comparison with other stores counts only work that was done',
   'build_scripts': 'a release build is configured right',
   'caught_up': 'a node says when it has caught up',
   'client_faults': 'the clients outlast names and networks',
@@ -131,7 +132,7 @@ foreach file, claim : cluster_tests
   test(claim, find_program('run'), args: file,
     suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
     depends: [shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes, many_registers,
-      print_keys],
+      print_keys, compare_load],
     timeout: 120,
     workdir: meson.current_source_dir(), env: cluster_env)
 endforeach

@@ -1,0 +1,174 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Compares Shoal with Valkey and Kvrocks under YCSB's workloads A, B and C, and with etcd under
+conditional writes. Each store keeps three copies on disk, so TMPDIR must lie on one.
+
+Prints a table and draws a chart. With --publish, they replace those of the manual and the README.
+deploy/manual/reference/benchmarks.md explains the method and the settings of each store."""
+import argparse
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path[1:1] = [str(ROOT / 'tests/bench'), str(ROOT / 'tests/cluster')]
+from etcd_peer import start_etcd  # noqa: E402
+from generator import CLIENTS, KEY_SIZE, VALUE_SIZE, Generator  # noqa: E402
+from harness.cluster import Cluster, Node, Skipped  # noqa: E402
+from harness.redis_port import wait_voting  # noqa: E402
+from redis_peer import start_kvrocks, start_valkey, wait_replicated  # noqa: E402
+from report import Results, chart, table  # noqa: E402
+
+PAGE = ROOT / 'deploy/manual/reference/benchmarks.md'
+PAGE_TABLE = re.compile(r'(?<=<!-- compare: begin -->\n).*(?=<!-- compare: end -->)', re.S)
+# Each workload, and its line for the load generator.
+YCSB = {'YCSB A: 50 % reads, 50 % updates': 'mix {ms} 50', 'YCSB B: 95 % reads, 5 % updates': 'mix {ms} 95',
+        'YCSB C: only reads': 'mix {ms} 100'}
+CONDITIONAL = {'Conditional writes: each synced to disk by two of three copies': 'conditional {ms}'}
+TURNS = 4 * len(YCSB) + 2 * len(CONDITIONAL)  # of all stores in one round
+
+
+@contextlib.contextmanager
+def servers_of_its_own() -> Iterator[Cluster]:
+    """The servers are killed, because their data is of no further use."""
+    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
+        cluster = Cluster(directory)
+        try:
+            yield cluster
+        finally:
+            for server in cluster.nodes:
+                if server.running():
+                    server.kill()
+
+
+def start_shoal(cluster: Cluster) -> list[Node]:
+    nodes: list[Node] = cluster.start('abc', segment_bytes=None, loops=1)
+    wait_voting(nodes)
+    return nodes
+
+
+def disk_bytes(servers: list[Node]) -> float:
+    """The mean of the servers. Space that a store has reserved for later writes counts too."""
+    total = 0
+    for path in (path for server in servers for path in server.directory.rglob('*')):
+        with contextlib.suppress(FileNotFoundError):
+            total += path.stat().st_blocks * 512
+    return total / len(servers)
+
+
+def take_turns(generators: dict[str, Generator], workloads: dict[str, str],
+               arguments: argparse.Namespace) -> Results:
+    """Each round measures every store once, so that a slow minute of the machine hits them all."""
+    results: Results = {workload: {store: [] for store in generators} for workload in workloads}
+    ms = max(1, round(1000 * arguments.seconds / arguments.rounds / TURNS))
+    for workload, line in workloads.items():
+        for number in range(arguments.rounds):
+            print(f'{workload}, round {number + 1} of {arguments.rounds}', file=sys.stderr, flush=True)
+            for store, generator in generators.items():
+                figures = generator.run(line.format(ms=ms))
+                figures['disk'] = disk_bytes(generator.servers) / arguments.records / (KEY_SIZE + VALUE_SIZE)
+                results[workload][store].append(figures)
+    for generator in generators.values():
+        generator.close()
+    return results
+
+
+def measure_ycsb(arguments: argparse.Namespace) -> Results:
+    with servers_of_its_own() as cluster:
+        nodes, peers = start_shoal(cluster), [start_valkey(cluster, 'everysec'), start_kvrocks(cluster)]
+        generators = {'Shoal': Generator('shoal', nodes, arguments.records),
+                      'Shoal, r=1': Generator('shoal-r1', nodes, arguments.records),
+                      **{each[0].name: Generator('redis', each, arguments.records) for each in peers}}
+        generators['Shoal'].run('fill')
+        for servers in peers:
+            generators[servers[0].name].run('fill')
+            wait_replicated(servers)
+        # Reads come first, so that only A and B measure the disk space that updates leave behind.
+        results = take_turns(generators, dict(reversed(YCSB.items())), arguments)
+    return dict(sorted(results.items()))
+
+
+def measure_conditional(arguments: argparse.Namespace) -> Results:
+    with servers_of_its_own() as cluster:
+        generators = {'Shoal': Generator('shoal', start_shoal(cluster), arguments.records),
+                      'etcd': Generator('etcd', start_etcd(cluster), arguments.records)}
+        for generator in generators.values():
+            generator.run('fill-conditional')
+        return take_turns(generators, CONDITIONAL, arguments)
+
+
+def find_versions() -> str:
+    found = []
+    for name, program in (('Shoal', os.environ['SHOALD']), ('Valkey', 'valkey-server'),
+                          ('Kvrocks', 'kvrocks'), ('etcd', 'etcd')):
+        try:
+            said = subprocess.check_output([program, '--version'], text=True)
+        except FileNotFoundError:
+            sys.exit(f'compare: {program} is not on the PATH. If micromamba is, tests/bench/run installs '
+                     'Valkey, Kvrocks and etcd from conda-forge.')
+        found.append(' '.join([name, *re.findall(r'\d+\.\d+\.\d+', said)[:1]]))
+    return ', '.join(found)
+
+
+def describe_machine() -> str:
+    """Says so if other programs use the cores, because only the CPU times mean something then."""
+    def busy_s() -> float:
+        user, nice, system = map(int, pathlib.Path('/proc/stat').read_text().split()[1:4])
+        return (user + nice + system) / os.sysconf('SC_CLK_TCK')
+
+    before = busy_s()
+    time.sleep(2)
+    crowded = (busy_s() - before) / 2 > 0.25
+    model = re.findall(r'model name\s*: (.*)', pathlib.Path('/proc/cpuinfo').read_text()) or ['unknown']
+    files = subprocess.check_output(['df', '--output=fstype', tempfile.gettempdir()], text=True).split()[-1]
+    return (f'The servers and the load generator share {os.cpu_count()} cores ({model[0]}) and one {files} '
+            f'file system{", and OTHER PROGRAMS KEPT THE MACHINE BUSY" if crowded else ""}.')
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('--seconds', type=float, default=210,
+                        help='under load, in all; filling the stores and the pauses between their turns '
+                             'add a minute or two (default: %(default)s)')
+    parser.add_argument('--rounds', type=int, default=5, help='default: %(default)s')
+    parser.add_argument('--records', type=int, default=200_000, help='default: %(default)s')
+    parser.add_argument('--publish', action='store_true', help="replace the manual's chart and table")
+    arguments = parser.parse_args()
+    if not 0 < arguments.seconds < 1e6 or arguments.rounds < 1 or arguments.records < CLIENTS:
+        parser.error(f'--seconds and --rounds must be positive, and --records at least {CLIENTS}')
+    return arguments
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
+    conditions = (f'{find_versions()}. {arguments.records:,} records of {VALUE_SIZE:,} B, {CLIENTS} clients, '
+                  f'{arguments.rounds} rounds of {arguments.seconds / arguments.rounds / TURNS:.1f} s. '
+                  f'{describe_machine()}')
+    try:
+        results = measure_ycsb(arguments) | measure_conditional(arguments)
+    except Skipped as reason:
+        sys.exit(f'compare: {reason}')
+    figures = f'{table(results)}\n\n{conditions}\n'
+    print(figures)
+    picture = PAGE.with_suffix('.svg') if arguments.publish else ROOT / 'build/benchmarks.svg'
+    picture.write_text(chart(results, conditions), encoding='utf-8')
+    print(f'The chart is {picture}.')
+    if arguments.publish:
+        page, count = PAGE_TABLE.subn(lambda _: f'\n{figures}\n', PAGE.read_text(encoding='utf-8'))
+        if count != 1:
+            sys.exit(f'compare: {PAGE} lacks the two comments between which the table belongs')
+        PAGE.write_text(page, encoding='utf-8')
+        print(f'The table is in {PAGE}.')
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Turns the results of compare.py into a Markdown table and an SVG chart."""
+import html
+import math
+import statistics
+import textwrap
+from typing import NamedTuple
+
+from rounds import Figures
+
+# By workload and store, the figures of each round. A workload is "name: explanation".
+Results = dict[str, dict[str, list[Figures]]]
+
+
+class Column(NamedTuple):
+    figure: str
+    title: str
+    remark: str
+
+
+COLUMNS = [Column('rate', 'Operations a second', 'more is better'),
+           Column('p50', 'p50 in ms', 'less is better'),
+           Column('p99', 'p99 in ms', 'less is better'),
+           Column('cpu', 'CPU in µs per operation', 'three servers; less is better'),
+           Column('disk', 'Disk over data', 'one copy; less is better')]
+CHART_COLUMNS = [column for column in COLUMNS if column.figure != 'p50']
+COLOURS = {'Shoal': '#0b6bcb', 'Shoal, r=1': '#7db4ec'}
+OTHER_COLOUR, INK, FAINT_INK = '#aab2bd', '#1f2328', '#59636e'
+MARGIN, LABEL_WIDTH, COLUMN_WIDTH, BAR_WIDTH, ROW_HEIGHT = 16, 84, 190, 124, 19
+WIDTH = 2 * MARGIN + LABEL_WIDTH + len(CHART_COLUMNS) * COLUMN_WIDTH
+
+
+def spread(rounds: list[Figures], figure: str) -> tuple[float, float, float]:
+    """The median, the lowest and the highest."""
+    values = [each[figure] for each in rounds]
+    return statistics.median(values), min(values), max(values)
+
+
+def number(value: float) -> str:
+    """Has two significant digits, or three from 100 on. More would only show noise."""
+    digits = (2 if value >= 100 else 1) - math.floor(math.log10(value)) if value > 0 else 0
+    return f'{round(value, digits):,.{max(digits, 0)}f}'
+
+
+def table(results: Results) -> str:
+    def cell(rounds: list[Figures], figure: str) -> str:
+        middle, low, high = map(number, spread(rounds, figure))
+        return middle if low == high else f'{middle} ({low}–{high})'
+
+    rows = [['Workload', 'Store', *(column.title for column in COLUMNS)], ['---'] * (2 + len(COLUMNS))]
+    for workload, stores in results.items():
+        rows += [[workload.partition(':')[0], store, *(cell(rounds, column.figure) for column in COLUMNS)]
+                 for store, rounds in stores.items()]
+    return '\n'.join(f'| {" | ".join(row)} |' for row in rows)
+
+
+def text(x: float, y: float, words: str, style: str = '') -> str:
+    return f'<text x="{x:.0f}" y="{y:.0f}"{style and " "}{style}>{html.escape(words)}</text>'
+
+
+def bars(x: float, top: float, stores: dict[str, list[Figures]], figure: str) -> list[str]:
+    """One figure of one workload. The bars begin at zero, and the highest round fills the width."""
+    scale = BAR_WIDTH / max(spread(rounds, figure)[2] for rounds in stores.values())
+    parts = []
+    for row, (store, rounds) in enumerate(stores.items()):
+        y, (middle, low, high) = top + row * ROW_HEIGHT, spread(rounds, figure)
+        parts += [f'<rect x="{x}" y="{y}" width="{middle * scale:.1f}" height="14" '
+                  f'fill="{COLOURS.get(store, OTHER_COLOUR)}"/>',
+                  f'<path d="M{x + low * scale:.1f} {y + 4}v6m0-3H{x + high * scale:.1f}m0-3v6" '
+                  f'stroke="{INK}" fill="none"/>',
+                  text(x + high * scale + 5, y + 11, number(middle))]
+    return parts
+
+
+def chart(results: Results, conditions: str) -> str:
+    """It has a background of its own, so that it can be read on a dark page too."""
+    lefts = [MARGIN + LABEL_WIDTH + i * COLUMN_WIDTH for i in range(len(CHART_COLUMNS))]
+    parts, y = [], 56
+    for x, column in zip(lefts, CHART_COLUMNS):
+        parts += [text(x, 28, column.title, 'font-weight="bold"'),
+                  text(x, 44, column.remark, f'fill="{FAINT_INK}"')]
+    for workload, stores in results.items():
+        parts += [f'<path d="M{MARGIN} {y}H{WIDTH - MARGIN}" stroke="#d1d9e0"/>',
+                  text(MARGIN, y + 19, workload, 'font-weight="bold"')]
+        y += 28
+        parts += [text(MARGIN, y + 11 + row * ROW_HEIGHT, store) for row, store in enumerate(stores)]
+        for x, column in zip(lefts, CHART_COLUMNS):
+            parts += bars(x, y, stores, column.figure)
+        y += len(stores) * ROW_HEIGHT + 6
+    caption = f'A bar is the median, and its line spans all rounds. {conditions}'
+    for line in textwrap.wrap(caption, 135):
+        y += 15
+        parts.append(text(MARGIN, y, line, f'font-size="11" fill="{FAINT_INK}"'))
+    size = f'width="{WIDTH}" height="{y + MARGIN}"'
+    return '\n'.join([
+        '<!-- SPDX-License-Identifier: Apache-2.0 -->',
+        '<!-- Drawn by tests/bench/run compare. -->',
+        f'<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {WIDTH} {y + MARGIN}" role="img" '
+        f'font-family="Helvetica, Arial, sans-serif" font-size="12" fill="{INK}">',
+        '<title>Throughput, latency, CPU time and disk space of Shoal and of other stores</title>',
+        f'<rect {size} rx="6" fill="#fff"/>', *parts, '</svg>\n'])

@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The load generator and the report of `tests/bench/run compare`. Nothing here measures speed."""
+import json
+import pathlib
+import subprocess
+import sys
+from xml.etree import ElementTree
+
+from harness.cluster import SHOAL, SLOW_S, run
+from harness.redis_port import wait_voting
+
+BENCH = pathlib.Path(__file__).resolve().parents[2] / 'bench'
+sys.path += [str(BENCH), str(BENCH / 'compare')]
+import report  # noqa: E402
+from redis_peer import start_valkey  # noqa: E402
+
+GENERATOR = pathlib.Path(SHOAL).parents[2] / 'tests/bench/compare_load'
+RECORDS = 120
+
+
+def generate(driver, servers, *workloads):
+    """Returns the requests of each workload that succeeded, and what the generator complained of."""
+    done = subprocess.run([GENERATOR, driver, str(RECORDS), *(str(each.client_port) for each in servers)],
+                          input='\n'.join(workloads), capture_output=True, text=True, timeout=2 * SLOW_S)
+    assert bool(done.returncode) == bool(done.stderr), done
+    return [json.loads(line)['requests'] for line in done.stdout.splitlines()], done.stderr
+
+
+def test_the_generator_counts_only_what_shoal_has_done(cluster):
+    nodes = cluster.start('abc')
+    wait_voting(nodes)
+    assert 'did not find' in generate('shoal', nodes, 'mix 10000 100')[1]
+    counts, complaint = generate('shoal', nodes, 'fill', 'mix 100 50', 'fill-conditional', 'conditional 100')
+    assert not complaint and counts[0] == counts[2] == RECORDS, (counts, complaint)
+    values = {nodes[0].call('get', 'ycsb', f'user{number:012}', {'lww': True})['values'][0]
+              for number in range(RECORDS)}
+    assert len(values) == RECORDS and set(map(len, values)) == {1000}
+    assert 'conflict' in generate('shoal', nodes, 'fill-conditional')[1]
+
+
+def test_the_generator_counts_only_what_redis_has_done(cluster):
+    servers = start_valkey(cluster, 'everysec')
+    assert 'a command failed' in generate('redis', servers[:1], 'mix 10000 100')[1]
+    counts, complaint = generate('redis', servers[:1], 'fill', 'mix 100 50')
+    assert not complaint and counts[0] == RECORDS == servers[0].connect()('dbsize'), (counts, complaint)
+
+
+def test_the_report_shows_the_median_and_the_spread(_):
+    def rounds(*rates):
+        return [{'rate': rate, 'p50': 0.512, 'p99': 9.96, 'cpu': 37.4, 'disk': 1.14} for rate in rates]
+
+    results = {'A: <half> & half': {'Shoal': rounds(10_040, 40_000, 20_010), 'Other': rounds(40_000)}}
+    assert '| A | Shoal | 20,000 (10,000–40,000) | 0.51 | 10.0 | 37 | 1.1 |' in report.table(results)
+    chart = ElementTree.fromstring(report.chart(results, 'conditions'))
+    assert 'A: <half> & half' in [each.text for each in chart]
+    ours, theirs = [float(each.get('width')) for each in chart if each.get('height') == '14'][:2]
+    assert round(ours / theirs, 2) == 0.5
+
+
+if __name__ == '__main__':
+    run(globals())
