@@ -108,7 +108,8 @@ class Bench:
                      (crossed() - before) / (count * (KEY_SIZE + VALUE_SIZE)), 'times', 1.4, 1.15)
 
     def row_converge(self) -> Iterator[bool]:
-        """Both sides write all the time. The cut is over when no lag is above a second."""
+        """Both sides write all the time. The data has arrived when every node has all finished bursts,
+        and the nodes know it when no lag is above a second."""
         before, burst = max(node.status()['keys'] for node in self.nodes), self.arguments.rate // 2
         with self.writer(self.eu) as one, self.writer(self.ap) as other:
             with repeating(lambda: self.insert(one, burst), lambda: self.insert(other, burst), pace_s=0):
@@ -117,12 +118,20 @@ class Bench:
                 assert len(routed_around(self.ap)) == 6
                 self.wan.heal()
                 healed = time.monotonic()
-                self.wait_lag_below(1000)
-                took_s = time.monotonic() - healed
+                data_s = lag_s = 0.0
+                while not (data_s and lag_s):
+                    time.sleep(0.1)  # a status costs the nodes some time
+                    keys, passed_s = before + one.requests + other.requests, time.monotonic() - healed
+                    assert passed_s < PATIENCE_S
+                    if not data_s and all(node.status()['keys'] >= keys for node in self.nodes):
+                        data_s = passed_s
+                    if not lag_s and all(max(lag_ms(node).values()) < 1000 for node in self.nodes):
+                        lag_s = passed_s
         wait_until('every node has every key, as the lag said', lambda: all(
             node.status()['keys'] == before + one.requests + other.requests for node in self.nodes), 5)
-        yield figure('time to converge over the length of the cut', took_s / self.arguments.cut_seconds,
-                     'times', 1.0, 0.3, f'{took_s:.1f} s')
+        yield figure('time to converge over the length of the cut', data_s / self.arguments.cut_seconds,
+                     'times', 1.0, 0.3, f'{data_s:.1f} s')
+        yield figure('time by which the lag follows the data', lag_s - data_s, 's', 3, 1)
 
     def row_quiet(self) -> Iterator[bool]:
         def alarms() -> int:
