@@ -56,8 +56,9 @@ static bool is_unawaited(enum call_kind kind)
  */
 static bool takes_path(const struct lane *lane, enum call_kind kind)
 {
-    return lane->peer->path && (kind == CALL_RELAY || kind == CALL_RELAY_ALONE ||
-                                kind == CALL_RELAY_READ || kind == CALL_JOIN);
+    return lane->peer->path &&
+           (kind == CALL_RELAY || kind == CALL_RELAY_ALONE || kind == CALL_RELAY_READ ||
+            kind == CALL_JOIN || kind == CALL_HANDOVER || kind == CALL_OFFER);
 }
 
 /* A message larger than the bound may go alone. Copies that nobody waits for must not crowd out

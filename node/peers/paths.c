@@ -188,15 +188,17 @@ static void send_waiting(struct peers *peers, struct path *path)
 }
 
 /* A relay that has waited for half of its time is not sent, because its answer might come too late.
- * A round of a register has no timeout of its own: its proposer abandons it. */
+ * A round of a register has no timeout of its own: its proposer abandons it. A handover waits as
+ * long as it must, because no repair would send its records later, and it bounds its own bytes. */
 void path_send(struct peers *peers, struct call *call, const struct message *message,
                struct after after)
 {
     struct passage *passage = mem_alloc(sizeof(*passage));
     struct path *path = call->lane->peer->path;
     const uint64_t bytes = call->bytes + (call->kind == CALL_RELAY_READ ? path->reply_bytes : 0);
+    const bool hands_over = call->kind == CALL_HANDOVER || call->kind == CALL_OFFER;
     const enum path_class class =
-        call->kind == CALL_RELAY_ALONE ? PATH_ALONE : awaited_class(bytes);
+        call->kind == CALL_RELAY_ALONE || hands_over ? PATH_ALONE : awaited_class(bytes);
 
     *passage = (struct passage){.call = call, .path = path, .bytes = bytes, .after = after};
     call->passage = passage;
@@ -205,7 +207,9 @@ void path_send(struct peers *peers, struct call *call, const struct message *mes
         note_sent(peers, passage, class);
         return;
     }
-    if (class == PATH_ALONE)
+    if (hands_over)
+        passage->patience_ms = UINT64_MAX;
+    else if (class == PATH_ALONE)
         passage->patience_ms = patience_ms(path);
     else
         passage->patience_ms = message->timeout_ms ? message->timeout_ms / 2 : UINT64_MAX;

@@ -377,6 +377,42 @@ static void test_a_region_that_leaves_offers_many_partitions_in_one_round_trip(v
     assert_in_range(offers, MIN(epoch_of(f, 0)->from->parameters.partitions, 64U) * 3 / 4, 64);
 }
 
+/* The time that a byte would wait which is sent now. */
+static uint64_t longest_queue_ms(const struct node_rig *rig)
+{
+    uint64_t until_ms = rig->now_ms;
+
+    for (const struct node_rig_link *link = rig->links; link < rig->links + rig->link_count; link++)
+        until_ms = MAX(until_ms, MAX(link->busy_until_ms[0], link->busy_until_ms[1]));
+    return until_ms - rig->now_ms;
+}
+
+/* The keys are written again after the region has left, so it must send all its records. */
+static void test_a_region_that_leaves_hands_over_within_the_window(void **state)
+{
+    enum { KEYS = 400, SIZE = 4000, BYTES_PER_MS = 100 };
+    struct fixture *f = adding_b(state);
+    static unsigned offers;
+    uint64_t queue_ms = 0;
+
+    f->rig.no_exchange = false;
+    f->rig.filter = count_offers;
+    f->rig.filter_context = &offers;
+    put_many(f, KEYS, SIZE);
+    assert_accepted(f, node_rig_ask(&f->rig, 0, RPC_CANCEL, NULL));
+    RUN_UNTIL(f, offers > 0)
+    put_many(f, KEYS, 1);
+    f->rig.filter = NULL;
+    f->rig.bytes_per_ms = BYTES_PER_MS;
+    for (unsigned i = 0; i < 12000 && root_of(f, 1).count > 0; i++) {
+        node_rig_run(&f->rig, 10);
+        queue_ms = MAX(queue_ms, longest_queue_ms(&f->rig));
+    }
+    assert_int_equal(root_of(f, 1).count, 0);
+    assert_in_range(node_of(f, 1)->env.counters.handover_records, KEYS / 2, KEYS * 11 / 10);
+    assert_in_range(queue_ms, 1, 1000);
+}
+
 /* --- hints --- */
 
 /* In the first `count` regions the only copy is damaged, and the fallback has a hint for it. */
@@ -437,6 +473,7 @@ int main(void)
         TEST(test_the_lag_of_a_new_owner_is_unknown_until_the_region_has_compared),
         TEST(test_status_shows_the_bytes_the_rate_and_the_time_of_a_copy),
         TEST(test_a_region_that_leaves_offers_many_partitions_in_one_round_trip),
+        TEST(test_a_region_that_leaves_hands_over_within_the_window),
         TEST(test_a_region_that_is_being_added_is_not_searched_for_a_context),
         TEST(test_a_region_whose_addition_was_cancelled_is_not_searched),
         TEST(test_a_hint_is_delivered_to_a_damaged_only_copy),
