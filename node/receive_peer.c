@@ -180,9 +180,8 @@ static void serve_compare(struct node *node, uint64_t link, const struct message
 
 static void end_compare(struct node *node, const struct arrival *end)
 {
-    (void)node;
     if (end->message)
-        lag_compared(end->peer, end->sent_us / 1000, end->message);
+        lag_compared(&node->replica, end->peer, end->sent_us / 1000, end->message);
 }
 
 static void serve_indexes_get(struct node *node, uint64_t link, const struct message *request)

@@ -192,6 +192,30 @@ uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition)
     return oldest_ms_of(coverage, partition, true);
 }
 
+static uint64_t latest_ms_in(const struct coverage *coverage, unsigned partition, unsigned region)
+{
+    const unsigned count = coverage->layout->owner_count;
+    const uint16_t *owners = &coverage->layout->owners[(size_t)partition * count];
+    uint64_t latest_ms = 0;
+
+    for (unsigned place = 0; place < count; place++) {
+        if (owners[place] != TREE_NO_OWNER && coverage->region[owners[place]] == region)
+            latest_ms = MAX(latest_ms, row_of(coverage, partition)[place]);
+    }
+    return latest_ms;
+}
+
+bool coverage_has_region(const struct coverage *coverage, struct tree_owner other,
+                         uint64_t since_ms)
+{
+    for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
+        if (tree_place(coverage->layout, other, p) >= 0 && owns(coverage, p) &&
+            latest_ms_in(coverage, p, coverage->region[other.member]) < since_ms)
+            return false;
+    }
+    return true;
+}
+
 uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct tree_owner other)
 {
     uint64_t oldest_ms = UINT64_MAX;

@@ -29,8 +29,9 @@ struct coverage {
     const uint64_t *appended; /* the number of the store's last write; may be NULL */
     bool unsettled;
     bool far[LAYOUT_MEMBERS_MAX]; /* the member is in another region */
-    bool region_suffices;         /* this region has at least two owners, and none was given up */
-    bool loss_is_shared;          /* another owner in this region has lost data, too */
+    uint8_t region[LAYOUT_MEMBERS_MAX];
+    bool region_suffices; /* this region has at least two owners, and none was given up */
+    bool loss_is_shared;  /* another owner in this region has lost data, too */
 };
 
 void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self);
@@ -64,5 +65,9 @@ static inline bool coverage_lacks(const struct coverage *coverage, unsigned part
 /* Of the partition's other owners, the oldest comparison. UINT64_MAX: there is nothing to compare.
  */
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition);
+/* Whether each partition that this loop shares with `other` has been compared with some owner in
+ * the region of `other`, in a turn that began at `since_ms` or later. */
+bool coverage_has_region(const struct coverage *coverage, struct tree_owner other,
+                         uint64_t since_ms);
 /* Of the partitions that this loop shares with `other`, the oldest comparison with it. */
 uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct tree_owner other);

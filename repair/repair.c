@@ -13,6 +13,7 @@ static void learn_regions(struct coverage *coverage, const struct layout *from,
     coverage->region_suffices =
         from->regions[own].owner_count > 1 && to->regions[own].owner_count > 1;
     for (unsigned i = 0; i < from->member_count; i++) {
+        coverage->region[i] = from->members[i].region;
         coverage->far[i] = from->members[i].region != own;
         coverage->region_suffices &= coverage->far[i] || !from->members[i].removed;
     }
@@ -185,6 +186,7 @@ static void partner_wants(struct repair *repair, struct tree_owner owner, uint64
 
     if (!partner || repair_compared_ms(repair, owner) > since_ms)
         return;
+    partner->waits = true;
     passing = partner->differing ||
               (turns->stage != STAGE_IDLE && partner == &turns->partners[turns->turn]);
     if (!passing || partner->pass_ms <= since_ms)

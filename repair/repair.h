@@ -11,7 +11,8 @@
  * Partners in other regions take turns among themselves, so that repair within a region never waits
  * for a long round trip. Such a turn compares all sixteenths that differ, in two rounds. The first
  * fetches only the partitions of which this loop is the region's first owner. The other owners do
- * the same, and all pass their records on. The second round fetches what is still missing then. */
+ * the same, and all pass their records on. The second round fetches what is still missing then.
+ * The turns with that region's other owners, which have nearly the same records, need one round. */
 #pragma once
 
 #include "repair/budget.h"

@@ -13,6 +13,8 @@ struct partner {
     uint64_t pass_ms;       /* when its last pass began */
     uint16_t differing;     /* sixteenths that the pass under way has still to compare */
     bool again;             /* another pass is wanted after this one */
+    bool waits;             /* it has asked for a comparison, to learn its region's lag */
+    bool stood_back;        /* in this pass, it has let a partner that waits go first */
     bool demanded, exact;   /* its next pass, and this one, use whole sums */
     uint64_t work, changed; /* of this pass, in records */
     uint64_t bytes_more;    /* that it had in each differing sixteenth, on average */

@@ -44,6 +44,7 @@ static void end_partner_turn(struct repair *repair, struct turns *turns)
     partner->due_ms = repair->now_ms;
     if (partner->differing)
         return;
+    partner->waits = false;
     partner->rest_until_ms = partner->failed ? repair->now_ms + rest_ms : 0;
     if (partner->again || (!turns->far && partner->changed >= MANY_CHANGES))
         partner_hurry(partner);
@@ -91,7 +92,12 @@ static void begin_comparing(struct repair *repair, struct turns *turns)
     exchange_begin(&turns->exchange, exact ? 0 : (uint32_t)prng_next(&repair->prng));
     buffer_clear(&turns->first);
     if (turns->far) {
-        turns->exchange.far = repair->coverage.far;
+        /* Once another owner in the partner's region has been compared, little is left to fetch,
+         * and a second round would only cost round trips. */
+        const bool one_round =
+            coverage_has_region(&repair->coverage, partner->owner, partner->pass_ms);
+
+        turns->exchange.far = one_round ? NULL : repair->coverage.far;
         turns->exchange.skipped = false;
         add_all_sixteenths(repair, turns);
         return;
@@ -119,6 +125,7 @@ static void begin_turn(struct repair *repair, struct turns *turns)
     }
     *partner = (struct partner){.owner = partner->owner,
                                 .up = true,
+                                .waits = partner->waits,
                                 .pass_ms = turns->begun_ms,
                                 .exact = partner->demanded,
                                 .round_trip_ms = REPAIR_INTERVAL_MS};
@@ -224,6 +231,37 @@ static bool may_begin_turn(const struct repair *repair, const struct turns *turn
     return true;
 }
 
+/* A partner that has dropped writes reports a lag until it has been compared with, so it goes
+ * first. Each other partner stands back only once in a pass, so that a link which keeps dropping
+ * writes cannot hold up all other comparisons. */
+static bool stands_back(const struct repair *repair, const struct turns *turns,
+                        const struct partner *partner)
+{
+    if (partner->waits || partner->stood_back || !partner->differing)
+        return false;
+    for (unsigned i = 0; i < turns->partner_count; i++) {
+        if (turns->partners[i].waits && partner_is_due(repair, &turns->partners[i]))
+            return true;
+    }
+    return false;
+}
+
+static void begin_next_turn(struct repair *repair, struct turns *turns)
+{
+    for (unsigned i = 0; i < turns->partner_count && may_begin_turn(repair, turns); i++) {
+        struct partner *partner;
+
+        turns->in_line = (turns->in_line + 1) % turns->partner_count;
+        partner = &turns->partners[turns->in_line];
+        if (!partner_is_due(repair, partner))
+            continue;
+        if (stands_back(repair, turns, partner))
+            partner->stood_back = true;
+        else
+            begin_turn(repair, turns);
+    }
+}
+
 /* Spreads the questions for records over the round trip, or their answers would overflow a queue.
  */
 static void pace(const struct repair *repair, struct turns *turns, unsigned number)
@@ -254,11 +292,7 @@ void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects
     if (repair->now_ms < resume_ms_of(repair, turns))
         return;
     turns->yields_until_ms = 0;
-    for (unsigned i = 0; i < turns->partner_count && may_begin_turn(repair, turns); i++) {
-        turns->in_line = (turns->in_line + 1) % turns->partner_count;
-        if (partner_is_due(repair, &turns->partners[turns->in_line]))
-            begin_turn(repair, turns);
-    }
+    begin_next_turn(repair, turns);
     if (may_ask(repair, turns)) {
         number = exchange_ask(&turns->exchange, budget_records(repair->budget), &repair->question);
         pace(repair, turns, number);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
-enum { ASK_MS = 250, ASK_MS_MAX = 1000, ASK_PART = 16 }; /* the pause grows with the lag */
+enum { ASK_MS = 250, ASK_MS_MAX = 500, ASK_PART = 16 }; /* the pause grows with the lag */
 
 static void note_drop(struct drops *drops, uint64_t at_ms)
 {
@@ -181,10 +181,19 @@ void lag_serve_compare(struct replica *replica, uint64_t link, const struct mess
     peers_send(replica->peers, link, &reply, (struct after){0});
 }
 
-void lag_compared(struct peer *peer, uint64_t asked_ms, const struct message *reply)
+void lag_compared(struct replica *replica, struct peer *peer, uint64_t asked_ms,
+                  const struct message *reply)
 {
-    if (reply->outcome == MESSAGE_DONE && reply->age_ms < asked_ms)
-        peer->compared_ms = MAX(peer->compared_ms, asked_ms - reply->age_ms);
+    const uint64_t before_ms = peer->compared_ms;
+
+    if (reply->outcome != MESSAGE_DONE || reply->age_ms >= asked_ms)
+        return;
+    peer->compared_ms = MAX(before_ms, asked_ms - reply->age_ms);
+    for (struct drops *drops = replica->lag.drops; drops < replica->lag.drops + REGIONS_MAX;
+         drops++) {
+        if (before_ms <= drops->last_ms && peer->compared_ms > drops->last_ms)
+            drops->ask_ms = 0; /* this may have ended the lag, so the next tick should look */
+    }
 }
 
 static uint64_t oldest_relay_ms(const struct lane *lane)

@@ -33,7 +33,8 @@ void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms);
 void lag_inherit(struct replica *replica);
 void lag_tick(struct replica *replica);
 void lag_serve_compare(struct replica *replica, uint64_t link, const struct message *message);
-void lag_compared(struct peer *peer, uint64_t asked_ms, const struct message *reply);
+void lag_compared(struct replica *replica, struct peer *peer, uint64_t asked_ms,
+                  const struct message *reply);
 /* The age of this loop's oldest write that the region may lack. */
 uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region);
 bool lag_is_known(const struct replica *replica, unsigned region); /* else it may be more */

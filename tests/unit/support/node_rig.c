@@ -15,8 +15,8 @@ enum {
     SPACE_BYTES = 1 << 30,
 };
 
-static const char *const names[NODE_RIG_NODES] = {"alpha", "beta",    "gamma",
-                                                  "delta", "epsilon", "zeta"};
+static const char *const names[NODE_RIG_NODES] = {"alpha", "beta", "gamma", "delta", "epsilon",
+                                                  "zeta",  "eta",  "theta", "iota"};
 
 /* --- effects --------------------------------------------------------------------------------- */
 
@@ -287,7 +287,7 @@ void node_rig_run(struct node_rig *rig, uint64_t ms)
 {
     for (uint64_t end_ms = rig->now_ms + ms; rig->now_ms < end_ms;) {
         rig->now_ms++;
-        if (rig->bytes_per_ms)
+        if (rig->bytes_per_ms || rig->delay_ms)
             node_rig_release(rig);
         rig_check_dials(rig);
         for (unsigned i = 0; i < rig->count; i++) {

@@ -19,7 +19,7 @@
 #include <sys/queue.h>
 
 enum {
-    NODE_RIG_NODES = 6,
+    NODE_RIG_NODES = 9,
     NODE_RIG_LINKS = 1024,
     NODE_RIG_ANSWERS = 4096,
     NODE_RIG_KEY_SIZE = 16,
@@ -78,6 +78,8 @@ struct node_rig {
     bool cut[NODE_RIG_NODES][NODE_RIG_NODES]; /* [from][to]: frames wait, datagrams are lost */
     uint32_t bytes_per_ms; /* each way of each link: TCP shares a line by connection; 0: no limit */
     unsigned fast;         /* machines, by bit: the links between two of these have no limit */
+    uint32_t delay_ms;     /* each way, on the links between groups of `group_size` machines */
+    unsigned group_size;
     struct node_rig_link {
         unsigned ends[2]; /* [0] dialled */
         bool up[2];

@@ -81,6 +81,8 @@ static void deliver_on(struct node_rig *rig, struct node_rig_link *link, unsigne
     if (rig->bytes_per_ms && !(rig->fast >> link->ends[0] & rig->fast >> link->ends[1] & 1))
         due_ms += event->bytes.size / rig->bytes_per_ms;
     link->busy_until_ms[end] = due_ms;
+    if (rig->delay_ms && link->ends[0] / rig->group_size != link->ends[1] / rig->group_size)
+        due_ms += rig->delay_ms;
     if (!cut && TAILQ_EMPTY(&link->waiting[end]) && due_ms <= rig->now_ms)
         arrive(rig, link, end, event);
     else

@@ -300,6 +300,75 @@ static void test_registers_leave_an_owner_whose_link_has_a_long_queue(void **sta
     }
 }
 
+static void ignore_answer(struct node_rig *rig, struct bytes answer)
+{
+    (void)rig;
+    (void)answer;
+}
+
+/* Puts a new key of 1 kB in the first region and another in the last, and lets `ms` pass. */
+static void write_on_both_sides(struct fixture *f, unsigned *keys, unsigned ms)
+{
+    for (unsigned side = 0; side < 2; side++) {
+        char key[NODE_RIG_KEY_SIZE];
+
+        (void)snprintf(key, sizeof(key), "k%u", *keys);
+        f->rig.requests = 0; /* the answers are not kept */
+        (void)node_rig_put(&f->rig, side * 2 * copies + *keys / 2 % copies, key,
+                           bytes_of(f->big, 1000), NULL);
+        ++*keys;
+    }
+    node_rig_run(&f->rig, ms);
+}
+
+static uint64_t fewest_keys(struct fixture *f)
+{
+    uint64_t keys = UINT64_MAX;
+
+    for (unsigned i = 0; i < f->rig.count; i++)
+        keys = MIN(keys, root_of(f, i).count);
+    return keys;
+}
+
+static uint64_t longest_lag_ms(struct fixture *f)
+{
+    uint64_t lag_ms = 0;
+
+    for (unsigned i = 0; i < f->rig.count; i++) {
+        for (unsigned region = 0; region < f->rig.count / copies; region++)
+            lag_ms = MAX(lag_ms, replica_region_lag_ms(&node_of(f, i)->replica, region));
+    }
+    return lag_ms;
+}
+
+/* The writes go on all the time, so the owners' trees always differ by those that are under way. */
+static void test_after_a_cut_the_lag_follows_the_data_within_two_seconds(void **state)
+{
+    enum { EVERY_MS = 10, CUT_MS = 15000 };
+    struct fixture *f = form_regions(state, 3, 3, set_region);
+    uint64_t healed_ms, data_ms = 0, lag_ms = 0;
+    unsigned keys = 0;
+
+    f->rig.answered = ignore_answer;
+    f->rig.group_size = copies;
+    f->rig.delay_ms = 75;
+    node_rig_run(&f->rig, 70000); /* until the nodes take the delay for distance */
+    cut_region(f, 2, true);
+    for (unsigned ms = 0; ms < CUT_MS; ms += EVERY_MS)
+        write_on_both_sides(f, &keys, EVERY_MS);
+    cut_region(f, 2, false);
+    healed_ms = f->rig.now_ms;
+    while (lag_ms == 0 && f->rig.now_ms < healed_ms + 60000) {
+        for (unsigned ms = 0; ms < 100; ms += EVERY_MS)
+            write_on_both_sides(f, &keys, EVERY_MS);
+        if (data_ms == 0 && fewest_keys(f) >= keys - 2 * 100 / EVERY_MS)
+            data_ms = f->rig.now_ms - healed_ms;
+        if (longest_lag_ms(f) < 1000)
+            lag_ms = f->rig.now_ms - healed_ms;
+    }
+    assert_in_range(lag_ms, data_ms, data_ms + 2000);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -313,6 +382,7 @@ int main(void)
         TEST(test_a_relay_that_has_waited_for_half_its_time_is_not_sent),
         TEST(test_a_missed_record_crosses_once_for_all_owners),
         TEST(test_the_lag_ends_only_when_an_absent_owners_share_is_fetched_too),
+        TEST(test_after_a_cut_the_lag_follows_the_data_within_two_seconds),
         TEST(test_a_partner_without_a_window_gets_small_answers_and_pauses),
         TEST(test_late_or_malformed_records_of_another_owner_are_refused),
         TEST(test_a_slow_link_within_a_region_gets_only_what_it_carries),
