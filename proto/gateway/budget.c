@@ -67,8 +67,10 @@ size_t gateway_answer_max(const struct gateway *gateway)
 
 void gateway_count_memory(struct gateway_connection *connection)
 {
-    const size_t size =
-        connection->input.size + connection->output.size + connection->unsent + connection->held;
+    /* The free part of a small buffer is usually memory that was used before, and so is resident.
+     */
+    const size_t input = MIN(connection->input.capacity, connection->input.size + SMALL_SIZE);
+    const size_t size = input + connection->output.size + connection->unsent + connection->held;
 
     connection->gateway->memory += size - connection->counted;
     connection->counted = size;
@@ -76,7 +78,7 @@ void gateway_count_memory(struct gateway_connection *connection)
 
 /* --- waiting --- */
 
-void budget_stop_waiting(struct gateway_connection *connection)
+static void stop_waiting(struct gateway_connection *connection)
 {
     if (connection->wanted)
         TAILQ_REMOVE(&connection->gateway->waiting, connection, waiting_link);
@@ -184,7 +186,7 @@ bool gateway_has_room(struct gateway_connection *connection, size_t more, enum g
          gateway_memory_used(gateway) + more <= usable(gateway) / 32 * 31) ||
         fits_as_large(connection, wanted) ||
         (need == GATEWAY_TO_FINISH && may_overdraw(connection, more))) {
-        budget_stop_waiting(connection);
+        stop_waiting(connection);
         return true;
     }
     start_waiting(connection, wanted);
@@ -194,12 +196,22 @@ bool gateway_has_room(struct gateway_connection *connection, size_t more, enum g
 void budget_settle(struct gateway_connection *connection)
 {
     gateway_count_memory(connection);
-    if (!connection->still_waits || connection->gone)
-        budget_stop_waiting(connection);
+    if (!connection->still_waits)
+        stop_waiting(connection);
     connection->still_waits = false;
     if (connection->gateway->overdrawn == connection &&
-        (connection->gone || connection->unsent > 0 || !budget_holds_much(connection)))
+        (connection->unsent > 0 || !budget_holds_much(connection)))
         connection->gateway->overdrawn = NULL;
+}
+
+void budget_leave(struct gateway_connection *connection)
+{
+    struct gateway *gateway = connection->gateway;
+
+    stop_waiting(connection);
+    if (gateway->overdrawn == connection)
+        gateway->overdrawn = NULL;
+    gateway->memory -= connection->counted;
 }
 
 /* The connection to close; NULL: none. One that is closed already frees its memory soon. One that

@@ -54,10 +54,9 @@ static void connection_free(struct gateway_connection *connection)
     if (connection->spare)
         TAILQ_REMOVE(&gateway->spares, connection, unserved_link);
     gateway->spare_count -= connection->spare;
-    budget_settle(connection);
+    budget_leave(connection);
     TAILQ_REMOVE(&gateway->connections, connection, link);
     gateway->connection_count--;
-    gateway->memory -= connection->counted;
     buffer_fini(&connection->input);
     buffer_fini(&connection->output);
     mem_free(connection->state);

@@ -63,7 +63,7 @@ bool gateway_memory_is_tight(const struct gateway *gateway);
 
 /* Between the core's files. */
 void budget_settle(struct gateway_connection *connection); /* at the end of its turn */
-void budget_stop_waiting(struct gateway_connection *connection);
+void budget_leave(struct gateway_connection *connection);  /* it is about to be freed */
 uint64_t budget_wake_us(const struct gateway *gateway);
 void budget_wake(struct gateway *gateway);             /* lets those that wait ask again */
 bool budget_is_pressed(const struct gateway *gateway); /* one has waited long for the others */

@@ -23,6 +23,8 @@
     "the token is missing or unknown; send the last word of its file as Authorization: Bearer "    \
     "TOKEN"
 
+#define HTTP_MEMORY_IS_FULL "other large requests and answers fill the gateway's memory"
+
 /* Stands in Shoal-Context for a context that would take the headers past a proxy's limit. Without
  * the header, a client would send its next put without a context, and overwrite what it never saw.
  */

@@ -8,6 +8,7 @@
 enum {
     HEAD_SIZE_MAX = 128 << 10,                       /* the largest context of a plain key fits */
     MESSAGE_SIZE_MAX = 2 * GATEWAY_REQUEST_SIZE_MAX, /* with the framing of chunks */
+    SHORT_HEAD_SIZE = 8 << 10, /* the rest of a longer one is not read before there is room */
     READ_AHEAD_SIZE = 4 << 10, /* so that a close behind pipelined requests is seen */
 };
 
@@ -30,6 +31,7 @@ const char *const http_field_names[FIELD_COUNT] = {
 struct http_state {
     struct http_request *request; /* NULL: its head has not arrived */
     size_t scanned;               /* of that head */
+    bool waits;                   /* for memory, before more of that head is read */
 };
 
 static struct http_request *request_of(llhttp_t *parser)
@@ -197,6 +199,17 @@ static void skip(struct bytes *input, size_t size)
     *input = bytes_of(input->data + size, input->size - size);
 }
 
+/* A long head is in memory twice: as input, and as the request's copy. */
+static bool reserve_head(struct gateway_connection *connection, size_t arrived)
+{
+    if (arrived <= SHORT_HEAD_SIZE || connection->held > 0)
+        return true;
+    if (!gateway_has_room(connection, 2 * (size_t)HEAD_SIZE_MAX, GATEWAY_TO_FINISH))
+        return false;
+    connection->held = 2 * (size_t)HEAD_SIZE_MAX;
+    return true;
+}
+
 static void take_head(struct gateway_connection *connection, struct bytes *input)
 {
     struct http_state *state = connection->state;
@@ -204,6 +217,7 @@ static void take_head(struct gateway_connection *connection, struct bytes *input
 
     while (input->size > 0 && (input->data[0] == '\r' || input->data[0] == '\n'))
         skip(input, 1);
+    state->waits = false;
     scan = scan_head(*input, &state->scanned);
     if (scan == HEAD_WHOLE) {
         state->request = request_new(connection, bytes_of(input->data, state->scanned));
@@ -213,14 +227,19 @@ static void take_head(struct gateway_connection *connection, struct bytes *input
             HTTP_BAD(state->request, "this is not HTTP/1.1");
         return;
     }
-    if (scan == HEAD_PARTIAL && input->size < HEAD_SIZE_MAX)
-        return;
+    if (scan == HEAD_PARTIAL && input->size < HEAD_SIZE_MAX) {
+        state->waits = !reserve_head(connection, input->size);
+        if (!state->waits || !gateway_has_waited_too_long(connection))
+            return;
+    }
     state->request = request_new(connection, bytes_of(NULL, 0));
     if (scan == HEAD_MALFORMED) {
         HTTP_BAD(state->request, "this is not plain HTTP/1.1, whose lines end with CR LF and are "
                                  "not folded");
-    } else {
+    } else if (input->size >= HEAD_SIZE_MAX) {
         http_refuse(state->request, 431, "too_large", "a request's head has at most 128 KiB");
+    } else {
+        http_refuse(state->request, 503, "overloaded", HTTP_MEMORY_IS_FULL);
     }
 }
 
@@ -286,6 +305,8 @@ static unsigned work(struct gateway_connection *connection, struct bytes *input)
 
         receive(connection, input);
         request = state->request;
+        if (!request && state->waits)
+            return GATEWAY_PARTIAL | GATEWAY_WORKING | GATEWAY_PAUSED;
         if (!request)
             return input->size > 0 ? GATEWAY_PARTIAL : 0;
         if (!request->complete && !request->answered)

@@ -44,8 +44,7 @@ bool http_reserve(struct http_request *request, size_t size,
     if (http_try_reserve(request, size))
         return true;
     if (gateway_has_waited_too_long(request->call.connection)) {
-        return http_refuse(request, 503, "overloaded",
-                           "other large requests and answers fill the gateway's memory");
+        return http_refuse(request, 503, "overloaded", HTTP_MEMORY_IS_FULL);
     }
     request->wanted = size;
     request->resume = resume;

@@ -52,7 +52,7 @@ static bool has_room(struct redis_command *root, size_t size)
     const bool is_first = root == TAILQ_FIRST(&root->session->commands);
     const size_t unread = connection->output.size + connection->unsent;
 
-    if (size <= root->reserved || connection->gone)
+    if (size <= root->reserved)
         return true;
     return unread + (is_first ? 0 : connection->held) < REDIS_OUTPUT_MAX &&
            gateway_has_room(connection, size - root->reserved,
@@ -105,7 +105,7 @@ static void requeue_steps(struct redis_command *command)
 static bool resume(struct redis_command *root)
 {
     struct gateway_connection *connection = root->session->connection;
-    const size_t size = connection->gone ? 0 : within_answer(root, root->wanted);
+    const size_t size = within_answer(root, root->wanted);
     struct redis_command *command;
 
     if (!has_room(root, size))

@@ -357,9 +357,16 @@ static unsigned advance(struct gateway_connection *connection)
 static void orphaned(struct gateway_connection *connection)
 {
     struct redis_session *session = connection->state;
+    struct redis_command *command = TAILQ_FIRST(&session->commands), *next;
 
     if (session->postponed == 0)
         return;
+    for (; command->waiting == 0; command = next) { /* they give back what they have reserved */
+        next = TAILQ_NEXT(command, link);
+        TAILQ_REMOVE(&session->commands, command, link);
+        session->load--;
+        redis_command_free(command);
+    }
     redis_resume(session);
     redis_keys_run(connection->gateway);
 }

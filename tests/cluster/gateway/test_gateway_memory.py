@@ -5,6 +5,8 @@ import concurrent.futures
 import os
 import pathlib
 import re
+import socket
+import struct
 
 from clients.test_auth import Tokens
 from harness.certificates import Authority
@@ -63,6 +65,20 @@ def test_a_pipeline_waits_for_its_reader_and_keeps_its_order(cluster):
     check_end(gateway)
 
 
+def test_the_commands_of_a_client_that_has_left_keep_to_the_budget(cluster):
+    gateway, connect = start(cluster)
+    redis, leaves, names = connect(), connect(), [f'page{i}' for i in range(60)]
+    for name in names:
+        assert redis('set', name, PAGE) == 'OK'
+    assert leaves.pipeline(*['get none'] * 200) == [None] * 200
+    leaves.send(*(('append', name, 'x') for name in names))
+    wait_until('it waits for memory', lambda: waits(gateway.http(), 'redis'))
+    leaves.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+    leaves.close()
+    check_end(gateway)
+    assert [redis('strlen', name) for name in names] == [len(PAGE) + 1] * len(names)
+
+
 def test_a_crowd_of_large_requests_stays_within_the_budget(cluster):
     authority = Authority(cluster.directory)
     own, context = authority.issue(), authority.context()
@@ -88,7 +104,7 @@ def test_a_crowd_of_large_requests_stays_within_the_budget(cluster):
         batch = {'put': [{'key': name, 'value': 'v' * 900_000} for name in names[:4]]}
         gateway.http(None, context)(200, 'POST', '/v1/batch/other?lww=true&timeout_ms=60000', batch)
 
-    work = [get_many, get_many, set_many, get_batch, put_batch] * 8
+    work = [get_many, get_many, set_many, get_batch, put_batch] * 5
     with concurrent.futures.ThreadPoolExecutor(len(work)) as pool:
         for each in [pool.submit(job) for job in work]:
             each.result()

@@ -167,6 +167,27 @@ static void test_a_large_request_waits_for_memory_and_small_ones_go_on(void **st
     gateway_fini(&gateway);
 }
 
+static void test_a_long_head_waits_for_memory_too(void **state)
+{
+    struct client hoards, wordy;
+
+    (void)state;
+    dial(&hoards);
+    dial(&wordy);
+    hold(&hoards, (size_t)480 * MIB);
+    send_text(&wordy, "GET /healthz HTTP/1.1\r\nHost: a\r\nA: ");
+    for (unsigned i = 0; i < 1000; i++)
+        send_text(&wordy, "aaaaaaaaaa");
+    assert_false(gateway_wants_input(wordy.connection));
+    hold(&hoards, 0);
+    pass(1);
+    assert_true(gateway_wants_input(wordy.connection));
+    send_text(&wordy, "\r\n\r\n");
+    assert_string_equal(wordy.status, "200");
+    assert_int_equal(gateway.memory, 0);
+    gateway_fini(&gateway);
+}
+
 static void test_a_stalled_client_is_closed_early_only_if_others_wait(void **state)
 {
     struct client hoards, large;
@@ -249,6 +270,7 @@ int main(void)
         cmocka_unit_test_setup(test_slow_clients_are_closed_and_idle_or_steady_ones_are_not,
                                set_up),
         cmocka_unit_test_setup(test_a_large_request_waits_for_memory_and_small_ones_go_on, set_up),
+        cmocka_unit_test_setup(test_a_long_head_waits_for_memory_too, set_up),
         cmocka_unit_test_setup(test_a_stalled_client_is_closed_early_only_if_others_wait, set_up),
         cmocka_unit_test_setup(test_past_the_budget_only_the_largest_connection_is_closed, set_up),
         cmocka_unit_test_setup(test_wrong_tokens_displace_no_good_one, set_up),
