@@ -173,6 +173,15 @@ static bool may_hedge(const struct requests *requests, const struct request *req
             request_reads_own_copy(request));
 }
 
+/* A peer's silence is reported once, to the calls of that moment. A later call would wait for it
+ * until the deadline. */
+static bool has_fallen_silent(const struct requests *requests, const struct request *request,
+                              unsigned target)
+{
+    return request_target_down(requests, request, target) &&
+           !is_leaver(request, &request->read_quorum.options, target);
+}
+
 /* One step of the read quorum. Adds the targets that cannot be asked to `failed`, by bit. */
 static enum request_next read_step(struct requests *requests, struct request *request,
                                    struct read_event *event, uint32_t *failed)
@@ -201,7 +210,8 @@ static enum request_next read_step(struct requests *requests, struct request *re
         requests->env->counters.fallback_reads += target >= request->place.list.owner_count;
         if ((int)target == request->place.self)
             read_here(requests, request, target);
-        else if (!read_there(requests, request, target, effects.asks[i].digest))
+        else if ((event->kind != READ_START && has_fallen_silent(requests, request, target)) ||
+                 !read_there(requests, request, target, effects.asks[i].digest))
             *failed |= UINT32_C(1) << target;
     }
     if (event->kind == READ_START)

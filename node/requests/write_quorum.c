@@ -246,29 +246,43 @@ static bool is_hopeless(struct write_quorum *write, const struct owner_set *quor
     return true;
 }
 
+/* Marks the copies that are awaited as refused: those on silent nodes, or those on all others. */
+static void stop_waiting(struct write_quorum *write, bool for_all)
+{
+    for (unsigned i = 0; i < write->count; i++) {
+        struct write_target *target = &write->targets[i];
+
+        if (target->state == WRITE_ASKED && i != write->self && (target->down || for_all)) {
+            target->state = WRITE_REFUSED;
+            target->outcome = MESSAGE_NOT_READY;
+        }
+    }
+}
+
 /* A silent node may only be paused, so its ack is normally awaited until the deadline. But if the
- * silent nodes could make the quorum among themselves, this node is probably the one that is cut
+ * silent owners could make the quorum among themselves, this node is probably the one that is cut
  * off, for example because its large packets are lost. Then the client needs the rest of its time
- * to try another node. */
+ * to try another node. Each further fallback would cost a second, so two silent ones are enough. */
 static void give_up_on_silent(struct write_quorum *write)
 {
     const struct owner_set *quorum = &write->quorum;
-    struct write_quorum without = *write;
+    unsigned owners = 0, fallbacks = 0, others_acked = 0;
+    struct write_quorum without;
     struct copies best;
-    unsigned silent = 0;
 
     for (unsigned i = 0; i < write->count; i++) {
-        if (write->targets[i].state == WRITE_ACKED || !write->targets[i].down)
-            continue;
-        silent += i < write->owner_count;
-        if (write->targets[i].state != WRITE_ASKED)
-            continue;
-        without.targets[i].state = WRITE_REFUSED;
-        without.targets[i].outcome = MESSAGE_NOT_READY;
+        const struct write_target *target = &write->targets[i];
+
+        others_acked += target->state == WRITE_ACKED && i != write->self;
+        owners += target->down && target->owner && target->state != WRITE_ACKED;
+        fallbacks += target->down && !target->owner && target->state == WRITE_ASKED;
     }
+    if (owners < MAX(MAX(quorum->w, 2U), MAX(quorum->pw, quorum->dw)))
+        return;
+    without = *write;
+    stop_waiting(&without, others_acked == 0 && fallbacks >= 2);
     best = count_copies(&without, quorum->owners, true);
-    if (!satisfied(quorum, &best) && silent >= MAX(quorum->w, MAX(quorum->pw, quorum->dw)) &&
-        silent >= 2)
+    if (!satisfied(quorum, &best))
         *write = without;
 }
 
@@ -310,7 +324,7 @@ void write_quorum_step(struct write_quorum *write, const struct write_event *eve
     ret_effects->ask_count = 0;
     ret_effects->answer = false;
     apply_put_event(write, event, ret_effects);
-    if (event->kind == WRITE_DOWN && !write->answered)
+    if ((event->kind == WRITE_DOWN || event->kind == WRITE_FAILED) && !write->answered)
         give_up_on_silent(write);
     if (!write->answered)
         write->answered = ret_effects->answer = decide(write, event);

@@ -517,6 +517,9 @@ static bool write_there(struct requests *requests, struct request *request, unsi
                               .timeout_ms = request_remaining_ms(requests, request)};
 
     assert(!request->write_calls[target]);
+    /* It may have fallen silent since the write began, and that is not reported a second time. */
+    if (stands_for >= 0 && request_target_down(requests, request, target))
+        return false;
     cluster_stamp(request->place.epoch, &message);
     if (request->writing.replaces_damage)
         message.flags |= MESSAGE_REPAIR;

@@ -446,6 +446,27 @@ static void test_reads_that_wait_for_a_link_end_with_their_time_or_the_link(void
     }
 }
 
+static void test_a_fallback_that_has_fallen_silent_meanwhile_is_not_awaited(void **state)
+{
+    static const unsigned with_fallback[] = {0, 1, 3}, owners[] = {0, 1, 2};
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+    uint32_t put, get;
+
+    form(f, 4, 3);
+    node_rig_key(&f->rig, with_fallback, 3, 0, key);
+    f->rig.cut[3][0] = true;
+    (void)node_rig_put(&f->rig, 0, key, text("v"), NULL);
+    node_rig_run(&f->rig, 500); /* in half a second more, the fallback counts as silent */
+    f->rig.cut[1][0] = f->rig.cut[2][0] = true;
+    node_rig_key(&f->rig, owners, 3, 0, key);
+    put = node_rig_put(&f->rig, 0, key, text("v"), NULL);
+    get = node_rig_get(&f->rig, 0, key, NULL);
+    node_rig_run(&f->rig, 1300);
+    assert_string_equal(code(f, put), "unavailable");
+    assert_string_equal(code(f, get), "unavailable");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -464,6 +485,7 @@ int main(void)
         TEST(test_who_is_sending_a_large_answer_is_not_silent),
         TEST(test_a_turn_may_bring_any_number_of_writes_of_one_key),
         TEST(test_a_new_client_may_have_many_puts_and_few_gets_under_way),
+        TEST(test_a_fallback_that_has_fallen_silent_meanwhile_is_not_awaited),
     };
 
     if (hash_start() < 0)

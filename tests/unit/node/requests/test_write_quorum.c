@@ -261,9 +261,11 @@ static void test_a_coordinating_fallback_cannot_meet_pw_2(void **state)
 
 static void test_it_gives_up_early_when_all_others_are_silent(void **state)
 {
+    const struct preflist list = {.owner_count = 3, .count = 8}; /* not all fallbacks are tried */
     struct fixture *f = *state;
 
-    start(f, 0);
+    write_quorum_init(&f->put, &f->options, &list, 0, f->down);
+    step(f, WRITE_START, 0);
     step(f, WRITE_ACK, 0);
     for (unsigned target = 1; target < 5; target++) {
         assert_false(f->effects.answer); /* some fallback may still answer */
