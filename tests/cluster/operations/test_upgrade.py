@@ -14,8 +14,9 @@ from clients.test_python_client import shoal
 from harness import last_release, register_history, soak_faults
 from harness.backups import Backups
 from harness.changes import command, filled, repeating
-from harness.cluster import SHOALD, Skipped, patiently, run, wait_until, wait_whole
+from harness.cluster import SHOALD, Skipped, patiently, refused, run, wait_until, wait_whole
 from harness.cluster import shoal as tool
+from harness.gateway import uuid7
 from harness.regions import found, lag_ms
 from operations.test_admin import with_admin
 from operations.test_reload import differing, reload
@@ -222,6 +223,33 @@ def test_each_version_repairs_itself_from_the_other(cluster):
             away.start()
             wait_settled([old, new])
             check_reads(away, reads)
+
+
+def test_a_register_keeps_many_outcomes_only_when_all_members_can_read_them(cluster):
+    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'])
+    new, _, old = nodes
+
+    def sell(node, request_id, **options):
+        return node.call('register_add', 'b', 'sold', 1, {'request_id': request_id, **options})['value']
+
+    def sell_many():
+        """Each id is a caller of its own. Returns the first id, and its outcome."""
+        return [(each, sell(new, each)) for each in (bytes.fromhex(uuid7()) for _ in range(200))][0]
+
+    for node in nodes:
+        patiently(node.call, 'register_get', 'b', 'sold')
+    first, _ = sell_many()
+    refused('unknown', '', lambda: sell(old, first, retry=True))
+    assert sell(old, bytes.fromhex(uuid7())) == 201
+    assert not any('receipts' in (node.data / 'store/FORMAT').read_text() for node in nodes)
+    old.stop()
+    old.program = SHOALD
+    old.start()
+    wait_features(nodes)
+    patiently(old.call, 'register_get', 'b', 'sold')
+    first, outcome = sell_many()
+    assert sell(old, first, retry=True) == outcome == 202
+    wait_until('FORMAT names the feature', lambda: 'receipts' in (new.data / 'store/FORMAT').read_text())
 
 
 def test_a_backup_needs_a_quorum_of_new_nodes_in_its_region(cluster):
