@@ -319,12 +319,12 @@ static void sweep(struct gateway_connection *connection, bool pressed)
     const bool hoards = pressed && budget_holds_much(connection) &&
                         (is_slow(connection, SLOW_US - PRESSED_SLOW_US) ||
                          (idle && now_us > connection->active_us + PRESSED_SLOW_US));
+    const bool overstays = connection->spare && now_us > connection->opened_us + SPARE_US;
 
     if (hoards || is_slow(connection, 0))
         evict(connection);
-    else if (connection->spare && now_us > connection->opened_us + SPARE_US)
-        gateway_hang_up(connection);
-    else if (gateway->stopping && idle && now_us >= connection->active_us + STOP_IDLE_US)
+    else if (overstays ||
+             (gateway->stopping && idle && now_us >= connection->active_us + STOP_IDLE_US))
         gateway_hang_up(connection);
 }
 

@@ -299,6 +299,7 @@ static void end_wait_early(struct http_request *request)
 static unsigned work(struct gateway_connection *connection, struct bytes *input)
 {
     struct http_state *state = connection->state;
+    const unsigned held_back = GATEWAY_PARTIAL | GATEWAY_WORKING | GATEWAY_PAUSED;
 
     while (connection->output.size < GATEWAY_OUTPUT_MAX) {
         struct http_request *request;
@@ -306,13 +307,11 @@ static unsigned work(struct gateway_connection *connection, struct bytes *input)
         receive(connection, input);
         request = state->request;
         if (!request && state->waits)
-            return GATEWAY_PARTIAL | GATEWAY_WORKING | GATEWAY_PAUSED;
+            return held_back;
         if (!request)
             return input->size > 0 ? GATEWAY_PARTIAL : 0;
         if (!request->complete && !request->answered)
-            return request->admitted && !request->wanted
-                       ? GATEWAY_PARTIAL
-                       : GATEWAY_PARTIAL | GATEWAY_WORKING | GATEWAY_PAUSED;
+            return request->admitted && !request->wanted ? GATEWAY_PARTIAL : held_back;
         if (request->waits && !request->answered)
             end_wait_early(request);
         if (!request->answered)
