@@ -175,6 +175,14 @@ def test_a_batch_past_the_rate_stores_the_keys_that_it_has_read(cluster):
         assert isinstance(answer, Refused) and answer.details['retry_after_ms'] > 15000, answer
 
 
+def test_a_batch_of_the_node_js_client_makes_progress_past_the_rate(cluster):
+    (node,), tokens = start(cluster, shop={'requests_per_s': 20})
+    with test_node_client.Client(node.address, token=tokens.tokens['shop']) as db:
+        db.put_many('shop', [[f'k{i}', 'v'] for i in range(250)], overwrite=True)  # it reads 256 at a time
+    results = node.call('get_many', 'shop', [f'k{i}' for i in range(250)])['results']
+    assert [each['values'] for each in results] == [[b'v']] * 250
+
+
 def test_a_rate_holds_for_all_loops_and_only_for_its_token(cluster):
     port = free_port()
     (node,), tokens = start(cluster, shop={'requests_per_s': 20}, loops=2, listen_admin=f'127.0.0.1:{port}')
