@@ -38,6 +38,10 @@ extern "C" {
  */
 enum shoal_condition { SHOAL_ALWAYS, SHOAL_IF_ABSENT, SHOAL_IF_EXISTS, SHOAL_IF_MATCH };
 
+/* As the `ttl_ms` of a single put: the new value expires when the old one would have. It needs 0.5
+ * on all members; until then the put fails as `refused` or `bad_request`. */
+#define SHOAL_TTL_KEEP (UINT64_C(1) << 63)
+
 /* All zeros are the defaults. A node answers `bad_request` to an option that the method lacks. */
 struct shoal_register_options {
     enum shoal_condition condition; /* of a write; if it does not hold, the reply is `conflict` */

@@ -262,7 +262,7 @@ static void change_value(struct register_state *state, const struct register_req
         remove_value(state);
         return;
     }
-    if (request->action != REGISTER_ADD || !state->has_value)
+    if ((request->action != REGISTER_ADD && !request->keep_ttl) || !state->has_value)
         state->expires_ms = request->ttl_ms ? wall_ms + request->ttl_ms : 0;
     if (request->action != REGISTER_TOUCH)
         state->value = request->action == REGISTER_ADD ? format_number(state, sum) : request->value;

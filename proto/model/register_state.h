@@ -39,6 +39,7 @@ struct register_request {
     bool retry;           /* another attempt may have been applied, or may still be */
     struct bytes value;
     uint64_t ttl_ms; /* 0: the value never expires */
+    bool keep_ttl;   /* a put leaves the expiry of the old value, as an add always does */
     uint64_t after_version;
     int64_t amount, min, max;
 };

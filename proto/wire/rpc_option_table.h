@@ -113,7 +113,9 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(KEY_TTL_MS, key_ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET, RPC_FOR(CHANGE))                 \
     /* The value holds all parts of the key: see rpc_whole.h. */                                   \
     X(WHOLE, whole, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PUT))                                  \
-    X(BACKUP_DONE, backup_done, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))
+    X(BACKUP_DONE, backup_done, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))                      \
+    /* The new value expires when the old one would have. */                                       \
+    X(KEEP_TTL, keep_ttl, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REGISTER_PUT))
 /* clang-format on */
 
 enum {

@@ -364,6 +364,9 @@ static int check_conditions(const struct rpc_options *options, struct rpc_refusa
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "options 'if_absent', 'if_exists' and 'if_match' exclude each other");
     }
+    if (options->keep_ttl && (options->set & RPC_OPTION_TTL_MS))
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "options 'keep_ttl' and 'ttl_ms' exclude each other");
     if (options->min > options->max)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'min' is more than 'max'");
     return 0;

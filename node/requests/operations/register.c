@@ -18,6 +18,10 @@ static enum request_next register_start(struct requests *requests, struct reques
 
     if (old)
         return request_lack_feature(requests, request, "registers", old, is_handed_over);
+    /* The option came with the same release as this feature. */
+    if (request->options.keep_ttl &&
+        (old = cluster_lacks_feature(requests->cluster, FEATURE_RECEIPTS)))
+        return request_lack_feature(requests, request, "puts with `keep_ttl`", old, is_handed_over);
     request->options.sloppy = false;
     memset(request->forwarding.refusals, MESSAGE_DONE, sizeof(request->forwarding.refusals));
     request_arm(requests, request);
@@ -41,6 +45,7 @@ void register_request_of(const struct request *request, struct register_request 
                                              .retry = options->retry,
                                              .value = request->value,
                                              .ttl_ms = options->ttl_ms,
+                                             .keep_ttl = options->keep_ttl,
                                              .after_version = options->after_version,
                                              .amount = request->amount,
                                              .min = options->min,

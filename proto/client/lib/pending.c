@@ -177,7 +177,8 @@ static bool forgotten(const struct shoal_options *options)
 int pending_check(const struct shoal_request *request)
 {
     const struct shoal_options *options = &request->options;
-    const int32_t counts[] = {options->n,  options->r,  options->w,
+    const int32_t copies = options->set & SHOAL_OPTION_LIMIT ? 0 : options->n;
+    const int32_t counts[] = {copies,      options->r,  options->w,
                               options->pr, options->pw, options->dw};
     const uint32_t known = option_bits_from_wire(RPC_OPTIONS_ALL) | SHOAL_OPTION_NODE_READS;
     int r;
@@ -260,6 +261,11 @@ void pending_set_register(struct pending *pending, const struct shoal_register_r
     options->max = from->max;
     options->force = from->force;
     options->after_version = from->after_version;
+    if (from->ttl_ms == SHOAL_TTL_KEEP) {
+        options->ttl_ms = 0;
+        options->keep_ttl = true;
+        options->set = (options->set & ~RPC_OPTION_TTL_MS) | RPC_OPTION_KEEP_TTL;
+    }
     options->set |= conditions[from->condition] | (from->has_min ? RPC_OPTION_MIN : 0) |
                     (from->has_max ? RPC_OPTION_MAX : 0) | (from->force ? RPC_OPTION_FORCE : 0) |
                     (from->after_version ? RPC_OPTION_AFTER_VERSION : 0);
@@ -274,7 +280,10 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
 {
     rpc_options_default(options);
     options->set = option_bits_to_wire(from->set);
-    options->n = from->n;
+    if (from->set & SHOAL_OPTION_LIMIT)
+        options->limit = (uint32_t)from->n;
+    else
+        options->n = from->n;
     options->r = from->r;
     options->w = from->w;
     options->pr = from->pr;

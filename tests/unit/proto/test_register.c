@@ -207,6 +207,23 @@ static void test_an_expiry_that_was_seen_is_final(void **state)
     assert_int_equal(RUN(GET).version, 0);
 }
 
+static void test_a_put_can_keep_the_expiry(void **state)
+{
+    struct copy *copy = *state;
+    uint64_t expires_ms;
+
+    RUN(PUT, TEXT("ann"), .keep_ttl = true);
+    assert_int_equal(copy->state.expires_ms, 0);
+    RUN(TOUCH, .ttl_ms = 100);
+    expires_ms = copy->state.expires_ms;
+    RUN(PUT, TEXT("bob"), .keep_ttl = true);
+    assert_value(copy, "bob");
+    assert_int_equal(copy->state.expires_ms, expires_ms);
+    copy->rules.wall_ms += 100;
+    RUN(PUT, TEXT("eve"), .keep_ttl = true);
+    assert_int_equal(copy->state.expires_ms, 0);
+}
+
 static void test_sums_keep_their_bounds_and_their_first_expiry(void **state)
 {
     struct copy *copy = *state;
@@ -371,6 +388,7 @@ int main(void)
         WITH_COPY(test_a_write_whose_condition_fails_changes_nothing),
         WITH_COPY(test_a_version_of_a_later_epoch_prevents_the_purge),
         WITH_COPY(test_an_expiry_that_was_seen_is_final),
+        WITH_COPY(test_a_put_can_keep_the_expiry),
         WITH_COPY(test_sums_keep_their_bounds_and_their_first_expiry),
         WITH_COPY(test_only_digits_are_numbers),
         WITH_COPY(test_a_retry_gets_the_outcome_of_the_first_attempt),
