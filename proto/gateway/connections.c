@@ -73,6 +73,7 @@ void gateway_fini(struct gateway *gateway)
         connection_free(connection);
     }
     tenants_sweep(gateway, true);
+    redis_scripts_free(gateway);
 }
 
 void gateway_touch(struct gateway_connection *connection)

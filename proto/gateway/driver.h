@@ -30,6 +30,11 @@ struct gateway_driver {
     /* Cancels a wait. False: it is too late, and the reply will come. */
     bool (*abandon)(struct gateway_tenant *tenant, uint64_t id);
     void (*measure)(struct gateway *gateway); /* sets `handle_memory`; it may be NULL */
+    void (*log)(const char *line);
+    /* Calls `work`, but abandons it after `limit_us` of processor time. Returns the time that it
+     * took, which is `limit_us` if it was abandoned. While the shield is on, that is put off. */
+    uint64_t (*run_limited)(void (*work)(void *context), void *context, uint64_t limit_us);
+    void (*shield)(bool on);
 };
 
 void gateway_init(struct gateway *gateway, const struct gateway_settings *settings,
@@ -69,6 +74,7 @@ void budget_wake(struct gateway *gateway);             /* lets those that wait a
 bool budget_is_pressed(const struct gateway *gateway); /* one has waited long for the others */
 bool budget_holds_much(const struct gateway_connection *connection);
 struct gateway_connection *budget_victim(const struct gateway *gateway);
+void redis_scripts_free(struct gateway *gateway);
 void calls_end_due(struct gateway *gateway);
 bool tenants_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
 void tenants_leave(struct gateway_connection *connection);

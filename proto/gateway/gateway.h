@@ -46,6 +46,7 @@ struct gateway_protocol {
     const char *refusal;   /* for a client that finds too many connections; HTTP has spare ones */
     const char *needs_tls; /* is sent to a client that omits TLS */
     size_t output_max;     /* if it needs more than GATEWAY_OUTPUT_MAX */
+    bool finishes_input;   /* requests that have arrived are carried out, even if the client left */
     /* If it leaves input unparsed because `output` is full, it returns GATEWAY_WORKING. */
     unsigned (*advance)(struct gateway_connection *connection);
     /* Optional. It takes the place of `advance` once the socket is closed. */
@@ -79,7 +80,9 @@ struct gateway {
     size_t handle_memory; /* of libshoal's handles; the driver measures it */
     unsigned connection_count, spare_count, tenant_count;
 
-    struct redis_keys *redis; /* what the Redis connections share */
+    struct redis_keys *redis;      /* what the Redis connections share */
+    struct redis_scripts *scripts; /* it outlives those connections; NULL until the first script */
+    bool has_named_non_atomic;     /* in the log */
 
     const struct gateway_driver *driver;
     bool needs_guard; /* it listens beyond loopback, so it serves only if `guarded` */

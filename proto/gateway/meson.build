@@ -3,6 +3,8 @@ gateway_sources = files('budget.c', 'calls.c', 'connections.c', 'metrics.c', 'te
 gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
   'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
 gateway_sources += files('redis/room.c')
+gateway_sources += files('redis/script/api.c', 'redis/script/commands.c', 'redis/script/heap.c',
+  'redis/script/run.c', 'redis/script/sandbox.c', 'redis/script/values.c')
 
 gateway_sources += files('http/answer.c', 'http/batch.c', 'http/json.c', 'http/keys.c', 'http/locks.c',
   'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/repeats.c', 'http/room.c',
@@ -24,5 +26,6 @@ gateway_lib = static_library('shoal_gateway', gateway_sources,
 gateway_dep = declare_dependency(link_whole: gateway_lib,
   dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_lua, dep_sodium])
 unit_tests += {'proto/gateway_limits': gateway_dep}
-gateway_io_dep = declare_dependency(dependencies: [gateway_dep, dep_ev],
+watchdog_dep = declare_dependency(sources: files('io/watchdog.c'))
+gateway_io_dep = declare_dependency(dependencies: [gateway_dep, watchdog_dep, dep_ev],
   sources: files('io/certificate.c', 'io/handles.c', 'io/server.c', 'io/sockets.c'))

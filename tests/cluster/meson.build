@@ -76,6 +76,7 @@ cluster_tests = {
   'redis_answers': 'random Redis commands get the answers of the original',
   'redis_faults': 'Redis commands take effect once while nodes fail',
   'redis_gateway': 'Redis clients get order, their own rights, and limits',
+  'redis_scripts': 'Lua scripts are atomic and contained',
   'region_commands': 'regions are added, resized, shown and removed',
   'registers': 'registers answer as documented',
   'register_batches': 'many registers go in one request',

@@ -6,12 +6,13 @@
 #include "proto/base/memory.h"
 #include "proto/client/lib/reply.h"
 #include "proto/gateway/driver.h"
+#include "proto/gateway/io/watchdog.h"
 #include "proto/model/register_state.h"
 #include "proto/msgpack/write.h"
 
 #include <stdlib.h>
 
-enum { REGISTERS_MAX = 64, REPLIES_MAX = 4096, INPUT_SIZE_MAX = 2048 };
+enum { REGISTERS_MAX = 64, REPLIES_MAX = 4096, INPUT_SIZE_MAX = 2048, VALUE_SIZE = 64 << 10 };
 #define NOW_MS UINT64_C(1800000000000)
 
 struct stored {
@@ -77,7 +78,8 @@ static struct register_outcome apply(struct stored *stored,
                                         REGISTER_IF_MATCH}[options->condition],
         .match = options->version,
         .value = bytes_of(request->value.data, request->value.size),
-        .ttl_ms = options->ttl_ms,
+        .ttl_ms = options->ttl_ms == SHOAL_TTL_KEEP ? 0 : options->ttl_ms,
+        .keep_ttl = options->ttl_ms == SHOAL_TTL_KEEP,
         .amount = request->amount,
         .min = options->has_min ? options->min : INT64_MIN,
         .max = options->has_max ? options->max : INT64_MAX};
@@ -151,9 +153,11 @@ int __wrap_shoal_register_submit(struct shoal *shoal, const struct shoal_registe
 
     (void)shoal;
     (void)id;
-    must(request->options.ttl_ms <= TTL_MS_MAX && request->options.timeout_ms > 0);
-    world.incomparable |=
-        !stored || (request->method == SHOAL_REGISTER_PUT && stored->state.expires_ms);
+    must(request->options.ttl_ms <= TTL_MS_MAX || request->options.ttl_ms == SHOAL_TTL_KEEP);
+    must(request->options.timeout_ms > 0);
+    world.incomparable |= !stored || request->value.size > VALUE_SIZE;
+    if (request->value.size > VALUE_SIZE)
+        return answer(request->tag, request->method, "too_large", bytes_of(NULL, 0));
     if (!stored || fault < ARRAY_SIZE(faults))
         return answer(request->tag, request->method, stored ? faults[fault] : "memory_full",
                       bytes_of(NULL, 0));
@@ -204,6 +208,34 @@ static void hang_up(struct gateway_connection *connection)
     (void)connection;
 }
 
+static void log_line(const char *line)
+{
+    (void)line;
+}
+
+static uint64_t run_limited(void (*work)(void *context), void *context, uint64_t limit_us)
+{
+    static bool has_watchdog;
+    uint64_t used_us;
+
+    must(has_watchdog || watchdog_open() == 0);
+    has_watchdog = true;
+    used_us = watchdog_run(work, context, limit_us);
+    world.incomparable |= used_us >= limit_us;
+    return used_us;
+}
+
+/* Whether a script could show random numbers, or addresses and the order that depends on them. */
+static bool may_vary(struct bytes input)
+{
+    static const char *const words[] = {"random", "tostring", "pairs", "next"};
+    bool found = false;
+
+    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+        found |= memmem(input.data, input.size, words[i], strlen(words[i])) != NULL;
+    return found;
+}
+
 static void settle(struct gateway *gateway)
 {
     struct gateway_tenant tenant = {0};
@@ -224,15 +256,20 @@ static void feed(struct gateway_connection *connection, struct bytes bytes)
 /* Returns whether the answers can be compared. */
 static bool serve(struct bytes input, size_t piece, bool fails, struct buffer *answers)
 {
-    static const struct gateway_driver driver = {
-        .open = open_tenant, .close = close_tenant, .flush = flush, .hang_up = hang_up};
+    static const struct gateway_driver driver = {.open = open_tenant,
+                                                 .close = close_tenant,
+                                                 .flush = flush,
+                                                 .hang_up = hang_up,
+                                                 .log = log_line,
+                                                 .run_limited = run_limited,
+                                                 .shield = watchdog_shield};
     const struct gateway_settings settings = {
         .redis_bucket = "redis", .redis_non_atomic = input.size % 2, .connections_max = 2};
     struct gateway_connection *client;
     struct gateway gateway;
 
     world.fails = fails;
-    world.incomparable = false;
+    world.incomparable = may_vary(input);
     world.prng = (struct prng){input.size};
     gateway_init(&gateway, &settings, &driver);
     client = gateway_accept(&gateway, GATEWAY_REDIS, answers);

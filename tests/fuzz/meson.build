@@ -13,11 +13,13 @@ fuzzers = {
   'noise': proto_dep,
   'object': proto_dep,
   'range': listing_dep,
-  'redis': [gateway_dep, declare_dependency(link_args: '-Wl,--wrap=shoal_next,--wrap=shoal_submit,' +
+  'redis': [gateway_dep, watchdog_dep,
+    declare_dependency(link_args: '-Wl,--wrap=shoal_next,--wrap=shoal_submit,' +
     '--wrap=shoal_register_submit,--wrap=shoal_unix_ms')],
   'rows': tool_dep,
   'rpc': proto_dep,
   'scan': proto_dep,
+  'script': [gateway_dep, watchdog_dep],
   'seal': proto_dep,
   'token': proto_dep,
 }

@@ -7,6 +7,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/io/socket.h"
 #include "proto/client/lib/endpoint.h"
+#include "proto/gateway/io/watchdog.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -20,12 +21,20 @@ enum { CONNECTIONS_DEFAULT = 16384, ACCEPTS_MAX = 64, SPARE_DESCRIPTORS = 4096 }
 enum { MAPPED_SIZE = 4 << 20, HEAP_SLACK = 16 << 20 }; /* for mem_keep_little */
 static const double sweep_s = 0.5, stop_sweep_s = 0.05;
 
+static void log_line(const char *line)
+{
+    server_log("%s", line);
+}
+
 static const struct gateway_driver driver = {.open = handles_open,
                                              .close = handles_close,
                                              .flush = sockets_flush,
                                              .hang_up = sockets_hang_up,
                                              .abandon = handles_abandon,
-                                             .measure = handles_measure};
+                                             .measure = handles_measure,
+                                             .log = log_line,
+                                             .run_limited = watchdog_run,
+                                             .shield = watchdog_shield};
 
 bool server_log(const char *format, ...)
 {
@@ -296,6 +305,8 @@ bool gateway_serve(const struct gateway_settings *given, const struct gateway_pr
     struct server server = {.program = program, .settings = *given};
     struct gateway_settings *settings = &server.settings;
 
+    if (settings->redis && watchdog_open() < 0)
+        return server_log("cannot create the timer that limits scripts: %s", strerror(errno));
     fit_descriptors(settings);
     fit_budget(settings, given->connections_max > 0);
     gateway_init(&server.gateway, settings, &driver);

@@ -94,6 +94,11 @@ static void take_records(struct client_socket *socket, struct bytes arrived)
         give_up_tls(socket);
 }
 
+static bool may_pass(int error)
+{
+    return error == EAGAIN || error == EINTR;
+}
+
 static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
 {
     static uint8_t data[READ_SIZE];
@@ -104,15 +109,16 @@ static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
                             ? TIGHT_READ_SIZE
                             : READ_SIZE;
     const ssize_t size = events & EV_READ ? recv(watcher->fd, data, room, 0) : -1;
+    const bool is_broken = size < 0 && (events & EV_READ) && !may_pass(errno);
 
     (void)loop;
     if (size > 0 && socket->tls)
         take_records(socket, bytes_of(data, (size_t)size));
     else if (size > 0)
         buffer_append(&connection->input, data, (size_t)size);
-    else if (size == 0)
+    else if (size == 0 || (is_broken && connection->protocol->finishes_input))
         connection->input_ended = true;
-    else if ((events & EV_READ) && errno != EAGAIN && errno != EINTR)
+    else if (is_broken)
         gateway_hang_up(connection);
     gateway_received(connection, (size_t)MAX(size, 0));
 }
@@ -208,8 +214,11 @@ static bool send_wire(struct client_socket *socket)
             return true;
         size = send(socket->watcher.fd, socket->wire.data + socket->sent,
                     socket->wire.size - socket->sent, MSG_NOSIGNAL);
+        if (size < 0 && (may_pass(errno) || !socket->connection->protocol->finishes_input))
+            return may_pass(errno);
+        /* The client has left, but the kernel still gives us all that it had sent. */
         if (size < 0)
-            return errno == EAGAIN || errno == EINTR;
+            size = (ssize_t)(socket->wire.size - socket->sent);
         socket->sent += (size_t)size;
         gateway_sent(socket->connection, (size_t)size);
     }

@@ -72,15 +72,33 @@ static void set_expiry(const struct redis_action *action, struct redis_state *st
         state->expires_ms = at_ms == INT64_MAX ? 0 : (uint64_t)at_ms;
 }
 
-/* These three return an error, or NULL. */
-static const char *append(struct redis_state *state, struct bytes more)
+void redis_keep_value(struct redis_state *state)
 {
-    if (state->value.size + more.size > SHOAL_VALUE_SIZE_MAX)
-        return "ERR string exceeds maximum allowed size";
-    if (state->value.data != state->room.data || state->value.size == 0)
-        set_copy(state, state->value);
-    buffer_append(&state->room, more.data, more.size);
-    set_value(state, buffer_bytes(&state->room));
+    if (state->value.data == state->room.data && state->value.size == state->room.size)
+        return;
+    buffer_clear(&state->room);
+    buffer_append(&state->room, state->value.data, state->value.size);
+    state->value = buffer_bytes(&state->room);
+}
+
+/* These three return an error, or NULL. A gap before the offset is filled with zeroes. */
+static const char *write_at(struct redis_state *state, uint64_t offset, struct bytes part)
+{
+    struct buffer *room = &state->room;
+
+    if (offset + part.size > SHOAL_VALUE_SIZE_MAX)
+        return "LIMIT string exceeds maximum allowed size";
+    redis_keep_value(state);
+    if (offset + part.size > room->size) {
+        const size_t more = offset + part.size - room->size;
+
+        buffer_reserve(room, more);
+        memset(room->data + room->size, 0, more);
+        room->size += more;
+    }
+    if (part.size > 0)
+        memcpy(room->data + offset, part.data, part.size);
+    set_value(state, buffer_bytes(room));
     state->value_set = true;
     return NULL;
 }
@@ -140,6 +158,7 @@ static const char *change(const struct redis_action *action, struct redis_state 
 {
     switch (action->change) {
     case CHANGE_NONE:
+    case CHANGE_SCRIPT:
         break;
     case CHANGE_SET:
         set_value(state, action->value);
@@ -153,7 +172,9 @@ static const char *change(const struct redis_action *action, struct redis_state 
         set_expiry(action, state);
         break;
     case CHANGE_APPEND:
-        return append(state, action->value);
+        return write_at(state, state->value.size, action->value);
+    case CHANGE_RANGE:
+        return write_at(state, (uint64_t)action->number, action->value);
     case CHANGE_ADD:
         return add(state, action->number, answer);
     case CHANGE_ADD_FLOAT:
@@ -170,6 +191,28 @@ static int64_t shown_time(const struct redis_action *action, const struct redis_
         return state->exists ? -1 : -2;
     return ((int64_t)(MAX(state->expires_ms, from_ms) - from_ms) + action->number / 2) /
            action->number;
+}
+
+/* Negative positions count from the end, and both are moved into the value. */
+static struct bytes range_of(struct bytes value, int64_t first, int64_t last)
+{
+    const int64_t size = (int64_t)value.size;
+
+    if (first < 0 && last < 0 && first > last)
+        return bytes_of(NULL, 0);
+    first = first < 0 ? MAX(first + size, INT64_C(0)) : first;
+    last = last < 0 ? MAX(last + size, INT64_C(0)) : last;
+    last = MIN(last, size - 1);
+    return first > last ? bytes_of(NULL, 0) : bytes_of(value.data + first, last - first + 1);
+}
+
+static void write_clock(uint64_t now_ms, struct buffer *answer)
+{
+    uint8_t room[TEXT_DIGITS_SIZE];
+
+    resp_array(answer, 2);
+    resp_bulk(answer, text_digits((int64_t)(now_ms / 1000), room));
+    resp_bulk(answer, text_digits((int64_t)(now_ms % 1000 * 1000), room));
 }
 
 bool redis_apply(const struct redis_action *action, struct redis_state *state, bool resp3,
@@ -195,6 +238,10 @@ bool redis_apply(const struct redis_action *action, struct redis_state *state, b
         resp_status(answer, state->exists ? "string" : "none");
     else if (action->answer == ANSWER_TTL || action->answer == ANSWER_EXPIRY)
         resp_integer(answer, shown_time(action, state));
+    else if (action->answer == ANSWER_RANGE)
+        resp_bulk(answer, range_of(state->value, action->number, action->last));
+    else if (action->answer == ANSWER_CLOCK)
+        write_clock(state->now_ms, answer);
     return held;
 }
 
@@ -225,6 +272,8 @@ enum redis_plan redis_plan_of(const struct redis_action *action)
                    : PLAN_MODIFY;
     case CHANGE_APPEND:
     case CHANGE_ADD_FLOAT:
+    case CHANGE_RANGE:
+    case CHANGE_SCRIPT:
         break;
     }
     return PLAN_MODIFY;

@@ -14,6 +14,8 @@ enum redis_change {
     CHANGE_APPEND,
     CHANGE_ADD,
     CHANGE_ADD_FLOAT,
+    CHANGE_RANGE,  /* writes `value` at the offset `number` */
+    CHANGE_SCRIPT, /* whatever the script does; a read-only one has CHANGE_NONE */
 };
 
 /* Bits; all that are set must hold. */
@@ -38,6 +40,9 @@ enum redis_answer {
     ANSWER_TYPE,
     ANSWER_TTL, /* this and the next are in units of `number` milliseconds */
     ANSWER_EXPIRY,
+    ANSWER_RANGE,  /* the bytes from `number` to `last` */
+    ANSWER_CLOCK,  /* the cluster's time */
+    ANSWER_SCRIPT, /* `value` is its source, and `number` counts its keys; see script/script.h */
 };
 
 struct redis_action {
@@ -46,6 +51,7 @@ struct redis_action {
     enum redis_expiry expiry;
     unsigned conditions;
     int64_t number; /* the amount to add, or the expiry's milliseconds */
+    int64_t last;
     struct bytes value, expected;
 };
 
@@ -66,6 +72,9 @@ struct redis_state {
 /* Appends the command's answer. Returns whether the conditions held. */
 bool redis_apply(const struct redis_action *action, struct redis_state *state, bool resp3,
                  struct buffer *answer);
+
+/* Copies the value into `room`, unless it is there. */
+void redis_keep_value(struct redis_state *state);
 
 /* The one request to a register that does an action, without a read before it. */
 enum redis_plan {

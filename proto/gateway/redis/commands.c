@@ -3,44 +3,64 @@
  * The table of commands, and the arguments of those for strings and keys. Errors have Redis's
  * words, because programs match them. */
 #include "proto/base/memory.h"
-#include "proto/gateway/redis/session.h"
+#include "proto/gateway/redis/script/script.h"
 
 enum { LARGE_VALUE_SIZE = 64 << 10 };
 
-/* The keys are arguments 1, 1 + stride, and so on. With a stride of 2 each has its value behind it.
- */
-bool redis_add_steps(struct redis_command *command, const struct redis_action *action,
-                     unsigned count, unsigned stride)
+static bool check_key(struct redis_command *command, struct bytes key)
 {
-    for (unsigned i = 0; i < count; i++) {
-        const size_t size = command->arguments[1 + i * stride].size;
+    if (key.size > 0 && key.size <= SHOAL_KEY_SIZE_MAX)
+        return true;
+    resp_error(&command->answer, "LIMIT a key must have 1 to %d bytes", SHOAL_KEY_SIZE_MAX);
+    return false;
+}
 
-        if (size == 0 || size > SHOAL_KEY_SIZE_MAX) {
-            resp_error(&command->answer, "ERR a key must have 1 to %d bytes", SHOAL_KEY_SIZE_MAX);
-            return false;
-        }
+static struct redis_step step_of(const struct redis_command *command, struct bytes key,
+                                 const struct redis_action *action)
+{
+    /* The nodes must see a value that may be too large, even if the next command replaces it. */
+    const uint64_t offset = action->change == CHANGE_RANGE ? (uint64_t)action->number : 0;
+
+    return (struct redis_step){.command = command,
+                               .key = key,
+                               .action = *action,
+                               .plan = redis_plan_of(action),
+                               .alone = offset + action->value.size > LARGE_VALUE_SIZE};
+}
+
+void redis_add_step(struct redis_command *command, const struct redis_action *action,
+                    const struct bytes *key)
+{
+    if (key && !check_key(command, *key))
+        return;
+    command->only_step = step_of(command, key ? *key : bytes_of_string(""), action);
+    command->steps = &command->only_step;
+    command->step_count = 1;
+}
+
+static void add_step(struct redis_command *command, const struct redis_action *action)
+{
+    redis_add_step(command, action, &command->arguments[1]);
+}
+
+/* The keys are arguments 1, 1 + stride, and so on. With a stride of 2, each is followed by its
+ * value. */
+static void add_steps(struct redis_command *command, unsigned count, unsigned stride)
+{
+    struct redis_action action = command->spec->action;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (!check_key(command, command->arguments[1 + i * stride]))
+            return;
     }
     command->steps = count == 1 ? &command->only_step : mem_alloc(count * sizeof(*command->steps));
     command->step_count = count;
     redis_hold_bytes(command, (count - 1) * sizeof(*command->steps));
     for (unsigned i = 0; i < count; i++) {
-        struct redis_step *step = &command->steps[i];
-
-        step->key = command->arguments[1 + i * stride];
-        step->action = *action;
         if (stride == 2)
-            step->action.value = command->arguments[2 + i * stride];
-        step->plan = redis_plan_of(action);
-        /* The nodes must see a value that may be too large, even if the next command replaces it.
-         */
-        step->alone = step->action.value.size > LARGE_VALUE_SIZE;
+            action.value = command->arguments[2 + i * stride];
+        command->steps[i] = step_of(command, command->arguments[1 + i * stride], &action);
     }
-    return true;
-}
-
-static void add_step(struct redis_command *command, const struct redis_action *action)
-{
-    (void)redis_add_steps(command, action, 1, 1);
 }
 
 static bool read_integer(struct redis_command *command, struct bytes text, int64_t *ret_number)
@@ -69,7 +89,7 @@ static bool read_time(struct redis_command *command, struct bytes text, int64_t 
 
 static void each_key(struct redis_command *command)
 {
-    (void)redis_add_steps(command, &command->spec->action, command->count - 1, 1);
+    add_steps(command, command->count - 1, 1);
 }
 
 static void each_pair(struct redis_command *command)
@@ -77,7 +97,7 @@ static void each_pair(struct redis_command *command)
     if (command->count % 2 == 0)
         resp_error(&command->answer, "ERR wrong number of arguments for 'mset' command");
     else
-        (void)redis_add_steps(command, &command->spec->action, command->count / 2, 2);
+        add_steps(command, command->count / 2, 2);
 }
 
 static void delete_if_equal(struct redis_command *command)
@@ -108,6 +128,38 @@ static void set_expiring(struct redis_command *command)
     action.value = command->arguments[3];
     if (read_time(command, command->arguments[2], 1, &action))
         add_step(command, &action);
+}
+
+static void get_range(struct redis_command *command)
+{
+    struct redis_action action = command->spec->action;
+
+    if (read_integer(command, command->arguments[2], &action.number) &&
+        read_integer(command, command->arguments[3], &action.last))
+        add_step(command, &action);
+}
+
+static void set_range(struct redis_command *command)
+{
+    struct redis_action action = command->spec->action;
+
+    if (!read_integer(command, command->arguments[2], &action.number))
+        return;
+    if (action.number < 0) {
+        resp_error(&command->answer, "ERR offset is out of range");
+        return;
+    }
+    action.value = command->arguments[3];
+    if (action.value.size == 0) /* it does not even create the key */
+        action.change = CHANGE_NONE;
+    else /* a short request can make a long value */
+        redis_hold_bytes(command, (size_t)MIN(action.number, (int64_t)SHOAL_VALUE_SIZE_MAX));
+    add_step(command, &action);
+}
+
+static void without_key(struct redis_command *command)
+{
+    redis_add_step(command, &command->spec->action, NULL);
 }
 
 /* --- the options of SET and GETEX --- */
@@ -217,10 +269,13 @@ static void expire(struct redis_command *command)
 
 /* clang-format off */
 #define KEYS(name_, arity_, begin_, shape_, change_, answer_, expiry_, conditions_, number_)       \
-    {.name = (name_), .arity = (arity_), .traits = REDIS_QUEUED, .begin = (begin_),                \
-     .shape = SHAPE_##shape_,                                                                      \
+    {.name = (name_), .arity = (arity_), .traits = REDIS_QUEUED | REDIS_SCRIPTED,                  \
+     .begin = (begin_), .shape = SHAPE_##shape_,                                                   \
      .action = {.change = CHANGE_##change_, .answer = ANSWER_##answer_,                            \
                 .expiry = EXPIRY_##expiry_, .conditions = (conditions_), .number = (number_)}}
+#define SCRIPT(name_, begin_, change_)                                                             \
+    {.name = (name_), .arity = -3, .traits = REDIS_QUEUED, .begin = (begin_),                      \
+     .action = {.change = CHANGE_##change_, .answer = ANSWER_SCRIPT}}
 #define OTHER(name_, arity_, begin_, traits_)                                                      \
     {.name = (name_), .arity = (arity_), .traits = (traits_), .begin = (begin_)}
 
@@ -256,6 +311,14 @@ static const struct redis_spec specs[] = {
     KEYS("pttl",         2, each_key,        FIRST, NONE,      TTL,       KEEP,  0,           1),
     KEYS("expiretime",   2, each_key,        FIRST, NONE,      EXPIRY,    KEEP,  0,           1000),
     KEYS("pexpiretime",  2, each_key,        FIRST, NONE,      EXPIRY,    KEEP,  0,           1),
+    KEYS("getrange",     4, get_range,       FIRST, NONE,      RANGE,     KEEP,  0,           0),
+    KEYS("setrange",     4, set_range,       FIRST, RANGE,     LENGTH,    KEEP,  0,           0),
+    KEYS("time",         1, without_key,     FIRST, NONE,      CLOCK,     KEEP,  0,           0),
+    SCRIPT("evalsha",    redis_evalsha, SCRIPT),
+    SCRIPT("eval",       redis_eval,    SCRIPT),
+    SCRIPT("evalsha_ro", redis_evalsha, NONE),
+    SCRIPT("eval_ro",    redis_eval,    NONE),
+    OTHER("script",  -2, redis_script,    0),
     OTHER("watch",   -2, redis_watch,     REDIS_BARRIER),
     OTHER("unwatch",  1, redis_unwatch,   REDIS_QUEUED),
     OTHER("multi",    1, redis_multi,     0),
@@ -265,8 +328,9 @@ static const struct redis_spec specs[] = {
     OTHER("keys",     2, redis_list_keys, REDIS_BARRIER),
     OTHER("dbsize",   1, redis_dbsize,    REDIS_BARRIER),
     OTHER("flushdb", -1, redis_flushdb,   REDIS_BARRIER),
-    OTHER("ping",    -1, redis_ping,      REDIS_QUEUED),
-    OTHER("echo",     2, redis_echo,      REDIS_QUEUED),
+    OTHER("flushall", -1, redis_flushall, REDIS_BARRIER),
+    OTHER("ping",    -1, redis_ping,      REDIS_QUEUED | REDIS_SCRIPTED),
+    OTHER("echo",     2, redis_echo,      REDIS_QUEUED | REDIS_SCRIPTED),
     OTHER("info",    -1, redis_info,      REDIS_QUEUED),
     OTHER("client",  -2, redis_client,    0),
     OTHER("auth",    -2, redis_greet,     REDIS_BARRIER),
@@ -284,4 +348,22 @@ const struct redis_spec *redis_find(struct bytes name)
             return &specs[i];
     }
     return NULL;
+}
+
+/* Libraries and tools try these to learn about the server, and go on without them. Hosted Redis
+ * services disable them too, with this code. Any other command would have done work that the
+ * application relies on, so its refusal needs a code that no client hides. */
+void redis_refuse_unknown(struct redis_command *command)
+{
+    static const char *const probes[] = {"acl",     "cluster",  "command", "config",
+                                         "latency", "memory",   "module",  "readonly",
+                                         "role",    "sentinel", "slowlog"};
+    const char *code = "UNSUPPORTED";
+
+    for (size_t i = 0; i < ARRAY_SIZE(probes); i++)
+        code = text_is(command->arguments[0], probes[i]) ? "ERR" : code;
+    resp_error(&command->answer,
+               "%s unknown command '%.*s': the Shoal gateway serves strings and keys, but no "
+               "hashes, lists, sets or pub/sub",
+               code, RESP_SHOWN(command->arguments[0]));
 }

@@ -5,9 +5,6 @@
 
 #include <stdio.h>
 
-/* Clients choose commands and options by this version. */
-#define REDIS_VERSION "7.2.0"
-
 enum { NAME_SIZE_MAX = 256 };
 
 void redis_echo(struct redis_command *command)
@@ -34,14 +31,14 @@ void redis_quit(struct redis_command *command)
 
 void redis_select(struct redis_command *command)
 {
-    const size_t size = strlen(command->session->connection->gateway->settings->redis_bucket);
     int64_t database;
 
     if (!resp_to_integer(command->arguments[1], &database)) {
         resp_error(&command->answer, RESP_NO_INTEGER);
-    } else if (database < 0 || database >= REDIS_DATABASES ||
-               (database > 0 && size + strlen(".15") > SHOAL_BUCKET_SIZE_MAX)) {
+    } else if (database < 0 || database >= REDIS_DATABASES) {
         resp_error(&command->answer, "ERR DB index is out of range");
+    } else if (database >= redis_database_count(command->session)) {
+        resp_error(&command->answer, "LIMIT the name in --redis-bucket is too long for databases");
     } else {
         command->session->database = (unsigned)database;
         resp_status(&command->answer, "OK");
@@ -76,7 +73,7 @@ static bool check_name(struct redis_command *command, struct bytes name)
             resp_error(&command->answer,
                        "ERR Client names cannot contain spaces, newlines or special characters.");
         } else if (i == NAME_SIZE_MAX) {
-            resp_error(&command->answer, "ERR a client's name may have %d bytes", NAME_SIZE_MAX);
+            resp_error(&command->answer, "LIMIT a client's name may have %d bytes", NAME_SIZE_MAX);
         }
     }
     return command->answer.size == 0;

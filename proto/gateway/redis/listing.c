@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * SCAN, KEYS, DBSIZE and FLUSHDB go through the pages of `list` or `drop`.
+ * SCAN, KEYS, DBSIZE, FLUSHDB and FLUSHALL go through the pages of `list` or `drop`. A SCAN asks
+ * for COUNT keys in all, however few of them match. For each key that a page may have, a node looks
+ * at a bounded number of others, so the work of a SCAN is in proportion to its COUNT.
  *
  * A Redis cursor is a number, and JavaScript's clients keep only 53 bits of it. So it has the top
  * 53 bits of the ring position in the cluster's cursor, and any gateway can continue with it. */
@@ -8,11 +10,12 @@
 #include "proto/client/lib/route.h"
 #include "proto/gateway/redis/session.h"
 #include "proto/wire/list_cursor.h"
+#include "proto/wire/rpc.h"
 
 enum {
     CURSOR_SHIFT = 64 - 53,
     SCAN_COUNT = 10,
-    SCAN_PAGES_MAX = 16,
+    SCAN_COUNT_MAX = 16 * RPC_PAGE_KEYS_MAX,
     PATTERN_SIZE_MAX = SHOAL_KEY_SIZE_MAX,
 };
 
@@ -22,7 +25,9 @@ struct redis_listing {
     enum job job;
     struct bytes pattern;
     uint64_t position; /* SCAN: where it begins, until the cluster's cursor for that is known */
-    uint64_t wanted, found, pages;
+    uint64_t wanted;   /* SCAN: what is left of its COUNT */
+    uint64_t found, pages;
+    unsigned database, last_database;
     uint64_t deadline_us; /* for repeating the present page */
     struct shoal_page page;
     struct buffer keys;
@@ -117,7 +122,8 @@ static void ask(struct redis_session *session)
 {
     const struct redis_listing *listing = session->listing;
     char room[SHOAL_BUCKET_SIZE_MAX + 1];
-    const struct bytes bucket = redis_bucket(session, room), prefix = prefix_of(listing->pattern);
+    const struct bytes bucket = redis_bucket(session, listing->database, room),
+                       prefix = prefix_of(listing->pattern);
     struct shoal_request request = {.method = listing->job == JOB_FLUSH ? SHOAL_DROP : SHOAL_LIST,
                                     .bucket = shoal_view(bucket.data, bucket.size),
                                     .key = shoal_view(prefix.data, prefix.size),
@@ -125,6 +131,10 @@ static void ask(struct redis_session *session)
                                         shoal_view(listing->page.cursor, listing->page.cursor_size),
                                     .options = {.set = SHOAL_OPTION_REGISTERS}};
 
+    if (listing->job == JOB_SCAN) {
+        request.options.set |= SHOAL_OPTION_LIMIT;
+        request.options.n = (int32_t)MIN(listing->wanted, (uint64_t)RPC_PAGE_KEYS_MAX);
+    }
     if (listing->position > 0) /* the cursor's checksum needs the ring's seed */
         request = (struct shoal_request){.method = SHOAL_LAYOUT};
     GATEWAY_SUBMIT(&session->call, shoal_submit, &request);
@@ -140,7 +150,8 @@ static bool take_layout(struct redis_session *session, const struct shoal_reply 
         return false;
     bytes_store64(listing->page.cursor, listing->position);
     bytes_store64(listing->page.cursor + 8,
-                  list_cursor_check(route.ring_seed, listing->position, redis_bucket(session, room),
+                  list_cursor_check(route.ring_seed, listing->position,
+                                    redis_bucket(session, listing->database, room),
                                     prefix_of(listing->pattern), true));
     listing->page.cursor_size = LIST_CURSOR_SIZE;
     listing->position = 0;
@@ -156,6 +167,7 @@ static bool take_page(struct redis_command *command, const struct shoal_reply *r
     if (!shoal_page_open(reply, &listing->page))
         return false;
     listing->pages++;
+    listing->wanted -= MIN(listing->wanted, (uint64_t)RPC_PAGE_KEYS_MAX);
     command->wrote |= listing->job == JOB_FLUSH && listing->page.count > 0;
     while (listing->job != JOB_FLUSH && shoal_page_next(&listing->page, &entry)) {
         const struct bytes key = bytes_of(entry.key.data, entry.key.size);
@@ -203,9 +215,9 @@ static bool take_reply(struct redis_command *command, const struct shoal_reply *
 
     if (!(reply->method == SHOAL_LAYOUT ? take_layout(session, reply) : take_page(command, reply)))
         redis_fail(command, "malformed", "a node's answer cannot be read");
-    else if (listing->page.cursor_size == 0 ||
-             (listing->job == JOB_SCAN &&
-              (listing->found >= listing->wanted || listing->pages == SCAN_PAGES_MAX)))
+    else if (listing->page.cursor_size == 0 && listing->database < listing->last_database)
+        listing->database++;
+    else if (listing->page.cursor_size == 0 || (listing->job == JOB_SCAN && listing->wanted == 0))
         write_result(command);
     else if (listing->keys.size > gateway_answer_max(session->connection->gateway))
         redis_fail(command, "too_large", "the answer would be too large; use SCAN");
@@ -259,9 +271,11 @@ static void begin(struct redis_command *command, struct redis_listing listing)
     struct redis_session *session = command->session;
 
     if (listing.pattern.size > PATTERN_SIZE_MAX) {
-        resp_error(&command->answer, "ERR a pattern may have at most %d bytes", PATTERN_SIZE_MAX);
+        resp_error(&command->answer, "LIMIT a pattern may have at most %d bytes", PATTERN_SIZE_MAX);
         return;
     }
+    if (listing.last_database == 0)
+        listing.database = listing.last_database = session->database;
     session->listing = mem_copy(&listing, sizeof(listing));
     renew_deadline(session);
     session->call.done = call_done;
@@ -295,7 +309,7 @@ void redis_scan(struct redis_command *command)
     if (command->answer.size > 0)
         return;
     listing.position = (uint64_t)cursor << CURSOR_SHIFT;
-    listing.wanted = (uint64_t)count;
+    listing.wanted = (uint64_t)MIN(count, (int64_t)SCAN_COUNT_MAX);
     if (strings) {
         begin(command, listing);
         return;
@@ -315,13 +329,29 @@ void redis_dbsize(struct redis_command *command)
     begin(command, (struct redis_listing){.job = JOB_COUNT, .pattern = bytes_of_string("*")});
 }
 
-void redis_flushdb(struct redis_command *command)
+bool redis_has_flush_options(const struct redis_command *command, unsigned first)
 {
     const struct bytes last = command->arguments[command->count - 1];
 
-    if (command->count == 1 ||
-        (command->count == 2 && (text_is(last, "sync") || text_is(last, "async"))))
-        begin(command, (struct redis_listing){.job = JOB_FLUSH});
+    return command->count == first ||
+           (command->count == first + 1 && (text_is(last, "sync") || text_is(last, "async")));
+}
+
+/* With a `last_database` of 0, it flushes the one that is selected. */
+static void flush(struct redis_command *command, unsigned last_database)
+{
+    if (redis_has_flush_options(command, 1))
+        begin(command, (struct redis_listing){.job = JOB_FLUSH, .last_database = last_database});
     else
         resp_error(&command->answer, RESP_SYNTAX_ERROR);
+}
+
+void redis_flushdb(struct redis_command *command)
+{
+    flush(command, 0);
+}
+
+void redis_flushall(struct redis_command *command)
+{
+    flush(command, redis_database_count(command->session) - 1);
 }

@@ -169,7 +169,8 @@ int resp_scan(struct resp_scanner *scanner, struct bytes input)
         r = read_head(input, &scanner->size, &count);
         if (r == RESP_E_MALFORMED)
             return malformed(scanner, "invalid multibulk length");
-        if (count > RESP_ARGUMENTS_MAX)
+        scanner->is_too_long = count > RESP_ARGUMENTS_MAX;
+        if (scanner->is_too_long)
             return malformed(scanner, "a command may have at most 131072 arguments");
         scanner->count = (unsigned)MAX(count, 0);
     }

@@ -17,6 +17,7 @@ struct resp_scanner {
     unsigned count;      /* of arguments; an empty line has none */
     unsigned seen;       /* complete arguments */
     const char *problem; /* after RESP_E_MALFORMED */
+    bool is_too_long;    /* that problem is only our limit on arguments */
 };
 
 /* `input` begins with the request. 0: the request is complete; zero the scanner before the next. */

@@ -8,6 +8,7 @@
  * steps of its connection for that key. The connection begins no new commands, and queues those
  * steps again, in the order of their commands, as it gets room for them. */
 #include "proto/gateway/redis/keys.h"
+#include "proto/gateway/redis/script/script.h"
 
 enum {
     REQUEST_COPIES = 3, /* the command, libshoal's request, and the buffer of its link */
@@ -124,6 +125,8 @@ static bool resume(struct redis_command *root)
 
 void redis_resume(struct redis_session *session)
 {
+    if (session->postponed > 0 && script_rests(session))
+        return;
     for (struct redis_command *root = TAILQ_FIRST(&session->commands); session->postponed > 0;
          root = TAILQ_NEXT(root, link)) {
         assert(root);

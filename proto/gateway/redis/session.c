@@ -12,15 +12,27 @@ enum {
     STRANGER_REQUEST_SIZE_MAX = 16 << 10, /* before AUTH, if the nodes ask for tokens */
 };
 
-struct bytes redis_bucket(const struct redis_session *session,
+struct bytes redis_bucket(const struct redis_session *session, unsigned database,
                           char room[static SHOAL_BUCKET_SIZE_MAX + 1])
 {
     const char *bucket = session->connection->gateway->settings->redis_bucket;
 
-    if (session->database == 0)
+    if (database == 0)
         return bytes_of_string(bucket);
-    (void)snprintf(room, SHOAL_BUCKET_SIZE_MAX + 1, "%s.%u", bucket, session->database);
+    (void)snprintf(room, SHOAL_BUCKET_SIZE_MAX + 1, "%s.%u", bucket, database);
     return bytes_of_string(room);
+}
+
+unsigned redis_database_count(const struct redis_session *session)
+{
+    const size_t size = strlen(session->connection->gateway->settings->redis_bucket);
+
+    return size + strlen(".15") > SHOAL_BUCKET_SIZE_MAX ? 1 : REDIS_DATABASES;
+}
+
+bool redis_is_stranger(const struct redis_session *session)
+{
+    return session->token.size == 0 && session->connection->gateway->guarded;
 }
 
 /* --- commands --- */
@@ -49,6 +61,19 @@ static struct redis_command *command_new(struct redis_session *session, struct b
     return command;
 }
 
+struct redis_command *redis_command_of(struct redis_session *session, const struct bytes *arguments,
+                                       unsigned count)
+{
+    struct redis_command *command = mem_alloc(sizeof(*command) + count * sizeof(*arguments));
+
+    command->session = session;
+    command->spec = redis_find(arguments[0]);
+    command->count = count;
+    memcpy(command->arguments, arguments, count * sizeof(*arguments));
+    TAILQ_INIT(&command->queued);
+    return command;
+}
+
 static void free_one(struct redis_command *command)
 {
     for (unsigned i = 0; i < command->step_count; i++) {
@@ -57,6 +82,7 @@ static void free_one(struct redis_command *command)
     }
     command->session->connection->held -= command->size + command->answer_size + command->reserved;
     buffer_fini(&command->answer);
+    mem_free(command->source);
     if (command->steps != &command->only_step)
         mem_free(command->steps);
     mem_free(command);
@@ -94,15 +120,28 @@ void redis_continue(struct redis_command *command)
 
 /* --- answers --- */
 
-/* Clients repeat whole pipelines after TRYAGAIN, LOADING and the like, so those are not used. */
+/* The code ERR is only for what Redis would refuse too. phpredis turns such an error into `false`,
+ * which applications take for a missing key. Where Redis would have done the work, we answer with
+ * LIMIT, UNSUPPORTED or another code of our own. Clients repeat whole pipelines after TRYAGAIN,
+ * LOADING and the like, so those are not used either. */
 const char *redis_error_code(const char *code, bool has_token)
 {
     if (strcmp(code, "unauthorized") == 0)
         return has_token ? "NOPERM" : "NOAUTH";
     if (strcmp(code, "too_large") == 0 || strcmp(code, "bad_request") == 0)
-        return "ERR";
+        return strcmp(code, "too_large") == 0 ? "LIMIT" : "UNSUPPORTED";
     return strcmp(code, "disk_full") == 0 || strcmp(code, "memory_full") == 0 ? "OOM"
                                                                               : "UNAVAILABLE";
+}
+
+static bool has_code(struct bytes answer, const char *start)
+{
+    return answer.size >= strlen(start) && memcmp(answer.data, start, strlen(start)) == 0;
+}
+
+bool redis_is_refusal(struct bytes answer)
+{
+    return has_code(answer, "-LIMIT ") || has_code(answer, "-UNSUPPORTED ");
 }
 
 void redis_fail(struct redis_command *command, const char *code, const char *message)
@@ -137,14 +176,21 @@ static bool write_steps(const struct redis_command *command, struct buffer *outp
     return true;
 }
 
-static bool write_transaction(const struct redis_command *exec, struct buffer *output)
+static size_t count_queued(const struct redis_command *exec)
 {
     const struct redis_command *command;
     size_t count = 0;
 
     TAILQ_FOREACH(command, &exec->queued, link)
     count++;
-    resp_array(output, count);
+    return count;
+}
+
+static bool write_transaction(const struct redis_command *exec, struct buffer *output)
+{
+    const struct redis_command *command;
+
+    resp_array(output, count_queued(exec));
     TAILQ_FOREACH(command, &exec->queued, link)
     {
         buffer_append(output, command->answer.data, command->answer.size);
@@ -154,7 +200,7 @@ static bool write_transaction(const struct redis_command *exec, struct buffer *o
     return true;
 }
 
-static void write_answer(const struct redis_command *command, struct buffer *output)
+void redis_write_answer(const struct redis_command *command, struct buffer *output)
 {
     const struct buffer *answer = &command->answer;
     const size_t start = output->size;
@@ -173,8 +219,28 @@ static void write_answer(const struct redis_command *command, struct buffer *out
                                                                                        output)) {
         output->size = start;
         resp_error(output, "%s the answer would exceed %zu MiB",
-                   command->wrote ? "UNKNOWN the command has taken effect, but" : "ERR",
+                   command->wrote ? "UNKNOWN the command has taken effect, but" : "LIMIT",
                    gateway_answer_max(command->session->connection->gateway) >> 20);
+    }
+}
+
+/* phpredis does not expect an error as the answer to EXEC. It waits for one answer for each queued
+ * command, until its timeout. ioredis in turn rejects a promise for such an error, but not for
+ * errors within the array. They differ in that phpredis waits for each QUEUED before it sends more.
+ */
+static void spread_error(const struct redis_command *exec, struct buffer *output, size_t start)
+{
+    CLEANUP(buffer_fini) struct buffer error = {0};
+    const struct redis_command *command;
+
+    if (!exec->in_lockstep || TAILQ_EMPTY(&exec->queued))
+        return;
+    buffer_append(&error, output->data + start, output->size - start);
+    output->size = start;
+    resp_array(output, count_queued(exec));
+    TAILQ_FOREACH(command, &exec->queued, link)
+    {
+        buffer_append(output, error.data, error.size);
     }
 }
 
@@ -187,9 +253,11 @@ static void answer_ready(struct redis_session *session)
         const size_t start = connection->output.size;
         enum gateway_result result = GATEWAY_DONE;
 
-        write_answer(command, &connection->output);
-        if (connection->output.data[start] == '-')
+        redis_write_answer(command, &connection->output);
+        if (connection->output.data[start] == '-') {
             result = command->cluster_failed ? GATEWAY_SERVER_ERROR : GATEWAY_CLIENT_ERROR;
+            spread_error(command, &connection->output, start);
+        }
         gateway_request_ended(connection, result, command->began_us);
         session->typical_size =
             MAX((connection->output.size - start) / MAX(command->step_count, 1U),
@@ -217,20 +285,24 @@ static struct buffer *new_answer(struct redis_session *session)
     return &expect_answer(command_new(session, bytes_of(NULL, 0), 0))->answer;
 }
 
+bool redis_has_arity(const struct redis_command *command)
+{
+    const int arity = command->spec->arity, count = (int)command->count;
+
+    return arity > 0 ? count == arity : count >= -arity;
+}
+
 static bool is_refused(struct redis_command *command)
 {
     const struct redis_spec *spec = command->spec;
-    const int count = (int)command->count;
 
     if (!spec) {
-        resp_error(&command->answer,
-                   "ERR unknown command '%.*s': the Shoal gateway serves strings and keys, but no "
-                   "hashes, lists, sets, scripts or pub/sub",
-                   RESP_SHOWN(command->arguments[0]));
-    } else if (spec->arity > 0 ? count != spec->arity : count < -spec->arity) {
+        redis_refuse_unknown(command);
+    } else if (!redis_has_arity(command)) {
         resp_error(&command->answer, "ERR wrong number of arguments for '%s' command", spec->name);
     } else if (command->session->in_multi && !(spec->traits & (REDIS_QUEUED | REDIS_NOT_QUEUED))) {
-        resp_error(&command->answer, "ERR Command '%s' not allowed inside a transaction",
+        resp_error(&command->answer, "%s Command '%s' not allowed inside a transaction",
+                   spec->begin == redis_multi || spec->begin == redis_watch ? "ERR" : "UNSUPPORTED",
                    spec->name);
     }
     return command->answer.size > 0;
@@ -265,11 +337,10 @@ static void begin(struct redis_command *command)
 /* Why a request of this size is not received, or NULL. */
 static const char *size_problem(const struct redis_session *session, size_t size)
 {
-    if (size > STRANGER_REQUEST_SIZE_MAX && session->token.size == 0 &&
-        session->connection->gateway->guarded)
-        return "NOAUTH Authentication required.";
+    if (size > STRANGER_REQUEST_SIZE_MAX && redis_is_stranger(session))
+        return REDIS_NO_AUTH;
     if (size > GATEWAY_REQUEST_SIZE_MAX)
-        return "ERR Protocol error: a request may have at most 16 MiB";
+        return "LIMIT Protocol error: a request may have at most 16 MiB";
     if (redis_request_memory(&session->scanner) > gateway_room_max(session->connection->gateway))
         return "OOM a request of this size needs a gateway with a higher --max-memory-mib";
     return NULL;
@@ -291,7 +362,8 @@ static enum parsed parse(struct redis_session *session, struct reader *input)
         problem = "OOM other large requests and answers fill the gateway's memory";
     }
     if (r == RESP_E_MALFORMED)
-        resp_error(new_answer(session), "ERR Protocol error: %s", scanner->problem);
+        resp_error(new_answer(session), "%s Protocol error: %s",
+                   scanner->is_too_long ? "LIMIT" : "ERR", scanner->problem);
     else if (problem)
         resp_error(new_answer(session), "%s", problem);
     session->closing = r == RESP_E_MALFORMED || problem;
@@ -303,6 +375,7 @@ static enum parsed parse(struct redis_session *session, struct reader *input)
     if (scanner->count > 0) {
         gateway_request_began(session->connection);
         session->next = command_new(session, request, scanner->count);
+        session->next->in_lockstep = session->load == 0 && session->connection->output.size == 0;
     }
     *scanner = (struct resp_scanner){0};
     return PARSED_WHOLE;
@@ -391,8 +464,9 @@ const struct gateway_protocol redis_protocol = {
     .name = "redis",
     .state_size = sizeof(struct redis_session),
     .refusal = "-ERR max number of clients reached\r\n",
-    .needs_tls = "-ERR this gateway requires TLS\r\n",
+    .needs_tls = "-UNSUPPORTED this gateway requires TLS\r\n",
     .output_max = REDIS_OUTPUT_MAX,
+    .finishes_input = true,
     .advance = advance,
     .orphaned = orphaned,
     .end = end,

@@ -12,7 +12,8 @@
  *     room.c          lets requests and answers wait for the memory budget
  *     transaction.c   WATCH, MULTI and EXEC
  *     connect.c       what clients send to connect
- *     listing.c       SCAN, KEYS, DBSIZE and FLUSHDB */
+ *     listing.c       SCAN, KEYS, DBSIZE, FLUSHDB and FLUSHALL
+ *     script/         EVAL and the other commands for Lua scripts */
 #pragma once
 
 #include "proto/gateway/gateway.h"
@@ -26,12 +27,19 @@ enum {
     REDIS_TIMEOUT_US = SHOAL_TIMEOUT_MS_DEFAULT * 1000,
 };
 
+/* Clients choose commands and options by this version. */
+#define REDIS_VERSION        "7.2.0"
+#define REDIS_VERSION_NUMBER 0x070200
+
+#define REDIS_NO_AUTH "NOAUTH Authentication required."
+
 struct redis_command;
 
 enum redis_trait {
     REDIS_BARRIER = 1 << 0,    /* waits for the earlier commands, and the later ones wait for it */
     REDIS_QUEUED = 1 << 1,     /* a transaction may have it */
     REDIS_NOT_QUEUED = 1 << 2, /* it runs at once, even after MULTI */
+    REDIS_SCRIPTED = 1 << 3,   /* a script may call it */
 };
 
 /* How the answers of a command's steps become one. */
@@ -49,9 +57,10 @@ struct redis_spec {
 
 struct redis_step {
     TAILQ_ENTRY(redis_step) link;
+    const struct redis_command *command;
     struct redis_command *root; /* its command, or the EXEC that has that */
     struct redis_key *queue;    /* NULL unless it is queued */
-    struct bytes key;
+    struct bytes key;           /* empty: it needs only the cluster's time, and a valid token */
     struct redis_action action;
     enum redis_plan plan;
     bool is_guard; /* aborts its EXEC unless the key has the version `action.number` */
@@ -81,6 +90,8 @@ struct redis_command {
     bool wrote, may_have_written;
     bool aborted;                 /* EXEC: the watched key has changed */
     struct redis_commands queued; /* EXEC */
+    bool in_lockstep;             /* all earlier answers had been sent when it arrived */
+    void *source;                 /* EVAL: its copy of the script */
     unsigned step_count;
     struct redis_step *steps, only_step; /* most commands need no array */
     unsigned count;
@@ -114,7 +125,11 @@ struct redis_session {
     bool in_multi, multi_failed;
     struct redis_commands queued;
     size_t queued_size;
+    struct bytes queued_key; /* the first one in `queued` */
     struct redis_watch watch;
+
+    uint64_t rests_until_us; /* after a slow script */
+    struct gateway_call rest;
 
     /* Of the barrier that is under way. */
     struct gateway_call call;
@@ -122,6 +137,16 @@ struct redis_session {
 };
 
 /* session.c */
+/* A command that a script calls. It has views of the arguments, and is never queued. */
+struct redis_command *redis_command_of(struct redis_session *session, const struct bytes *arguments,
+                                       unsigned count);
+unsigned
+redis_database_count(const struct redis_session *session); /* 1 if their names are too long */
+bool redis_has_arity(const struct redis_command *command);
+bool redis_is_stranger(const struct redis_session *session); /* it lacks a token that it needs */
+void redis_write_answer(const struct redis_command *command, struct buffer *output);
+/* Whether this answer refuses what Redis would have done; see redis_error_code. */
+bool redis_is_refusal(struct bytes answer);
 void redis_command_free(struct redis_command *command);
 void redis_commands_free(struct redis_commands *commands);
 void redis_hold_bytes(struct redis_command *command, size_t size);
@@ -131,14 +156,15 @@ void redis_continue(struct redis_command *command);
 /* `code` is one of libshoal's. redis_fail makes the failure the answer, unless there is one. */
 const char *redis_error_code(const char *code, bool has_token);
 void redis_fail(struct redis_command *command, const char *code, const char *message);
-struct bytes redis_bucket(const struct redis_session *session,
+struct bytes redis_bucket(const struct redis_session *session, unsigned database,
                           char room[static SHOAL_BUCKET_SIZE_MAX + 1]);
 
 /* commands.c */
 const struct redis_spec *redis_find(struct bytes name);
-/* False: a key is impossible, and the command has its answer. */
-bool redis_add_steps(struct redis_command *command, const struct redis_action *action,
-                     unsigned count, unsigned stride);
+void redis_refuse_unknown(struct redis_command *command);
+/* `key` may be NULL. If the key is impossible, the command gets its answer and no step. */
+void redis_add_step(struct redis_command *command, const struct redis_action *action,
+                    const struct bytes *key);
 
 /* keys.c; sessions share the queues. */
 void redis_keys_open(struct gateway *gateway);
@@ -186,4 +212,7 @@ void redis_scan(struct redis_command *command);
 void redis_list_keys(struct redis_command *command);
 void redis_dbsize(struct redis_command *command);
 void redis_flushdb(struct redis_command *command);
+void redis_flushall(struct redis_command *command);
+/* Whether the arguments from `first` on are SYNC, ASYNC or nothing. */
+bool redis_has_flush_options(const struct redis_command *command, unsigned first);
 void redis_listing_end(struct redis_session *session);

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * WATCH reads the register's version. EXEC queues the steps of all its commands at once, so one
- * turn of their key takes them all, behind a guard that compares the version. */
+ * turn of their key takes them all, behind a guard that compares the version.
+ *
+ * A command that cannot be part of the transaction is refused in place of its QUEUED, because that
+ * is where all clients look for an error. So a command is parsed as soon as it is queued. */
 #include "proto/base/memory.h"
+#include "proto/gateway/driver.h"
 #include "proto/gateway/redis/session.h"
 
 enum { TRANSACTION_SIZE_MAX = 32 << 20 };
@@ -27,7 +31,8 @@ void redis_watch(struct redis_command *command)
     for (unsigned i = 1; i < command->count; i++) {
         if (is_first ? !bytes_equal(command->arguments[1], command->arguments[i])
                      : !is_watched(session, command->arguments[i])) {
-            resp_error(&command->answer, "ERR the Shoal gateway can watch only one key at a time");
+            resp_error(&command->answer,
+                       "UNSUPPORTED the Shoal gateway can watch only one key at a time");
             session->watch.broken = true;
             return;
         }
@@ -37,7 +42,8 @@ void redis_watch(struct redis_command *command)
         return;
     }
     session->watch.broken = true; /* until the read has succeeded */
-    if (redis_add_steps(command, &(struct redis_action){.answer = ANSWER_OK}, 1, 1))
+    redis_add_step(command, &(struct redis_action){.answer = ANSWER_OK}, &command->arguments[1]);
+    if (command->step_count > 0)
         command->steps[0].plan = PLAN_WATCH;
 }
 
@@ -67,20 +73,77 @@ void redis_multi(struct redis_command *command)
     resp_status(&command->answer, "OK");
 }
 
+/* Many libraries hide this refusal, so the log must tell the operator what to do. */
+static const char *refuse_several_keys(struct gateway *gateway)
+{
+    if (!gateway->has_named_non_atomic) {
+        gateway->driver->log(
+            "warning: a Redis client's transaction over several keys was refused, because it would "
+            "not be atomic. Libraries often send MULTI around independent writes; if yours does, "
+            "start the gateway with --redis-non-atomic. Later refusals are not logged");
+    }
+    gateway->has_named_non_atomic = true;
+    return "UNSUPPORTED a transaction over several keys would not be atomic; `shoal gateway "
+           "--redis-non-atomic` accepts it";
+}
+
+/* Why the command cannot join the transaction, or NULL. */
+static const char *check_keys(const struct redis_command *command)
+{
+    struct redis_session *session = command->session;
+    struct gateway *gateway = session->connection->gateway;
+
+    for (unsigned i = 0; i < command->step_count; i++) {
+        const struct bytes key = command->steps[i].key;
+
+        if (key.size == 0)
+            continue;
+        if (session->queued_key.size == 0)
+            session->queued_key = key;
+        if (session->watch.key.size > 0 && !is_watched(session, key))
+            return "UNSUPPORTED after WATCH, a transaction may use only the watched key";
+        if (!bytes_equal(key, session->queued_key) && !gateway->settings->redis_non_atomic)
+            return refuse_several_keys(gateway);
+    }
+    return NULL;
+}
+
+/* False: `answer` has the refusal. */
+static bool admit(struct redis_command *command, struct buffer *answer)
+{
+    struct redis_session *session = command->session;
+    const char *problem;
+
+    if (redis_is_stranger(session)) {
+        resp_error(answer, REDIS_NO_AUTH);
+        return false;
+    }
+    command->spec->begin(command);
+    if (redis_is_refusal(buffer_bytes(&command->answer))) {
+        buffer_append(answer, command->answer.data, command->answer.size);
+        return false;
+    }
+    if (session->queued_size + command->size > TRANSACTION_SIZE_MAX)
+        problem = "LIMIT a transaction may take at most 32 MiB of memory";
+    else
+        problem = check_keys(command);
+    if (problem)
+        resp_error(answer, "%s", problem);
+    return !problem;
+}
+
 void redis_transaction_add(struct redis_command *command, struct buffer *answer)
 {
     struct redis_session *session = command->session;
-    const bool is_stranger = session->token.size == 0 && session->connection->gateway->guarded;
-    const size_t size = command->size + command->count * sizeof(struct redis_step);
+    const struct bytes queued_key = session->queued_key;
 
-    if (is_stranger || session->queued_size + size > TRANSACTION_SIZE_MAX) {
-        resp_error(answer, is_stranger ? "NOAUTH Authentication required."
-                                       : "ERR a transaction may take at most 32 MiB of memory");
+    if (!admit(command, answer)) {
         session->multi_failed = true;
+        session->queued_key = queued_key;
         redis_command_free(command);
         return;
     }
-    session->queued_size += size;
+    session->queued_size += command->size;
     TAILQ_INSERT_TAIL(&session->queued, command, link);
     resp_status(answer, "QUEUED");
 }
@@ -90,6 +153,7 @@ void redis_transaction_end(struct redis_session *session)
     redis_commands_free(&session->queued);
     session->in_multi = session->multi_failed = false;
     session->queued_size = 0;
+    session->queued_key = bytes_of(NULL, 0);
     forget_watch(session);
 }
 
@@ -103,33 +167,18 @@ void redis_discard(struct redis_command *command)
     resp_status(&command->answer, "OK");
 }
 
-/* Why the transaction cannot run, or NULL. Sets `ret_plan` to the plan for all its steps. */
-static const char *check_steps(const struct redis_command *exec, enum redis_plan *ret_plan)
+/* All steps of a transaction have one plan. */
+static enum redis_plan plan_of(const struct redis_command *exec)
 {
-    const struct redis_session *session = exec->session;
-    const struct redis_step *first = NULL;
     const struct redis_command *command;
+    bool only_reads = exec->session->watch.key.size == 0;
 
-    *ret_plan = session->watch.key.size > 0 ? PLAN_MODIFY : PLAN_READ;
-    if (session->watch.key.size > 0 && session->watch.database != session->database)
-        return "the watched key is in another database";
     TAILQ_FOREACH(command, &exec->queued, link)
     {
-        for (unsigned i = 0; i < command->step_count; i++) {
-            const struct redis_step *step = &command->steps[i];
-
-            first = first ? first : step;
-            if (step->plan != PLAN_READ)
-                *ret_plan = PLAN_MODIFY;
-            if (session->watch.key.size > 0 && !is_watched(session, step->key))
-                return "after WATCH, a transaction may use only the watched key";
-            if (!bytes_equal(step->key, first->key) &&
-                !session->connection->gateway->settings->redis_non_atomic)
-                return "it has several keys, and would not be atomic; `shoal gateway "
-                       "--redis-non-atomic` accepts that";
-        }
+        for (unsigned i = 0; i < command->step_count; i++)
+            only_reads &= command->steps[i].plan == PLAN_READ;
     }
-    return NULL;
+    return only_reads ? PLAN_READ : PLAN_MODIFY;
 }
 
 static void queue_guard(struct redis_command *exec)
@@ -150,17 +199,9 @@ static void queue_guard(struct redis_command *exec)
 static void run(struct redis_command *exec)
 {
     struct redis_session *session = exec->session;
+    const enum redis_plan plan = plan_of(exec);
     struct redis_command *command;
-    enum redis_plan plan;
-    const char *problem;
 
-    TAILQ_FOREACH(command, &exec->queued, link)
-    command->spec->begin(command);
-    problem = check_steps(exec, &plan);
-    if (problem) {
-        resp_error(&exec->answer, "EXECABORT Transaction discarded because %s", problem);
-        return;
-    }
     exec->aborted = session->watch.broken;
     if (exec->aborted)
         return;
@@ -175,16 +216,27 @@ static void run(struct redis_command *exec)
     }
 }
 
+/* Without its commands, the EXEC gets a single error, as in Redis (see spread_error). */
+static void abort_transaction(struct redis_command *exec, const char *cause)
+{
+    resp_error(&exec->answer, "EXECABORT Transaction discarded because %s", cause);
+    redis_commands_free(&exec->queued);
+}
+
 /* NOLINTNEXTLINE(readability-function-size): TAILQ_CONCAT nests deeply. */
 void redis_exec(struct redis_command *command)
 {
+    const struct redis_session *session = command->session;
+
     if (!command->session->in_multi) {
         resp_error(&command->answer, "ERR EXEC without MULTI");
         return;
     }
     TAILQ_CONCAT(&command->queued, &command->session->queued, link);
-    if (command->session->multi_failed)
-        resp_error(&command->answer, "EXECABORT Transaction discarded because of previous errors.");
+    if (session->multi_failed)
+        abort_transaction(command, "of previous errors.");
+    else if (session->watch.key.size > 0 && session->watch.database != session->database)
+        abort_transaction(command, "the watched key is in another database");
     else
         run(command);
     redis_transaction_end(command->session);

@@ -12,6 +12,7 @@
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_register.h"
 #include "proto/gateway/redis/keys.h"
+#include "proto/gateway/redis/script/script.h"
 #include "proto/wire/rpc.h"
 
 enum {
@@ -36,6 +37,7 @@ struct redis_turn {
     uint64_t version;                 /* that it has read */
     struct gateway_connection *payer; /* it holds `copies_size` while the turn writes */
     size_t copies_size;
+    uint64_t script_us; /* that the scripts of the command being applied have taken */
     struct gateway_call call;
     struct shoal_register_request request;
     struct shoal_reply read, failure;
@@ -143,7 +145,8 @@ static void take_steps(struct redis_turn *turn)
         }
         turn->taken++;
         turn->several_commands |= step->root != leader->root;
-        needs_clock |= step->action.expiry == EXPIRY_AT || step->action.answer == ANSWER_EXPIRY;
+        needs_clock |= step->action.expiry == EXPIRY_AT || step->action.answer == ANSWER_EXPIRY ||
+                       step->action.answer == ANSWER_SCRIPT;
         if (step->plan != turn->plan)
             turn->plan = PLAN_MODIFY;
     }
@@ -178,9 +181,16 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
     step->saw_value = turn->state.exists;
     if (step->is_guard)
         root->aborted = turn->state.changed || turn->version != (uint64_t)step->action.number;
-    if (root->aborted)
+    if (root->aborted && step->key.size > 0)
         return;
-    step->held = redis_apply(&step->action, &turn->state, root->session->resp3, &step->answer);
+    /* An MGET can name one large key many thousand times. Its answer is dropped in any case. */
+    if (step->action.change == CHANGE_NONE && step->action.answer == ANSWER_OLD_VALUE &&
+        root->answer_size + turn->state.value.size > gateway_answer_max(turn->key->keys->gateway))
+        return;
+    if (step->action.answer == ANSWER_SCRIPT)
+        step->held = script_apply(step, &turn->state, &turn->script_us);
+    else
+        step->held = redis_apply(&step->action, &turn->state, root->session->resp3, &step->answer);
     step->saw_value |= turn->state.exists;
     if (root->answer_size + step->answer.size > gateway_answer_max(turn->key->keys->gateway) ||
         root->session->connection->gone)
@@ -215,6 +225,16 @@ static bool command_fits(const struct redis_turn *turn, const struct redis_step 
     return redis_answer_fits(first->root, size);
 }
 
+static bool must_wait(const struct redis_turn *turn, const struct redis_step *first)
+{
+    for (const struct redis_step *step = first; step && step->root == first->root;
+         step = TAILQ_NEXT(step, link)) {
+        if (step->action.answer == ANSWER_SCRIPT && script_must_wait(first->root->session))
+            return true;
+    }
+    return !command_fits(turn, first);
+}
+
 /* Postpones the steps that were not applied, of the sessions that `search` has passed over. */
 static void postpone_rest(struct redis_turn *turn, uint64_t search, size_t size)
 {
@@ -243,10 +263,12 @@ static void apply_steps(struct redis_turn *turn, const struct shoal_register *ol
     while ((step = next_taken(turn, step, &left))) {
         struct redis_session *session = step->root->session;
 
-        if (step->root != last && session->passed_in != search && !command_fits(turn, step)) {
+        if (step->root != last && session->passed_in != search && must_wait(turn, step)) {
             session->passed_in = search;
-            unfit_size = MAX(unfit_size, turn->state.value.size);
+            unfit_size = MAX(unfit_size, turn->state.value.size + 1);
         }
+        if (step->root != last)
+            turn->script_us = 0;
         last = step->root;
         step->taken = session->passed_in != search;
         if (step->taken)
@@ -310,12 +332,18 @@ static void submit(struct redis_turn *turn)
     const uint64_t now_us = now_us_of(turn);
     char bucket[SHOAL_BUCKET_SIZE_MAX + 1];
     struct shoal_register_request request = turn->request;
-    const struct bytes name = redis_bucket(turn->call.connection->state, bucket);
+    /* For steps without a key, it stands in for the read: it tests the token and tells the time. */
+    struct shoal_request ping = {.method = SHOAL_PING};
+    const struct bytes name =
+        redis_bucket(turn->call.connection->state, turn->key->database, bucket);
 
     request.bucket = shoal_view(name.data, name.size);
     request.key = shoal_view(turn->key->name, turn->key->name_size);
     request.options.timeout_ms = (uint32_t)((turn->deadline_us - now_us + 999) / 1000);
-    GATEWAY_SUBMIT(&turn->call, shoal_register_submit, &request);
+    if (turn->key->name_size > 0)
+        GATEWAY_SUBMIT(&turn->call, shoal_register_submit, &request);
+    else
+        GATEWAY_SUBMIT(&turn->call, shoal_submit, &ping);
 }
 
 static void ask(struct redis_turn *turn, struct shoal_register_request request)
@@ -326,29 +354,40 @@ static void ask(struct redis_turn *turn, struct shoal_register_request request)
     submit(turn);
 }
 
-/* A put can only state a ttl, which begins when the put arrives. So each put that keeps an expiry
- * would delay it a little, and a busy key would never expire. Such a put therefore aims at a fixed
- * point early in the expiry's cell of a grid, and the next one finds the same cell. */
-static uint64_t ttl_of(const struct redis_state *state)
+static uint64_t ttl_until(const struct redis_state *state, uint64_t at_ms)
 {
-    uint64_t at_ms = state->expires_ms;
-
-    if (at_ms == 0)
-        return 0;
-    if (!state->expiry_set)
-        at_ms = at_ms - at_ms % EXPIRY_GRID_MS + EXPIRY_GRID_MS / 4;
     return MIN(MAX(at_ms, state->now_ms) - state->now_ms, TTL_MS_MAX);
+}
+
+/* While a node before 0.5 is a member, a put can only state a ttl, which begins when the put
+ * arrives. So each put that keeps an expiry would delay it a little, and a busy key would never
+ * expire. Such a put therefore aims at a fixed point early in the expiry's cell of a grid, and the
+ * next one finds the same cell unless the put travels for longer than the rest of the cell. */
+static void put_on_grid(struct redis_turn *turn)
+{
+    const uint64_t at_ms = turn->state.expires_ms;
+    struct shoal_register_request request = turn->request;
+
+    request.options.ttl_ms =
+        ttl_until(&turn->state, at_ms - at_ms % EXPIRY_GRID_MS + EXPIRY_GRID_MS / 4);
+    if (request.options.ttl_ms == 0) { /* that point has passed */
+        request.method = SHOAL_REGISTER_DELETE;
+        request.value = shoal_view(NULL, 0);
+    }
+    ask(turn, request);
 }
 
 static void write_state(struct redis_turn *turn, enum shoal_condition condition)
 {
     const struct redis_state *state = &turn->state;
+    const bool keeps_expiry = state->expires_ms && !state->expiry_set;
     struct shoal_register_request request = {
         .method = SHOAL_REGISTER_PUT,
-        .options = {.condition = condition, .version = turn->version, .ttl_ms = ttl_of(state)}};
+        .options = {.condition = condition,
+                    .version = turn->version,
+                    .ttl_ms = keeps_expiry ? SHOAL_TTL_KEEP : ttl_until(state, state->expires_ms)}};
 
-    /* The second case: the point on the grid has passed. */
-    if (!state->exists || (state->value_set && state->expires_ms && !request.options.ttl_ms)) {
+    if (!state->exists) {
         request.method = SHOAL_REGISTER_DELETE;
     } else if (!state->value_set && !state->expiry_set) {
         request.method = SHOAL_REGISTER_ADD; /* which keeps the expiry exactly */
@@ -437,6 +476,15 @@ static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
         end_turn(turn, splits ? END_SPLIT : END_FAILED);
 }
 
+/* A node before 0.5 does not know the option, and a later one refuses it while there is such a
+ * node. */
+static bool lacks_keep_ttl(const struct redis_turn *turn, const struct shoal_reply *reply)
+{
+    return turn->request.options.ttl_ms == SHOAL_TTL_KEEP && !turn->in_doubt &&
+           reply->may_apply != 1 &&
+           (strcmp(reply->code, "bad_request") == 0 || strcmp(reply->code, "refused") == 0);
+}
+
 static void call_done(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct redis_turn *turn = CONTAINER_OF(call, struct redis_turn, call);
@@ -451,6 +499,8 @@ static void call_done(struct gateway_call *call, struct shoal_reply *reply)
         take_sum(turn, reply);
     else if (reply->failed && strcmp(reply->code, "conflict") == 0)
         take_conflict(turn);
+    else if (reply->failed && lacks_keep_ttl(turn, reply))
+        put_on_grid(turn);
     else if (reply->failed)
         take_failure(turn, reply);
     else if (turn->request.method == SHOAL_REGISTER_GET)

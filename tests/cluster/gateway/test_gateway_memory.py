@@ -90,7 +90,8 @@ def test_a_crowd_of_large_requests_stays_within_the_budget(cluster):
         gateway.http(None, context)(204, 'PUT', f'/v1/keys/b/{name}', text)
 
     def get_many():
-        assert connect()('mget', *names) == [PAGE] * len(names)
+        values = connect()('mget', *names)
+        assert values == [PAGE] * len(names), values if isinstance(values, str) else 'wrong values'
 
     def set_many():
         assert connect()('mset', *(word for name in names[:4] for word in (name, PAGE))) == 'OK'

@@ -45,13 +45,15 @@ class Connection:
             return text if kind == '+' else Error(text)
         if kind == ':':
             return int(text)
+        if kind in '#,(':
+            return kind + text
         if kind == '_' or text == '-1':
             return None
-        if kind == '$':
+        if kind in '$=':
             data = self.file.read(int(text) + 2)
             self.raw += data
             return data[:-2]
-        assert kind in '*%', line
+        assert kind in '*%~', line
         if kind == '%':
             return {self._read(): self._read() for _ in range(int(text))}
         return [self._read() for _ in range(int(text))]

@@ -5,12 +5,14 @@ import contextlib
 import signal
 import socket
 import ssl
+import struct
 import time
 
 from clients.test_auth import start as start_with_tokens
 from harness.certificates import Authority
 from harness.cluster import run, wait_until
 from harness.faults import Faults
+from harness.proxy import Proxy
 from harness.redis_port import Error, add_gateway, encode, start
 
 MIB = 1 << 20
@@ -40,7 +42,7 @@ def test_native_clients_see_the_same_registers(cluster):
 
 
 def test_writes_keep_an_expiry_and_a_wrong_clock_changes_none(cluster):
-    (node,), plain = start(cluster, names='a')
+    (node,), _ = start(cluster, names='a')
     gateway = add_gateway(cluster, [node])
     Faults(gateway).clock_s = -3600
     redis, at_ms = gateway.start().connect(), int(time.time() + 1000) * 1000
@@ -52,8 +54,13 @@ def test_writes_keep_an_expiry_and_a_wrong_clock_changes_none(cluster):
     assert -1000 < first_ms - at_ms < 30000 and 900 < redis('ttl', 'k') <= 1030
     assert redis.pipeline('incr k', 'multi', 'incr k', 'expire k 5 nx', 'exec')[-1] == [3, 0]
     assert expiry_ms() == first_ms
-    # A put aims at a fixed point in its expiry's cell of 32 ms, so that delays do not add up.
-    redis = plain.connect()
+    for command in 'append k 1', 'set k 1 keepttl', 'incrbyfloat k 1', 'setrange k 1 x':
+        assert not isinstance(redis(*command.split()), Error) and expiry_ms() == first_ms
+    # A node before 0.5 lacks `keep_ttl`. A put then aims at a fixed point in its expiry's cell of 32 ms,
+    # so that delays do not add up.
+    old = Proxy(node)
+    old.unknown = ('keep_ttl',)
+    redis = add_gateway(cluster, [old], '--no-route').start().connect()
     for phase in range(0, 32, 2):
         assert redis('pexpireat', 'k', at_ms + phase) == 1
         point_ms, begun = expiry_ms() // 32 * 32 + 8, time.monotonic()
@@ -112,15 +119,61 @@ def test_a_transaction_over_several_keys_needs_the_flag(cluster):
     nodes, gateway = start(cluster, names='a')
     strict, loose = gateway.connect(), add_gateway(cluster, nodes, '--redis-non-atomic').start().connect()
     several = 'multi', 'mset a 1 b 2', 'expire a 100', 'expire b 100', 'exec', 'exists a b'
-    refusal, count = strict.pipeline(*several)[-2:]
-    assert refusal.code == 'EXECABORT' and '--redis-non-atomic' in refusal and count == 0
+    assert '--redis-non-atomic' not in gateway.log()
+    for _ in range(2):
+        _, refusal, first, second, result, count = strict.pipeline(*several)
+        assert refusal.code == second.code == 'UNSUPPORTED' and '--redis-non-atomic' in refusal
+        assert first == 'QUEUED' and result.code == 'EXECABORT' and count == 0
+    assert gateway.log().count('--redis-non-atomic') == 1
     assert loose.pipeline(*several)[-2:] == [['OK', 1, 1], 2]
     for redis in strict, loose:
         assert redis.pipeline('watch a', 'multi', 'del b', 'exec')[-1].code == 'EXECABORT'
         refusal, _, _, result = redis.pipeline('watch a b', 'multi', 'del a', 'exec')
         assert 'only one key' in refusal and result is None and redis('exists', 'a', 'b') == 2
-    for answer in strict.pipeline('hset h f v', 'eval x 0', 'subscribe c'):
-        assert 'strings and keys' in answer
+
+
+def test_only_what_redis_refuses_too_has_the_code_that_phpredis_hides(cluster):
+    (node,), _ = start(cluster, names='a')
+    proxy = Proxy(node)
+    redis = add_gateway(cluster, [proxy], '--no-route').start().connect()
+    for command in 'hset h f v', 'subscribe c', 'rename a b', 'watch a b':
+        assert redis(*command.split()).code == 'UNSUPPORTED'
+    for command in (['get', ''], ['keys', '*' * 2000], ['client', 'setname', 'n' * 300],
+                    ['setrange', 'k', 2 * MIB, 'x'], ['setrange', 'k', 2**62, 'x']):
+        assert redis(*command).code == 'LIMIT'
+    answers = redis.pipeline('unwatch', 'multi', 'dbsize', ['get', ''], 'exec')[2:]
+    assert [answer.code for answer in answers] == ['UNSUPPORTED', 'LIMIT', 'EXECABORT']
+    assert redis('config', 'get', 'save').startswith('ERR unknown command')
+    # A client that waits for each QUEUED also waits for one answer to each command.
+    proxy.faults['register_put'] = ['disk_full', 'planted', {'may_apply': False}]
+    transaction = 'multi', 'set k 1', 'expire k 10', 'exec'
+    assert redis.pipeline(*transaction)[-1].code == 'OOM'
+    assert [each.code for each in [redis(*command.split()) for command in transaction][-1]] == ['OOM', 'OOM']
+
+
+def test_flushall_empties_every_database(cluster):
+    _, gateway = start(cluster, names='a')
+    redis = gateway.connect()
+    redis.pipeline(*(each for database in (0, 15, 7) for each in (f'select {database}', 'set k 1')))
+    assert redis.pipeline('flushall async', 'set new 1') == ['OK', 'OK']
+    for database, keys in (0, []), (7, [b'new']), (15, []):
+        assert redis.pipeline(f'select {database}', 'keys *') == ['OK', keys]
+
+
+def test_commands_that_have_arrived_are_carried_out_after_their_client_has_left(cluster):
+    _, gateway = start(cluster, names='a')
+    redis = gateway.connect()
+    for name, linger in ('closed', 0), ('reset', 1):
+        leaves = gateway.connect()
+        gateway.pause()
+        leaves.send(*[['incr', name]] * 900, ['dbsize'], ['incr', name])
+        leaves.socket.sendall(encode('incr', name)[:-3])
+        leaves.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', linger, 0))
+        leaves.close()
+        gateway.resume()
+        wait_until('all whole commands have run', lambda: redis('get', name) == b'901')
+    wait_until('both connections have ended', lambda: b'connected_clients:1\r' in redis('info'))
+    assert redis('mget', 'closed', 'reset') == [b'901'] * 2
 
 
 def test_a_scan_goes_on_at_any_gateway(cluster):
@@ -131,10 +184,13 @@ def test_a_scan_goes_on_at_any_gateway(cluster):
     for pattern, wanted in ('*', keys), ('a:*', {key for key in keys if key < b'b'}):
         cursor, found, calls = None, set(), 0
         while cursor != b'0':
-            cursor, page = clients[calls % 2]('scan', cursor or 0, 'match', pattern)
+            cursor, page = clients[calls % 2]('scan', cursor or 0, 'match', pattern, 'count', 100)
             found, calls = found | set(page), calls + 1
-            assert int(cursor) < 2**53
+            assert int(cursor) < 2**53 and len(page) <= 100
         assert found == wanted and calls > 1
+    for pattern in '*nothing', 'nothing*':
+        cursor, page = clients[0]('scan', 0, 'match', pattern, 'count', 1)
+        assert cursor != b'0' and page == []
     assert clients[0]('set', 'a' * 1000, 1) == 'OK' and clients[0]('keys', 'a*' * 200 + 'b') == []
     assert clients[0].pipeline('dbsize', 'flushdb', 'keys *') == [2401, 'OK', []]
 
@@ -180,15 +236,16 @@ def test_what_passes_a_limit_is_refused_alone(cluster):
     for key in '', 'k' * 1025:
         assert '1 to 1024 bytes' in redis('mset', 'k', 1, key, 1) and redis('exists', 'k') == 0
     small, large, last = redis.pipeline('set k 1', ['set', 'k', bytes(MIB + 1)], 'incr k')
-    assert small == 'OK' and large.code == 'ERR' and last == 2, large
+    assert small == 'OK' and large.code == 'LIMIT' and last == 2, large
     assert redis('set', 'k', bytes(MIB)) == 'OK'
     large, size = redis.pipeline('append k x', 'strlen k')
-    assert large.code == 'ERR' and size == MIB
+    assert large.code == 'LIMIT' and size == MIB
     assert redis('mset', 'a', 1, 'b', bytes(MIB + 1)).code == 'UNKNOWN'
     assert '64 MiB' in redis('mget', *['k'] * 70)
-    for request in (b'*131073\r\n', b'*1\r\n$16777217\r\n', b'*1\r\n$-1\r\n', b'*1\r\n:1\r\n',
-                    b'*1\r\n$1\r\nabc'):
-        assert last_words(gateway, b'ping\r\n' + request).startswith(b'+PONG\r\n-ERR Protocol error'), request
+    for request, code in ((b'*131073\r\n', b'LIMIT'), (b'*1\r\n$16777217\r\n', b'LIMIT'),
+                          (b'*1\r\n$-1\r\n', b'ERR'), (b'*1\r\n:1\r\n', b'ERR'),
+                          (b'*1\r\n$1\r\nabc', b'ERR')):
+        assert last_words(gateway, b'ping\r\n' + request).startswith(b'+PONG\r\n-%s Protocol error' % code)
 
 
 def test_a_client_may_send_a_long_pipeline_before_it_reads(cluster):

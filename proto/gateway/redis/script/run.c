@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs one script in a fresh sandbox, and keeps slow scripts from holding up other clients.
+ *
+ * The gateway has one thread, so everyone waits while a script runs. The watchdog bounds one run.
+ * Two rules bound many runs: in one round of the event loop, no script begins after ROUND_US have
+ * been spent on scripts; and after a slow script, its connection rests for a multiple of that time.
+ * A script that may not begin is postponed like a step that finds no memory (../room.c). */
+#include "proto/base/memory.h"
+#include "proto/gateway/redis/script/private.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum {
+    ROUND_US = 45 * 1000,
+    SLOW_US = 5 * 1000, /* the script of a lock or a limiter takes a few microseconds */
+    REST_FACTOR = 3,
+    SUSPECT_US = 1000 * 1000, /* so long after its rest, a connection yields to the others */
+};
+
+/* --- the sandbox --- */
+
+static void *allocate(void *context, void *block, size_t size, size_t new_size)
+{
+    struct redis_scripts *scripts = context;
+    void *moved = script_heap_resize(scripts->heap, block, size, new_size);
+
+    if (!moved && new_size > 0) {
+        script_refuse(scripts->run, "LIMIT a script may use at most %d MiB of memory",
+                      SCRIPT_HEAP_SIZE >> 20);
+    }
+    return moved;
+}
+
+struct redis_scripts *scripts_of(struct gateway *gateway)
+{
+    struct redis_scripts *scripts = gateway->scripts;
+    struct bytes used;
+
+    if (scripts)
+        return scripts;
+    scripts = gateway->scripts = mem_alloc(sizeof(*scripts));
+    TAILQ_INIT(&scripts->cache);
+    scripts->heap = script_heap_new(SCRIPT_HEAP_SIZE);
+    scripts->lua = lua_newstate(allocate, scripts);
+    script_open_sandbox(scripts->lua);
+    used = script_heap_used(scripts->heap);
+    buffer_append(&scripts->snapshot, used.data, used.size);
+    return scripts;
+}
+
+void redis_scripts_free(struct gateway *gateway)
+{
+    if (!gateway->scripts)
+        return;
+    script_cache_free(gateway->scripts);
+    buffer_fini(&gateway->scripts->snapshot);
+    mem_free(gateway->scripts->heap);
+    mem_free(TAKE(gateway->scripts));
+}
+
+struct script_run *script_run_of(lua_State *lua)
+{
+    void *scripts;
+
+    (void)lua_getallocf(lua, &scripts);
+    return ((struct redis_scripts *)scripts)->run;
+}
+
+void script_shield(const struct script_run *run, bool on)
+{
+    run->session->connection->gateway->driver->shield(on);
+}
+
+void script_refuse(struct script_run *run, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    if (!run->refusal[0])
+        (void)vsnprintf(run->refusal, sizeof(run->refusal), format, arguments);
+    va_end(arguments);
+}
+
+int script_raise(lua_State *lua, const char *text)
+{
+    script_push_wrapped(lua, "err", bytes_of_string(text));
+    return lua_error(lua);
+}
+
+/* --- a run; the watchdog may abandon this part at any point --- */
+
+static void set_array(lua_State *lua, const char *name, const struct bytes *items, int count)
+{
+    lua_pushstring(lua, name);
+    lua_createtable(lua, count, 0);
+    for (int i = 0; i < count; i++) {
+        script_push_bytes(lua, items[i]);
+        lua_rawseti(lua, -2, i + 1);
+    }
+    lua_rawset(lua, LUA_GLOBALSINDEX);
+}
+
+/* Lua calls it at the place of an error, while the stack still shows the line. */
+static int note_line(lua_State *lua)
+{
+    struct script_run *run = script_run_of(lua);
+    lua_Debug frame;
+
+    for (int level = 1; level <= 2 && run->line <= 0; level++) {
+        if (lua_getstack(lua, level, &frame) && lua_getinfo(lua, "l", &frame))
+            run->line = frame.currentline;
+    }
+    return 1;
+}
+
+/* Replaces what a script has raised with the error that its client gets. */
+static void describe_error(lua_State *lua, int line)
+{
+    const bool has_code = lua_istable(lua, -1);
+    const char *text;
+
+    if (has_code) {
+        lua_pushstring(lua, "err");
+        lua_rawget(lua, -2);
+    }
+    if (lua_isstring(lua, -1))
+        text = lua_pushfstring(lua, "%s%s", has_code ? "" : "ERR ", lua_tostring(lua, -1));
+    else
+        text = lua_isnil(lua, -1) && !has_code ? "ERR nil" : "ERR unknown error";
+    (void)lua_pushfstring(lua, "%s script: on %s:%d.", text, SCRIPT_CHUNK_NAME, line);
+    script_push_wrapped(lua, "err", script_bytes_at(lua, -1));
+}
+
+static void execute(lua_State *lua, const struct script_run *run)
+{
+    const struct redis_command *command = run->step->command;
+    const int key_count = (int)run->step->action.number;
+
+    set_array(lua, "KEYS", command->arguments + 3, key_count);
+    set_array(lua, "ARGV", command->arguments + 3 + key_count, (int)command->count - 3 - key_count);
+    lua_pushcfunction(lua, note_line);
+    lua_insert(lua, -2);
+    if (lua_pcall(lua, 0, 1, -2) != 0)
+        describe_error(lua, run->line);
+    script_write_result(lua);
+}
+
+static int compile_and_execute(lua_State *lua)
+{
+    const struct script_run *run = script_run_of(lua);
+    const struct bytes source = run->source;
+
+    /* Lua trusts bytecode, which could therefore read and write all of the gateway's memory. */
+    if (source.size > 0 && source.data[0] == LUA_SIGNATURE[0]) {
+        lua_pushstring(lua, "bytecode is not accepted");
+    } else if (!luaL_loadbuffer(lua, (const char *)source.data, source.size, SCRIPT_CHUNK_NAME)) {
+        if (run->step)
+            execute(lua, run);
+        return 0;
+    }
+    (void)lua_pushfstring(lua, "ERR Error compiling script (new function): %s",
+                          lua_tostring(lua, -1));
+    script_push_wrapped(lua, "err", script_bytes_at(lua, -1));
+    script_write_result(lua);
+    return 0;
+}
+
+static void work(void *context)
+{
+    struct script_run *run = context;
+
+    if (lua_cpcall(run->scripts->lua, compile_and_execute, NULL) != 0)
+        script_refuse(run, "LIMIT the script has exhausted Lua's stack");
+}
+
+/* --- limits and pace --- */
+
+static void note_time(struct redis_scripts *scripts, struct redis_session *session, uint64_t us)
+{
+    const uint64_t now_us = session->connection->gateway->now_us;
+
+    scripts->round_spent_us = us + (scripts->round_us == now_us ? scripts->round_spent_us : 0);
+    scripts->round_us = now_us;
+    if (us >= SLOW_US)
+        session->rests_until_us = MAX(session->rests_until_us, now_us) + (1 + REST_FACTOR) * us;
+}
+
+bool script_must_wait(const struct redis_session *session)
+{
+    const struct gateway *gateway = session->connection->gateway;
+    const struct redis_scripts *scripts = gateway->scripts;
+    const bool is_suspect =
+        session->rests_until_us > 0 && gateway->now_us < session->rests_until_us + SUSPECT_US;
+
+    return gateway->now_us < session->rests_until_us ||
+           (scripts->round_us == gateway->now_us &&
+            scripts->round_spent_us >= (is_suspect ? SLOW_US : ROUND_US));
+}
+
+static void end_pause(struct gateway_call *call, struct shoal_reply *reply)
+{
+    (void)reply;
+    call->connection = NULL;
+}
+
+bool script_rests(struct redis_session *session)
+{
+    if (session->connection->gateway->now_us >= session->rests_until_us)
+        return false;
+    if (!session->rest.connection) {
+        session->rest = (struct gateway_call){.connection = session->connection, .done = end_pause};
+        gateway_pause(&session->rest);
+    }
+    return true;
+}
+
+/* Returns the time that it took. The caller frees the answer and the draft. */
+static uint64_t run_within(struct script_run *run, uint64_t limit_us)
+{
+    struct gateway *gateway = run->session->connection->gateway;
+    struct redis_scripts *scripts = run->scripts = scripts_of(gateway);
+    uint64_t used_us = 0;
+
+    scripts->run = run;
+    if (limit_us > 0) {
+        memcpy(scripts->heap, scripts->snapshot.data, scripts->snapshot.size);
+        used_us = gateway->driver->run_limited(work, run, limit_us);
+    }
+    if (used_us >= limit_us) {
+        script_refuse(run, "LIMIT a script or a transaction may compute for at most %d ms",
+                      SCRIPT_TIME_US / 1000);
+    }
+    scripts->run = NULL;
+    buffer_fini(&run->reply);
+    if (run->refusal[0]) {
+        buffer_fini(&run->answer);
+        resp_error(&run->answer, "%s; it has changed nothing", run->refusal);
+    }
+    note_time(scripts, run->session, used_us);
+    return used_us;
+}
+
+bool script_compiles(struct redis_command *command, struct bytes source)
+{
+    struct script_run run = {.session = command->session, .source = source};
+
+    (void)run_within(&run, SCRIPT_TIME_US);
+    buffer_append(&command->answer, run.answer.data, run.answer.size);
+    buffer_fini(&run.answer);
+    return command->answer.size == 0;
+}
+
+/* As in Redis, what a script has written stays if it then raises an error of its own. */
+bool script_apply(struct redis_step *step, struct redis_state *state, uint64_t *spent_us)
+{
+    struct redis_session *session = step->root->session;
+    struct script_run run = {.session = session,
+                             .source = step->action.value,
+                             .step = step,
+                             .draft = *state,
+                             .prng = {prng_next(&session->connection->gateway->prng)}};
+
+    run.draft.room = (struct buffer){0};
+    run.draft.changed = false;
+    *spent_us += run_within(&run, SCRIPT_TIME_US - MIN(*spent_us, (uint64_t)SCRIPT_TIME_US));
+    buffer_fini(&step->answer);
+    step->answer = run.answer;
+    if (run.refusal[0] || !run.draft.changed) {
+        buffer_fini(&run.draft.room);
+        return false;
+    }
+    redis_keep_value(&run.draft);
+    buffer_fini(&state->room);
+    *state = run.draft;
+    return true;
+}

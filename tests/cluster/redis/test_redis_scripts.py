@@ -1,0 +1,165 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Lua scripts are atomic, keep to one key, and are contained. test_redis_answers.py compares their
+answers with those of Redis."""
+import concurrent.futures
+import hashlib
+
+from clients.test_auth import start as start_with_tokens
+from harness.cluster import run, wait_until
+from harness.redis_port import Error, add_gateway, start, wait_voting
+
+WRITE = "redis.call('set', KEYS[1], 'changed') "
+# It reads and then writes, so it would lose counts if it were not atomic.
+COUNT = '''local n = (redis.call('get', KEYS[1]) or 0) + 1
+           redis.call('set', KEYS[1], n, 'keepttl')
+           return n'''
+RUNAWAYS = [
+    'while true do end',
+    'while true do pcall(function() while true do end end) end',
+    'xpcall(error, function() while true do end end)',
+    "while true do redis.pcall('append', KEYS[1], '') end",
+    "string.find(string.rep('a', 300), string.rep('a*', 30) .. 'b')",
+    "string.gsub(string.rep('(', 300000), '%b()', '')",
+    "local a = string.rep('a', 200000) string.find(a .. a .. a .. a, a .. 'b', 1, true)",
+    "table.insert({}, -2^31 + 9, 1)",
+    "local a, t = string.rep('a', 300000), {} for i = 1, 30000 do t[i] = a end table.sort(t)",
+    "local s = 'a' while true do s = s .. s end",
+    "local s = 'a' pcall(function() while true do s = s .. s end end) return 1",
+    "string.rep('a', 2^31 - 1)",
+    "string.match(string.rep('a', 300000), string.rep('a?', 300000))",
+    'local t = {} t[1] = t return t',
+    'local t = {} for i = 1, 40 do t = {t, t} end return t',
+    "redis.call('setrange', KEYS[1], 6000000, 'x')",
+    "redis.call('setrange', KEYS[1], 900000, 'x') local k = {} for i = 1, 7000 do k[i] = KEYS[1] end "
+    "redis.call('mget', unpack(k))"]
+
+
+def sha(script):
+    return hashlib.sha1(script.encode()).hexdigest()
+
+
+def processor_ms(process):
+    with open(f'/proc/{process.pid}/schedstat') as file:
+        return int(file.read().split()[0]) / 1e6
+
+
+def test_scripts_are_atomic_through_two_gateways_while_a_node_is_killed(cluster):
+    nodes, first = start(cluster)
+    gateways, counts = (first, add_gateway(cluster, nodes).start()), []
+    assert first.connect()('set', 'n', 0, 'ex', 1000) == 'OK'
+    expires_ms = nodes[0].call('register_get', 'redis', 'n')['expires_ms']
+
+    def count(number):
+        redis = gateways[number % 2].connect()
+        for _ in range(20):
+            counts.extend(redis.pipeline(['eval', COUNT, 1, 'n'], 'incr n', ['evalsha', sha(COUNT), 1, 'n']))
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        workers = [pool.submit(count, number) for number in range(8)]
+        wait_until('the counter grows', lambda: len(counts) > 50)
+        nodes[1].kill()
+    for worker in workers:
+        worker.result()
+    errors = [each.code for each in counts if isinstance(each, Error)]
+    numbers = [each for each in counts if not isinstance(each, Error)]
+    stored = nodes[0].call('register_get', 'redis', 'n')
+    assert set(errors) <= {'UNKNOWN', 'UNAVAILABLE'} and len(set(numbers)) == len(numbers) > 400, errors
+    assert max(numbers) <= int(stored['value']) <= len(numbers) + errors.count('UNKNOWN')
+    assert stored['expires_ms'] == expires_ms
+
+
+def test_scripts_that_wait_for_one_key_share_a_write(cluster):
+    (node,), gateway = start(cluster, names='a')
+    redis = gateway.connect()
+    assert redis('eval', COUNT, 1, 'n') == 1
+    before = node.call('register_get', 'redis', 'n')['version']
+    assert redis.pipeline(*[['evalsha', sha(COUNT), 1, 'n']] * 500) == list(range(2, 502))
+    assert node.call('register_get', 'redis', 'n')['version'] - before < 100
+
+
+def test_a_script_that_goes_beyond_its_key_changes_nothing(cluster):
+    _, gateway = start(cluster, '--redis-non-atomic', names='a')
+    redis = gateway.connect()
+    for script, cause in (("redis.call('set', KEYS[2], 1)", "also uses 'other'"),
+                          ("redis.pcall('get', 'other') return 1", "also uses 'other'"),
+                          ("pcall(redis.call, 'del', KEYS[1], KEYS[2]) return 1", 'only KEYS[1]'),
+                          ("redis.pcall('hset', KEYS[1], 'f', 1)", "cannot call 'hset'"),
+                          ("redis.call('flushall')", "cannot call 'flushall'"),
+                          ("redis.call('eval', 'return 1', 0)", "cannot call 'eval'"),
+                          ('return cjson.encode(1)', "no 'cjson'")):
+        _, _, refusal, *rest = redis.pipeline(
+            'set k a', 'append k b', ['eval', WRITE + script, 2, 'k', 'other'], 'append k c', 'mget k other')
+        assert refusal.code == 'UNSUPPORTED' and cause in refusal and rest == [3, [b'abc', None]], refusal
+    assert 'as KEYS[1]' in redis('eval', "return redis.call('get', 'k')", 0)
+    assert redis('eval', "return redis.call('get', KEYS[1]) .. KEYS[2]", 2, 'k', 'other') == b'abcother'
+
+
+def test_scripts_reach_nothing_outside_and_leave_nothing_behind(cluster):
+    _, gateway = start(cluster, names='a')
+    redis = gateway.connect()
+    names = redis('eval', 'local t = {} for name in pairs(_G) do t[#t + 1] = name end return t', 0)
+    assert {name.decode() for name in names} == set(
+        '_G _VERSION ARGV KEYS assert collectgarbage error gcinfo getmetatable ipairs math next pairs pcall '
+        'rawequal rawget rawset redis select server setmetatable string table tonumber tostring type unpack '
+        'xpcall'.split())
+    assert redis('eval', 'return type(string.dump)', 0) == b'nil'
+    assert 'bytecode' in redis('eval', b'\x1bLuaQ\0\1\4\10\4\10\0', 0)
+    assert 'too many results' in redis('eval', 'return unpack({1, 2, 3}, -2^31, 2^31 - 1)', 0)
+    assert 'stack overflow' in redis('eval', 'local function f() return 1 + f() end return f()', 0)
+    assert 'stack overflow' in redis('eval', "local function f() return (('a'):gsub('a', f)) end f()", 0)
+    spoil = "rawset(_G, 'left', 1) getmetatable('').__index.len = nil redis.call = nil math.randomseed(1)"
+    probe = "return {rawget(_G, 'left') or 0, ('ab'):len(), redis.call('echo', 'x'), math.random(2^30)}"
+    _, first, _, second = redis.pipeline(*[['eval', spoil, 0], ['eval', probe, 0]] * 2)
+    assert first[:3] == second[:3] == [0, 2, b'x'] and first[3] != second[3]
+    assert redis.pipeline(['eval', "return {ok = 'a\\r\\n+b'}", 0], 'ping') == ['a  +b', 'PONG']
+    # It leaves 20 MB of garbage, in strings of growing sizes.
+    grow = "local s = '' for i = 1, 40 do s = s .. ARGV[1] end return #s"
+    assert redis('eval', grow, 0, bytes(25000)) == 10**6
+
+
+def test_a_script_that_runs_away_fails_alone(cluster):
+    _, gateway = start(cluster, names='a')
+    assert gateway.connect()('eval', COUNT, 1, 'n') == 1
+    for number, script in enumerate(RUNAWAYS, 2):
+        before_ms = processor_ms(gateway.process)
+        refusal, count = gateway.connect().pipeline(['eval', WRITE + script, 1, 'n'], ['eval', COUNT, 1, 'n'])
+        assert refusal.code == 'LIMIT' and count == number, (script, refusal, count)
+        assert processor_ms(gateway.process) - before_ms < 500, script
+    redis = gateway.connect()
+    assert '64 KiB' in redis('eval', ' ' * 65537, 0) and '8 MiB' in redis('eval', '', 0, bytes(9 << 20))
+    results = redis.pipeline('multi', *[['eval', RUNAWAYS[0], 1, 'k']] * 1000, 'incr k', 'exec')[-1]
+    assert {each.code for each in results[:-1]} == {'LIMIT'} and results[-1] == 1
+
+
+def test_other_clients_overtake_a_pipeline_of_runaways(cluster):
+    _, gateway = start(cluster, names='a')
+    wild, tame = gateway.connect(), gateway.connect()
+    mark = "return redis.call('incr', KEYS[1])"
+    wild.send(*[['eval', RUNAWAYS[0], 1, 'n'], ['eval', mark, 1, 'n']] * 16)
+    assert wild.receive().code == 'LIMIT'
+    assert int(tame('eval', "return redis.call('get', KEYS[1])", 1, 'n') or 0) < 12
+    counts = [wild.receive() for _ in range(31)][::2]
+    assert counts == list(range(1, 17)), counts
+
+
+def test_the_cache_is_bounded_and_each_token_has_its_own_scripts(cluster):
+    nodes, tokens = start_with_tokens(cluster, 'a')
+    wait_voting(nodes)
+    gateway = add_gateway(cluster, nodes, '--redis-bucket', 'sessions.web').start()
+    app, reader, stranger = (gateway.connect() for _ in range(3))
+    assert app('auth', tokens.tokens['app']) == reader('auth', tokens.tokens['reader']) == 'OK'
+    assert app('script', 'load', COUNT) == sha(COUNT).encode()
+    assert reader.pipeline(['script', 'exists', sha(COUNT)], 'script flush') == [[0], 'OK']
+    assert app('evalsha', sha(COUNT).upper(), 1, 'n') == 1
+    assert reader('eval', COUNT, 1, 'n').code == 'NOPERM'
+    assert reader('eval', "return redis.call('get', KEYS[1])", 1, 'n') == b'1'
+    assert stranger('ping') == 'PONG'
+    for command in ['eval', 'return 1', 0], ['script', 'load', 'return 1'], ['script', 'flush'], ['time']:
+        assert stranger(*command).code == 'NOAUTH'
+    for scripts in [f'return {i}' for i in range(1100)], [f'return {i}' + ' ' * 60000 for i in range(40)]:
+        app.pipeline(*(['script', 'load', script] for script in scripts))
+        assert app('script', 'exists', sha(scripts[0]), sha(scripts[-1])) == [0, 1]
+    assert app('evalsha', sha(COUNT), 1, 'n').code == 'NOSCRIPT'
+
+
+if __name__ == '__main__':
+    run(globals())
