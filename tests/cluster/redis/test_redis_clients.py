@@ -3,6 +3,7 @@
 
 Each program gets REDIS_URL and NAME. It works in rounds, checks every answer, and counts the rounds
 in the key NAME, until the key `stop` exists. `tests/run redis` installs the clients."""
+import itertools
 import os
 import pathlib
 import shutil
@@ -25,13 +26,15 @@ done'''
 
 
 def work_under_kills(cluster, programs, *flags):
+    """The programs use two gateways in turn. Returns a connection to one of them."""
     nodes, tokens = start_with_tokens(cluster)
     wait_voting(nodes)
-    gateway = add_gateway(cluster, nodes, '--redis-bucket', 'sessions.web', *flags).start()
-    url, redis = f'redis://default:{tokens.tokens["app"]}@127.0.0.1:{gateway.port}', gateway.connect()
+    gateways = [add_gateway(cluster, nodes, '--redis-bucket', 'sessions.web', *flags).start() for _ in 'ab']
+    urls = [f'redis://default:{tokens.tokens["app"]}@127.0.0.1:{gateway.port}' for gateway in gateways]
+    redis = gateways[0].connect()
     assert redis('auth', tokens.tokens['app']) == 'OK'
     running = {name: subprocess.Popen(words, env={**environment(), 'REDIS_URL': url, 'NAME': name})
-               for name, words in programs.items()}
+               for (name, words), url in zip(programs.items(), itertools.cycle(urls))}
 
     def rounds():
         assert all(process.poll() is None for process in running.values()), running
@@ -54,6 +57,7 @@ def work_under_kills(cluster, programs, *flags):
         for process in running.values():
             process.kill()
             process.wait()
+    return redis
 
 
 def test_the_clients_of_debian(cluster):
