@@ -128,6 +128,7 @@ struct redis_session {
     struct bytes queued_key; /* the first one in `queued` */
     struct redis_watch watch;
 
+    size_t script_size;      /* the most that its recent scripts have answered and written */
     uint64_t rests_until_us; /* after a slow script */
     struct gateway_call rest;
 

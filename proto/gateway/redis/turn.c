@@ -174,6 +174,7 @@ static struct redis_step *next_taken(const struct redis_turn *turn, struct redis
 static void apply_step(struct redis_turn *turn, struct redis_step *step)
 {
     struct redis_command *root = step->root;
+    size_t size = turn->read.result.size;
 
     root->answer_size -= step->answer.size;
     root->session->connection->held -= step->answer.size;
@@ -197,9 +198,10 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
         buffer_fini(&step->answer);
     root->answer_size += step->answer.size;
     redis_use_room(root, step->answer.size);
-    if (turn->state.changed && turn->read.result.size > SHORT_VALUE_SIZE && !turn->payer) {
+    size = step->action.answer == ANSWER_SCRIPT ? MAX(size, turn->state.value.size) : size;
+    if (turn->state.changed && size > SHORT_VALUE_SIZE && !turn->payer) {
         turn->payer = root->session->connection;
-        turn->copies_size = WRITE_COPIES * turn->read.result.size;
+        turn->copies_size = WRITE_COPIES * size;
         redis_use_room(root, turn->copies_size);
     }
 }
@@ -225,12 +227,19 @@ static bool command_fits(const struct redis_turn *turn, const struct redis_step 
     return redis_answer_fits(first->root, size);
 }
 
+/* A script can make a long answer of a short value, so its connection's recent ones tell more. */
 static bool must_wait(const struct redis_turn *turn, const struct redis_step *first)
 {
+    const struct redis_session *session = first->root->session;
+
     for (const struct redis_step *step = first; step && step->root == first->root;
          step = TAILQ_NEXT(step, link)) {
-        if (step->action.answer == ANSWER_SCRIPT && script_must_wait(first->root->session))
+        if (step->action.answer != ANSWER_SCRIPT)
+            continue;
+        if (script_must_wait(session) || (session->script_size > SHORT_VALUE_SIZE &&
+                                          !redis_answer_fits(first->root, session->script_size)))
             return true;
+        break;
     }
     return !command_fits(turn, first);
 }
@@ -265,7 +274,7 @@ static void apply_steps(struct redis_turn *turn, const struct shoal_register *ol
 
         if (step->root != last && session->passed_in != search && must_wait(turn, step)) {
             session->passed_in = search;
-            unfit_size = MAX(unfit_size, turn->state.value.size + 1);
+            unfit_size = MAX(unfit_size, turn->state.value.size + session->script_size + 1);
         }
         if (step->root != last)
             turn->script_us = 0;

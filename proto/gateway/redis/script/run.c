@@ -267,6 +267,8 @@ bool script_apply(struct redis_step *step, struct redis_state *state, uint64_t *
     *spent_us += run_within(&run, SCRIPT_TIME_US - MIN(*spent_us, (uint64_t)SCRIPT_TIME_US));
     buffer_fini(&step->answer);
     step->answer = run.answer;
+    session->script_size -= session->script_size / 64;
+    session->script_size = MAX(session->script_size, run.answer.size + run.draft.room.size);
     if (run.refusal[0] || !run.draft.changed) {
         buffer_fini(&run.draft.room);
         return false;
