@@ -19,10 +19,26 @@ static void count_partitions(const struct node *node, struct room *room)
     }
 }
 
+/* The bytes that were counted so far are uncompressed. A plan adds `moved_bytes` to the free space,
+ * so it needs what they take on this disk. */
+static void count_compression(const struct store *store, struct room *room)
+{
+    struct store_status status;
+    double saved;
+
+    store_status(store, &status);
+    if (status.saved_bytes == 0)
+        return;
+    saved = (double)status.saved_bytes / (double)store_own_bytes(store);
+    room->saved_bytes =
+        MIN((uint64_t)(saved * (double)room->own_bytes), room->own_bytes - room->dead_bytes);
+    room->moved_bytes -= (uint64_t)(saved * (double)room->moved_bytes);
+}
+
 void room_report(struct node *node)
 {
     const struct store *store = node->replica.store;
-    struct room room = {.known = true};
+    struct room room = {.known = true, .compresses = node->env.config.store.compression};
 
     if (!store)
         return;
@@ -35,6 +51,7 @@ void room_report(struct node *node)
         room.dead_bytes = (uint64_t)((double)store_dead_bytes(store) * (double)room.own_bytes /
                                      (double)MAX(store_own_bytes(store), UINT64_C(1)));
         room.dead_bytes = MIN(room.dead_bytes, room.own_bytes);
+        count_compression(store, &room);
     }
     if (!room_is_news(&node->room, &room))
         return;

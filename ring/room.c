@@ -10,6 +10,8 @@ void room_add(struct room *sum, const struct room *part)
     sum->moved_bytes += part->moved_bytes;
     sum->dead_bytes += part->dead_bytes;
     sum->spare_bytes += part->spare_bytes;
+    sum->saved_bytes += part->saved_bytes;
+    sum->compresses |= part->compresses;
     sum->partitions += part->partitions;
 }
 
@@ -25,7 +27,8 @@ bool room_is_news(const struct room *before, const struct room *now)
            is_far(before->free_bytes, now->free_bytes) ||
            is_far(before->own_bytes, now->own_bytes) ||
            is_far(before->dead_bytes, now->dead_bytes) ||
-           is_far(before->spare_bytes, now->spare_bytes) ||
+           is_far(before->spare_bytes, now->spare_bytes) || before->compresses != now->compresses ||
+           is_far(before->saved_bytes, now->saved_bytes) ||
            is_far(before->moved_bytes, now->moved_bytes);
 }
 
@@ -39,6 +42,8 @@ void room_encode(const struct room *room, struct buffer *buffer)
     buffer_append_u32(buffer, room->partitions);
     buffer_append_u64(buffer, room->dead_bytes);
     buffer_append_u64(buffer, room->spare_bytes);
+    buffer_append_u64(buffer, room->saved_bytes);
+    buffer_append_u8(buffer, room->compresses);
 }
 
 struct room room_read(struct reader *reader)
@@ -56,5 +61,8 @@ struct room room_read(struct reader *reader)
     room.dead_bytes = reader_u64(reader);
     room.dead_bytes = MIN(room.dead_bytes, room.own_bytes);
     room.spare_bytes = reader_u64(reader);
+    room.saved_bytes = reader_u64(reader);
+    room.saved_bytes = MIN(room.saved_bytes, room.own_bytes - room.dead_bytes);
+    room.compresses = reader_u8(reader) != 0;
     return room;
 }

@@ -16,7 +16,9 @@ struct room {
     uint64_t moved_bytes; /* in other partitions: it is fetching them, or handing them over */
     uint64_t dead_bytes;  /* of `own_bytes`: tombstones, which are purged after the move */
     uint64_t spare_bytes; /* beyond `free_bytes`, which only tombstones may fill */
+    uint64_t saved_bytes; /* of `own_bytes`, which count as uncompressed: what compression saves */
     unsigned partitions;  /* that hold `own_bytes` */
+    bool compresses;      /* it will compress the records that it fetches */
     bool known;           /* false: its version does not report its room */
 };
 

@@ -50,7 +50,8 @@ BEGIN {
     libraries["^(lua|lualib|lauxlib)[.]h$"] = "proto/gateway"
     libraries["^ini[.]h$"] = "node/io"
     libraries["^csv[.]h$"] = "deploy/tool"
-    libraries["^(msgpack|sodium|jansson|zstd)([.]h|/)"] = "proto or deploy/tool"
+    libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto or deploy/tool"
+    libraries["^(zstd|zdict)[.]h$"] = "node/store or deploy/tool"
     libraries["^openssl/"] = "proto"
 
     # The C library as far as it only computes. Only the folders called io may include more, and of

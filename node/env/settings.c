@@ -113,6 +113,8 @@ static const struct setting table[] = {
      {.number = STORE_UNSYNCED_BYTES_DEFAULT}, "written and not yet synced"},
     {"hint_bytes_max", LIVE, SETTING_SIZE, AT(store.hint_bytes_max), 0, TIB,
      {.number = STORE_HINT_BYTES_DEFAULT}, "kept for owners that are down"},
+    {"compression", LIVE, SETTING_BOOLEAN, AT(store.compression), 0, 0, {.number = false},
+     "compress stored records in the background"},
     {"log_level", LIVE, SETTING_LEVEL, AT(log_level), 0, 0, {.number = LOG_INFO},
      "=Process\nerror, warning, info or debug"},
     {"slow_request", LIVE, SETTING_DURATION, AT(slow_request_ms), 0, 600000, {.number = 1000},

@@ -318,6 +318,8 @@ static void load_text(const struct loop_status *l, struct buffer *text)
     gauge(text, "shoal_sorted_index_bytes", "Their part of shoal_memory_bytes.", l->sorted_bytes);
     gauge(text, "shoal_store_keys", "Live keys of this node's own partitions.", l->keys);
     gauge(text, "shoal_store_live_bytes", "Log bytes of records that are current.", l->live_bytes);
+    gauge(text, "shoal_store_uncompressed_bytes", "What those would take without compression.",
+          l->live_bytes + l->saved_bytes);
     gauge(text, "shoal_store_log_bytes", "Size of the log.", l->log_bytes);
     gauge(text, "shoal_store_segments", "Files of the log.", l->segments);
     gauge(text, "shoal_store_unreadable_keys", "Records known to be damaged.", l->unreadable_keys);

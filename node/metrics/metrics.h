@@ -37,6 +37,7 @@ struct loop_status {
     uint64_t clients, requests, request_bytes, requests_queued, calls, operation_bytes;
     uint64_t reads, locked_keys, unwritten, unsynced, memory_bytes, memory_max;
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
+    uint64_t saved_bytes; /* by compression */
     uint64_t scrubs, scrub_pending_bytes;
     uint64_t sorted_indexes, sorted_bytes;
     uint64_t sorted_behind; /* loops that cannot serve the scans in use yet */

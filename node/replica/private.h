@@ -105,5 +105,8 @@ void late_retries_tick(struct replica *replica); /* fills in the times that were
 
 /* store_files.c */
 void store_files_begin(struct replica *replica, const struct note *note);
+/* Call it before the store hears of the settings. If they switch compression on, store/FORMAT says
+ * so from now on, because a node before 0.5 would take compressed records for damage. */
+void store_files_note_settings(struct replica *replica);
 /* A record that needs the feature was appended in this turn: store/FORMAT names it first. */
 void replica_need_feature(struct replica *replica, enum feature feature);

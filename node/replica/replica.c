@@ -51,6 +51,7 @@ void replica_take_settings(struct replica *replica)
         env_limit_buffers(replica->env, 0);
         return;
     }
+    store_files_note_settings(replica);
     store_set_limits(replica->store, &config->store);
     replica_limit_memory(replica);
     if (replica->votes.repair)

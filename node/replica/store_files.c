@@ -76,12 +76,23 @@ static void persist_format(struct replica *replica)
                 buffer_bytes(&format));
 }
 
+static void name_in_format(struct replica *replica, uint32_t bit)
+{
+    if (replica->files.features & bit)
+        return;
+    replica->files.features |= bit;
+    persist_format(replica);
+}
+
 void replica_need_feature(struct replica *replica, enum feature feature)
 {
-    if (replica->files.features & feature_bit(feature))
-        return;
-    replica->files.features |= feature_bit(feature);
-    persist_format(replica);
+    name_in_format(replica, feature_bit(feature));
+}
+
+void store_files_note_settings(struct replica *replica)
+{
+    if (replica->env->config.store.compression)
+        name_in_format(replica, STORE_FEATURE_COMPRESSION);
 }
 
 /* Joins the lines for an error message, and replaces control characters. */
@@ -203,6 +214,7 @@ void store_files_begin(struct replica *replica, const struct note *note)
     votes_check(replica);
     if (!replica->env->config.format_file.data)
         persist_format(replica);
+    store_files_note_settings(replica);
     replica_save_state(replica, false);
     if (replica->files.machine_crashed) {
         effects_log(replica->env->effects, LOG_WARNING,

@@ -94,6 +94,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->threat_ms = forecast.threat_ms;
     status->dead_bytes = store.dead_bytes;
     status->live_bytes = store.live_bytes;
+    status->saved_bytes = store.saved_bytes;
     status->log_bytes = store.log_bytes;
     status->segments = store.segments;
     status->unreadable_keys = store.unreadable;

@@ -342,6 +342,7 @@ static void pack_store(const struct loop_status *sum, struct buffer *buffer)
 {
     pack_entry_uint(buffer, "keys", sum->keys);
     pack_entry_uint(buffer, "bytes", sum->live_bytes);
+    pack_entry_uint(buffer, "uncompressed_bytes", sum->live_bytes + sum->saved_bytes);
     pack_entry_uint(buffer, "hints_pending", sum->hints);
     pack_entry_uint(buffer, "log_bytes", sum->log_bytes);
     pack_entry_uint(buffer, "segments", sum->segments);

@@ -34,6 +34,7 @@
  *   `disk_left_ms` (the same until the disk is too full for puts), `waiting_bytes` (the disk space
  *   of the waiting keys).
  * - `hints_pending`, `log_bytes`, `segments`, `corrupt_bytes`: of the store.
+ * - `uncompressed_bytes`: what `bytes` would be without compression.
  * - `unreadable_keys`: damaged records and damage markers.
  * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or
  *   2 KiB for each loop. The admin port shows none.

@@ -17,6 +17,8 @@ struct entry *store_state_find(const struct store *store, const struct store_key
 static void count(struct store *store, const struct entry *entry, bool added)
 {
     uint64_t one = added ? 1 : -UINT64_C(1);
+    const uint32_t size = entry_disk_size(entry);
+    struct segment *segment;
 
     if (entry->flags & ENTRY_ERASED)
         return;
@@ -26,10 +28,14 @@ static void count(struct store *store, const struct entry *entry, bool added)
     if (entry->flags & ENTRY_UNREADABLE)
         store->unreadable += one;
     store_candidates_count(store, entry, added);
-    if (added)
-        store_segments_live(&store->segments, entry->segment, entry->size);
-    else
-        store_segments_dead(&store->segments, entry->segment, entry->size);
+    segment = added ? store_segments_live(&store->segments, entry->segment, size)
+                    : store_segments_dead(&store->segments, entry->segment, size);
+    if (entry_is_compressed(entry)) {
+        segment->saved += one * (entry_plain_size(entry) - size);
+        store->segments.saved += one * (entry_plain_size(entry) - size);
+    } else if (entry_is_compressible(entry)) {
+        segment->compressible += one * size;
+    }
 }
 
 bool store_state_recount(struct store *store)
@@ -57,6 +63,13 @@ static uint8_t flags_of(const struct log_record *record)
     return (uint8_t)(hint | unreadable);
 }
 
+static uint32_t sizes_of(const struct log_record *record)
+{
+    if (record->compressed)
+        return entry_sizes(record->size, (uint32_t)log_record_size(&record->record));
+    return record->size ? record->size : (uint32_t)log_record_size(&record->record);
+}
+
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
                      uint64_t offset)
 {
@@ -72,8 +85,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
         .fingerprint = fingerprint,
         .segment = (uint32_t)segment,
         .offset = (uint32_t)offset,
-        .size = (record->size ? record->size : (uint32_t)log_record_size(&record->record)) &
-                INDEX_SIZE_MAX,
+        .sizes = sizes_of(record) & INDEX_SIZE_MAX,
     };
 
     assert(record->sequence <= INDEX_SEQUENCE_MAX);
@@ -93,7 +105,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     }
     count(store, &set, true);
     if (key->space == STORE_HINT)
-        store_hints_set(&store->hints, &record->record, record->sequence, set.size);
+        store_hints_set(&store->hints, &record->record, record->sequence, entry_plain_size(&set));
 }
 
 void store_state_drop(struct store *store, struct entry *entry)
@@ -136,14 +148,14 @@ void store_state_rehash(struct store *store, struct entry *entry, struct bytes o
 }
 
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
-                      uint32_t size)
+                      uint32_t sizes)
 {
     assert(segment <= UINT32_MAX && offset <= UINT32_MAX);
-    assert(size >= LOG_RECORD_SIZE);
     count(store, entry, false);
     entry->segment = (uint32_t)segment;
     entry->offset = (uint32_t)offset;
-    entry->size = size & INDEX_SIZE_MAX;
+    entry->sizes = sizes & INDEX_SIZE_MAX;
+    assert(entry_disk_size(entry) >= LOG_RECORD_SIZE);
     count(store, entry, true);
 }
 
@@ -153,8 +165,10 @@ void store_state_follow(struct store *store, const struct log_record *record, st
     struct entry *entry = store_state_find(store, &record->record.key);
 
     assert(to.segment > from.segment);
+    if (record->compressed) /* only its header is at hand, which does not name the dictionary */
+        store_segments_find(&store->segments, to.segment)->dictionaries = UINT32_MAX;
     if (log_is_removal(record->kind))
         store_segments_find(&store->segments, to.segment)->removals += record->size;
     else if (entry && entry->segment == from.segment && entry->offset == from.offset)
-        store_state_move(store, entry, to.segment, to.offset, entry->size);
+        store_state_move(store, entry, to.segment, to.offset, entry->sizes);
 }

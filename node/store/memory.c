@@ -6,7 +6,7 @@
 uint64_t store_key_memory(const struct store *store)
 {
     return sizeof(*store) + store->index.slots * sizeof(struct entry) +
-           store_hints_memory(&store->hints) +
+           store_hints_memory(&store->hints) + store->dictionaries.memory +
            (sizeof(struct candidates_range) << store->candidates.bits);
 }
 
@@ -36,6 +36,8 @@ void store_set_limits(struct store *store, const struct store_options *options)
     assert(options->unsynced_bytes_max > 0 && options->hint_bytes_max > 0);
     store->options.unsynced_bytes_max = options->unsynced_bytes_max;
     store->options.hint_bytes_max = options->hint_bytes_max;
+    store->options.compression = options->compression;
+    store->compaction.look = true;
 }
 
 /* No sync will make room while the disk is full or has failed: writes are then refused at once. */

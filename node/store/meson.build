@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 store_lib = static_library('store',
   'damage.c', 'erase.c', 'live.c', 'memory.c', 'state_file.c', 'store.c',
+  'compression/codec.c', 'compression/dictionaries.c', 'compression/probe.c',
+  'compression/rewrite.c',
   'index/buckets.c', 'index/hints.c', 'index/index.c', 'index/names.c',
   'index/purge_candidates.c',
   'index/tag_usage.c', 'index/tree.c',
@@ -11,5 +13,5 @@ store_lib = static_library('store',
   'upkeep/compaction.c', 'upkeep/expired.c', 'upkeep/failure.c',
   'upkeep/held.c', 'upkeep/mend.c', 'upkeep/pace.c',
   'upkeep/scrub.c', 'upkeep/space.c', 'upkeep/victims.c',
-  dependencies: [base_dep, repair_dep])
+  dependencies: [base_dep, repair_dep, dep_zstd])
 store_dep = declare_dependency(link_with: store_lib, dependencies: [base_dep, repair_dep])

@@ -3,6 +3,9 @@
  * What the parts of the store share. Private to node/store. */
 #pragma once
 
+#include "node/store/compression/dictionaries.h"
+#include "node/store/compression/probe.h"
+#include "node/store/compression/rewrite.h"
 #include "node/store/damage.h"
 #include "node/store/index/buckets.h"
 #include "node/store/index/hints.h"
@@ -49,6 +52,9 @@ struct store {
     struct store_scrub scrub;
     struct store_failure failure;
     struct store_sorted sorted;
+    struct store_dictionaries dictionaries;
+    struct store_probe probe;
+    struct codec codec;
     struct map pending; /* by tag */
     struct pending *free_pending;
     struct buffer read_buffer; /* what store_read showed last */
@@ -88,7 +94,7 @@ uint32_t store_state_fingerprint(const struct store *store, const struct store_k
 struct entry *store_state_find(const struct store *store, const struct store_key *key);
 
 /* The record, which lies at this place, is the newest of its key. Its
- * `size` is 0 if it was not decoded but made. */
+ * `size` is 0 if it was not decoded but made. Its object is plain, even if it is `compressed`. */
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
                      uint64_t offset);
 
@@ -108,9 +114,9 @@ void store_state_readable(struct store *store, struct entry *entry, struct bytes
 /* The same, and the entry's hash is computed again even if it was never unreadable. */
 void store_state_rehash(struct store *store, struct entry *entry, struct bytes object);
 
-/* The entry's record was copied to another place. */
+/* The entry's record was copied to another place. `sizes` comes from entry_sizes. */
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
-                      uint32_t size);
+                      uint32_t sizes);
 
 /* A record that was not synced is written again elsewhere. */
 void store_state_follow(struct store *store, const struct log_record *record, struct log_place from,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 static const char features_label[] = "features";
+static const char compression_name[] = "compression";
 
 /* Takes " NAME" off the front of the text, if it is there. */
 static bool take_feature(struct bytes *text, const char *name)
@@ -34,6 +35,7 @@ bool store_format_take_features(struct bytes *format, uint32_t *features,
     format->size = at;
     for (unsigned feature = 0; feature < FEATURE_COUNT; feature++)
         *features |= take_feature(&names, feature_name(feature)) ? feature_bit(feature) : 0;
+    *features |= take_feature(&names, compression_name) ? STORE_FEATURE_COMPRESSION : 0;
     if (bytes_equal(names, bytes_of_string("\n")))
         return true;
     while (shown < MIN(names.size, (size_t)100) && names.data[shown] >= ' ')
@@ -55,6 +57,10 @@ void store_format_append_features(struct buffer *format, uint32_t features)
             buffer_append_u8(format, ' ');
             buffer_append(format, feature_name(feature), strlen(feature_name(feature)));
         }
+    }
+    if (features & STORE_FEATURE_COMPRESSION) {
+        buffer_append_u8(format, ' ');
+        buffer_append(format, compression_name, strlen(compression_name));
     }
     buffer_append_u8(format, '\n');
 }

@@ -38,6 +38,9 @@ static inline uint64_t store_file_epoch_number(const struct store_file *file)
     return file->epoch.size > 0 ? epoch_encoded_number(file->epoch) : 1;
 }
 
+/* Beside the features of clusters, FORMAT can name this one, which concerns only its own store. */
+#define STORE_FEATURE_COMPRESSION (UINT32_C(1) << 31)
+
 /* The last line of store/FORMAT may be "features" and names. Takes it off `*format`, and adds these
  * features to the set. False: this version does not know one, and must not open the store. */
 MUST_CHECK bool store_format_take_features(struct bytes *format, uint32_t *features,

@@ -77,6 +77,9 @@ void store_free(struct store *store)
     buffer_fini(&store->checkpoint.object);
     store_scan_fini(&store->scrub.scan);
     store_scan_fini(&store->sorted.scan);
+    store_probe_fini(&store->probe);
+    store_dictionaries_fini(&store->dictionaries);
+    codec_fini(&store->codec);
     store_writer_fini(&store->writer);
     store_hints_fini(&store->hints);
     store_index_fini(&store->index);
@@ -103,7 +106,8 @@ static int decode_record(struct store *store, const struct store_key *key, struc
     struct log_record record;
 
     place.store_id = store->options.store_id;
-    if (log_decode_record(place, bytes, &record) != 0) {
+    if (log_decode_record(place, bytes, &record) != 0 ||
+        (record.compressed && !store_decompress(store, &store->codec, &record))) {
         ret_record->key = store_damage_key(store, place, bytes);
         return STORE_E_UNREADABLE;
     }
@@ -122,7 +126,7 @@ static int read_memory(struct store *store, const struct store_key *key, const s
                        struct store_record *ret_record)
 {
     struct bytes bytes =
-        store_writer_find(&store->writer, entry->segment, entry->offset, entry->size);
+        store_writer_find(&store->writer, entry->segment, entry->offset, entry_disk_size(entry));
     struct log_place place = {.segment = entry->segment, .offset = entry->offset};
     int r;
 
@@ -156,7 +160,7 @@ static void read_entry(struct pending *pending, const struct entry *entry, struc
 {
     pending->segment = entry->segment;
     pending->offset = entry->offset;
-    pending->size = entry->size;
+    pending->size = entry_disk_size(entry);
     pending->refused_ms = 0;
     emit_read(pending, effects);
 }
@@ -214,15 +218,15 @@ int store_read(struct store *store, const struct store_key *key, uint64_t tag,
         return r;
     if (entry->flags & ENTRY_UNCONFIRMED)
         return STORE_E_REFUSED;
-    if (entry->size > STORE_LARGE_SIZE) {
+    if (entry_plain_size(entry) > STORE_LARGE_SIZE) {
         if (store->turn_bytes >= TURN_LARGE_BYTES)
             return STORE_E_LATER;
-        store->turn_bytes += entry->size;
+        store->turn_bytes += entry_plain_size(entry);
     }
     r = read_memory(store, key, entry, ret_record);
     if (r == STORE_E_PENDING) {
         read_entry(pending_new(store, key, tag), entry, effects);
-        ret_record->object.size = entry->size;
+        ret_record->object.size = entry_plain_size(entry);
     }
     return r;
 }
@@ -345,6 +349,10 @@ bool store_step(struct store *store, const struct event *event, struct effects *
         store_scrub_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ && event->from == store->sorted.tag)
         store_sorted_read(store, event);
+    else if (event->kind == EVENT_DISK_READ && event->from == store->probe.tag)
+        store_probe_read(store, event);
+    else if (event->kind == EVENT_DISK_READ && event->from == store->dictionaries.tag)
+        store_dictionaries_feed(store, event, effects);
     else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TAG_OWN))
         store_compaction_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ)
@@ -383,7 +391,7 @@ uint64_t store_size(const struct store *store, const struct store_key *key)
 {
     const struct entry *entry = store_state_find(store, key);
 
-    return entry ? entry->size : 0;
+    return entry ? entry_plain_size(entry) : 0;
 }
 
 void store_turn_begin(struct store *store, uint64_t now_ms, bool loaded)
@@ -406,6 +414,10 @@ void store_turn_end(struct store *store, bool again, struct effects *effects)
         store_compaction_turn(store, effects);
     store_writer_emit(&store->writer, effects);
     store_checkpoint_turn(store, effects);
+    if (store->dictionaries.count > 0)
+        store_dictionaries_turn(store, effects);
+    if (store->probe.state != PROBE_IDLE && !again)
+        store_probe_turn(store, effects);
     store_memory_turn(store, effects);
 }
 
@@ -419,8 +431,12 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
         store_failure_tick(store, effects);
     else
         store_space_tick(store, effects);
-    if (can_write(store) && !store->stopping)
+    if (can_write(store) && !store->stopping) {
         store_mend_tick(store, effects);
+        store_dictionaries_tick(store, effects);
+        store_probe_tick(store);
+        store_rewrite_tick(store);
+    }
     if (!store->recovery)
         store_index_shrink(&store->index, store->now_ms);
     store_writer_trim(&store->writer, store->now_ms, store->loaded);
@@ -435,7 +451,7 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
 
 bool store_has_work(const struct store *store)
 {
-    return can_write(store) && store_compaction_has_work(store);
+    return can_write(store) && (store_compaction_has_work(store) || store_probe_has_work(store));
 }
 
 bool store_stop(struct store *store)
@@ -536,6 +552,9 @@ void store_status(const struct store *store, struct store_status *ret_status)
         .live_bytes = store->segments.live,
         .log_bytes = store->segments.size,
         .segments = store->segments.count,
+        .saved_bytes = store->segments.saved,
+        .dictionaries = store->dictionaries.count,
+        .bad_dictionary_files = store->dictionaries.bad_files,
         .unreadable = store->unreadable,
         .lost_keys = store->lost_keys,
         .corrupt_bytes = store->corrupt_bytes,

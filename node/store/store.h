@@ -74,8 +74,10 @@ struct store_result {
     struct store_record record; /* borrowed until the next call */
 };
 
-/* Files with ids from here on are checkpoints of the index; those below are segments of the log. */
+/* A file's id tells its kind. Segments of the log have the lowest ids, checkpoints of the index
+ * follow, and then the dictionaries for compression. */
 #define STORE_CHECKPOINT (UINT64_C(1) << 32)
+#define STORE_DICTIONARY (UINT64_C(1) << 60)
 
 /* A file that exists when the store opens. The driver has synced it, and the directory, before it
  * lists it: what recovery reads must not be lost by a power loss later on. */
@@ -112,6 +114,8 @@ struct store_options {
     uint64_t purged_below;      /* owners may have purged the keys of records below this sequence */
     uint64_t outdated_below;    /* records below it are from an old backup; UINT64_MAX: all are */
     struct sorted_sets *sorted; /* borrowed; NULL: none */
+    bool compression; /* compaction compresses records; compressed ones can be read without it */
+    bool compress_eagerly; /* for tests: also in segments that are young, open or nearly empty */
     bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
 };
 
@@ -137,6 +141,8 @@ struct store_status {
     uint64_t next_sequence;
     uint64_t hint_bytes;
     uint64_t live_bytes, log_bytes, segments;
+    uint64_t saved_bytes; /* what `live_bytes` would grow by without compression */
+    unsigned dictionaries, bad_dictionary_files;
     uint64_t unreadable; /* records damaged with a known key */
     bool lost_keys;      /* damage whose keys are unknown: the whole store is catching up */
     uint64_t corrupt_bytes, torn_bytes; /* found by recovery; torn: unfinished writes and holes */
@@ -249,7 +255,7 @@ uint64_t store_record_hash(const struct store *store, const struct store_record 
 /* Whether store_read would find neither a record nor damage nor a marker. */
 bool store_lacks(const struct store *store, const struct store_key *key);
 
-/* What the record takes on disk; 0: there is none. */
+/* What the record takes on disk without compression; 0: there is none. */
 uint64_t store_size(const struct store *store, const struct store_key *key);
 /* The sequence number of the key's record, even of a damaged one; UINT64_MAX: it has none. */
 uint64_t store_sequence(const struct store *store, const struct store_key *key);
@@ -331,7 +337,8 @@ uint64_t store_client_room_bytes(const struct store *store);
 uint64_t store_kept_bytes(const struct store *store);
 /* The part of store_own_bytes that deleted and expired keys take, until they are purged. */
 uint64_t store_dead_bytes(const struct store *store);
-/* The disk space that another node needs for this store's records, hints excluded. */
+/* The disk space that another node needs for this store's records, hints excluded. Records travel
+ * uncompressed, so this is their plain size. */
 uint64_t store_own_bytes(const struct store *store);
 /* A write found no space, and is tried again and again (store_tick). Until it succeeds nothing more
  * is appended (STORE_E_FULL), and records that are not written are not shown (STORE_E_REFUSED). */
@@ -346,7 +353,8 @@ uint64_t store_key_memory(const struct store *store); /* only the first two */
 uint64_t store_keys_until_growth(const struct store *store);
 /* Call it between steps: it may free the record that store_read showed last. */
 void store_limit_memory(struct store *store, struct store_memory_limits limits);
-/* Takes only `unsynced_bytes_max` and `hint_bytes_max`. What exceeds them already stays. */
+/* Takes only `unsynced_bytes_max`, `hint_bytes_max` and `compression`. What exceeds the limits
+ * already stays. */
 void store_set_limits(struct store *store, const struct store_options *options);
 /* True: so much is unsynced that further writes should wait for the sync, which is under way. */
 bool store_is_crowded(const struct store *store);

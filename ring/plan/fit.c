@@ -12,23 +12,44 @@ struct share {
 /* The bytes of one partition. */
 struct partition_size {
     uint64_t live, dead;
+    uint64_t compressed; /* `live` on a node that compresses */
 };
+
+/* Records travel uncompressed. A receiver that compresses does so as soon as its disk is short of
+ * space, and its copying waits for that. It makes its own dictionary, which may be worse than those
+ * of the members, so it is expected to need an eighth more than they do. */
+static uint64_t compressed_size(uint64_t plain, const struct room *members)
+{
+    const uint64_t live = members->own_bytes - members->dead_bytes;
+    uint64_t size;
+
+    if (members->saved_bytes == 0)
+        return plain;
+    size = (uint64_t)((double)plain * (double)(live - members->saved_bytes) / (double)live);
+    return MIN(size + size / 8 + 1, plain);
+}
 
 /* A node that is catching up lacks some of its data, so it would make partitions look small. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
-    struct room sum = {0};
+    struct room sum = {0}, compressing = {0};
+    struct partition_size size;
 
     for (unsigned i = 0; i < input->node_count; i++) {
         const struct plan_node *node = &input->nodes[i];
 
-        if (!node->catching_up && epoch_has_member(input->epoch, node->id))
-            room_add(&sum, &node->room);
+        if (node->catching_up || !epoch_has_member(input->epoch, node->id))
+            continue;
+        room_add(&sum, &node->room);
+        if (node->room.compresses)
+            room_add(&compressing, &node->room);
     }
     sum.partitions = MAX(sum.partitions, 1U);
-    return (struct partition_size){
+    size = (struct partition_size){
         .live = MAX((sum.own_bytes - sum.dead_bytes) / sum.partitions, UINT64_C(1)),
         .dead = sum.dead_bytes / sum.partitions};
+    size.compressed = compressed_size(size.live, &compressing);
+    return size;
 }
 
 static struct share share_of(const struct epoch *epoch, const struct layout *to, unsigned member)
@@ -54,7 +75,9 @@ static struct fit fit_of(const struct plan_node *node, struct share share,
                          struct partition_size partition)
 {
     const struct room *room = &node->room;
-    const uint64_t size = partition.live, dead = share.fetches * partition.dead;
+    const uint64_t size = room->compresses ? partition.compressed : partition.live;
+    const uint64_t dead = share.fetches * partition.dead;
+    const uint64_t stored = room->own_bytes - room->dead_bytes - room->saved_bytes;
     /* Tombstones are copied, too. They take room from live data only if the spare space is full. */
     const uint64_t overflow = dead - MIN(dead, room->spare_bytes);
     const uint64_t fetched =
@@ -64,8 +87,7 @@ static struct fit fit_of(const struct plan_node *node, struct share share,
 
     fit.room_bytes -= MIN(fit.room_bytes, overflow);
     if (share.fetches > 0 && node->catching_up)
-        fit.need_bytes +=
-            share.owned * size - MIN(share.owned * size, room->own_bytes - room->dead_bytes);
+        fit.need_bytes += share.owned * size - MIN(share.owned * size, stored);
     /* The sizes are estimates, so a full member may lack the last records of any partition. */
     if (share.fetches > 0)
         fit.need_bytes = MAX(fit.need_bytes, UINT64_C(1));

@@ -26,6 +26,7 @@ cluster_tests = {
   'client_options': 'the packages offer the options of the node',
   'client_regions': 'clients keep to their regions, and fail over if allowed',
   'client_repeats': 'all three libraries repeat requests alike',
+  'compression': 'stores are compressed and decompressed while they serve',
   'crowds': 'crowds of clients are bounded',
   'config': 'settings come from where they should',
   'disk': 'disks that fail, fill up or hang are survived',

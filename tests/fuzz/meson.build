@@ -5,6 +5,7 @@ fuzzers = {
   'backup': tool_dep,
   'channel': proto_dep,
   'client': client_dep,
+  'compression': store_dep,
   'export': tool_dep,
   'gateway_http': [gateway_dep, declare_dependency(link_args: '-Wl,--wrap=shoal_unix_ms')],
   'gossip': gossip_dep,

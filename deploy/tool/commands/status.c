@@ -236,6 +236,16 @@ static void print_purge(const json_t *purge)
     print_forecast("disk", "the disk", json_get_number(purge, "disk_left_ms"));
 }
 
+static void print_compression(const json_t *status)
+{
+    const long long plain = json_get_number(status, "uncompressed_bytes");
+    const long long stored = json_get_number(status, "bytes");
+
+    if (plain > stored) {
+        printf("  compressed     to %.2f of %lld bytes\n", (double)stored / (double)plain, plain);
+    }
+}
+
 /* Nodes before 0.3 have no regions. */
 static long long most_owners(const json_t *status)
 {
@@ -270,6 +280,7 @@ static void print_status(const json_t *status)
         printf("  %s\n", json_get_string(status, "waiting_for"));
         return;
     }
+    print_compression(status);
     print_purge(json_object_get(status, "purge"));
     printf("  hints pending  %lld\n", json_get_number(status, "hints_pending"));
     if (json_is_object(layout)) {

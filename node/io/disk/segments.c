@@ -19,7 +19,9 @@ enum { ID_DIGITS = 16, BLOCK_SIZE = 4096 };
 void segment_name(uint64_t id, char ret_name[static SEGMENT_NAME_SIZE])
 {
     (void)snprintf(ret_name, SEGMENT_NAME_SIZE, "%016" PRIx64 "%s", id,
-                   id < STORE_CHECKPOINT ? ".log" : ".index");
+                   id < STORE_CHECKPOINT   ? ".log"
+                   : id < STORE_DICTIONARY ? ".index"
+                                           : ".dict");
 }
 
 bool segment_id(const char *name, uint64_t *ret_id)

@@ -80,7 +80,7 @@ static void search_shard(struct search *search, struct index_shard *shard, uint3
         const unsigned tag = entry_tag(entry);
 
         search->visited++;
-        if (entry->size == 0)
+        if (entry->sizes == 0)
             continue;
         if (entry->position > search->last || search->count == search->max) {
             search->passed_last = entry->position > search->last;

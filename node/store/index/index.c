@@ -74,12 +74,12 @@ void store_index_fini(struct store_index *index)
 /* In these functions a slot before the first wraps around, and so lies behind the last. */
 static bool is_taken(const struct index_shard *shard, uint32_t slot)
 {
-    return slot < shard->slots && shard->at[slot].size != 0;
+    return slot < shard->slots && shard->at[slot].sizes != 0;
 }
 
 static bool is_gap(const struct index_shard *shard, uint32_t slot)
 {
-    return slot < shard->slots && shard->at[slot].size == 0;
+    return slot < shard->slots && shard->at[slot].sizes == 0;
 }
 
 static bool is_below(const struct index_shard *shard, uint32_t slot, uint64_t position)
@@ -192,7 +192,7 @@ static void move_shard(struct store_index *index, struct index_shard *shard, str
     for (const struct entry *entry = shard->at; to.count < count; entry++) {
         const uint32_t last = to.slots - (count - to.count); /* leaves room for the rest */
         const uint32_t wanted = MIN(home_of(&to, entry->position), last);
-        const bool taken = entry->size != 0;
+        const bool taken = entry->sizes != 0;
 
         next = MAX(next, wanted);
         to.at[next] = *entry;
@@ -312,7 +312,7 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
     struct index_shard *shard = shard_of(index, entry->position);
     struct entry *added;
 
-    assert(entry->size != 0);
+    assert(entry->sizes != 0);
     if (index->table.at && index->moved < INDEX_SHARDS)
         move_next(index);
     else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || is_worn(index))
@@ -404,7 +404,7 @@ struct entry *store_index_next(const struct store_index *index, struct index_cur
         while (cursor->slot < shard->slots) {
             struct entry *entry = &shard->at[cursor->slot++];
 
-            if (entry->size != 0)
+            if (entry->sizes != 0)
                 return entry;
         }
     }

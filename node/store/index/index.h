@@ -55,13 +55,51 @@ struct entry {
     uint64_t tag_low : INDEX_TAG_LOW_BITS;
     uint64_t flags : 8; /* enum entry_flag */
     uint32_t fingerprint;
-    uint32_t segment, offset; /* of the record */
-    uint32_t size : INDEX_SIZE_BITS;
+    uint32_t segment, offset;         /* of the record */
+    uint32_t sizes : INDEX_SIZE_BITS; /* see entry_disk_size and entry_plain_size; 0: a gap */
     uint32_t tag_high : 32 - INDEX_SIZE_BITS;
     uint32_t due_s; /* Unix time of an expiry; UINT32_MAX: none */
 } __attribute__((packed, aligned(4)));
 
 static_assert(sizeof(struct entry) == 44, "what a key costs");
+
+/* The size of a record is a multiple of 8, and `sizes` is normally just that. A compressed record
+ * has two sizes. They share the field, so that compression costs the index no memory: bit 0 is set,
+ * the next 13 bits have the size on disk, and the last 13 the plain size, each divided by 8. */
+enum {
+    INDEX_HALF_BITS = (INDEX_SIZE_BITS - 1) / 2,
+    INDEX_HALF_MAX = (1 << INDEX_HALF_BITS) - 1,
+    INDEX_COMPRESSED_MAX = 8 * INDEX_HALF_MAX, /* a larger record is never compressed */
+};
+
+static inline uint32_t entry_sizes(uint32_t disk_size, uint32_t plain_size)
+{
+    if (disk_size == plain_size)
+        return disk_size;
+    assert(disk_size < plain_size && plain_size <= INDEX_COMPRESSED_MAX);
+    return 1 | disk_size / 8 << 1 | plain_size / 8 << (1 + INDEX_HALF_BITS);
+}
+
+static inline bool entry_is_compressed(const struct entry *entry)
+{
+    return entry->sizes & 1;
+}
+
+/* What the record takes in the log. */
+static inline uint32_t entry_disk_size(const struct entry *entry)
+{
+    const uint32_t sizes = entry->sizes;
+
+    return sizes & 1 ? 8 * (sizes >> 1 & INDEX_HALF_MAX) : sizes;
+}
+
+/* What it takes without compression: in memory, on the network and on a node that receives it. */
+static inline uint32_t entry_plain_size(const struct entry *entry)
+{
+    const uint32_t sizes = entry->sizes;
+
+    return sizes & 1 ? 8 * (sizes >> (1 + INDEX_HALF_BITS)) : sizes;
+}
 
 /* Eleven bits of a hash of the key's bucket (buckets.h). 0: it may be of any bucket. */
 static inline unsigned entry_tag(const struct entry *entry)

@@ -162,7 +162,7 @@ void store_candidates_count(struct store *store, const struct entry *entry, bool
     if (kind != PURGE_KINDS) {
         assert(added || candidates->waiting[kind] > 0);
         candidates->waiting[kind] += one;
-        candidates->dead_bytes += kind == PURGE_ERASE ? one * entry->size : 0;
+        candidates->dead_bytes += kind == PURGE_ERASE ? one * entry_disk_size(entry) : 0;
         range->waiting[kind] |= added;
     }
     if (candidates_has_expired(entry)) {

@@ -12,7 +12,7 @@ static void count_shard(const struct index_shard *shard, const bool *wanted, uns
         const struct entry *entry = &shard->at[slot];
         struct tag_usage *usage = &usages[entry_tag(entry)];
 
-        if (entry->size == 0 || entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE) ||
+        if (entry->sizes == 0 || entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE) ||
             candidates_is_dead(entry) || !wanted[(entry->position >> 32) * partitions >> 32])
             continue;
         if (usage->keys < USAGE_SAMPLES) {
@@ -20,7 +20,7 @@ static void count_shard(const struct index_shard *shard, const bool *wanted, uns
             usage->samples[usage->keys].fingerprint = entry->fingerprint;
         }
         usage->keys++;
-        usage->bytes += entry->size;
+        usage->bytes += entry_plain_size(entry);
     }
 }
 

@@ -12,7 +12,7 @@ void store_tree_reset(struct store_tree *tree, unsigned partitions)
 
 static bool is_item(const struct entry *entry)
 {
-    return entry->size != 0 && !(entry->flags & (ENTRY_ERASED | ENTRY_HINT));
+    return entry->sizes != 0 && !(entry->flags & (ENTRY_ERASED | ENTRY_HINT));
 }
 
 /* A damaged record differs from every whole one, so the next comparison fetches a copy. */
@@ -27,14 +27,16 @@ void store_tree_count(struct store_tree *tree, const struct entry *entry, bool a
     const uint64_t sign = added ? 1 : -UINT64_C(1);
 
     if (is_item(entry)) {
-        tree_sum_add(&tree->leaves[entry->position >> (64 - tree->bits)],
-                     (struct tree_sum){sign * hash_of(entry), sign, sign * entry->size});
+        tree_sum_add(
+            &tree->leaves[entry->position >> (64 - tree->bits)],
+            (struct tree_sum){sign * hash_of(entry), sign, sign * entry_plain_size(entry)});
     }
 }
 
 struct tree_item store_tree_item(const struct entry *entry)
 {
-    return (struct tree_item){entry->position, hash_of(entry), entry->size, entry->fingerprint};
+    return (struct tree_item){entry->position, hash_of(entry), entry_plain_size(entry),
+                              entry->fingerprint};
 }
 
 struct entry *store_tree_next(const struct store *store, struct index_cursor *cursor, uint64_t last)
@@ -45,7 +47,7 @@ struct entry *store_tree_next(const struct store *store, struct index_cursor *cu
         while (cursor->slot < shard->slots) {
             struct entry *entry = &shard->at[cursor->slot++];
 
-            if (entry->size != 0 && entry->position > last)
+            if (entry->sizes != 0 && entry->position > last)
                 return NULL;
             if (is_item(entry))
                 return entry;
@@ -60,7 +62,7 @@ static struct tree_sum sum_items(const struct store *store, struct tree_range ra
     struct tree_sum sum = {0};
 
     for (const struct entry *entry; (entry = store_tree_next(store, &cursor, tree_last(range)));)
-        tree_sum_add(&sum, (struct tree_sum){hash_of(entry), 1, entry->size});
+        tree_sum_add(&sum, (struct tree_sum){hash_of(entry), 1, entry_plain_size(entry)});
     return sum;
 }
 

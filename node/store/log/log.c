@@ -166,6 +166,7 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     assert(key->bucket.size <= BUCKET_SIZE_MAX);
     assert(key->key.size <= key_size_max(key->bucket.size));
     assert(key->partition <= UINT16_MAX);
+    assert(!record->compressed || record->kind == LOG_PUT);
     assert(stored->target_count <= STORE_TARGETS_MAX);
     assert(stored->object.size <= LOG_OBJECT_SIZE_MAX);
     buffer_reserve(buffer, size);
@@ -180,7 +181,7 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     store_integer(bytes + RECORD_OBJECT_SIZE, stored->object.size, 4);
     store_integer(bytes + RECORD_KEY_SIZE, key->key.size, 2);
     store_integer(bytes + RECORD_PARTITION, key->partition, 2);
-    bytes[RECORD_KIND] = (uint8_t)record->kind;
+    bytes[RECORD_KIND] = (uint8_t)(record->compressed ? LOG_COMPRESSED_PUT : record->kind);
     bytes[RECORD_SPACE] = (uint8_t)key->space;
     bytes[RECORD_BUCKET_SIZE] = (uint8_t)key->bucket.size;
     bytes[RECORD_TARGET_COUNT] = (uint8_t)stored->target_count;
@@ -238,9 +239,10 @@ int log_decode_header(struct log_place place, struct bytes bytes, struct log_rec
         return LOG_E_DAMAGED;
     kind = data[RECORD_KIND];
     space = data[RECORD_SPACE];
-    if (kind < LOG_PUT || kind > LOG_NAMES || space > STORE_HINT)
+    if (kind < LOG_PUT || kind > LOG_DICTIONARY || space > STORE_HINT)
         return LOG_E_DAMAGED;
-    record->kind = (enum log_kind)kind;
+    record->compressed = kind == LOG_COMPRESSED_PUT;
+    record->kind = record->compressed ? LOG_PUT : (enum log_kind)kind;
     record->sequence = load_integer(data + RECORD_SEQUENCE, 8);
     record->object_crc = bytes_load32(data + RECORD_OBJECT_CRC);
     stored->mint.run = load_integer(data + RECORD_MINT_RUN, 8);

@@ -34,6 +34,9 @@ enum log_kind {
     /* In the log again. */
     LOG_PURGE, /* (position u64, fingerprint u32) of each own key that it removes */
     LOG_NAMES, /* of checkpoints: keys of a sorted index */
+    /* Decoding turns this one into LOG_PUT with `compressed`, and encoding turns it back. */
+    LOG_COMPRESSED_PUT,
+    LOG_DICTIONARY, /* of a dictionary's file */
 };
 
 static inline bool log_is_removal(enum log_kind kind)
@@ -62,9 +65,10 @@ struct log_record {
     struct store_record record; /* LOG_SEGMENTS, LOG_VOID: only the object */
     uint32_t object_crc;        /* decoded, not yet verified */
     bool keeps_crc;             /* a copy of a verified record: `object_crc` is appended as it is */
-    uint32_t header_size;       /* decoded: the object begins there */
-    uint32_t object_size;       /* decoded */
-    uint32_t size;              /* decoded: with padding */
+    bool compressed;      /* a LOG_PUT whose object is compressed on disk (store_decompress) */
+    uint32_t header_size; /* decoded: the object begins there */
+    uint32_t object_size; /* decoded */
+    uint32_t size;        /* decoded: with padding */
 };
 
 size_t log_record_size(const struct store_record *record);

@@ -37,21 +37,23 @@ void store_segments_remove(struct store_segments *segments, uint64_t id)
     assert(segment != NULL);
     segments->live -= segment->live;
     segments->size -= segment->size;
+    segments->saved -= segment->saved;
     index = (size_t)(segment - segments->at);
     segments->count--;
     memmove(segment, segment + 1, (segments->count - index) * sizeof(*segment));
 }
 
-void store_segments_live(struct store_segments *segments, uint64_t id, uint64_t size)
+struct segment *store_segments_live(struct store_segments *segments, uint64_t id, uint64_t size)
 {
     struct segment *segment = store_segments_find(segments, id);
 
     assert(segment != NULL);
     segment->live += size;
     segments->live += size;
+    return segment;
 }
 
-void store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size)
+struct segment *store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size)
 {
     struct segment *segment = store_segments_find(segments, id);
 
@@ -59,6 +61,7 @@ void store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t 
     assert(segment->live >= size);
     segment->live -= size;
     segments->live -= size;
+    return segment;
 }
 
 void store_segments_grow(struct store_segments *segments, struct segment *segment, uint64_t size)

@@ -18,6 +18,13 @@ struct segment {
     bool doubtful; /* there are chunks behind `end`, which may not last: to be copied at once */
     bool stuck;    /* it has bad records, and compaction could not find some live ones */
     uint64_t rests_until_ms; /* the disk refused to read it: compaction leaves it alone */
+    /* For compression. */
+    uint64_t compressible; /* the part of `live` that entry_is_compressible counts */
+    uint64_t saved;        /* what `live` would grow by without compression */
+    uint64_t probed;       /* `compressible` at the last probe */
+    uint64_t closed_ms;    /* when it was first seen closed; 0: not yet */
+    uint32_t dictionaries; /* a bit for each dictionary that its records may need */
+    bool shrinks;          /* a probe has found it worth rewriting */
 };
 
 static inline bool segment_has_damage(const struct segment *segment)
@@ -34,7 +41,7 @@ static inline bool segment_may_lack_removals(const struct segment *segment)
 struct store_segments { /* all zeroes: none */
     unsigned count, capacity;
     struct segment *at;
-    uint64_t live, size; /* sums */
+    uint64_t live, size, saved; /* sums */
 };
 
 void store_segments_fini(struct store_segments *segments);
@@ -43,9 +50,9 @@ struct segment *store_segments_find(const struct store_segments *segments, uint6
 struct segment *store_segments_add(struct store_segments *segments, uint64_t id, uint64_t size);
 void store_segments_remove(struct store_segments *segments, uint64_t id);
 
-/* Bytes begin or cease to be live; `id` must be there. */
-void store_segments_live(struct store_segments *segments, uint64_t id, uint64_t size);
-void store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size);
+/* Bytes begin or cease to be live; `id` must be there. Returns its segment. */
+struct segment *store_segments_live(struct store_segments *segments, uint64_t id, uint64_t size);
+struct segment *store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size);
 void store_segments_grow(struct store_segments *segments, struct segment *segment, uint64_t size);
 
 /* The object of a LOG_SEGMENTS record. */

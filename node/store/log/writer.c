@@ -375,6 +375,7 @@ void store_writer_repeat(struct store_writer *writer, uint64_t number, struct ef
         struct write *write = nth(writer, i), old = *write;
 
         writer->unsynced_bytes -= old.bytes.size;
+        writer->asides_lost += old.aside != 0;
         write->bytes = (struct buffer){0};
         begin_write(writer, write, old.aside ? 0 : old.bytes.size - old.chunk_at - LOG_CHUNK_SIZE);
         move_records(writer, &old, write);
@@ -392,6 +393,7 @@ void store_writer_take_back(struct store_writer *writer, uint64_t number)
 
         if (!write->aside)
             continue;
+        writer->asides_lost++;
         writer->unsynced_bytes -= write->bytes.size;
         buffer_clear(&write->bytes);
     }
@@ -463,6 +465,13 @@ uint64_t store_writer_unsynced(const struct store_writer *writer)
     uint64_t open = writer->open ? nth(writer, writer->count - 1)->bytes.size : 0;
 
     return writer->unsynced_bytes + open;
+}
+
+uint64_t store_writer_synced_end(const struct store_writer *writer, const struct segment *segment)
+{
+    if (store_writer_has_closed(writer, segment->id))
+        return segment->end;
+    return segment->id == writer->synced_segment ? writer->synced_offset : 0;
 }
 
 bool store_writer_has_closed(const struct store_writer *writer, uint64_t segment)

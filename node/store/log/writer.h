@@ -40,6 +40,7 @@ struct store_writer {
     uint64_t synced_segment, synced_offset;
     uint64_t unsynced_bytes;
     uint64_t appended;    /* bytes of the log, all in all */
+    uint64_t asides_lost; /* how many writes aside were dropped after a failure */
     struct buffer voided; /* ids that are void and that the newest list still names */
     struct buffer scratch;
 };
@@ -95,6 +96,9 @@ uint64_t store_writer_unsynced(const struct store_writer *writer); /* bytes in m
 /* Segments that were given up after the newest list was written. */
 void store_writer_note_void(struct store_writer *writer, uint64_t segment);
 bool store_writer_voided(const struct store_writer *writer, uint64_t segment);
+
+/* Up to where the segment is synced. Later bytes may not be written yet. */
+uint64_t store_writer_synced_end(const struct store_writer *writer, const struct segment *segment);
 
 /* Whether every byte of the segment is synced and none will be added. */
 bool store_writer_has_closed(const struct store_writer *writer, uint64_t segment);

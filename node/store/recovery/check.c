@@ -42,6 +42,16 @@ bool store_check_report(const struct store *store, struct buffer *text)
     line(text, "unreadable  %" PRIu64, status.unreadable);
     line(text, "live bytes  %" PRIu64 " of %" PRIu64 " in %" PRIu64 " segments", status.live_bytes,
          status.log_bytes, status.segments);
+    if (status.dictionaries > 0) {
+        line(text, "compressed  from %" PRIu64 " live bytes, with %u dictionaries",
+             status.live_bytes + status.saved_bytes, status.dictionaries);
+    }
+    if (status.bad_dictionary_files > 0) {
+        line(text,
+             "%u files of dictionaries are damaged or unfinished: each dictionary has two, and "
+             "records are unreadable only if both are lost",
+             status.bad_dictionary_files);
+    }
     line(text, "corrupt     %" PRIu64 " bytes", status.corrupt_bytes);
     line(text, "unfinished  %" PRIu64 " bytes", status.torn_bytes);
     for (unsigned i = 0; (damage = store_damage(store, i)) != NULL; i++) {

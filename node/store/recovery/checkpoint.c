@@ -96,14 +96,14 @@ static uint8_t *put64(uint8_t *at, uint64_t value)
 
 static void encode_entry(uint8_t *at, const struct entry *entry)
 {
-    assert(entry->size != 0);
+    assert(entry->sizes != 0);
     at = put64(at, entry->position);
     at = put64(at, entry->sequence | (uint64_t)entry->tag_low << INDEX_SEQUENCE_BITS |
                        (uint64_t)entry->flags << 56);
     at = put32(at, entry->fingerprint);
     at = put32(at, entry->segment);
     at = put32(at, entry->offset);
-    at = put32(at, entry->size | (uint32_t)entry->tag_high << INDEX_SIZE_BITS);
+    at = put32(at, entry->sizes | (uint32_t)entry->tag_high << INDEX_SIZE_BITS);
     at = put32(at, entry->due_s);
     (void)put64(at, entry->hash);
 }
@@ -132,7 +132,7 @@ static void encode_shard(const struct store *store, unsigned number, struct buff
     buffer_append_u32(object, shard->count);
     buffer_reserve(object, (size_t)shard->count * CHECKPOINT_ENTRY_SIZE);
     for (uint32_t slot = 0; slot < shard->slots; slot++) {
-        if (shard->at[slot].size == 0)
+        if (shard->at[slot].sizes == 0)
             continue;
         encode_entry(object->data + object->size, &shard->at[slot]);
         object->size += CHECKPOINT_ENTRY_SIZE;
@@ -141,7 +141,7 @@ static void encode_shard(const struct store *store, unsigned number, struct buff
         const struct entry *entry = &shard->at[slot];
         const struct hint *hint;
 
-        if (entry->size == 0 || !(entry->flags & ENTRY_HINT))
+        if (entry->sizes == 0 || !(entry->flags & ENTRY_HINT))
             continue;
         hint = store_hints_find_sequence(&store->hints, entry->position, entry->sequence);
         assert(hint != NULL);

@@ -85,7 +85,7 @@ static struct entry decode_entry(const uint8_t *at)
         .fingerprint = get32(at + 16),
         .segment = get32(at + 20),
         .offset = get32(at + 24),
-        .size = get32(at + 28) & INDEX_SIZE_MAX,
+        .sizes = get32(at + 28) & INDEX_SIZE_MAX,
         .tag_low = word >> INDEX_SEQUENCE_BITS & ((1U << INDEX_TAG_LOW_BITS) - 1),
         .tag_high = get32(at + 28) >> INDEX_SIZE_BITS & (UINT32_MAX >> INDEX_SIZE_BITS),
         .due_s = undated ? 0 : get32(at + 32),
@@ -112,7 +112,7 @@ static void take_hint(struct store *store, const struct entry *entry, struct rea
     record.key.bucket = reader_bytes(reader, bucket_size);
     record.key.key = reader_bytes(reader, key_size);
     if (!reader->failed && key_size <= KEY_SIZE_MAX)
-        store_hints_set(&store->hints, &record, entry->sequence, entry->size);
+        store_hints_set(&store->hints, &record, entry->sequence, entry_plain_size(entry));
 }
 
 static bool is_hint(const struct entry *entry)
@@ -123,7 +123,7 @@ static bool is_hint(const struct entry *entry)
 static bool sane(const struct entry *entry, unsigned shard, uint64_t former)
 {
     return entry->position >> (64 - INDEX_SHARD_BITS) == shard && entry->position >= former &&
-           entry->size != 0 && entry->segment != 0;
+           entry->sizes != 0 && entry->segment != 0;
 }
 
 static void take_shard(struct store *store, struct store_load *load, struct reader *reader)

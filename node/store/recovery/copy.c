@@ -34,6 +34,8 @@ int store_copy_next(struct store_copy *copy, struct store_record *ret_record, bo
             return STORE_COPY_E_END;
         if (item.kind != SCAN_RECORD || item.record.kind >= LOG_SEGMENTS || !is_live(copy, &item))
             continue;
+        if (item.record.compressed && !item.object_damaged)
+            item.object_damaged = !store_decompress(copy->from, &copy->codec, &item.record);
         *ret_record = item.record.record;
         *ret_readable = item.record.kind == LOG_PUT && !item.object_damaged;
         return 0;
@@ -43,4 +45,5 @@ int store_copy_next(struct store_copy *copy, struct store_record *ret_record, bo
 void store_copy_fini(struct store_copy *copy)
 {
     store_scan_fini(&copy->scan);
+    codec_fini(&copy->codec);
 }

@@ -7,12 +7,14 @@
  *     STORE_COPY_E_READ read what store_scan_want says of `scan` and give it to store_scan_feed. */
 #pragma once
 
+#include "node/store/compression/codec.h"
 #include "node/store/recovery/scan.h"
 
 struct store_copy { /* private but for `scan`; all zeroes at first */
     const struct store *from;
     uint64_t segment;
     struct store_scan scan;
+    struct codec codec;
 };
 
 enum store_copy_outcome { STORE_COPY_E_READ = 1, STORE_COPY_E_END };

@@ -138,7 +138,7 @@ static void remove_key(struct store *store, const struct store_key *key,
         .fingerprint = store_state_fingerprint(store, key),
         .segment = (uint32_t)store->recovery->scan.segment,
         .offset = (uint32_t)item->offset,
-        .size = item->record.size & INDEX_SIZE_MAX,
+        .sizes = item->record.size & INDEX_SIZE_MAX,
     };
 
     if (entry && entry->sequence > removal.sequence)
@@ -219,6 +219,8 @@ static bool scan_file(struct store *store)
     assert(recovery->scan.segment == file->id);
     do {
         store_scan_next(&recovery->scan, &item);
+        if (item.kind == SCAN_RECORD && item.record.compressed && !item.object_damaged)
+            item.object_damaged = !store_decompress(store, &store->codec, &item.record);
         if (item.kind == SCAN_CHUNK)
             take_chunk(recovery, &item);
         else if (item.kind == SCAN_RECORD)
@@ -284,11 +286,12 @@ static void scan_log(struct store *store, struct effects *effects)
 
 /* A read error does not prove damage. An index without these records would be checkpointed, and
  * compaction would then drop them. So the store stays closed. */
-static void retry_log_read(struct store *store, const struct event *event, struct effects *effects)
+static void retry_read(struct store *store, uint64_t file, uint64_t offset, int error,
+                       struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
 
-    assert(event->error != 0);
+    assert(error != 0);
     recovery->again_ms = store->now_ms + AGAIN_MS;
     if (recovery->told_ms != 0 && store->now_ms < recovery->told_ms + TELL_MS)
         return;
@@ -296,9 +299,10 @@ static void retry_log_read(struct store *store, const struct event *event, struc
     effects_log(effects, LOG_ERROR,
                 "store-refused segment=%llu offset=%llu error=\"%s\" hint=\"the disk refuses to "
                 "read this part of the log: the store stays closed until it does\"",
-                (unsigned long long)recovery->scan.segment, (unsigned long long)recovery->scan.fed,
-                strerror(event->error));
+                (unsigned long long)file, (unsigned long long)offset, strerror(error));
 }
+
+static void load_dictionaries(struct store *store, struct effects *effects);
 
 void store_recovery_tick(struct store *store, struct effects *effects)
 {
@@ -307,7 +311,12 @@ void store_recovery_tick(struct store *store, struct effects *effects)
     if (recovery->again_ms == 0 || store->now_ms < recovery->again_ms)
         return;
     recovery->again_ms = 0;
-    read_log(store, effects);
+    if (recovery->has_dictionaries) {
+        read_log(store, effects);
+    } else {
+        store_dictionaries_start(store, NULL, 0);
+        load_dictionaries(store, effects);
+    }
 }
 
 /* --- The beginning --- */
@@ -433,6 +442,26 @@ static void load_on(struct store *store, struct effects *effects)
         begin_log(store, effects);
 }
 
+/* They come first, because the replay of the log has to decompress records. */
+static void load_dictionaries(struct store *store, struct effects *effects)
+{
+    const struct dictionary_file *refused;
+    struct effect read;
+
+    if (store_dictionaries_next_read(store, &read)) {
+        emit_recovery_read(store, &read, effects);
+        return;
+    }
+    refused = store_dictionaries_refused(store);
+    if (refused && !store->options.read_only) {
+        retry_read(store, refused->id, 0, refused->error, effects);
+        return;
+    }
+    store->refused |= refused != NULL;
+    store->recovery->has_dictionaries = true;
+    load_on(store, effects);
+}
+
 static int compare_segments(const void *a, const void *b)
 {
     uint64_t left = ((const struct store_segment *)a)->id;
@@ -465,18 +494,21 @@ void store_recovery_start(struct store *store, const struct store_segment *segme
     struct store_recovery *recovery = mem_alloc(sizeof(*recovery));
     CLEANUP(mem_freep)
     struct store_segment *files = mem_copy(segments, segment_count * sizeof(*segments));
+    unsigned others; /* than dictionaries */
 
     assert(store->index.count == 0);
     if (segment_count)
         qsort(files, segment_count, sizeof(*files), compare_segments);
     store->recovery = recovery;
     store_sorted_reset(store, false);
-    sort_out_files(recovery, files, segment_count);
+    others = LOWER_BOUND(i, segment_count, files[i].id < STORE_DICTIONARY);
+    store_dictionaries_start(store, files + others, segment_count - others);
+    sort_out_files(recovery, files, others);
     believe_synced(recovery, store->options.log_end.segment, store->options.log_end.offset);
     recovery->segment_max = MAX(recovery->segment_max, recovery->synced_segment);
     if (!store->options.read_only)
-        store_load_start(&recovery->load, files, segment_count);
-    load_on(store, effects);
+        store_load_start(&recovery->load, files, others);
+    load_dictionaries(store, effects);
 }
 
 void store_recovery_step(struct store *store, const struct event *event, struct effects *effects)
@@ -486,6 +518,11 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
     assert(event->kind == EVENT_DISK_READ);
     if (event->from != recovery->tag)
         return;
+    if (!recovery->has_dictionaries) {
+        store_dictionaries_feed(store, event, effects);
+        load_dictionaries(store, effects);
+        return;
+    }
     if (!recovery->loaded) {
         store_load_feed(&recovery->load, event->bytes, event->error);
         load_on(store, effects);
@@ -493,7 +530,7 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
     }
     if (event->error != 0 && recovery->scan.read_size <= SCAN_RETRY_SIZE) {
         if (!store->options.read_only) {
-            retry_log_read(store, event, effects);
+            retry_read(store, recovery->scan.segment, recovery->scan.fed, event->error, effects);
             return;
         }
         store->refused = true;

@@ -34,7 +34,8 @@ struct bad_range {
 
 struct store_recovery {
     struct store_load load;
-    bool loaded; /* what there is of checkpoints was read */
+    bool has_dictionaries; /* their files have been read */
+    bool loaded;           /* what there is of checkpoints was read */
     unsigned checkpoint_count;
     uint64_t *checkpoints; /* all that there are */
     struct file *files;    /* by id; with a checkpoint also those that it knows and that are gone */

@@ -245,6 +245,7 @@ static void judge_bad_range(struct store *store, const struct bad_range *range)
         struct log_record unreadable = range->header;
 
         unreadable.kind = LOG_UNREADABLE;
+        unreadable.compressed = false;
         store_state_set(store, &unreadable, file->id, range->offset);
     } else if (entry->segment == file->id && entry->offset == range->offset) {
         store_state_unreadable(store, entry); /* a checkpoint knew it when it was whole */
@@ -270,6 +271,7 @@ static void judge_end(struct store *store, struct file *file)
     }
     store->segments.size -= segment->size - seen;
     segment->size = seen;
+    segment->dictionaries = UINT32_MAX; /* not known until the scrub has read it */
     segment->end = file->listed ? expected : MAX(file->end, expected);
     segment->loose = file->holed ? segment->end - MIN(segment->end, file->hole) : 0;
 }
@@ -309,7 +311,7 @@ static void judge_entries(struct store *store)
     while (store->lost_keys && (entry = store_index_next(&store->index, &cursor)) != NULL) {
         const struct file *file = store_recovery_file(store->recovery, entry->segment);
 
-        if (file->absent || (uint64_t)entry->offset + entry->size > file->size)
+        if (file->absent || (uint64_t)entry->offset + entry_disk_size(entry) > file->size)
             store_state_unreadable(store, entry);
     }
 }

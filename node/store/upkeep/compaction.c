@@ -41,20 +41,33 @@ static void append_copy(struct store *store, struct log_record *record, uint64_t
 static void copy_live(struct store *store, const struct log_record *record, bool damaged,
                       struct entry *entry)
 {
-    struct log_record copy = *record;
+    struct log_record copy = *record, plain = *record;
     uint64_t segment, offset;
+    uint32_t disk_size, plain_size;
 
     assert(!log_is_removal(record->kind));
+    if (record->compressed && !damaged)
+        damaged = !store_decompress(store, &store->codec, &plain);
     copy.keeps_crc = !damaged;
     if (damaged) {
         store_state_unreadable(store, entry);
         copy.kind = LOG_UNREADABLE;
+        copy.compressed = false;
         copy.record.object = bytes_of(NULL, 0);
     } else if (copy.kind == LOG_PUT) {
-        store_state_readable(store, entry, copy.record.object);
+        store_state_readable(store, entry, plain.record.object);
+        store_rewrite_record(store, entry, plain.record.object, &copy);
     }
     append_copy(store, &copy, &segment, &offset);
-    store_state_move(store, entry, segment, offset, (uint32_t)log_record_size(&copy.record));
+    disk_size = plain_size = (uint32_t)log_record_size(&copy.record);
+    if (copy.compressed) {
+        plain_size = (uint32_t)log_record_size(&plain.record);
+        store_segments_find(&store->segments, segment)->dictionaries |=
+            store_dictionaries_bit(store, copy.record.object);
+        /* A step should take about as long as one without compression. */
+        store_pace_spend(&store->compaction, plain_size - disk_size);
+    }
+    store_state_move(store, entry, segment, offset, entry_sizes(disk_size, plain_size));
 }
 
 static bool lies_at(const struct entry *entry, uint64_t segment, uint64_t offset)
@@ -403,6 +416,7 @@ static void begin_compaction(struct store *store, struct effects *effects)
         return;
     store_held_reserve(store);
     compaction->budget = store_pace_step(store); /* the choice took the rest of this turn */
+    compaction->expands = store_rewrite_expands(store);
     compaction->victim = 0;
     compaction->write = 0;
     begin_victim(store);

@@ -57,6 +57,7 @@ struct store_compaction {
         short_read;    /* the size of the next read, among large records; 0: as the budget allows */
     bool cached;       /* the last read came from the page cache */
     bool look;         /* something changed since no segment was found worth it */
+    bool expands;      /* this pass turns compressed records into plain ones */
     bool more_to_read; /* COMPACTION_COPY began because no more records can be held */
     struct store_scan scan;
     struct buffer ids; /* the object of a LOG_VOID record */

@@ -135,7 +135,7 @@ bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *wor
                 .position = entry->position,
                 .fingerprint = entry->fingerprint,
                 .nameless = true},
-        .object = {.size = entry->size},
+        .object = {.size = entry_plain_size(entry)},
     };
     return true;
 }

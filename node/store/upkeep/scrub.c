@@ -13,14 +13,6 @@ enum {
     REST_MS_MAX = 7 * 24 * 3600 * 1000,
 };
 
-/* Later bytes may not be written yet. */
-static uint64_t synced_end(const struct store *store, const struct segment *segment)
-{
-    if (store_writer_has_closed(&store->writer, segment->id))
-        return segment->end;
-    return segment->id == store->writer.synced_segment ? store->writer.synced_offset : 0;
-}
-
 /* False: the pass has none left. */
 static bool next_segment(struct store *store)
 {
@@ -34,10 +26,12 @@ static bool next_segment(struct store *store)
 
         if (segment->id <= done || segment->id > scrub->last)
             continue;
-        scrub->pending_bytes += synced_end(store, segment);
+        scrub->pending_bytes += store_writer_synced_end(&store->writer, segment);
         if (scrub->end > 0)
             continue;
-        scrub->end = synced_end(store, segment);
+        scrub->end = store_writer_synced_end(&store->writer, segment);
+        scrub->whole_segment = store_writer_has_closed(&store->writer, segment->id);
+        scrub->dictionaries = 0;
         store_scan_start(&scrub->scan, store->options.store_id, segment->id, scrub->end,
                          READ_SIZE_MAX);
     }
@@ -84,7 +78,7 @@ void store_scrub(struct store *store, uint64_t bytes_max, struct effects *effect
     scrub->pending_bytes -= read.size;
 }
 
-static void check_record(struct store *store, struct segment *segment, const struct scan_item *item,
+static void check_record(struct store *store, struct segment *segment, struct scan_item *item,
                          struct effects *effects)
 {
     const struct store_record *record = &item->record.record;
@@ -92,6 +86,10 @@ static void check_record(struct store *store, struct segment *segment, const str
         store_index_find_at(&store->index, record->key.position, segment->id, item->offset);
 
     assert(item->kind == SCAN_RECORD);
+    if (item->record.compressed && !item->object_damaged) {
+        store->scrub.dictionaries |= store_dictionaries_bit(store, record->object);
+        item->object_damaged = !store_decompress(store, &store->codec, &item->record);
+    }
     if (item->object_damaged)
         store_mend_found(store, segment, item->offset, effects);
     if (!entry || item->record.kind != LOG_PUT)
@@ -134,6 +132,9 @@ static bool check_bytes(struct store *store, const struct event *event, struct e
         check_record(store, segment, &item, effects);
     if (item.whole_to < (item.kind == SCAN_END ? scrub->end : item.offset))
         store_mend_found(store, segment, item.whole_to, effects);
+    if (item.kind == SCAN_END && scrub->whole_segment && !segment_has_damage(segment) &&
+        !segment->doubtful)
+        segment->dictionaries = scrub->dictionaries;
     return item.kind == SCAN_MORE;
 }
 

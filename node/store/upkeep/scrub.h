@@ -15,7 +15,9 @@ struct store_scrub {
     uint64_t end;      /* of the bytes to check in the scan's segment; 0: it is done */
     uint64_t begin_ms; /* of this pass, or of the next; 0: not chosen yet */
     uint64_t pending_bytes, passes;
-    bool tagged; /* this pass has given entries their tags, which the checkpoint lacks */
+    bool tagged;           /* this pass has given entries their tags, which the checkpoint lacks */
+    bool whole_segment;    /* the segment being read was closed when the scrub began with it */
+    uint32_t dictionaries; /* that its records have needed so far, as in struct segment */
 };
 
 /* The answer to the read with `tag`. */

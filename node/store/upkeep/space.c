@@ -105,6 +105,13 @@ bool store_may_repair(const struct store *store)
                     MAX(store->total_bytes / 20, reserve_of(store) + store->writer.segment_bytes));
 }
 
+bool store_space_allows_growth(const struct store *store, uint64_t bytes)
+{
+    const uint64_t growth = bytes + 2 * store->writer.segment_bytes;
+
+    return is_above(store, copy_space_limit(store) + growth * store->options.loops);
+}
+
 bool store_space_is_short(const struct store *store)
 {
     return store_stalled(store) ||
@@ -169,7 +176,7 @@ uint64_t store_dead_bytes(const struct store *store)
 uint64_t store_own_bytes(const struct store *store)
 {
     return store->segments.live - MIN(store->segments.live, store->hints.bytes) +
-           2 * store_checkpoint_bytes(store);
+           store->segments.saved + 2 * store_checkpoint_bytes(store);
 }
 
 bool store_stalled(const struct store *store)

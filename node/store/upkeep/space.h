@@ -19,6 +19,10 @@ uint64_t store_space_share(const struct store *store);
 /* Copying has stopped for lack of space, so compaction should free what it can. */
 bool store_space_is_short(const struct store *store);
 
+/* Whether the log can grow by so much, and by a pass of compaction, and still leave room for
+ * copies. */
+bool store_space_allows_growth(const struct store *store, uint64_t bytes);
+
 /* The dead bytes for which such a disk compacts a segment that takes `room`. */
 uint64_t store_space_dead_min(const struct store *store, uint64_t room);
 

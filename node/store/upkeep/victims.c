@@ -69,6 +69,8 @@ static bool is_worth_it(const struct store *store, const struct candidate *candi
         return candidate->swept;
     if (candidate->urgent || candidate->swept || candidate->live < candidate->room / 3)
         return true;
+    if (store_rewrite_wants(store, segment))
+        return true;
     if (store->idle && candidate->live < segment->size / 2)
         return true;
     return pressed &&

@@ -15,6 +15,7 @@ import pathlib
 import tarfile
 
 from harness.cluster import free_block, patiently, refused, run, shoal, shoald, wait_until, wait_whole
+from operations.test_compression import put_documents, wait_compressed
 
 CORPUS = pathlib.Path(__file__).parents[1] / 'corpus'
 RELEASES = FIRST, FIRST_WITH_EXPORT, *WITH_REGIONS = [
@@ -87,6 +88,36 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
         nodes[0].call('put', 'plain', 'k0', b'new',
                       {'context': base64.b64decode(expected(release)['context_of_plain_k0'])})
         assert nodes[1].call('get', 'plain', 'k0', {'r': 'all'})['values'] == [b'new']
+
+
+def test_every_release_opens_with_compression_on_and_then_off(cluster):
+    """The released stores are too small to be worth compressing, so documents are added to them."""
+    def check(node, release):
+        check_values(node, {'r': 'all'}, release)
+        if release in WITH_REGIONS:
+            check_registers(node, operator.eq, release)
+            check_types(node, {'r': 'all'}, release)
+
+    clusters = {release: unpacked(cluster, release) for release in RELEASES}
+    for release, nodes in clusters.items():
+        for node in nodes:
+            node.settings['compression'] = 'true'
+        start(nodes)
+        check(nodes[0], release)
+        put_documents(nodes[0], 600)
+    for nodes in clusters.values():
+        wait_compressed(nodes[:3], 0.9)
+    for release, nodes in clusters.items():
+        check(nodes[1], release)
+        for node in nodes:
+            node.stop()
+            node.settings['compression'] = 'false'
+        checked = shoald('--check', nodes[0].data)
+        assert checked.returncode == 0 and 'compressed' in checked.stdout, checked
+        start(nodes)
+        check(nodes[2], release)
+        for node in nodes:
+            node.kill()
 
 
 def test_registers_and_data_types_of_two_regions_are_found_and_changed(cluster):

@@ -13,6 +13,7 @@ enum { POLL_US = 100000, PATIENCE_US = 30000000 };
 bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
                   struct log_record *ret_record)
 {
+    static struct codec codec; /* the store may be using its own */
     const struct store *store = part->node->replica.store;
     const struct entry *entry =
         store_index_find(&store->index, item->position, false, item->fingerprint);
@@ -22,10 +23,12 @@ bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
     if (!entry) /* two portions of a handover may erase the same record */
         return false;
     place = (struct log_place){store->options.store_id, entry->segment, entry->offset};
-    bytes = store_writer_find(&store->writer, entry->segment, entry->offset, entry->size);
-    return (bytes.size > 0 ||
-            disk_read(&part->disk, entry->segment, entry->offset, entry->size, &bytes)) &&
-           log_decode_record(place, bytes, ret_record) == 0;
+    bytes =
+        store_writer_find(&store->writer, entry->segment, entry->offset, entry_disk_size(entry));
+    return (bytes.size > 0 || disk_read(&part->disk, entry->segment, entry->offset,
+                                        entry_disk_size(entry), &bytes)) &&
+           log_decode_record(place, bytes, ret_record) == 0 &&
+           (!ret_record->compressed || store_decompress(store, &codec, ret_record));
 }
 
 void cluster_on_step(void *context, const struct driver_part *part)
@@ -37,6 +40,8 @@ void cluster_on_step(void *context, const struct driver_part *part)
 
     if (machine >= DRIVER_NODES)
         return;
+    if (part->node->replica.store && part->node->replica.store->segments.saved > 0)
+        ((struct sim_cluster *)context)->compressed_nodes |= UINT32_C(1) << machine;
     clocks_stepped(context, part);
     register_checker_stepped(context, part);
     types_checker_stepped(context);

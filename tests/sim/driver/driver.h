@@ -195,6 +195,7 @@ struct driver_config {
     unsigned busy_percent; /* of their time that the loops report as work */
     uint64_t repair_bytes_per_s, wan_rate;
     const char *regions[NETWORK_SITES]; /* the setting `region` at each site; NULL: none */
+    uint64_t compression; /* not 0: decides in which of its lives each node compresses */
     bool insecure, assume_no_rollback;
 };
 

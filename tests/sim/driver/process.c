@@ -54,6 +54,14 @@ static void feed_seeds(struct driver *driver, struct machine *machine)
     driver_step(driver, &machine->parts[MACHINE_CONTROL], &event);
 }
 
+/* A quarter of the starts switch it off, so clusters are mixed and stores are decompressed. */
+static bool compresses(const struct driver *driver, const struct machine *machine)
+{
+    const uint64_t seed = driver->config.compression;
+
+    return seed != 0 && prng_mix(seed + ((uint64_t)machine->life << 8) + machine->index) % 4 != 0;
+}
+
 /* What all machines of the node have in common. */
 static void configure(struct driver *driver, struct machine *machine, struct node_config *config)
 {
@@ -88,6 +96,8 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .wan_rate = driver->config.wan_rate / machine->loops,
         .store = {.segment_bytes = driver->config.segment_bytes,
                   .checkpoint_bytes = driver->config.checkpoint_bytes,
+                  .compression = compresses(driver, machine),
+                  .compress_eagerly = true,
                   .hint_bytes_max = driver->config.hint_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
     };

@@ -192,7 +192,7 @@ static bool damage_key(const struct step *step)
     store_expect(store, &at);
     entry = store_state_find(store, &at);
     disk_write(&machine->parts[part_of(step)->number].disk, entry->segment,
-               entry->offset + entry->size - INTO_OBJECT, bytes_of_string("?"));
+               entry->offset + entry_disk_size(entry) - INTO_OBJECT, bytes_of_string("?"));
     machine->store_harmed = true;
     checker_lost(&step->cluster->checker, step->node, true, 0);
     read.client = 1;

@@ -91,7 +91,7 @@ static void damage_values(struct driver_part *part)
     for (const struct entry *entry;
          (entry = store_index_next(&part->node->replica.store->index, &cursor));) {
         disk_write(&part->disk, entry->segment,
-                   entry->offset + entry->size - LOG_ALIGN - sizeof(wrong),
+                   entry->offset + entry_disk_size(entry) - LOG_ALIGN - sizeof(wrong),
                    bytes_of(wrong, sizeof(wrong)));
     }
     disk_sync(&part->disk, disk_mark(&part->disk));

@@ -283,7 +283,7 @@ static bool damage_register(const struct step *step)
     const struct entry *entry = store_state_find(copy->part->node->replica.store, &copy->at);
     struct disk *disk = &subject(step)->parts[copy->part->number].disk;
 
-    disk_write(disk, entry->segment, entry->offset + entry->size - INTO_OBJECT,
+    disk_write(disk, entry->segment, entry->offset + entry_disk_size(entry) - INTO_OBJECT,
                bytes_of_string("?"));
     subject(step)->store_harmed = true;
     register_checker_lost(step->cluster, step->node, true);

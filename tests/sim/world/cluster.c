@@ -227,6 +227,21 @@ static void draw_purging(struct sim_cluster *cluster, struct workload_style *sty
     config->epoch_ms = style->rests ? 100 : 500;
 }
 
+/* In a quarter of the runs. The usual values use all bytes alike, which the store takes for random.
+ * Here they begin with something like text, so that only the longest ones stay uncompressed. */
+static void draw_compression(struct sim_cluster *cluster)
+{
+    enum { TEXT_SIZE = 1500 };
+    const struct cluster_options *options = &cluster->options;
+    const uint64_t seed = prng_mix(options->seed ^ UINT64_C(0xc0de5eed));
+
+    if (!options->compression && (options->scripted || options->no_compression || seed % 4 != 0))
+        return;
+    cluster->driver.config.compression = seed | 1;
+    for (unsigned i = 0; i < TEXT_SIZE; i++)
+        cluster->checker.ledger.padding[i] = (uint8_t)(prng_mix(i) % 16);
+}
+
 static uint32_t draw_faults(struct sim_cluster *cluster)
 {
     uint32_t enabled = (uint32_t)prng_next(&cluster->prng) & FAULT_ALL;
@@ -339,6 +354,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     registers_init(cluster);
     types_init(cluster);
     waiters_init(cluster);
+    draw_compression(cluster);
 }
 
 void sim_cluster_fini(struct sim_cluster *cluster)

@@ -39,14 +39,16 @@ struct cluster_options {
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
     bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
+    bool compression;  /* nodes compress their stores; otherwise the seed decides */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool all_features; /* the run has regions, registers, types, waiters and some scans */
-    bool no_regions, no_types, no_waiters; /* the seed does not add these */
+    bool no_regions, no_types, no_waiters, no_compression; /* the seed does not add these */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
     bool log;    /* print what the nodes log and store */
 };
 
 struct sim_cluster {
+    uint32_t compressed_nodes; /* a bit for each node that has had compressed records */
     struct cluster_options options;
     struct heap heap;
     struct network network;
@@ -112,6 +114,7 @@ struct cluster_result {
     uint64_t trace;   /* a fingerprint of all that happened */
     unsigned changes; /* of members, completed */
     unsigned overlaps_checked, acks_checked;
+    unsigned compressed; /* nodes that have had compressed records */
     unsigned register_requests, registers_excused;
 };
 

@@ -18,6 +18,7 @@ struct fixture {
     /* Disks, in partitions of 1 MiB. */
     unsigned reporting, catching_up; /* bits */
     unsigned free[NODES], moved[NODES], spare[NODES];
+    unsigned compressing;   /* bits: these nodes compress their partitions to a quarter */
     unsigned dead_quarters; /* of each partition, that tombstones take */
 };
 
@@ -43,6 +44,8 @@ static struct room room_of(const struct fixture *f, unsigned node)
         room.partitions += layout_owns(layout, p, (unsigned)index);
     room.own_bytes = f->catching_up >> node & 1 ? 0 : (uint64_t)room.partitions << 20;
     room.dead_bytes = room.own_bytes / 4 * f->dead_quarters;
+    room.compresses = f->compressing >> node & 1;
+    room.saved_bytes = room.compresses ? room.own_bytes / 4 * 3 : 0;
     room.spare_bytes = (uint64_t)f->spare[node] << 20;
     return f->reporting >> node & 1 ? room : (struct room){0};
 }
@@ -428,6 +431,24 @@ static void test_tombstones_need_only_the_spare_space(void **state)
     assert_accepted(ask(&f, PLAN_REPLACE, "ce", 0));
 }
 
+static void test_only_a_receiver_that_compresses_needs_less_room(void **state)
+{
+    FIXTURE(3);
+
+    (void)state;
+    set_free(&f, 20);
+    f.dead = 1 << C;
+    f.compressing = 1 << A | 1 << B;
+    assert_says(ask(&f, PLAN_REPLACE, "ce", 0), "e must fetch 64.0 MiB but has room for 20.0 MiB");
+    f.compressing = 1 << E; /* nothing shows yet that the data shrinks */
+    assert_says(ask(&f, PLAN_REPLACE, "ce", 0), "e must fetch 64.0 MiB but has room for 20.0 MiB");
+    f.compressing = 1 << A | 1 << E;
+    set_free(&f, 17);
+    assert_says(ask(&f, PLAN_REPLACE, "ce", 0), "e must fetch 18.0 MiB but has room for 17.0 MiB");
+    set_free(&f, 20);
+    assert_accepted(ask(&f, PLAN_REPLACE, "ce", 0));
+}
+
 static void test_a_plan_counts_changes_that_wait_and_what_a_node_lacks(void **state)
 {
     FIXTURE(6);
@@ -575,6 +596,7 @@ int main(void)
         TEST(test_many_changes_keep_the_balance_and_zones),
         TEST(test_a_move_that_cannot_fit_is_refused_with_its_figures),
         TEST(test_tombstones_need_only_the_spare_space),
+        TEST(test_only_a_receiver_that_compresses_needs_less_room),
         TEST(test_a_plan_counts_changes_that_wait_and_what_a_node_lacks),
         TEST(test_a_full_member_gets_no_partitions_until_the_change_is_complete),
         TEST(test_a_queued_change_spares_full_members_too),

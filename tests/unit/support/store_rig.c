@@ -396,11 +396,11 @@ static void note(struct rig *rig, enum store_space space, unsigned key, uint64_t
 }
 
 /* An object tells its key and version, and each of its bytes follows from them. */
-static uint8_t object_byte(unsigned key, uint32_t version, size_t index)
+static uint8_t object_byte(const struct rig *rig, unsigned key, uint32_t version, size_t index)
 {
     if (index < 4)
         return (uint8_t)(version >> (8 * index));
-    return (uint8_t)(key * 31 + version * 7 + index);
+    return (uint8_t)((key * 31 + version * 7 + index) % (rig->text ? 29 : 256));
 }
 
 int rig_put(struct rig *rig, enum store_space space, unsigned key, size_t size)
@@ -417,7 +417,7 @@ int rig_put(struct rig *rig, enum store_space space, unsigned key, size_t size)
     if (rig->dead)
         return 0;
     for (size_t i = 0; i < size; i++)
-        object[i] = object_byte(key, version, i);
+        object[i] = object_byte(rig, key, version, i);
     record.object = bytes_of(object, size);
     record.mint = (struct actor){.run = version, .e = key + 1};
     if (space == STORE_HINT) {
@@ -457,7 +457,7 @@ static uint32_t recognise(const struct rig *rig, unsigned key)
     for (unsigned i = 0; i < 4; i++)
         version |= (uint32_t)rig->read.data[i] << (8 * i);
     for (size_t i = 0; i < rig->read.size; i++) {
-        if (rig->read.data[i] != object_byte(key, version, i))
+        if (rig->read.data[i] != object_byte(rig, key, version, i))
             return UINT32_MAX;
     }
     if (rig->record.mint.run != version || rig->record.mint.e != key + 1 ||

@@ -66,9 +66,10 @@ struct rig {
     unsigned fail_write, fail_sync, fail_read; /* the k-th, from 1; 0: none */
     unsigned fail_count; /* and the ones after it: how many in a row; 0 is 1 */
     bool full;           /* the writes that fail find no space */
-    bool lies;           /* bits were flipped, reads fail: keys may be unreadable or lost */
-    bool holes;          /* of unsynced writes a later one may be all that was left */
-    struct buffer read;  /* the object that rig_get found */
+    bool text;  /* objects use few different bytes; otherwise they look random to the store */
+    bool lies;  /* bits were flipped, reads fail: keys may be unreadable or lost */
+    bool holes; /* of unsynced writes a later one may be all that was left */
+    struct buffer read; /* the object that rig_get found */
     struct store_record record;
     int outcome; /* of the read that was pending */
     struct rig_key keys[2][RIG_KEYS];

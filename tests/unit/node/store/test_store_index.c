@@ -72,7 +72,7 @@ static void run(uint64_t seed, uint64_t spread, uint64_t scale)
                                   .fingerprint = fingerprint,
                                   .segment = i + 1,
                                   .offset = i * 8,
-                                  .size = 48};
+                                  .sizes = 48};
 
             entry.flags = kept ? ENTRY_HINT : 0;
             model->at[model->count++] = entry;
@@ -103,7 +103,7 @@ static void test_crowded_ends_of_a_shard_hold(void **state)
     (void)state;
     for (uint32_t i = 0; i < 5000; i++) {
         struct entry entry = {
-            .position = UINT64_MAX, .fingerprint = i, .segment = 1, .offset = i, .size = 8};
+            .position = UINT64_MAX, .fingerprint = i, .segment = 1, .offset = i, .sizes = 8};
 
         store_index_add(index, &entry);
     }
@@ -128,7 +128,7 @@ static void test_keys_that_were_chosen_to_crowd_take_no_time(void **state)
 
     (void)state;
     for (uint32_t i = 1; i <= CROWD; i++) {
-        struct entry entry = {.position = i * apart, .fingerprint = i, .segment = 1, .size = 8};
+        struct entry entry = {.position = i * apart, .fingerprint = i, .segment = 1, .sizes = 8};
 
         store_index_add(index, &entry);
     }
@@ -149,7 +149,7 @@ static void test_a_crowd_at_the_end_is_loaded_without_moving_it_each_time(void *
     store_index_reserve(index, INDEX_SHARDS - 1, KEYS, KEYS);
     for (uint32_t i = 0; i < KEYS; i++) {
         const uintptr_t added = (uintptr_t)store_index_add(
-            index, &(struct entry){.position = UINT64_MAX - KEYS + i, .size = 8});
+            index, &(struct entry){.position = UINT64_MAX - KEYS + i, .sizes = 8});
 
         moves += added != last + sizeof(struct entry);
         last = added;
@@ -168,7 +168,8 @@ static void test_a_walk_that_removes_entries_misses_none(void **state)
     (void)state;
     for (uint32_t i = 0; i < MODEL; i++)
         store_index_add(
-            index, &(struct entry){.position = prng_next(&prng) >> 8, .fingerprint = i, .size = 8});
+            index,
+            &(struct entry){.position = prng_next(&prng) >> 8, .fingerprint = i, .sizes = 8});
     for (struct entry *entry; (entry = store_index_next(index, &cursor));) {
         if (entry->fingerprint % 2) {
             store_index_remove(index, entry);
@@ -200,8 +201,8 @@ static void grow(uint64_t seed, unsigned part, bool reserved)
         uint64_t at = prng_below(&prng, PARTS / part) * part * (UINT64_MAX / PARTS + 1) +
                       prng_below(&prng, UINT64_MAX / PARTS);
 
-        store_index_add(index,
-                        &(struct entry){.position = at, .fingerprint = i, .segment = i, .size = 8});
+        store_index_add(
+            index, &(struct entry){.position = at, .fingerprint = i, .segment = i, .sizes = 8});
         if (i % 5 == 0) /* one in five stays for a moment only */
             store_index_remove(index, store_index_find(index, at, false, i));
     }
@@ -241,7 +242,7 @@ static void test_a_key_costs_at_most_59_bytes(void **state)
 
     (void)state;
     for (uint32_t i = 1; i <= 500000; i++) {
-        store_index_add(index, &(struct entry){.position = prng_next(&prng), .size = 48});
+        store_index_add(index, &(struct entry){.position = prng_next(&prng), .sizes = 48});
         if (i >= 150000 && i % 10000 == 0)
             assert_in_range(index->slots * sizeof(struct entry) * 100 / index->count, 4400,
                             4400 * 4 / 3);
@@ -273,7 +274,7 @@ static void test_replacing_keys_takes_no_more_memory(void **state)
         for (uint32_t i = 1; i <= 2 * *keys; i++) {
             if (i % 1000 == 0)
                 assert_in_range(memory_of(index), 0, 60 * *keys - 1);
-            store_index_add(index, &(struct entry){.position = prng_next(&newest), .size = 48});
+            store_index_add(index, &(struct entry){.position = prng_next(&newest), .sizes = 48});
             if (i > *keys)
                 store_index_remove(index, store_index_find(index, prng_next(&oldest), false, 0));
         }
@@ -307,7 +308,7 @@ static void test_a_crowded_shard_maps_memory_for_its_own_keys_only(void **state)
         for (unsigned i = 0; i < KEYS; i++) {
             uint64_t position = prng_below(&prng, UINT64_MAX >> INDEX_SHARD_BITS);
 
-            store_index_add(index, &(struct entry){.position = position, .size = 8});
+            store_index_add(index, &(struct entry){.position = position, .sizes = 8});
         }
         assert_in_range(index->table.slots, KEYS, 5 * KEYS);
         assert_in_range(index->slots, KEYS, 5 * KEYS);

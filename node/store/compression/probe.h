@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides which segments are worth rewriting for the sake of compression. A probe reads about
+ * 512 KiB of live records from all over one segment. It makes a dictionary from half of them, and
+ * tests that and the current dictionary on the other half. The new one is kept only if it is
+ * clearly better, and the segment goes to compaction only if it would shrink by an eighth. So data
+ * that does not compress is neither copied nor given a dictionary.
+ *
+ * Each step takes a turn of its own, and a few milliseconds at most. Private to node/store. */
+#pragma once
+
+#include "node/store/compression/codec.h"
+#include "node/store/recovery/scan.h"
+
+enum probe_state {
+    PROBE_IDLE,
+    PROBE_READ, /* wants to read on */
+    PROBE_WAIT, /* a read is under way */
+    PROBE_TEST_CURRENT,
+    PROBE_TRAIN,
+    PROBE_TEST_CANDIDATE,
+};
+
+struct store_probe {
+    enum probe_state state;
+    uint64_t segment, end; /* the bytes before `end` are synced */
+    uint64_t tag;
+    uint64_t step_ms; /* of the last step */
+    unsigned window;  /* the part of the segment that is being read */
+    uint64_t window_end;
+    uint64_t window_bytes; /* of its records that were taken */
+    bool for_testing;      /* where they go */
+    struct store_scan scan;
+    struct samples training, testing;
+    uint64_t record_bytes; /* of all records that were taken, with their headers */
+    uint64_t object_bytes; /* of their objects, unless these look random */
+    unsigned tested;       /* samples of `testing` that this test has done */
+    uint64_t tested_bytes;
+    uint64_t current_size, candidate_size; /* of `testing`, compressed with each dictionary */
+    struct dictionary candidate;
+};
+
+struct store;
+
+void store_probe_fini(struct store_probe *probe);
+/* Begins a probe if a segment is due for one. */
+void store_probe_tick(struct store *store);
+void store_probe_turn(struct store *store, struct effects *effects);
+bool store_probe_has_work(const struct store *store);
+void store_probe_read(struct store *store, const struct event *event);

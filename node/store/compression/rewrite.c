@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/compression/rewrite.h"
+
+#include "node/store/private.h"
+#include "node/store/upkeep/space.h"
+
+/* Each read pays for decompression, so a small gain is not taken. Two units of alignment are enough
+ * for the padded record to shrink as well. */
+struct bytes store_compress_object(struct store *store, struct dictionary *dictionary,
+                                   struct bytes object)
+{
+    const size_t gain_min = MAX(object.size / 8, (size_t)2 * LOG_ALIGN);
+
+    if (object.size <= 2 * gain_min)
+        return bytes_of(NULL, 0);
+    return codec_compress(&store->codec, dictionary, object, object.size - gain_min);
+}
+
+bool store_rewrite_expands(const struct store *store)
+{
+    return !store->options.compression && store->segments.saved > 0 &&
+           store_space_allows_growth(store, store->segments.saved);
+}
+
+bool store_rewrite_wants(const struct store *store, const struct segment *segment)
+{
+    if (store->options.compression)
+        return segment->shrinks && store_dictionaries_current(store);
+    return segment->saved > 0 && store_rewrite_expands(store);
+}
+
+void store_rewrite_record(struct store *store, const struct entry *entry, struct bytes plain,
+                          struct log_record *copy)
+{
+    struct dictionary *dictionary = store_dictionaries_current(store);
+    struct bytes compressed;
+
+    assert(copy->kind == LOG_PUT);
+    if (copy->compressed && store->compaction.expands) {
+        copy->record.object = plain;
+        copy->compressed = copy->keeps_crc = false;
+    } else if (!copy->compressed && dictionary && entry_is_compressible(entry)) {
+        compressed = store_compress_object(store, dictionary, plain);
+        if (compressed.size == 0)
+            return;
+        copy->record.object = compressed;
+        copy->compressed = true;
+        copy->keeps_crc = false;
+    }
+}
+
+void store_rewrite_tick(struct store *store)
+{
+    const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+
+    if (open && store->compaction.state == COMPACTION_IDLE && store_rewrite_wants(store, open) &&
+        store_space_allows_growth(store, 0))
+        store_writer_close_segment(&store->writer);
+}
