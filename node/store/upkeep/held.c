@@ -5,7 +5,7 @@
 #include "node/store/private.h"
 #include "proto/base/memory.h"
 
-enum { KEPT_MS = 3000 }; /* under heavy writes the next pass comes sooner */
+enum { KEPT_MS = 3000, KEPT_LOADED_MS = 60000 }; /* after a pass has begun */
 
 static void release_bytes(struct store_compaction *compaction)
 {
@@ -13,16 +13,22 @@ static void release_bytes(struct store_compaction *compaction)
     compaction->held = (struct buffer){0};
 }
 
-/* Growing the buffer step by step took a third of compaction's time. The last read, and a record
- * that it completes, may pass the limit. */
+/* The last read, and a record that it completes, may pass the limit. */
+static uint64_t size_for(const struct store *store, uint64_t live)
+{
+    return MIN(live, store_memory_buffer(store, live) + 2 * SCAN_READ_SIZE);
+}
+
+/* Growing the buffer step by step took a third of compaction's time. */
 void store_held_reserve(struct store *store)
 {
     const uint64_t live = store->compaction.victims.live;
-    const uint64_t size = MIN(live, store_memory_buffer(store, live) + 2 * SCAN_READ_SIZE);
 
-    if (size > store->compaction.held.capacity)
+    if (size_for(store, live) > store->compaction.held.capacity) {
         release_bytes(&store->compaction);
-    buffer_reserve(&store->compaction.held, size);
+        /* The next passes will be of about the same size, and should fit as well. */
+        buffer_reserve(&store->compaction.held, size_for(store, live + live / 4));
+    }
     store->compaction.held_ms = store->now_ms;
 }
 
@@ -79,12 +85,13 @@ void store_held_release(struct store_compaction *compaction)
     compaction->item_capacity = 0;
 }
 
-/* Fresh pages cost more than the copying, so the buffer waits a while for the next pass. */
+/* Fresh pages cost more than the copying: on a virtual machine, the first touch of a huge page can
+ * stop the loop for 4 ms. So the buffer waits for the next pass, and longer while requests come. */
 void store_held_tick(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
 
     if (compaction->held.data && compaction->state == COMPACTION_IDLE &&
-        store->now_ms >= compaction->held_ms + KEPT_MS)
+        store->now_ms >= compaction->held_ms + (store->loaded ? KEPT_LOADED_MS : KEPT_MS))
         release_bytes(compaction);
 }

@@ -10,6 +10,7 @@ enum {
     BUDGET_MAX = 32 << 20,
     PACED_SIZE = 32 << 10,        /* of a step under load */
     PACED_BYTES_PER_MS = 8 << 10, /* under load, even if nothing is put */
+    SPREAD_TURNS = 8,
 };
 
 uint64_t store_pace_debt(const struct store *store)
@@ -46,19 +47,31 @@ static uint64_t pace_of(const struct store_victims *victims)
     return MIN(PACE_MIN + victims->count + victims->waiting, (unsigned)PACE_MAX);
 }
 
+/* After a pause of the machine, one turn takes all the puts that have queued up. If compaction made
+ * up for them at once, it would prolong the pause for every request that is still waiting. So under
+ * load a turn pays for only a part of the puts, and leaves the rest to the following turns. */
+static uint64_t put_bytes_due(const struct store *store)
+{
+    const uint64_t bytes = store->compaction.put_bytes;
+
+    return store_pace_applies(store) ? MAX(bytes / SPREAD_TURNS, MIN(bytes, (uint64_t)PACED_SIZE))
+                                     : bytes;
+}
+
 void store_pace_renew(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
     const uint64_t by_time = (store->now_ms - compaction->renewed_ms) * PACED_BYTES_PER_MS;
-    const uint64_t earned = MAX(pace_of(&compaction->victims) * compaction->put_bytes,
-                                MIN(by_time, (uint64_t)SCAN_TURN_SIZE));
+    const uint64_t put_bytes = put_bytes_due(store);
+    const uint64_t earned =
+        MAX(pace_of(&compaction->victims) * put_bytes, MIN(by_time, (uint64_t)SCAN_TURN_SIZE));
 
     assert(compaction->renewed_ms <= store->now_ms);
     compaction->budget = 0;
     if (store_pace_applies(store) && earned < PACED_SIZE)
         return;
     compaction->budget = MIN(MAX(earned, store_pace_step(store)), (uint64_t)BUDGET_MAX);
-    compaction->put_bytes = 0;
+    compaction->put_bytes -= put_bytes;
     compaction->renewed_ms = store->now_ms;
 }
 
