@@ -21,9 +21,10 @@ import sys
 import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
+from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import SHOAL, Node, temporary_cluster, wait_until  # noqa: E402
 from harness.soak_faults import in_bursts  # noqa: E402
-from speed import System, cpu_s  # noqa: E402
+from speed import System  # noqa: E402
 
 IDLE_S = 13  # a store is idle after ten seconds without a put
 

@@ -30,10 +30,10 @@ from tails import OVERWRITE_KEYS, OVERWRITE_SIZE, Shoal, stolen_ms, temporary_cl
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1]))
 import data_set  # noqa: E402
+from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import SHOALD, Node, free_port  # noqa: E402
 from harness.redis_port import wait_voting  # noqa: E402
 from rounds import Figures  # noqa: E402
-from speed import cpu_s  # noqa: E402
 
 PACED = '--mode update --depth 16 --rate 4000 --seconds'
 ROUND_S = 3
@@ -79,10 +79,10 @@ def long_turns(node: Node) -> int:
 def counters(shoal: Shoal) -> Figures:
     threads = [path for node in shoal.nodes for path in pathlib.Path(f'/proc/{node.pid}/task').iterdir()]
     user, nice, system, *_ = map(int, pathlib.Path('/proc/stat').read_text().split()[1:5])
-    ours = shoal.cpu_s() + cpu_s([shoal.system.generator.pid])
+    ours = cpu_s([*shoal.system.pids, shoal.system.generator.pid])
     return {'stolen': stolen_ms(), 'turns': sum(map(long_turns, shoal.nodes)), 'compacted': shoal.compacted(),
             'queued': sum(int((path / 'schedstat').read_text().split()[1]) for path in threads) / 1e6,
-            'others': (user + nice + system) / os.sysconf('SC_CLK_TCK') - ours}
+            'others': (user + nice + system) / os.sysconf('SC_CLK_TCK') - ours, 'seconds': time.monotonic()}
 
 
 def measure(title: str, shoal: Shoal, pauses: 'SynchronizedArray[float]', count: int) -> list[Figures]:
@@ -93,7 +93,7 @@ def measure(title: str, shoal: Shoal, pauses: 'SynchronizedArray[float]', count:
         pauses[0] = pauses[1] = 0
         one = {**shoal.run(f'{PACED} {ROUND_S}'), 'paused': pauses[0], 'longest': pauses[1]}
         one.update({name: value - before[name] for name, value in counters(shoal).items()})
-        others = one['others'] / ROUND_S / len(os.sched_getaffinity(0))
+        others = one['others'] / one['seconds'] / len(os.sched_getaffinity(0))
         print(f'{one["p99"] / 1000:29.1f}{one["cpu"]:8.0f}{one["paused"]:11.0f}{one["longest"]:9.0f}'
               f'{one["stolen"]:11.0f}{one["queued"]:11.0f}{others:8.0%}{one["turns"]:7.0f}'
               f'{one["compacted"]:11.0f}', flush=True)
