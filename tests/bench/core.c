@@ -3,14 +3,17 @@
  * What the core costs for one operation: three whole nodes in a node_rig, whose links, clients and
  * disks are memory; nothing is sealed. Prints microseconds of CPU for an operation, summed over
  * the nodes; the rig's own time is not counted. First every key is inserted, then put with the
- * context of its last put, then read.
+ * context of its last put, then read from two copies and from one. At last, registers are written.
+ * deploy/build trains the optimiser with this program, and treats as rare what it leaves out.
  *
- *     bench_core [operations] [keys] [waiting] [value size] [put|get]
+ *     bench_core [operations] [keys] [waiting] [value size] [put|get|get-one|register]
  *
  * `waiting` requests are under way at once. Instructions, of the nodes alone and of one phase:
  *
  *     valgrind --tool=callgrind --toggle-collect=counted_turn bench_core 20000 20000 48 100 put */
 #include "node/env/settings.h"
+#include "node/machine.h"
+#include "node/requests/private.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc.h"
 #include "tests/unit/support/node_rig.h"
@@ -35,9 +38,15 @@ struct key {
     uint8_t context[CONTEXT_SIZE_MAX];
 };
 
+struct phase {
+    const char *name; /* NULL: it only creates the keys, and is not counted */
+    enum rpc_method method;
+    bool reads_one; /* `r: 1` */
+};
+
 struct options {
     unsigned operations, keys, waiting, value_size;
-    enum rpc_method only; /* 0: all phases */
+    const char *only; /* the name of a phase; NULL: all */
 };
 
 struct bench {
@@ -45,7 +54,7 @@ struct bench {
     struct options options;
     uint64_t told_written[NODES], told_synced[NODES];
     uint64_t now_us, turns;
-    enum rpc_method method;
+    struct phase phase;
     uint64_t begun, done, limit; /* requests of this phase */
     unsigned *at;                /* by slot: how many of its keys it has gone through */
     struct key *keys;
@@ -73,10 +82,25 @@ static unsigned key_of(const struct bench *bench, unsigned slot)
     return slot * share + bench->at[slot] % share;
 }
 
+/* Clients send the writes of a register to its first owner. */
+static unsigned node_for(const struct bench *bench, const struct rpc_request *request)
+{
+    const struct cluster *cluster = &bench->rig.machines[0].whole.node->cluster;
+    struct place place;
+    unsigned node = 0;
+
+    if (request->method != RPC_REGISTER_PUT)
+        return request->id % NODES;
+    operation_of(request)->place(cluster, cluster->epoch, request->bucket, request->key, &place);
+    while (node_rig_id(node) != place_member(&place, 0)->id)
+        node++;
+    return node;
+}
+
 static void send_request(struct bench *bench, unsigned slot)
 {
     struct event event = {.kind = EVENT_CLIENT_BYTES, .from = 1 + slot / NODES % CLIENTS};
-    struct rpc_request request = {.id = slot, .method = bench->method};
+    struct rpc_request request = {.id = slot, .method = bench->phase.method};
     char name[NAME_SIZE];
     const struct key *key;
 
@@ -88,10 +112,16 @@ static void send_request(struct bench *bench, unsigned slot)
     rpc_options_default(&request.options);
     request.bucket = bytes_of_string("bench");
     request.key = bytes_of_string(name);
-    if (bench->method == RPC_PUT) {
-        request.value = bytes_of(bench->value, bench->options.value_size);
+    if (bench->phase.reads_one) {
+        request.options.r = 1;
+        request.options.set = RPC_OPTION_R;
+    }
+    if (bench->phase.method == RPC_PUT) {
         request.options.context = bytes_of(key->context, key->context_size);
         request.options.set = key->context_size ? RPC_OPTION_CONTEXT : 0;
+    }
+    if (bench->phase.method != RPC_GET) {
+        request.value = bytes_of(bench->value, bench->options.value_size);
         request.options.set |= RPC_OPTION_REQUEST_ID; /* as libshoal sends it */
         request_id_stamp(&request.options.request_id, node_rig_wall_ms(&bench->rig));
         bytes_store64(request.options.request_id.bytes + 8, bench->begun);
@@ -99,7 +129,7 @@ static void send_request(struct bench *bench, unsigned slot)
     buffer_clear(&bench->scratch);
     rpc_request_encode(&request, &bench->scratch);
     event.bytes = buffer_bytes(&bench->scratch);
-    node_rig_deliver(&bench->rig, slot % NODES, &event);
+    node_rig_deliver(&bench->rig, node_for(bench, &request), &event);
 }
 
 static void keep_context(struct key *key, struct bytes answer)
@@ -125,7 +155,7 @@ static void take_answer(struct node_rig *rig, struct bytes bytes)
                       (const char *)response.message.data);
         exit(1);
     }
-    if (bench->method == RPC_PUT)
+    if (bench->phase.method == RPC_PUT)
         keep_context(&bench->keys[key_of(bench, response.id)], response.result);
     bench->at[response.id]++;
     bench->done++;
@@ -190,14 +220,17 @@ static void run_turns(struct bench *bench)
 
 /* --- phases ---------------------------------------------------------------------------------- */
 
-static void run_phase(struct bench *bench, enum rpc_method method, uint64_t count, const char *name)
+static void run_phase(struct bench *bench, struct phase phase)
 {
-    bool alone = bench->options.only == 0 || bench->options.only == method;
+    const char *name = phase.name, *only = bench->options.only;
+    const uint64_t count = name ? bench->options.operations : bench->options.keys;
     uint64_t cpu_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID), wall_ns = clock_ns(CLOCK_MONOTONIC);
     double share;
 
-    bench->method = method;
-    bench->counting = name != NULL && alone;
+    bench->phase = phase;
+    if (name && only && strcmp(name, only) != 0)
+        return;
+    bench->counting = name != NULL;
     bench->begun = bench->done = bench->core_ns = 0;
     bench->limit = count;
     for (unsigned slot = 0; slot < bench->options.waiting; slot++)
@@ -208,7 +241,7 @@ static void run_phase(struct bench *bench, enum rpc_method method, uint64_t coun
     wall_ns = clock_ns(CLOCK_MONOTONIC) - wall_ns;
     share = (double)bench->core_ns / (double)wall_ns;
     if (bench->counting) {
-        printf("%-4s %6.2f us, beside %.2f us of the driver\n", name,
+        printf("%-8s %6.2f us, beside %.2f us of the driver\n", name,
                (double)cpu_ns * share / 1e3 / (double)count,
                (double)cpu_ns * (1 - share) / 1e3 / (double)count);
     }
@@ -266,7 +299,7 @@ int main(int argc, char **argv)
     CLEANUP(mem_freep) struct bench *bench = mem_alloc(sizeof(*bench));
 
     if (argc > 5)
-        options.only = strcmp(argv[5], "get") == 0 ? RPC_GET : RPC_PUT;
+        options.only = argv[5];
     if (hash_start() < 0 || options.waiting == 0 || options.keys < options.waiting)
         return 2;
     bench->options = options;
@@ -274,9 +307,13 @@ int main(int argc, char **argv)
     bench->at = mem_alloc(options.waiting * sizeof(*bench->at));
     bench->value = mem_alloc(options.value_size);
     form(bench);
-    run_phase(bench, RPC_PUT, options.keys, NULL);
-    run_phase(bench, RPC_PUT, options.operations, "put");
-    run_phase(bench, RPC_GET, options.operations, "get");
+    run_phase(bench, (struct phase){.method = RPC_PUT});
+    run_phase(bench, (struct phase){.name = "put", .method = RPC_PUT});
+    run_phase(bench, (struct phase){.name = "get", .method = RPC_GET});
+    run_phase(bench, (struct phase){.name = "get-one", .method = RPC_GET, .reads_one = true});
+    if (!options.only || strcmp(options.only, "register") == 0)
+        run_phase(bench, (struct phase){.method = RPC_REGISTER_PUT});
+    run_phase(bench, (struct phase){.name = "register", .method = RPC_REGISTER_PUT});
     stop(bench);
     return 0;
 }
