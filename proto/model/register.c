@@ -3,6 +3,9 @@
 
 #include "proto/model/register_state.h"
 
+/* What register_encode writes before the state: the format, two ballots and the step. */
+enum { HEAD_SIZE = 1 + 2 * 3 * 8 + 8 };
+
 struct bytes register_name(struct bytes bucket, struct bytes key,
                            uint8_t room[static REGISTER_NAME_SIZE_MAX])
 {
@@ -116,17 +119,15 @@ bool register_decode(struct bytes bytes, struct register_record *ret_record)
 
 bool register_has_value(const struct register_record *record)
 {
-    struct register_view view;
-
-    return register_view_of(record->state, &view) && view.has_value;
+    return register_state_has_value(record->state);
 }
 
 bool register_has_packed_receipts(struct bytes encoded_record)
 {
-    struct register_record record;
-    struct register_view view;
+    struct reader reader = {.rest = encoded_record};
 
-    return decode(encoded_record, &record, &view) && view.packed_receipts.size > 0;
+    (void)reader_bytes(&reader, HEAD_SIZE);
+    return !reader.failed && register_state_has_packed_receipts(reader.rest);
 }
 
 bool register_empty(const struct register_record *record, uint64_t wall_ms, struct buffer *buffer)

@@ -8,6 +8,16 @@
 enum { FLAG_VALUE = 1 << 0, FLAG_AHEAD = 1 << 1, FLAG_PACKED = 1 << 2, CALLER_AT = 8 };
 enum { CLOCKS_APART_MS = 1000 }; /* an id that is further ahead comes from a wrong clock */
 
+bool register_state_has_value(struct bytes encoded)
+{
+    return encoded.size > 0 && encoded.data[0] & FLAG_VALUE;
+}
+
+bool register_state_has_packed_receipts(struct bytes encoded)
+{
+    return encoded.size > 0 && encoded.data[0] & FLAG_PACKED;
+}
+
 bool register_view_of(struct bytes encoded, struct register_view *ret_view)
 {
     struct reader reader = {.rest = encoded};

@@ -92,6 +92,9 @@ struct register_view {
     struct bytes receipts, packed_receipts, value;
 };
 MUST_CHECK bool register_view_of(struct bytes encoded, struct register_view *ret_view);
+/* These read only the flags, so they are for a state that is known to be well-formed. */
+bool register_state_has_value(struct bytes encoded);
+bool register_state_has_packed_receipts(struct bytes encoded);
 /* Appends all its receipts, unpacked. False: some are malformed, and were left out. */
 MUST_CHECK bool register_view_receipts(const struct register_view *view, struct buffer *receipts);
 void register_view_encode(const struct register_view *view, struct buffer *buffer);
