@@ -411,16 +411,19 @@ static void apply_get_event(struct read_quorum *read, const struct read_event *e
     }
 }
 
-static void ask_everyone(struct read_quorum *read, uint64_t now_us, struct read_effects *effects)
+/* Asks the cheapest owners. True: they can meet the quorum, so nothing is left to decide until one
+ * of them replies. Most reads begin like this. */
+static bool ask_first_owners(struct read_quorum *read, uint64_t now_us,
+                             struct read_effects *effects)
 {
-    assert(effects->ask_count == 0);
-    for (unsigned asked = 0; asked < read->options.n; asked++) {
-        int target = next_owner(read);
+    const unsigned needed = MAX(read->options.r, read->options.pr);
+    const unsigned wanted = read->options.ask_all ? read->options.n : MIN(needed, read->options.n);
+    int target;
 
-        if (target < 0)
-            break;
+    assert(effects->ask_count == 0);
+    while (effects->ask_count < wanted && (target = next_owner(read)) >= 0)
         ask_replica(read, (unsigned)target, now_us, effects);
-    }
+    return effects->ask_count >= needed;
 }
 
 void read_quorum_step(struct read_quorum *read, const struct read_event *event,
@@ -432,8 +435,8 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
     ret_effects->ask_count = 0;
     ret_effects->answer = false;
     assert(!read->finished);
-    if (event->kind == READ_START && read->options.ask_all)
-        ask_everyone(read, event->now_us, ret_effects);
+    if (event->kind == READ_START && ask_first_owners(read, event->now_us, ret_effects))
+        return;
     apply_get_event(read, event, ret_effects);
     if (read->too_large) {
         if (!read->answered)
