@@ -56,6 +56,8 @@ struct requests {
     bool leaving;              /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
     uint64_t hedge_credit;     /* in thousandths of a request */
+    uint64_t checks_until_ms;  /* the end of the second in which `checks` counts */
+    unsigned checks;           /* gets that read_repair_chance has chosen */
     uint64_t linking_until_ms; /* so long after the start, requests wait for first links */
     uint64_t heal_ms;          /* requests_heal does nothing before this time */
 

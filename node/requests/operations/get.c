@@ -1,13 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `get`: reads from a quorum, and answers with the values and their context. */
+#include "node/env/settings.h"
 #include "node/requests/reading.h"
 #include "node/requests/regions/regions.h"
+
+enum { CHECKS_A_SECOND_MAX = 200 };
 
 /* A get is coordinated where it arrives. */
 static enum request_next get_start(struct requests *requests, struct request *request)
 {
     return options_open_context(requests, request) ? REQUEST_READS : REQUEST_ENDS;
+}
+
+/* Some gets ask all owners, so that read repair also reaches copies which no quorum includes. Such
+ * a check costs several times as much as a get of the own copy. A busy loop finds stale copies of
+ * its popular keys soon enough with a limited number of checks, and anti-entropy finds the rest.
+ * An answer that includes this node's copy waits for its disk, so a sick node makes no checks. */
+static bool checks_all_owners(struct requests *requests)
+{
+    const uint32_t chance = requests->env->config.read_repair_chance;
+    const uint64_t now_ms = requests->env->now_ms;
+
+    if (!prng_chance(&requests->env->prng, chance) || requests_disk_is_sick(requests))
+        return false;
+    if (now_ms >= requests->checks_until_ms) {
+        requests->checks_until_ms = now_ms + 1000;
+        requests->checks = 0;
+    }
+    return chance == PER_MILLION || requests->checks++ < CHECKS_A_SECOND_MAX;
 }
 
 static void get_plan_read(struct requests *requests, struct request *request,
@@ -17,10 +38,7 @@ static void get_plan_read(struct requests *requests, struct request *request,
         place_add_former_owners(requests->cluster, &request->place);
         options->context = &request->context;
     }
-    /* An answer that includes this node's copy waits for its disk, so a sick one is left out. */
-    options->ask_all =
-        prng_chance(&requests->env->prng, requests->env->config.read_repair_chance) &&
-        !requests_disk_is_sick(requests);
+    options->ask_all = checks_all_owners(requests);
     if (request->reading.hint_for) { /* the new hint must have all that any owner has */
         options->want_full = options->ask_all = true;
         options->n = request->place.list.owner_count;

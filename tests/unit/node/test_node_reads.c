@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads and their limits: in size, in number, in time. */
+#include "node/env/settings.h"
 #include "node/machine.h"
 #include "proto/base/memory.h"
 #include "tests/unit/support/node_fixture.h"
@@ -99,6 +100,31 @@ static void get_slowly(struct fixture *f, const char *key, unsigned *took_ms)
         f->rig.cut[m][0] = false;
     node_rig_release(&f->rig);
     assert_string_equal(code(f, get), "");
+}
+
+/* Returns how many of 300 gets with `r: 1` have asked the other two owners as well. */
+static unsigned count_checks(struct fixture *f, uint32_t read_repair_chance)
+{
+    f->rig.machines[0].node->env.config.read_repair_chance = read_repair_chance;
+    f->rig.frames[MESSAGE_READ] = 0;
+    set_quorum(f, RPC_OPTION_R, 1);
+    for (unsigned i = 0; i < 300; i++)
+        (void)node_rig_get(&f->rig, 0, "k", &f->options);
+    node_rig_run(&f->rig, 10);
+    return f->rig.frames[MESSAGE_READ] / 2;
+}
+
+static void test_a_busy_node_asks_all_owners_for_200_gets_a_second(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
+    node_rig_run(&f->rig, 50);
+    assert_int_equal(count_checks(f, PER_MILLION / 10 * 9), 200);
+    assert_int_equal(count_checks(f, PER_MILLION), 300);
+    node_rig_run(&f->rig, 1000);
+    assert_in_range(count_checks(f, PER_MILLION / 10), 10, 60);
 }
 
 static void test_three_gets_of_a_hundred_are_hedged(void **state)
@@ -473,6 +499,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_owners_that_hold_too_much_together_are_told_of_and_live),
         TEST(test_a_read_whose_time_is_over_is_not_answered_with_an_object),
+        TEST(test_a_busy_node_asks_all_owners_for_200_gets_a_second),
         TEST(test_three_gets_of_a_hundred_are_hedged),
         TEST(test_the_read_before_a_write_is_hedged_too),
         TEST(test_a_slow_disk_leaves_reads_to_others),
