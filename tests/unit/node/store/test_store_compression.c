@@ -377,33 +377,46 @@ static void test_a_bit_error_costs_only_its_own_record(void **state)
     }
 }
 
-static void test_a_copy_of_the_store_gets_plain_objects(void **state)
+static void read_for_copy(struct store_copy *copy)
+{
+    struct bytes bytes;
+    uint64_t offset, size;
+
+    store_scan_want(&copy->scan, &offset, &size);
+    assert_true(disk_read(&rig.disk, copy->segment, offset, size, &bytes));
+    store_scan_feed(&copy->scan, bytes, 0);
+}
+
+/* Returns how many live records the segment has. */
+static unsigned check_copy_of(const struct store_segment *segment)
 {
     CLEANUP(store_copy_fini) struct store_copy copy = {0};
+    struct store_record record;
+    unsigned count = 0;
+    bool readable;
+
+    store_copy_begin(&copy, rig.store, segment);
+    for (int r; (r = store_copy_next(&copy, &record, &readable)) != STORE_COPY_E_END;) {
+        if (r == STORE_COPY_E_READ) {
+            read_for_copy(&copy);
+            continue;
+        }
+        assert_true(readable);
+        assert_int_equal(tree_hash(record.key.position, record.object),
+                         store_item_hash(rig.store, &record.key));
+        count++;
+    }
+    return count;
+}
+
+static void test_a_copy_of_the_store_gets_plain_objects(void **state)
+{
     unsigned copied = 0;
 
     (void)state;
     start_compressed();
-    for (unsigned i = list_files(1, STORE_CHECKPOINT, files); i-- > 0;) {
-        struct store_record record;
-        struct bytes bytes;
-        uint64_t offset, size;
-        bool readable;
-
-        store_copy_begin(&copy, rig.store, &files[i]);
-        for (int r; (r = store_copy_next(&copy, &record, &readable)) != STORE_COPY_E_END;) {
-            if (r == 0) {
-                assert_true(readable);
-                assert_int_equal(tree_hash(record.key.position, record.object),
-                                 store_item_hash(rig.store, &record.key));
-                copied++;
-                continue;
-            }
-            store_scan_want(&copy.scan, &offset, &size);
-            assert_true(disk_read(&rig.disk, files[i].id, offset, size, &bytes));
-            store_scan_feed(&copy.scan, bytes, 0);
-        }
-    }
+    for (unsigned i = list_files(1, STORE_CHECKPOINT, files); i-- > 0;)
+        copied += check_copy_of(&files[i]);
     assert_int_equal(copied, KEYS);
     rig_fini(&rig);
 }
