@@ -123,6 +123,8 @@ static void answer_ping(struct node *node, struct client_call *call)
     /* One team's backup of its own buckets must not silence the alert for the cluster. */
     if (call->request->options.backup_done && (!token || auth_is_for_cluster(token)))
         node->env.backup_done_ms = node->env.now_ms;
+    if (call->request->options.backup_failed && (!token || auth_is_for_cluster(token)))
+        node->env.backup_failed_ms = node->env.now_ms;
     pack_map(result_of(call), call->request->options.clock ? 2 : 0);
     if (call->request->options.clock)
         status_pack_clocks(node, &call->answer);

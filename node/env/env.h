@@ -39,11 +39,12 @@ struct env {
     struct effects *effects; /* of the present step */
     bool facts_changed;      /* the control gets a NOTE_FACTS when the step ends */
     struct prng prng;
-    uint64_t backup_done_ms; /* a backup tool last reported success then; 0: none has */
-    uint64_t request_bytes;  /* held by requests */
-    uint64_t peer_bytes;     /* held by peers' operations that wait for the disk or a key */
-    struct budget budget;    /* of background work */
-    struct buffer scratch;   /* for bytes that are used at once */
+    uint64_t backup_done_ms;   /* a backup tool last reported success then; 0: none has */
+    uint64_t backup_failed_ms; /* the same for a failure */
+    uint64_t request_bytes;    /* held by requests */
+    uint64_t peer_bytes;       /* held by peers' operations that wait for the disk or a key */
+    struct budget budget;      /* of background work */
+    struct buffer scratch;     /* for bytes that are used at once */
     struct counters counters;
 };
 

@@ -142,6 +142,22 @@ static bool hides_values(const struct page_entry *entry, uint64_t wall_ms)
     return (by_setting && plain > 0) || (expires && fields > 0);
 }
 
+/* Whether the entry lacks something because it has expired. If the clocks are ahead, that part
+ * comes back when they are corrected, although the object has not changed. */
+static bool hides_expired(const struct page_entry *entry, uint64_t wall_ms)
+{
+    const struct object *object = &entry->object;
+
+    if (entry->is_register)
+        return entry->state.has_value && entry->shown_count == 0;
+    for (const struct version *at = object->versions; at < object->versions + object->version_count;
+         at++) {
+        if (!(at->flags & VERSION_DELETED) && at->expires_ms != 0 && at->expires_ms <= wall_ms)
+            return true;
+    }
+    return false;
+}
+
 /* A record's hash is that of the index only if that hash determines the entry. Otherwise it is one
  * that no owner has, so that every backup reads the key again. */
 static struct changes_record record_of(const struct env *env, const struct changes_copy *copy,
@@ -168,9 +184,10 @@ static struct changes_record record_of(const struct env *env, const struct chang
         (void)entry_pack(entry, env, true, packed);
     }
     record.entry = buffer_bytes(packed);
-    record.hash = record.flags || hides_values(entry, env->wall_ms)
-                      ? digest64(record.entry)
-                      : tree_hash(copy->position, copy->object);
+    record.hash =
+        record.flags || hides_expired(entry, env->wall_ms) || hides_values(entry, env->wall_ms)
+            ? digest64(record.entry)
+            : tree_hash(copy->position, copy->object);
     return record;
 }
 

@@ -66,13 +66,18 @@ static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
     sum->hints_age_us = MAX(sum->hints_age_us, part->hints_age_us);
 }
 
+/* Of two ages, where 0 stands for "never". */
+static uint64_t younger(uint64_t a, uint64_t b)
+{
+    return a && b ? MIN(a, b) : MAX(a, b);
+}
+
 void metrics_add(struct metrics *sum, const struct metrics *part)
 {
     add_words(&sum->counters, &part->counters, sizeof(sum->counters));
     sum->purge_waiting_ms = MAX(sum->purge_waiting_ms, part->purge_waiting_ms);
-    if (sum->backup_age_ms == 0 ||
-        (part->backup_age_ms && part->backup_age_ms < sum->backup_age_ms))
-        sum->backup_age_ms = part->backup_age_ms;
+    sum->backup_age_ms = younger(sum->backup_age_ms, part->backup_age_ms);
+    sum->backup_failure_age_ms = younger(sum->backup_failure_age_ms, part->backup_failure_age_ms);
     loop_status_add(&sum->load, &part->load);
     metrics_tokens_add(&sum->tokens, &part->tokens);
     repair_report_add(&sum->repair, &part->repair);
@@ -276,6 +281,12 @@ static void purge_text(const struct metrics *m, struct buffer *text)
         gauge(text, "shoal_backup_age_seconds",
               "Age of the last good backup that was reported to this node since its start.",
               m->backup_age_ms / 1000);
+    }
+    if (m->backup_failure_age_ms > 0) {
+        gauge(text, "shoal_backup_failure_age_seconds",
+              "Age of the last failed backup, thinning, copy or check that was reported to this "
+              "node since its start.",
+              m->backup_failure_age_ms / 1000);
     }
     gauge(text, "shoal_purge_memory_left_seconds",
           "While purging waits for a member: time until new keys reach memory_max; 0: no estimate.",

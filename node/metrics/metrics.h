@@ -92,7 +92,8 @@ struct metrics {
     struct repair_report repair;
     struct metrics_tokens tokens;
     uint64_t purge_waiting_ms;
-    uint64_t backup_age_ms; /* 0: no backup was reported since the start */
+    uint64_t backup_age_ms;         /* 0: no backup was reported since the start */
+    uint64_t backup_failure_age_ms; /* the same for a failed one */
     /* of the node as a whole, not of its parts */
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */

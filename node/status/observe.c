@@ -114,6 +114,8 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
     loops_own_status(node, &ret_metrics->load);
     if (node->env.backup_done_ms > 0)
         ret_metrics->backup_age_ms = node->env.now_ms - node->env.backup_done_ms + 1;
+    if (node->env.backup_failed_ms > 0)
+        ret_metrics->backup_failure_age_ms = node->env.now_ms - node->env.backup_failed_ms + 1;
     tenants_observe(&node->clients, ret_metrics);
     ret_metrics->purge_waiting_ms = loops_purge_waiting_ms(node, &ret_metrics->load);
     observe_peers(node, ret_metrics);

@@ -270,6 +270,7 @@ enum shoal_option {
     SHOAL_OPTION_BACKUP_DONE = 1 << 20,
     /* list, drop: in place of SHOAL_OPTION_N. A page has at most `n` keys, from 1 to 1,000. */
     SHOAL_OPTION_LIMIT = 1 << 21,
+    SHOAL_OPTION_BACKUP_FAILED = 1 << 22, /* as SHOAL_OPTION_BACKUP_DONE, for a failure */
     /* For changes of members; the bit alone turns them on. */
     SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
     SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: pass size limits */

@@ -115,7 +115,8 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(WHOLE, whole, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PUT))                                  \
     X(BACKUP_DONE, backup_done, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))                      \
     /* The new value expires when the old one would have. */                                       \
-    X(KEEP_TTL, keep_ttl, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REGISTER_PUT))
+    X(KEEP_TTL, keep_ttl, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REGISTER_PUT))                   \
+    X(BACKUP_FAILED, backup_failed, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))
 /* clang-format on */
 
 enum {

@@ -305,6 +305,7 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
     options->typed = from->set & SHOAL_OPTION_TYPED;
     options->whole = from->set & SHOAL_OPTION_WHOLE;
     options->backup_done = from->set & SHOAL_OPTION_BACKUP_DONE;
+    options->backup_failed = from->set & SHOAL_OPTION_BACKUP_FAILED;
     options->ttl_ms = from->ttl_ms;
     if (from->set & SHOAL_OPTION_TIMEOUT_MS)
         options->timeout_ms = from->timeout_ms;

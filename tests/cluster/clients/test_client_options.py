@@ -13,7 +13,7 @@ from harness.cluster import run, refused
 NAMES = set(re.findall(r'^ +X\(\w+, (\w+),', (CLIENTS / '../wire/rpc_option_table.h').read_text(), re.M))
 # The packages set these themselves, or leave them to the tool.
 NOT_OFFERED = {'deadline_ms', 'sent_ms', 'after_us', 'cursor', 'clock', 'typed', 'wait_ms', 'version',
-               'registers', 'deleted', 'force', 'whole', 'plan', 'backup_done', 'keep_ttl'}
+               'registers', 'deleted', 'force', 'whole', 'plan', 'backup_done', 'backup_failed', 'keep_ttl'}
 KEY = 'b', 'k'
 # A method, its parameters, and the calls of the two packages that send it.
 METHODS = [
