@@ -25,6 +25,7 @@
  *  19 a counter, a set or a map breaks one of those in types/checker.h
  *  20 a request that waits for a change breaks one of those in waiting/waiters.h
  *  21 regions break one of those in regions/regions.h
+ *  22 a backup or a restore breaks one of those in world/backups.h
  *
  * "Covers" is decided by dots: contexts are opened with the cluster's key. */
 #pragma once

@@ -236,6 +236,7 @@ static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned part
                                      partition_sum(cluster, reopened->store, partition)};
     struct tree_sum sum = overload_read_disk(cluster, node, partition, reopened);
 
+    tree_sum_add(&sum, backups_read_disk(cluster, partition, reopened));
     for (unsigned key = 0; key < ALL_KEYS; key++) {
         const struct store_key at = store_key_of(cluster, key);
         const struct bytes object = buffer_bytes(&holdings->at[key][node]);

@@ -72,7 +72,7 @@ void cluster_on_appended(void *context, const struct driver_part *part,
         }
         at += record.size;
         if (record.kind == LOG_PUT && key->space == STORE_OWN && key->bucket.size > 0 &&
-            types_key_find(key) < 0 && !overload_has_key(key) &&
+            types_key_find(key) < 0 && !cluster_ignores_key(key) &&
             object_decode(&checker->decoded,
                           bytes_of(rest.data + record.header_size, record.object_size)))
             checker_on_disk(checker, (unsigned)ledger_key_find(key->bucket, key->key),
@@ -104,7 +104,7 @@ void cluster_on_purge(void *context, const struct driver_part *part,
             types_notice_purged(cluster, machine, (unsigned)types_key_find(&record.record.key));
             continue;
         }
-        if (overload_has_key(&record.record.key) ||
+        if (cluster_ignores_key(&record.record.key) ||
             !object_decode(&checker->decoded, record.record.object))
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);

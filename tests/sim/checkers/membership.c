@@ -313,7 +313,7 @@ void membership_on_erasing(void *context, const struct driver_part *part,
 
         if (is_unconfirmed(part, &items[i]) || !cluster_peek(part, &items[i], &record) ||
             record.record.key.bucket.size == 0 || types_key_find(&record.record.key) >= 0 ||
-            overload_has_key(&record.record.key) ||
+            cluster_ignores_key(&record.record.key) ||
             !object_decode(&cluster->checker.decoded, record.record.object))
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);

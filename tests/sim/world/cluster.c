@@ -51,6 +51,8 @@ static void on_stored(void *context, unsigned machine, const struct store_record
         register_checker_stored(cluster, machine, record, write);
         return;
     }
+    if (backups_have_key(&record->key))
+        return;
     if (overload_has_key(&record->key)) {
         overload_on_stored(cluster, machine, &record->key);
         return;
@@ -318,7 +320,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     uint32_t enabled;
 
     *cluster = (struct sim_cluster){.options = *options, .prng = {.state = options->seed}};
-    network_init(&cluster->network, &cluster->heap, OVERLOAD_ENDPOINT + 1,
+    network_init(&cluster->network, &cluster->heap, BACKUPS_ENDPOINT + 1,
                  prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     draw_driver(cluster, &config);
@@ -374,6 +376,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     regions_watch_fini(&cluster->regions);
     types_fini(&cluster->types);
     waiters_fini(&cluster->waiters);
+    backups_fini(&cluster->backups);
     types_checker_fini(&cluster->types_checker);
     heap_fini(&cluster->heap);
 }
@@ -399,6 +402,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
             types_network(cluster, &arrived);
         else if (arrived.at == WAITERS_ENDPOINT)
             waiters_network(cluster, &arrived);
+        else if (arrived.at == BACKUPS_ENDPOINT)
+            backups_network(cluster, &arrived);
         else if (arrived.at == OVERLOAD_ENDPOINT)
             overload_network(cluster, &arrived);
         else
@@ -413,6 +418,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         workload_event(&cluster->workload, event);
     } else if (event->kind == CLUSTER_OPERATOR_KIND) {
         operator_event(cluster);
+    } else if (event->kind == CLUSTER_BACKUPS_KIND) {
+        backups_event(cluster, event);
     } else if (event->kind >= CLUSTER_REGISTERS_KIND) {
         registers_event(cluster, event);
     } else if (event->kind >= CLUSTER_TYPES_KIND) {

@@ -10,6 +10,7 @@
 #include "tests/sim/regions/regions.h"
 #include "tests/sim/types/clients.h"
 #include "tests/sim/waiting/waiters.h"
+#include "tests/sim/world/backups.h"
 #include "tests/sim/world/faults.h"
 #include "tests/sim/world/operator.h"
 #include "tests/sim/world/registers.h"
@@ -18,6 +19,7 @@
 enum {
     CLUSTER_FAULT_KIND = WORKLOAD_KIND_END,
     CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2,
+    CLUSTER_BACKUPS_KIND,
     CLUSTER_REGIONS_KIND,
     CLUSTER_WAITERS_KIND = CLUSTER_REGIONS_KIND + REGIONS_EVENTS,
     CLUSTER_TYPES_KIND = CLUSTER_WAITERS_KIND + WAITERS_EVENTS,
@@ -36,6 +38,7 @@ struct cluster_options {
     bool registers;    /* the run has registers; otherwise the seed decides */
     bool types;        /* the same for counters, sets and maps */
     bool waiters;      /* the same for requests that wait for a change */
+    bool backups;      /* a client takes backups and restores keys */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
     bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
@@ -60,6 +63,7 @@ struct sim_cluster {
     struct types_clients types;
     struct types_checker types_checker;
     struct waiters waiters;
+    struct sim_backups backups;
     struct sim_regions regions;
     struct faults faults;
     struct membership membership;
@@ -74,6 +78,12 @@ struct sim_cluster {
     uint64_t purged_ms;                /* the Unix time at which cluster_purged last began */
     uint64_t healing_us;               /* how long cluster_quiet has waited */
 };
+
+/* Such a key has a checker of its own, and the ledger does not know it. */
+static inline bool cluster_ignores_key(const struct store_key *key)
+{
+    return overload_has_key(key) || backups_have_key(key);
+}
 
 /* Draws everything from the seed; starts nothing. */
 void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options *options);
