@@ -243,6 +243,13 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "no backup has succeeded lately: look at the log of the backup job"
+      # The last run of the backup job has failed in one of its steps, or its backup has shrunk.
+      - alert: ShoalBackupFailing
+        expr: min(shoal_backup_failure_age_seconds) < min(shoal_backup_age_seconds) or (min(shoal_backup_failure_age_seconds) unless min(shoal_backup_age_seconds))
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "backups have shrunk, or their taking, thinning, copy or check fails: the log of the backup job says which"
 
   # These stay silent where no gateway is scraped. manual/operate/gateway.md says what to do.
   - name: shoal-gateway

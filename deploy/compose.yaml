@@ -163,6 +163,8 @@ services:
       BACKUP_DIR: /var/lib/shoal/backups
       BACKUP_SECONDS: ${BACKUP_SECONDS:-600}
       BACKUP_KEEP: ${BACKUP_KEEP:-1d,daily=30}
+      BACKUP_COPY: ${BACKUP_COPY:-}         # rclone:REMOTE:BUCKET/PATH, if the image has rclone
+      BACKUP_VERIFY_EVERY: ${BACKUP_VERIFY_EVERY:-1d}
       BACKUP_BUCKETS: ${BACKUP_BUCKETS:-}   # all
       BACKUP_FLAGS: ${BACKUP_FLAGS:-}       # such as --encryption-key-file
     volumes: ["key:/etc/shoal:ro", "backups:/var/lib/shoal"]
@@ -171,8 +173,8 @@ services:
       - -c
       - |
         while :; do
-          shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS $$BACKUP_FLAGS --no-route &&
-            shoal backups "$$BACKUP_DIR" --keep "$$BACKUP_KEEP" $$BACKUP_FLAGS >/dev/null
+          shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS $$BACKUP_FLAGS --no-route --keep="$$BACKUP_KEEP" \
+            --copy="$$BACKUP_COPY" --verify-every="$$BACKUP_VERIFY_EVERY"
           sleep "$$BACKUP_SECONDS"
         done
 

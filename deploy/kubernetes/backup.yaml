@@ -29,6 +29,7 @@ spec:
   startingDeadlineSeconds: 540
   jobTemplate:
     spec:
+      activeDeadlineSeconds: 21600  # a run that hangs would keep all later ones from starting
       backoffLimit: 1  # a later run goes on where this one stopped
       template:
         metadata:
@@ -51,11 +52,13 @@ spec:
                 - sh
                 - -ec
                 - |
-                  shoal backup "$BACKUP_DIR" $BACKUP_BUCKETS $BACKUP_FLAGS
-                  exec shoal backups "$BACKUP_DIR" --keep "$BACKUP_KEEP" $BACKUP_FLAGS
+                  exec shoal backup "$BACKUP_DIR" $BACKUP_BUCKETS $BACKUP_FLAGS --keep="$BACKUP_KEEP" \
+                    --copy="$BACKUP_COPY" --verify-every="$BACKUP_VERIFY_EVERY"
               env:
                 - {name: BACKUP_DIR, value: /backups/shoal}
                 - {name: BACKUP_KEEP, value: "1d,daily=30"}
+                - {name: BACKUP_COPY, value: ""}     # rclone:REMOTE:BUCKET/PATH, if the image has rclone
+                - {name: BACKUP_VERIFY_EVERY, value: 1d}
                 - {name: BACKUP_BUCKETS, value: ""}  # all
                 - {name: BACKUP_FLAGS, value: ""}    # such as --encryption-key-file
                 - {name: SHOAL_NODES, value: "shoal:7401"}

@@ -54,12 +54,14 @@ bool run_restart_part(struct run *run, unsigned number)
 /* It only saves time, so its failure is none of the run. */
 void run_save_progress(struct run *run)
 {
+    const bool was_full = run->dir->error_is_full;
     char error[BACKUP_ERROR_SIZE];
 
     memcpy(error, run->dir->error, sizeof(error));
     if (run->unsaved_bytes > 0 && dir_save_progress(run->dir, &run->manifest))
         run->unsaved_bytes = 0;
     memcpy(run->dir->error, error, sizeof(error));
+    run->dir->error_is_full = was_full;
 }
 
 /* --- records that need more than to be stored --- */
@@ -184,6 +186,7 @@ static bool find_part(struct run *run, struct worker *worker)
         worker->diff->number = number;
         worker->diff->partitions = run->partitions;
         worker->diff->limited = run->limited;
+        worker->diff->rechecks = run->rechecks;
         if (!after_step(run, worker, diff_begin(worker->diff, &run->manifest.parts[number])))
             return false;
     }
@@ -194,9 +197,11 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
 {
     const struct backup_scope *scope = &run->manifest.info.scope;
     const struct diff_question question = diff_question(worker->diff);
+    struct shoal_options options = run->tool->arguments.options;
     CLEANUP(buffer_fini) struct buffer packed = {0};
     int r;
 
+    options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
     pack_array(&packed, 4);
     pack_array(&packed, scope->bucket_count);
     for (unsigned i = 0; i < scope->bucket_count; i++)
@@ -207,7 +212,7 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
     r = shoal_submit(run->tool->shoal,
                      &(struct shoal_request){.method = SHOAL_CHANGES,
                                              .value = shoal_view(packed.data, packed.size),
-                                             .options = run->tool->arguments.options,
+                                             .options = options,
                                              .tag = tag},
                      NULL);
     worker->asking = true;

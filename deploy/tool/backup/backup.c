@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * shoal backup: chooses an earlier backup to build on, adds a layer to each part that has changed,
+ * Takes one backup: chooses an earlier one to build on, adds a layer to each part that has changed,
  * and writes the manifest. Changes are found by hashes, so any earlier state of the same cluster
  * will do, also that of an unfinished run. */
 #include "deploy/tool/backup/files/damage.h"
 #include "deploy/tool/backup/report.h"
-#include "deploy/tool/backup/restore/announce.h"
 #include "deploy/tool/backup/run.h"
-#include "deploy/tool/io/interrupt.h"
 #include "deploy/tool/io/wait.h"
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
@@ -16,8 +14,9 @@
 #include <stdlib.h>
 
 enum {
-    SEARCHED_MAX = 256, /* manifests, for one of the same buckets */
-    MERGED_MIN = 8,     /* layers that are merged when a part has too many */
+    SEARCHED_MAX = 4096, /* manifests, for one of the same buckets */
+    SHRUNK_DAYS = 7,     /* after which a smaller number of keys counts as normal */
+    MERGED_MIN = 8,      /* layers that are merged when a part has too many */
 };
 
 static_assert((int)BACKUP_BUCKETS_MAX == (int)CHANGES_BUCKETS_MAX, "a request has all buckets");
@@ -134,8 +133,7 @@ static bool ask_cluster(struct run *run)
 
 static bool is_same_cluster(const struct backup_info *a, const struct backup_info *b)
 {
-    return strcmp(a->cluster_id, b->cluster_id) == 0 &&
-           memcmp(a->ring_seed, b->ring_seed, sizeof(a->ring_seed)) == 0;
+    return backup_is_of_cluster(a, b->cluster_id, b->ring_seed);
 }
 
 static bool adopt(struct run *run, const struct manifest *earlier)
@@ -147,16 +145,37 @@ static bool adopt(struct run *run, const struct manifest *earlier)
     return true;
 }
 
+/* Takes the earlier backups of the same buckets, the newest first. True: no further is needed. */
+static bool consider(struct run *run, const struct manifest *earlier)
+{
+    const struct backup_info *info = &earlier->info;
+
+    if (!run->good.is_followed) {
+        (void)adopt(run, earlier);
+        run->rechecks = generation_is_of_0_4(info->generation);
+    }
+    if (info->generation & GENERATION_SHRUNK) {
+        run->good.is_followed = true;
+        return false;
+    }
+    run->good.number = info->number;
+    run->good.keys = info->keys;
+    run->good.ended_ms = info->ended_ms;
+    return true;
+}
+
 static bool choose_base(struct run *run)
 {
     CLEANUP(mem_freep) struct manifest *earlier = mem_alloc(sizeof(*earlier));
     struct backup_info *info = &run->manifest.info;
     struct backup_dir *dir = run->dir;
-    bool checked = dir->count == 0;
+    bool is_newest = true; /* of those that can be read */
 
     if (dir->count >= BACKUPS_MAX)
         return dir_fail(dir, "%.800s has %d backups; thin them out", dir->path, BACKUPS_MAX);
-    info->number = dir->count > 0 ? dir->files[dir->count - 1].number + 1 : 1;
+    info->number = 1;
+    for (size_t i = 0; i < dir->count; i++)
+        info->number = MAX(info->number, dir->files[i].number + 1);
     for (size_t i = dir->count; i-- > 0 && dir->count - i <= SEARCHED_MAX;) {
         if (!dir_load(dir, i, earlier)) {
             if (!dir->error_is_damage)
@@ -164,18 +183,17 @@ static bool choose_base(struct run *run)
             tool_complain("warning: %s", dir->error);
             continue;
         }
-        if (!is_same_cluster(&earlier->info, info)) {
+        if (is_newest && !is_same_cluster(&earlier->info, info)) {
             return dir_fail(dir,
                             "%.800s has backups of another cluster (%s, not %s); use a new "
                             "directory",
                             dir->path, earlier->info.cluster_id, info->cluster_id);
         }
-        checked = true;
-        if (adopt(run, earlier))
+        is_newest = false;
+        if (is_same_cluster(&earlier->info, info) &&
+            scope_equal(&earlier->info.scope, &info->scope) && consider(run, earlier))
             break;
     }
-    if (!checked)
-        return dir_fail(dir, "no backup in %.800s can be read; use a new directory", dir->path);
     if (dir_load_progress(dir, earlier))
         (void)adopt(run, earlier);
     dir_forget_error(dir);
@@ -263,6 +281,31 @@ static void remove_merged(struct run *run)
 
 /* --- the command --- */
 
+/* The mark stays on each new backup until the keys are back or the operator accepts the loss. If
+ * only the first had it, the next run would end the alert and be chosen by a restore. */
+static bool has_shrunk(const struct run *run)
+{
+    const struct backup_info *info = &run->manifest.info;
+    const uint64_t normal_from_ms = run->good.ended_ms + SHRUNK_DAYS * UINT64_C(86400000);
+
+    if (run->tool->arguments.force || (run->good.is_followed && info->ended_ms > normal_from_ms))
+        return false;
+    return backup_has_shrunk(run->good.keys, info->keys + info->damaged);
+}
+
+static bool draw_generation(struct run *run)
+{
+    struct backup_dir *dir = run->dir;
+    uint8_t random[STREAM_ID_SIZE];
+
+    if (!dir_draw_id(dir, random))
+        return false;
+    run->manifest.info.generation = generation_first(
+        dir->count > 0 ? generation_series(dir->files[dir->count - 1].generation) : 0,
+        has_shrunk(run), bytes_load64(random));
+    return true;
+}
+
 static bool take_backup(struct run *run)
 {
     if (!ask_cluster(run) || !choose_base(run))
@@ -273,7 +316,7 @@ static bool take_backup(struct run *run)
         return false;
     }
     manifest_count(&run->manifest);
-    if (!dir_add(run->dir, &run->manifest))
+    if (!draw_generation(run) || !dir_add(run->dir, &run->manifest))
         return false;
     dir_remove_progress(run->dir);
     remove_merged(run);
@@ -344,6 +387,11 @@ static void report_success(struct run *run)
     if (info->damaged > 0) {
         tool_complain("this backup lacks %" PRIu64 " damaged key%s; earlier backups may have them",
                       info->damaged, info->damaged == 1 ? "" : "s");
+    } else if (info->generation & GENERATION_SHRUNK) {
+        tool_complain("warning: backup %" PRIu64 " had %" PRIu64 " keys, so this one is marked as "
+                      "shrunk, and raises the alert; if the keys were deleted on purpose, take one "
+                      "backup with --force",
+                      run->good.number, run->good.keys);
     } else if (named_nothing(run)) {
         tool_complain("warning: the named buckets have no keys");
     } else if (run->tool->arguments.positional_count > 2 && changed >= info->keys) {
@@ -365,33 +413,45 @@ static void report_failure(struct run *run)
         tool_complain("the backup is not finished; the next one goes on from here");
 }
 
-enum exit_code tool_backup(struct tool *tool)
+static enum backup_outcome outcome_of(const struct run *run)
+{
+    const struct backup_info *info = &run->manifest.info;
+
+    if (info->damaged > 0)
+        return BACKUP_INCOMPLETE;
+    return info->generation & GENERATION_SHRUNK || named_nothing(run) ? BACKUP_SUSPECT
+                                                                      : BACKUP_GOOD;
+}
+
+enum backup_outcome backup_take(struct tool *tool, bool may_repeat)
 {
     CLEANUP(mem_freep) struct run *run = mem_alloc(sizeof(*run));
+    enum backup_outcome outcome = BACKUP_FAILED;
     char error[BACKUP_ERROR_SIZE];
-    enum exit_code code = TOOL_ERROR;
 
     if (!take_buckets(&tool->arguments, &run->manifest.info.scope))
-        return TOOL_ERROR;
+        return BACKUP_FAILED;
     run->tool = tool;
     run->dir = backup_dir_open(tool->arguments.positional[0], tool->arguments.encryption_key_file,
                                BACKUP_WRITE, error);
-    if (!run->dir)
-        return backup_complain(tool, error);
+    if (!run->dir) {
+        (void)backup_complain(tool, error);
+        return BACKUP_FAILED;
+    }
     run->damaged = json_array();
     progress_begin(&run->progress, "saving", UINT32_MAX, shoal_now_us());
     run->progress.quiet = tool->arguments.json;
-    interrupt_defer();
     if (take_backup(run)) {
         report_success(run);
-        if (run->manifest.info.damaged == 0 && !named_nothing(run))
-            backup_announce(tool);
-        code = run->manifest.info.damaged > 0 ? TOOL_INCOMPLETE : TOOL_OK;
+        outcome = outcome_of(run);
+    } else if (may_repeat && run->dir->error_is_full && run->dir->count > 0) {
+        tool_complain("warning: %s; thinning out the backups, and trying again", run->dir->error);
+        outcome = BACKUP_DISK_FULL;
     } else {
         report_failure(run);
     }
     json_decref(run->damaged);
     json_decref(run->failure);
     backup_dir_close(run->dir);
-    return code;
+    return outcome;
 }

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * shoal backups: checks, thins out and lists a directory, in that order. It needs no cluster. */
+ * shoal backups: checks, thins out, lists and copies a directory, in that order. It needs no
+ * cluster. */
+#include "deploy/tool/backup/copy.h"
+#include "deploy/tool/backup/dates.h"
 #include "deploy/tool/backup/report.h"
-#include "deploy/tool/backup/thin.h"
-#include "deploy/tool/backup/verify.h"
-#include "deploy/tool/io/terminal.h"
+#include "deploy/tool/backup/upkeep.h"
 #include "deploy/tool/io/utc.h"
+#include "deploy/tool/io/wait.h"
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
@@ -19,72 +21,34 @@ struct survey {
     uint64_t removed;
 };
 
-static struct progress progress_for(const struct survey *survey, const char *what)
+static bool choose_one(struct backup_dir *dir, uint64_t number, bool *kept)
 {
-    struct progress progress;
+    size_t index;
 
-    progress_begin(&progress, what, 0, shoal_now_us());
-    progress.quiet = survey->arguments->json;
-    return progress;
-}
-
-static bool verify(struct survey *survey)
-{
-    struct progress progress = progress_for(survey, "checking");
-
-    if (!verify_all(survey->dir, &progress, survey->problems))
+    if (!backup_find(dir, number, &index))
         return false;
-    JSON_EACH (problem, survey->problems) {
-        const json_t *pairs = json_object_get(problem, "backups");
-
-        (void)fprintf(stderr, "shoal: %s; affected backups:", json_get_string(problem, "message"));
-        JSON_EACH (pair, pairs) {
-            const json_int_t first = json_integer_value(json_array_get(pair, 0));
-            const json_int_t last = json_integer_value(json_array_get(pair, 1));
-
-            (void)fprintf(stderr, "%s %lld", pair_at > 0 ? "," : "", first);
-            if (last > first)
-                (void)fprintf(stderr, " to %lld", last);
-        }
-        (void)fputc('\n', stderr);
-    }
-    if (json_array_size(survey->problems) > 0)
-        tool_complain("move the damaged files out of the directory, and take a new backup");
+    if (dir->count == 1)
+        return dir_fail(dir, "this is the only backup; to give it up, remove the directory");
+    for (size_t i = 0; i < dir->count; i++)
+        kept[i] = i != index;
     return true;
 }
 
-/* Adds to the directory's error what the thinning has done, and what to do next. */
-static bool fail_thinning(struct backup_dir *dir, size_t removed)
-{
-    const char *advice = dir->error_is_damage ? "; run 'shoal backups --verify'" : "";
-    char error[BACKUP_ERROR_SIZE];
-
-    memcpy(error, dir->error, sizeof(error));
-    if (removed == 0)
-        return dir_fail(dir, "%.900s, so nothing was removed%s", error, advice);
-    return dir_fail(dir, "%.900s; the thinning stopped while or after it removed %zu backup%s%s",
-                    error, removed, removed == 1 ? "" : "s", advice);
-}
-
+/* Without `rules` it removes the backup that --delete names. */
 static bool thin(struct survey *survey, const struct keep_rules *rules)
 {
-    struct progress progress = progress_for(survey, "thinning");
-    CLEANUP(mem_freep) bool *kept = mem_alloc(survey->dir->count);
-    const size_t count = survey->dir->count;
-    bool good;
+    struct backup_dir *dir = survey->dir;
+    CLEANUP(mem_freep) bool *kept = mem_alloc(dir->count);
 
-    if (!thin_choose(survey->dir, rules, kept))
-        return fail_thinning(survey->dir, 0);
-    for (size_t i = 0; i < survey->dir->count; i++)
+    if (!(rules ? upkeep_choose(dir, rules, kept)
+                : choose_one(dir, survey->arguments->deleted_backup, kept)))
+        return false;
+    for (size_t i = 0; i < dir->count; i++)
         survey->removed += !kept[i];
-    if (survey->arguments->plan) {
-        survey->kept = TAKE(kept);
-        return true;
-    }
-    good = thin_out(survey->dir, kept, &progress);
-    if (progress.shown_us > 0)
-        terminal_erase_line();
-    return good || fail_thinning(survey->dir, count - survey->dir->count);
+    if (!survey->arguments->plan)
+        return upkeep_remove(dir, survey->arguments->json, kept);
+    survey->kept = TAKE(kept);
+    return true;
 }
 
 static void print_names(const struct backup_name *names, unsigned count, const char *suffix)
@@ -96,7 +60,7 @@ static void print_names(const struct backup_name *names, unsigned count, const c
     }
 }
 
-static void print_row(const struct manifest *manifest, bool removed)
+static void print_row(const struct manifest *manifest, uint64_t date_ms, bool removed)
 {
     const struct backup_info *info = &manifest->info;
     char time[UTC_TEXT_SIZE], size[SIZE_TEXT_SIZE];
@@ -109,13 +73,18 @@ static void print_row(const struct manifest *manifest, bool removed)
         printf(" *");
     if (info->damaged > 0)
         printf("  (lacks %" PRIu64 " damaged key%s)", info->damaged, info->damaged == 1 ? "" : "s");
+    if (info->generation & GENERATION_SHRUNK)
+        printf("  (shrunk)");
+    if (date_ms != info->ended_ms)
+        printf("  (wrong date)");
     printf("%s\n", removed ? "  (would be removed)" : "");
 }
 
-/* The rows are printed one by one, so that their number costs no memory. False: one is missing. */
+/* The rows are printed one by one, so that they cost little memory. False: one is missing. */
 static bool list(struct survey *survey)
 {
     const bool json = survey->arguments->json;
+    CLEANUP(mem_freep) uint64_t *dates_ms = dates_of_backups(survey->dir, host_now_ms());
     size_t printed = 0;
 
     if (json)
@@ -133,12 +102,14 @@ static bool list(struct survey *survey)
         }
         if (json) {
             row = backup_json(&survey->manifest);
+            (void)json_object_set_new(row, "wrong_date",
+                                      json_boolean(dates_ms[i] != survey->manifest.info.ended_ms));
             if (survey->kept)
                 (void)json_object_set_new(row, "kept", json_boolean(!removed));
             printf("%s", printed > 0 ? "," : "");
             (void)json_dumpf(row, stdout, JSON_COMPACT);
         } else {
-            print_row(&survey->manifest, removed);
+            print_row(&survey->manifest, dates_ms[i], removed);
         }
         printed++;
     }
@@ -168,51 +139,47 @@ static void print_end(const struct survey *survey, bool thinned)
         printf("%" PRIu64 " removed, %s freed\n", survey->removed, size_text(freed, size));
 }
 
-/* A wrong or missing key shows in any manifest, and need not be said for each. */
-static bool check_key(struct survey *survey)
-{
-    const size_t count = survey->dir->count;
-
-    return count == 0 || dir_load(survey->dir, count - 1, &survey->manifest) ||
-           survey->dir->error_is_damage;
-}
-
 static enum exit_code run(const struct tool *tool, struct survey *survey,
                           const struct keep_rules *rules)
 {
+    const struct arguments *arguments = &tool->arguments;
+    const bool removes = rules || arguments->deleted_backup;
     bool intact, complete;
 
-    if (!check_key(survey) || (tool->arguments.verify && !verify(survey)))
+    if ((survey->dir->count > 0 || removes || arguments->verify || arguments->copy) &&
+        !upkeep_check_directory(survey->dir))
+        return backup_complain(tool, survey->dir->error);
+    if (arguments->verify && !upkeep_verify(survey->dir, arguments->json, survey->problems))
         return backup_complain(tool, survey->dir->error);
     intact = json_array_size(survey->problems) == 0;
-    if (rules && !intact)
-        tool_complain("nothing was removed, because of that damage");
-    else if (rules && !thin(survey, rules))
+    if (removes && !intact)
+        tool_complain("nothing was removed, because the check has failed");
+    else if (removes && !thin(survey, rules))
         return backup_complain(tool, survey->dir->error);
     complete = list(survey);
-    print_end(survey, rules && intact && !tool->arguments.plan);
+    print_end(survey, removes && intact && !arguments->plan);
     return intact && complete ? TOOL_OK : TOOL_ERROR;
 }
 
 enum exit_code tool_backups(struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
+    const bool removes = arguments->keep || arguments->deleted_backup;
     CLEANUP(mem_freep) struct survey *survey = mem_alloc(sizeof(*survey));
     char error[BACKUP_ERROR_SIZE];
     struct keep_rules rules;
     enum exit_code code;
 
-    if (arguments->keep && !keep_parse(arguments->keep, &rules)) {
-        return tool_complain(
-            "--keep takes a count (12), an age (90m, 36h, 7d, 4w), or hourly=, "
-            "daily=, weekly= or monthly= with a count; put commas between several");
-    }
-    if (arguments->plan && !arguments->keep)
-        return tool_complain("--plan is for --keep");
+    if ((arguments->keep && !upkeep_parse_keep(arguments->keep, &rules)) ||
+        (arguments->copy && !copy_check_target(arguments->copy)))
+        return TOOL_ERROR;
+    if (arguments->plan && (!removes || arguments->copy))
+        return tool_complain("--plan is for --keep or --delete, without --copy");
+    if (arguments->keep && arguments->deleted_backup)
+        return tool_complain("--keep and --delete exclude each other");
     survey->arguments = arguments;
-    survey->dir =
-        backup_dir_open(arguments->positional[0], arguments->encryption_key_file,
-                        arguments->keep && !arguments->plan ? BACKUP_THIN : BACKUP_READ, error);
+    survey->dir = backup_dir_open(arguments->positional[0], arguments->encryption_key_file,
+                                  removes && !arguments->plan ? BACKUP_THIN : BACKUP_READ, error);
     if (!survey->dir)
         return backup_complain(tool, error);
     survey->problems = json_array();
@@ -220,5 +187,5 @@ enum exit_code tool_backups(struct tool *tool)
     json_decref(survey->problems);
     mem_free(survey->kept);
     backup_dir_close(survey->dir);
-    return code;
+    return code == TOOL_OK && arguments->copy && !copy_backups(arguments) ? TOOL_ERROR : code;
 }

@@ -11,7 +11,7 @@ static unsigned width_of(const struct diff *diff)
 {
     static const unsigned widths[2][3] = {{WIDE, 1, 0}, {4, 0, 0}};
 
-    return diff->known_count == 0 ? 0 : widths[diff->limited][diff->level];
+    return diff->known_count == 0 || diff->rechecks ? 0 : widths[diff->limited][diff->level];
 }
 
 static size_t range_count(const struct buffer *ranges)
@@ -60,7 +60,8 @@ static bool save_item(struct diff *diff, const struct layer_item *item, struct b
     uint8_t keys = item->keys;
 
     if (has_next_at(diff, item->position)) {
-        if (diff->known[diff->passed].hash == item->hash) {
+        if (diff->known[diff->passed].hash == item->hash &&
+            diff->known[diff->passed].size == item->size) {
             keep_next(diff);
             return true;
         }

@@ -15,12 +15,16 @@ struct diff_question {
     struct bytes sums; /* empty: the ranges are to be read */
 };
 
-/* To begin, set the members up to `limited`. */
+/* To begin, set the members up to `rechecks`. */
 struct diff {
     struct backup_dir *dir;
     unsigned number;     /* of the part */
     unsigned partitions; /* of the ring */
     bool limited;        /* the token is for some buckets only */
+    /* Read all keys, and store those that differ. Before 0.5 a key that only seemed to have
+     * expired, by a wrong clock, was saved without its value but under the hash of the whole
+     * record. */
+    bool rechecks;
 
     struct part part; /* the earlier one; when it has ended, the new one */
     uint64_t weight;  /* of the part's present items */

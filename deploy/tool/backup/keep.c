@@ -7,6 +7,7 @@
 #include <string.h>
 
 enum { MINUTE_MS = 60 * 1000, HOUR_MS = 60 * MINUTE_MS, DAY_MS = 24 * HOUR_MS, DIGITS_MAX = 6 };
+enum { OLD_DAYS = 14, LIKELY_MONTHS_MAX = 24 };
 
 /* Takes one rule. NULL: it is none. */
 static const char *parse_rule(const char *at, struct keep_rules *rules)
@@ -30,7 +31,10 @@ static const char *parse_rule(const char *at, struct keep_rules *rules)
     at += digits;
     if (target == &rules->count && *at && strchr(units, *at)) {
         target = &rules->age_ms;
-        number *= unit_ms[strchr(units, *at++) - units];
+        if (*at == 'm' && strncmp(at, "min", 3) != 0)
+            rules->bare_m = number;
+        number *= unit_ms[strchr(units, *at) - units];
+        at += strncmp(at, "min", 3) == 0 ? 3 : 1;
     }
     *target = MAX(*target, number);
     return at;
@@ -77,4 +81,14 @@ bool keep_decide(const struct keep_rules *rules, struct keep_state *state, uint6
     }
     state->has_whole |= whole;
     return kept;
+}
+
+/* In "90m,daily=30" it is the other rule that removes old backups, day after day. */
+bool keep_mistakes_months(const struct keep_rules *rules, const struct keep_state *state,
+                          uint64_t ended_ms)
+{
+    for (enum keep_period i = 0; i < KEEP_PERIODS; i++)
+        if (rules->periods[i] > 0 && rules->bare_m > LIKELY_MONTHS_MAX)
+            return false;
+    return rules->bare_m > 0 && ended_ms + (uint64_t)OLD_DAYS * DAY_MS <= state->newest_ms;
 }

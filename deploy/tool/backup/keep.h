@@ -10,6 +10,7 @@ enum keep_period { KEEP_HOURLY, KEEP_DAILY, KEEP_WEEKLY, KEEP_MONTHLY, KEEP_PERI
 
 struct keep_rules {
     uint64_t count, age_ms;
+    uint64_t bare_m; /* the number of a rule such as 6m, which is six months in restic; 0: none */
     uint64_t periods[KEEP_PERIODS]; /* how many keep their newest backup */
 };
 
@@ -26,3 +27,6 @@ MUST_CHECK bool keep_parse(const char *text, struct keep_rules *ret_rules);
  * that is `whole`. */
 bool keep_decide(const struct keep_rules *rules, struct keep_state *state, uint64_t ended_ms,
                  bool whole);
+/* Whether removing this backup suggests that a rule such as 6m was meant as months. */
+bool keep_mistakes_months(const struct keep_rules *rules, const struct keep_state *state,
+                          uint64_t ended_ms);

@@ -3,7 +3,7 @@
  * Reads a directory of backups (manual/reference/backup-format.md), without a cluster.
  *
  *     dir = backup_dir_open(path, key_file, BACKUP_READ, error);
- *     backup_choose(dir, at_ms, bucket, &info);
+ *     backup_info(dir, index, &info);
  *     reader = backup_reader_new(dir, &info);
  *     while (backup_read(reader, &record))
  *         ...
@@ -23,7 +23,8 @@ enum { BACKUP_ERROR_SIZE = 1024, BACKUP_BUCKETS_MAX = 64, BACKUP_PREFIXES_MAX = 
 
 enum backup_access {
     BACKUP_READ,  /* works on a read-only disk; waits for a thinning, and keeps the next one out */
-    BACKUP_WRITE, /* creates the directory; fails while another backup or a thinning runs */
+    BACKUP_WRITE, /* creates the directory; fails while a backup, a thinning or a copy runs */
+    BACKUP_COPY,  /* the same, but the directory must exist */
     BACKUP_THIN,  /* also fails while somebody reads */
 };
 
@@ -42,6 +43,7 @@ struct backup_scope {
 
 struct backup_info {
     uint64_t number;             /* the first backup of a directory has 1 */
+    uint64_t generation;         /* the rest of its manifest's name (files/generation.h) */
     uint64_t begun_ms, ended_ms; /* the cluster's Unix time */
     char cluster_id[17];
     uint8_t ring_seed[HASH_KEY_SIZE];
@@ -49,6 +51,18 @@ struct backup_info {
     struct backup_scope scope;
     uint64_t keys;    /* that backup_read gives whole */
     uint64_t damaged; /* keys that the cluster could not read */
+};
+
+enum backup_fault {
+    BACKUP_KEY_INTACT,
+    BACKUP_KEY_LOST, /* a file is damaged; `key` is NULL, or an older one that gives the names */
+    BACKUP_KEY_IN_DOUBT, /* it is intact, but a newer layer that is lost may have changed it */
+};
+
+/* What damaged files hide, beyond the keys that are known to be lost. */
+struct backup_doubts {
+    uint64_t deletions;      /* at most so many keys that were given out had been deleted */
+    unsigned unknown_layers; /* that have lost both their index and their data */
 };
 
 struct backup_record {
@@ -59,6 +73,8 @@ struct backup_record {
     /* The cluster could not read this key, so `key` has only names. These are empty if the damage
      * had destroyed them. A restore must not delete a live key at this position. */
     bool damaged;
+    enum backup_fault fault;  /* only after backup_skip_damage */
+    struct shoal_bytes entry; /* packed (files/entry.h); valid until the next read */
 };
 
 struct backup_dir;
@@ -75,13 +91,9 @@ const char *backup_dir_error(const struct backup_dir *dir);
 
 /* The finished backups, oldest first. */
 size_t backup_count(const struct backup_dir *dir);
-size_t backup_index(const struct backup_dir *dir,
-                    uint64_t number); /* backup_count: there is none */
+/* Finds the backup with this number. It fails if there is none, or more than one. */
+MUST_CHECK bool backup_find(struct backup_dir *dir, uint64_t number, size_t *ret_index);
 MUST_CHECK bool backup_info(struct backup_dir *dir, size_t index, struct backup_info *ret_info);
-/* The newest backup that had ended by `at_ms` (UINT64_MAX: any) and that covers the bucket (empty:
- * any). It also fails if a newer one cannot be read, because that might be the wanted one. */
-MUST_CHECK bool backup_choose(struct backup_dir *dir, uint64_t at_ms, struct shoal_bytes bucket,
-                              struct backup_info *ret_info);
 /* Whether the backup has all keys of this bucket. Of other buckets it says nothing. */
 bool backup_covers(const struct backup_info *info, struct shoal_bytes bucket);
 uint64_t backup_position(const struct backup_info *info, struct shoal_bytes bucket,
@@ -92,6 +104,12 @@ struct backup_reader *backup_reader_new(struct backup_dir *dir, const struct bac
 /* False: the end, or backup_dir_error. Every key has passed its checksum before it is given out.
  * The position, as a share of 2^64, says how much is done. */
 MUST_CHECK bool backup_read(struct backup_reader *reader, struct backup_record *ret_record);
-/* After an error: the next read goes on with the next part of the ring, which has other files. */
-void backup_skip_damage(struct backup_reader *reader);
+/* Ends the last record's `entry`. If that was large, this makes room for storing the key. */
+void backup_release_entry(struct backup_reader *reader);
+/* After an error: the next reads go on with all that is intact (files/salvage.h). False: the error
+ * is not damage, such as a missing permission, and reading cannot go on. */
+MUST_CHECK bool backup_skip_damage(struct backup_reader *reader);
+struct backup_doubts backup_doubts(const struct backup_reader *reader);
+/* The next reads give only the part of the ring that has this position. */
+void backup_reader_limit(struct backup_reader *reader, uint64_t position);
 void backup_reader_free(struct backup_reader *reader); /* it may be NULL */

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/backup/report.h"
 
+#include "deploy/tool/backup/files/generation.h"
 #include "deploy/tool/io/terminal.h"
 #include "proto/base/memory.h"
+
+#include <inttypes.h>
 
 const char *size_text(uint64_t bytes, char text[static SIZE_TEXT_SIZE])
 {
@@ -13,6 +16,23 @@ const char *size_text(uint64_t bytes, char text[static SIZE_TEXT_SIZE])
     for (; size >= 1024 && unit + 1 < ARRAY_SIZE(units); unit++)
         size /= 1024;
     (void)snprintf(text, SIZE_TEXT_SIZE, "%.*f %s", unit > 0, size, units[unit]);
+    return text;
+}
+
+const char *age_text(uint64_t ms, char text[static SIZE_TEXT_SIZE])
+{
+    static const struct {
+        const char *name;
+        uint64_t seconds;
+    } units[] = {{"day", 86400}, {"hour", 3600}, {"minute", 60}, {"second", 1}};
+    unsigned unit = 0;
+    uint64_t count;
+
+    while (unit + 1 < ARRAY_SIZE(units) && ms / 1000 < 2 * units[unit].seconds)
+        unit++;
+    count = ms / 1000 / units[unit].seconds;
+    (void)snprintf(text, SIZE_TEXT_SIZE, "%" PRIu64 " %s%s", count, units[unit].name,
+                   count == 1 ? "" : "s");
     return text;
 }
 
@@ -30,13 +50,14 @@ json_t *backup_json(const struct manifest *manifest)
     const struct backup_info *info = &manifest->info;
     const struct backup_scope *scope = &info->scope;
 
-    return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o}", "number",
+    return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o, s:b}", "number",
                      (json_int_t)info->number, "begun_ms", (json_int_t)info->begun_ms, "ended_ms",
                      (json_int_t)info->ended_ms, "cluster_id", info->cluster_id, "keys",
                      (json_int_t)info->keys, "damaged", (json_int_t)info->damaged, "bytes",
                      (json_int_t)manifest_bytes(manifest), "buckets",
                      json_of_names(scope->buckets, scope->bucket_count), "bucket_prefixes",
-                     json_of_names(scope->prefixes, scope->prefix_count));
+                     json_of_names(scope->prefixes, scope->prefix_count), "shrunk",
+                     (info->generation & GENERATION_SHRUNK) != 0);
 }
 
 json_t *backup_json_text(const char *text)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What `shoal backup` and `shoal backups` both print. */
+ * What the commands for backups have in common when they print. */
 #pragma once
 
 #include "deploy/tool/backup/files/manifest.h"
@@ -9,6 +9,7 @@
 enum { SIZE_TEXT_SIZE = 32 };
 
 const char *size_text(uint64_t bytes, char text[static SIZE_TEXT_SIZE]); /* "1.5 MiB" */
+const char *age_text(uint64_t ms, char text[static SIZE_TEXT_SIZE]);     /* "3 hours" */
 json_t *backup_json(const struct manifest *manifest);
 json_t *backup_json_text(const char *text); /* it may have a path, which may be no UTF-8 */
 /* Prints the sentence, and with --json also an error object. Returns TOOL_ERROR. */

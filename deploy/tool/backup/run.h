@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One run of `shoal backup`. backup.c prepares and finishes it, and asking.c talks to the nodes. */
+ * One run of `shoal backup`. backup.c prepares and finishes it, and asking.c talks to the nodes.
+ * routine.c has the steps that may follow it. */
 #pragma once
 
 #include "deploy/tool/backup/diff.h"
@@ -15,7 +16,12 @@ struct run {
     struct patience patience;
     struct progress progress;
     unsigned partitions;
-    bool limited; /* the token is for some buckets only */
+    bool limited;  /* the token is for some buckets only */
+    bool rechecks; /* see struct diff */
+    struct {
+        uint64_t number, keys, ended_ms; /* of the last backup that had not shrunk; 0: none */
+        bool is_followed;                /* by one that had */
+    } good;
 
     struct manifest manifest; /* it begins with the parts of an earlier backup */
     struct run_part {
@@ -28,6 +34,17 @@ struct run {
     json_t *damaged; /* the first keys that could not be read */
     json_t *failure; /* the answer that has ended the run; NULL: see backup_dir_error */
 };
+
+enum backup_outcome {
+    BACKUP_GOOD,
+    BACKUP_SUSPECT,    /* it has shrunk, or the named buckets are empty */
+    BACKUP_INCOMPLETE, /* it lacks damaged keys */
+    BACKUP_DISK_FULL,  /* with this and the next, there is no new backup */
+    BACKUP_FAILED,
+};
+
+/* Takes one backup, and prints the result. BACKUP_DISK_FULL is only for `may_repeat`. */
+enum backup_outcome backup_take(struct tool *tool, bool may_repeat);
 
 /* Brings all waiting parts up to date. */
 MUST_CHECK bool run_ask(struct run *run);

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/backup/thin.h"
 
+#include "deploy/tool/backup/dates.h"
 #include "deploy/tool/backup/files/damage.h"
 #include "deploy/tool/backup/files/layer.h"
 #include "deploy/tool/backup/verify.h"
 #include "proto/base/map.h"
 #include "proto/base/memory.h"
+
+#include <inttypes.h>
 
 enum {
     FREED_SHARE = 10, /* a merge is worth its writes if it frees a tenth */
@@ -29,29 +32,23 @@ static uint64_t scope_key(const struct backup_scope *scope)
            digest64(bytes_of(scope->prefixes, scope->prefix_count * sizeof(*scope->prefixes))) * 3;
 }
 
-static bool has_all_files(struct backup_dir *dir, const struct manifest *manifest,
-                          struct map *found)
-{
-    for (const struct part *part = manifest->parts; part < manifest->parts + PARTS; part++) {
-        for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
-            if (!map_get_number(found, layer_key(at)) && !layer_is_there(dir, at))
-                return false;
-            map_set_number(found, layer_key(at), 1);
-        }
-    }
-    return true;
-}
-
 struct choice {
     struct backup_dir *dir;
     struct manifest manifest, heir;
     struct map intact; /* by layer_key: the layer was read */
+    struct map found;  /* for manifest_has_files */
+    const struct keep_rules *rules;
 };
 
-/* The backups of one set of buckets. */
-struct series {
+struct line {
     struct keep_state state;
     size_t newest, next_kept; /* indexes of backups */
+};
+
+/* The backups of one set of buckets. Those that have shrunk or have a wrong date are thinned among
+ * themselves, so that they neither displace good ones nor fill the disk. */
+struct scope_lines {
+    struct line good, suspect;
 };
 
 static bool has_layer(const struct part *part, const struct layer *layer)
@@ -84,59 +81,90 @@ static bool can_replace(struct choice *choice, size_t index)
 }
 
 /* The next backup that stays has the fewest layers to read. */
-static bool has_heir(struct choice *choice, struct series *series)
+static bool has_heir(struct choice *choice, struct line *line)
 {
-    if (can_replace(choice, series->next_kept))
+    if (can_replace(choice, line->next_kept))
         return true;
-    if (series->next_kept == series->newest)
+    if (line->next_kept == line->newest)
         return false;
-    series->next_kept = series->newest;
-    return can_replace(choice, series->newest);
+    line->next_kept = line->newest;
+    return can_replace(choice, line->newest);
+}
+
+static bool may_remove(struct choice *choice, struct line *line, uint64_t date_ms)
+{
+    const uint64_t number = choice->rules->bare_m;
+
+    if (!keep_mistakes_months(choice->rules, &line->state, date_ms))
+        return has_heir(choice, line);
+    return dir_fail(choice->dir,
+                    "%" PRIu64 "m means minutes, and would remove backups that are weeks old; "
+                    "write %" PRIu64 "min for minutes, or monthly=%" PRIu64 " for months",
+                    number, number, number);
+}
+
+/* Decides about choice->manifest, whose corrected date is `date_ms`. */
+static bool decide(struct choice *choice, struct scope_lines *lines, size_t index, uint64_t date_ms,
+                   bool *ret_kept)
+{
+    const struct backup_info *info = &choice->manifest.info;
+    const bool counts = date_ms == info->ended_ms && !(info->generation & GENERATION_SHRUNK);
+    struct line *line = counts ? &lines->good : &lines->suspect;
+    const bool had_whole = line->state.has_whole;
+    struct keep_state trial = lines->good.state;
+
+    if (line->state.seen == 0)
+        line->newest = line->next_kept = index;
+    *ret_kept = keep_decide(choice->rules, &line->state, info->ended_ms, info->damaged == 0);
+    if (!counts && trial.seen > 0) { /* it stays only as long as a good one in its place would */
+        *ret_kept &= keep_decide(choice->rules, &trial, date_ms, false);
+        return *ret_kept || may_remove(choice, &lines->good, date_ms);
+    }
+    if (!*ret_kept)
+        return may_remove(choice, line, info->ended_ms);
+    line->next_kept = index;
+    return had_whole || manifest_has_files(choice->dir, &choice->manifest, &choice->found);
 }
 
 /* Each set of buckets is thinned by itself, so backups of one bucket never displace those of all.
  */
-static bool choose(struct choice *choice, const struct keep_rules *rules, bool *ret_kept)
+static bool choose(struct choice *choice, uint64_t now_ms, bool *ret_kept)
 {
     struct backup_dir *dir = choice->dir;
     CLEANUP(map_fini) struct map scopes = {0};
-    CLEANUP(map_fini) struct map found = {0};
-    CLEANUP(mem_freep) struct series *all = mem_alloc(dir->count * sizeof(*all));
+    CLEANUP(mem_freep) struct scope_lines *all = mem_alloc(dir->count * sizeof(*all));
+    CLEANUP(mem_freep) uint64_t *dates_ms = dates_of_backups(dir, now_ms);
 
     for (size_t i = dir->count; i-- > 0;) {
-        const struct backup_info *info = &choice->manifest.info;
-        struct series *series;
         uint64_t scope;
-        bool had_whole;
 
-        if (!dir_load(dir, i, &choice->manifest))
+        ret_kept[i] = true;
+        if (!dir_load(dir, i, &choice->manifest)) {
+            if (dir->error_is_content && scopes.count > 0)
+                continue; /* a newer backup takes its place */
             return false;
-        scope = scope_key(&info->scope);
-        if (!map_get_number(&scopes, scope)) {
-            all[scopes.count].newest = i;
-            map_set_number(&scopes, scope, (uint32_t)scopes.count + 1);
         }
-        series = &all[map_get_number(&scopes, scope) - 1];
-        had_whole = series->state.has_whole;
-        ret_kept[i] = keep_decide(rules, &series->state, info->ended_ms, info->damaged == 0);
-        if (ret_kept[i] && !had_whole && !has_all_files(dir, &choice->manifest, &found))
-            return false;
-        if (ret_kept[i])
-            series->next_kept = i;
-        else if (!has_heir(choice, series))
+        scope = scope_key(&choice->manifest.info.scope);
+        if (!map_get_number(&scopes, scope))
+            map_set_number(&scopes, scope, (uint32_t)scopes.count + 1);
+        if (!decide(choice, &all[map_get_number(&scopes, scope) - 1], i, dates_ms[i], &ret_kept[i]))
             return false;
     }
     return true;
 }
 
-bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *ret_kept)
+bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, uint64_t now_ms,
+                 bool *ret_kept)
 {
     CLEANUP(mem_freep) struct choice *choice = mem_alloc(sizeof(*choice));
     bool good;
 
+    assert(dir->count > 0);
     choice->dir = dir;
-    good = choose(choice, rules, ret_kept);
+    choice->rules = rules;
+    good = choose(choice, now_ms, ret_kept);
     map_fini(&choice->intact);
+    map_fini(&choice->found);
     return good;
 }
 
@@ -145,6 +173,15 @@ bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *r
 static bool is_used(const void *users, uint64_t key)
 {
     return map_get_number(users, key) > 0;
+}
+
+/* A damaged manifest restores nothing, so it needs no layers. It stays for --verify to report. */
+static bool load_or_skip(struct thinning *thinning, size_t index)
+{
+    if (dir_load(thinning->dir, index, &thinning->manifest))
+        return true;
+    memset(&thinning->manifest, 0, sizeof(thinning->manifest));
+    return thinning->dir->error_is_content;
 }
 
 static bool remove_unused(struct thinning *thinning, const bool *kept)
@@ -157,7 +194,7 @@ static bool remove_unused(struct thinning *thinning, const bool *kept)
     if (!dir_remove_manifests(dir, kept))
         return false;
     for (size_t i = 0; i < dir->count; i++) {
-        if (!dir_load(dir, i, &thinning->manifest))
+        if (!load_or_skip(thinning, i))
             return false;
         for (const struct part *part = parts; part < parts + PARTS; part++)
             for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++)
@@ -186,6 +223,7 @@ static uint64_t span_key(struct layer_span span, bool bottom)
     return digest64(bytes_of(span.layers, span.count * sizeof(*span.layers))) + bottom;
 }
 
+/* Damaged layers are left as they are, until their backups are removed. */
 static bool merge_span(struct thinning *thinning, struct layer_span span, bool bottom)
 {
     const uint64_t key = span_key(span, bottom), before = layers_weight(span);
@@ -197,13 +235,13 @@ static bool merge_span(struct thinning *thinning, struct layer_span span, bool b
     map_set_number(&thinning->merged, key, NOT_WORTH);
     for (unsigned i = 0; i < span.count; i++)
         if (!damage_check(thinning->dir, &span.layers[i]))
-            return true; /* it waits for the removal of its backups */
+            return true;
     if (!layers_weigh(thinning->dir, span, bottom, &after))
-        return false;
+        return thinning->dir->error_is_damage;
     if (after > before - before / FREED_SHARE)
         return true;
     if (!layers_merge(thinning->dir, span, bottom, &layer))
-        return false;
+        return thinning->dir->error_is_damage;
     buffer_append(&thinning->merges, &layer, sizeof(layer));
     map_set_number(&thinning->merged, key, (uint32_t)(thinning->merges.size / sizeof(layer)));
     return true;
@@ -226,7 +264,7 @@ static bool merge_all(struct thinning *thinning)
     struct backup_dir *dir = thinning->dir;
 
     for (size_t i = 0; i < dir->count; i++) {
-        if (!dir_load(dir, i, &thinning->manifest))
+        if (!load_or_skip(thinning, i))
             return false;
         for (unsigned number = 0; number < PARTS; number++) {
             if (!merge_part(thinning, number))
@@ -265,7 +303,7 @@ static bool replace_manifests(struct thinning *thinning)
     for (size_t i = 0; i < thinning->dir->count; i++) {
         bool used = false;
 
-        if (!dir_load(thinning->dir, i, &thinning->manifest))
+        if (!load_or_skip(thinning, i))
             return false;
         for (unsigned number = 0; number < PARTS; number++)
             used |= use_merges(thinning, number);

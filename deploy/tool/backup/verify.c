@@ -5,6 +5,7 @@
 #include "deploy/tool/backup/files/entry.h"
 #include "deploy/tool/backup/files/layer.h"
 #include "deploy/tool/backup/report.h"
+#include "deploy/tool/io/interrupt.h"
 #include "proto/base/map.h"
 #include "proto/base/memory.h"
 
@@ -47,6 +48,8 @@ static bool read_layer(struct check *check, unsigned part, const struct layer *l
         buffer_clear(&check->entries);
         for (struct bytes piece; (piece = stack_entries(&stack)).size > 0;)
             buffer_append(&check->entries, piece.data, piece.size);
+        if (interrupted())
+            return dir_fail(check->dir, "interrupted");
         if (stack.failed || !is_well_formed(check, item))
             return stack_fail(&stack);
         check->weight += item_weight(item);
@@ -83,10 +86,12 @@ bool verify_layer(struct backup_dir *dir, const struct backup_info *info, unsign
 static uint32_t add_problem(struct check *check)
 {
     if (json_array_size(check->problems) == PROBLEMS_MAX)
-        return dir_fail(check->dir, "more than %d files are damaged or missing", PROBLEMS_MAX);
+        return dir_fail(check->dir, "more than %d files are damaged, missing or unreadable",
+                        PROBLEMS_MAX);
     (void)json_array_append_new(
         check->problems,
-        json_pack("{s:o, s:[]}", "message", backup_json_text(check->dir->error), "backups"));
+        json_pack("{s:o, s:[], s:o*}", "message", backup_json_text(check->dir->error), "backups",
+                  "unreadable", check->dir->error_is_unreadable ? json_true() : NULL));
     return (uint32_t)json_array_size(check->problems);
 }
 
@@ -111,7 +116,7 @@ static bool check_layer(struct check *check, size_t index, unsigned part, const 
 
     if (verdict == UNREAD || verdict == 0) {
         verdict = read_and_note(check, part, layer) ? GOOD : add_problem(check);
-        if (verdict == 0)
+        if (verdict == 0 || interrupted())
             return false;
         map_set_number(&check->verdicts, layer_key(layer), verdict);
     }
@@ -123,7 +128,7 @@ static bool check_layer(struct check *check, size_t index, unsigned part, const 
 static bool check_backup(struct check *check, size_t index)
 {
     if (!dir_load(check->dir, index, &check->manifest)) {
-        const uint32_t problem = check->dir->error_is_damage ? add_problem(check) : 0;
+        const uint32_t problem = add_problem(check);
 
         if (problem)
             add_affected(check, problem, index);

@@ -7,7 +7,8 @@
 #include "deploy/tool/cli/progress.h"
 
 /* Appends an object for each bad file to `problems`: `message`, and `backups`, the numbers that
- * need the file, as pairs of first and last. False: see backup_dir_error. */
+ * need the file, as pairs of first and last. `unreadable` is set if the file may be intact.
+ * False: see backup_dir_error. */
 MUST_CHECK bool verify_all(struct backup_dir *dir, struct progress *progress, json_t *problems);
 /* Checks one layer of this backup in the same way. */
 MUST_CHECK bool verify_layer(struct backup_dir *dir, const struct backup_info *info, unsigned part,

@@ -276,6 +276,8 @@ static bool check_repeated(enum command command, const struct flag *flag)
 {
     if (strcmp(flag->name, "keep") == 0)
         return complain("give --keep once, with commas between its rules");
+    if (strcmp(flag->name, "delete") == 0 || strcmp(flag->name, "copy") == 0)
+        return complain("give --%s once", flag->name);
     if (command == COMMAND_RESTORE &&
         (strcmp(flag->name, "bucket") == 0 || strcmp(flag->name, "prefix") == 0))
         return complain("restore takes one --%s; run it once for each", flag->name);
@@ -304,6 +306,9 @@ static bool check(struct arguments *arguments, struct seen seen)
         return complain("usage: shoal %s %s", command->name, command->arguments);
     if (arguments->command == COMMAND_PUT && !arguments_have_one_value(arguments, 2))
         return complain("put takes one value: " ARGUMENTS_VALUE_FORMS);
+    if (help_takes(arguments->command, find_flag("backup", strlen("backup"))) &&
+        !arguments->backup && (arguments->at || arguments->encryption_key_file))
+        return complain("--at and --encryption-key-file need --backup DIR");
     if (arguments->watch && arguments->wait)
         return complain("--watch and --wait exclude each other");
     if ((arguments->options.set & SHOAL_OPTION_TTL_MS) &&

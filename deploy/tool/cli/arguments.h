@@ -76,9 +76,12 @@ struct arguments {
     uint64_t retry_seconds;
 
     const char *encryption_key_file, *keep; /* backups */
+    const char *copy, *verify_every;
+    uint64_t deleted_backup; /* its number; 0: not given */
     bool verify;
     const char *at, *as; /* restore */
-    bool exact;
+    bool exact, diff, yes;
+    const char *backup; /* get, list, export: the directory to read in place of the cluster */
 
     const char *after, *before; /* scan */
     bool reverse;

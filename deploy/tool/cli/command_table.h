@@ -20,7 +20,8 @@
 
 /* clang-format off */
 COMMAND(GET, tool_get, ROUTES | VERBOSE, "get", "BUCKET KEY", 2, 2,
-    "n r pr no-sloppy lww context notfound-ok head explain", "prints the value of a key",
+    "n r pr no-sloppy lww context notfound-ok head explain backup at encryption-key-file",
+    "prints the value of a key",
     "get fruit apple --r all",
     "Exit code 0: one value; 1: not found; 2: error; 3: more than one value.\n"
     "Siblings, the values of concurrent writes, are printed with numbers;\n"
@@ -110,7 +111,8 @@ COMMAND(LOCK, tool_lock, ROUTES | VERBOSE, "lock", "BUCKET KEY -- COMMAND...", 2
     "Put the flags before the --. --ttl-ms is 100 to 86400000, by default 10000.\n"
     "The exit code is that of COMMAND, or 123: another holder has the lock; 124: it was\n"
     "lost; 125: error; 126: COMMAND cannot be run; 127: it was not found.\n")
-COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1, "r prefix registers count retry-seconds",
+COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1,
+    "r prefix registers count retry-seconds backup at encryption-key-file",
     "prints the keys of a bucket",
     "list fruit --prefix a",
     "One key on each line, unsorted. With --json each line is an object with the key\n"
@@ -148,38 +150,53 @@ COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "r w pw dw prefix regis
     "To see how many keys it would delete, run shoal list BUCKET --count.\n"
     "It leaves registers alone; --registers deletes only those, also held locks.\n")
 COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
-    "r retry-seconds encryption-key-file", "saves all keys, or some buckets, in a directory",
+    "r retry-seconds encryption-key-file keep copy verify-every force",
+    "saves all keys, or some buckets, in a directory",
     "backup /var/backups/shoal",
-    "The first backup is full, and later ones store only what has changed. Each can\n"
-    "be restored alone. It is no snapshot: each key is as a quorum had it at some\n"
-    "moment of the run. It needs a read token, and yields to other requests.\n"
+    "The first backup is full, and later ones store only what has changed. You can\n"
+    "restore any of them with one command. A backup is not a snapshot: each key is as\n"
+    "a quorum had it at some moment of the run. It needs a read token.\n"
+    "After the backup, --keep thins out old ones, --copy copies them to another site,\n"
+    "and --verify-every checks them; see shoal backups --help. The nodes are told\n"
+    "whether all of that succeeded, for their alerts.\n"
+    "A backup with less than half the keys of the one before is marked as shrunk, and\n"
+    "raises the alert. If the keys were deleted on purpose, run it once with --force.\n"
     "To encrypt, make a key before the first backup, and keep a copy elsewhere:\n"
     "  (umask 077; head -c 32 /dev/urandom | base64 >FILE)\n"
-    "Exit code 0: done; 2: error, and there is no new backup; 3: done, but without\n"
+    "Exit code 0: done; 2: the backup or a later step has failed; 3: done, but without\n"
     "the damaged keys that it has named.\n")
-COMMAND(BACKUPS, tool_backups, OFFLINE, "backups", "DIR", 1, 1, "verify keep plan encryption-key-file",
-    "lists, checks and thins out backups",
+COMMAND(BACKUPS, tool_backups, OFFLINE, "backups", "DIR", 1, 1,
+    "verify keep delete plan copy encryption-key-file",
+    "lists, checks, thins out and copies backups",
     "backups /var/backups/shoal --verify",
     "Needs no cluster. --keep takes rules with commas between them, as in 12,2d,daily=30:\n"
     "  12          the 12 newest backups\n"
-    "  2d          those at most 2 days older than the newest; also s, m, h and w\n"
+    "  2d          those at most 2 days older than the newest; also s, min, h and w\n"
     "  daily=30    the last one of each of 30 days (UTC); also hourly, weekly, monthly\n"
     "The rules count for each set of buckets by itself. The newest backup always stays,\n"
-    "and so does the newest without damaged keys. --plan only shows what would go.\n"
-    "The last intact backup is never removed; with --verify, any damage stops --keep.\n"
+    "and so does the newest without damaged keys. Backups that have shrunk or have a\n"
+    "wrong date do not count. --plan only shows what --keep or --delete would remove.\n"
+    "--keep never removes the last intact backup; with --verify, any damage stops it.\n"
+    "--copy takes rsync:HOST:/PATH or rclone:REMOTE:BUCKET/PATH. It is safe to interrupt,\n"
+    "and removes from the copy only what was thinned out here.\n"
     "Exit code 0: done; 2: error, or a file is damaged or missing.\n")
 COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
-    "at bucket prefix as exact plan r w pw dw force retry-seconds encryption-key-file",
+    "at bucket prefix as overwrite exact plan diff yes r w pw dw force retry-seconds "
+    "encryption-key-file",
     "stores the keys of a backup",
     "restore /var/backups/shoal --at 2h --plan",
-    "Adds only the keys that are absent. --exact makes the chosen keys as they were,\n"
-    "also locks that are held; it spares buckets of which the backup has no key.\n"
-    "It is safe to repeat, and to interrupt. --plan only counts. --at takes a time\n"
-    "(2026-03-01T12:00Z; without a zone, local time), an age (90m, 2h, 3d), or the\n"
-    "number of a backup. It needs a write token, also for --plan.\n"
-    "Exit code 0: done; 2: error, or keys were refused; 3: done, but the backup lacks\n"
-    "the damaged keys that were named.\n")
-COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1, "r prefix retry-seconds",
+    "Without a flag, it only adds the keys that are absent. --overwrite also puts\n"
+    "changed keys back, and keeps new ones. --exact deletes the new ones too, except in\n"
+    "a bucket or prefix of which the backup has no key. Both also replace locks that\n"
+    "are held, and at a terminal both ask first. --plan only counts.\n"
+    "It is safe to repeat, and to interrupt. --at takes a time (2026-03-01T12:00Z;\n"
+    "without a zone, local time), an age (90m, 2h, 3d), or the number of a backup.\n"
+    "It needs a write token, also for --plan and --diff. To look into a backup, use\n"
+    "shoal list, get or export with --backup DIR.\n"
+    "Exit code 0: done; 2: error, keys were refused, or files are damaged; 3: done, but\n"
+    "the backup lacks the damaged keys that were named, or a newer one was unusable.\n")
+COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1,
+    "r prefix retry-seconds backup at encryption-key-file",
     "prints all keys and values, for import",
     "export fruit >fruit.jsonl",
     "Redirect the output to a file. It has one line of JSON for each key, with all\n"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
+#include "deploy/tool/backup/restore/look.h"
 #include "deploy/tool/cli/help.h"
 #include "deploy/tool/cli/lines.h"
 #include "deploy/tool/cli/tool.h"
@@ -281,7 +282,10 @@ static enum exit_code open_and_run(struct tool *tool)
         return tool_refused(r);
     unix_time_from(tool->shoal);
     r = shoal_write_after(tool->shoal, arguments->after_us);
-    code = r ? tool_refused(r) : handlers[arguments->command](tool);
+    if (r)
+        code = tool_refused(r);
+    else
+        code = arguments->backup ? look_into_backup(tool) : handlers[arguments->command](tool);
     if (code != TOOL_ERROR && *shoal_region_problem(tool->shoal))
         tool_complain("warning: %s", shoal_region_problem(tool->shoal));
     unix_time_from(NULL);

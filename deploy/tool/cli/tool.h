@@ -54,6 +54,9 @@ void tool_print_name(const char *base64);
 /* Prints control characters, invalid UTF-8 and the characters in `special` as \xNN. */
 void tool_print_escaped(struct shoal_bytes bytes, const char *special);
 void tool_print_quoted(struct shoal_bytes bytes); /* escaped, in double quotes */
+/* One line of `shoal list`. */
+void tool_print_listed(const struct arguments *arguments, const struct shoal_entry *entry,
+                       enum shoal_type type);
 void tool_print_typed(const struct shoal_reply *reply, const struct shoal_typed *typed);
 /* --verbose and --explain: who answered, and how. */
 void tool_print_details(const struct tool *tool, const struct shoal_reply *reply);

@@ -162,13 +162,13 @@ static enum exit_code walk_pages(struct walk *walk)
     return TOOL_OK;
 }
 
-static void print_key(struct walk *walk, const struct listed *listed)
+void tool_print_listed(const struct arguments *arguments, const struct shoal_entry *entry,
+                       enum shoal_type type)
 {
-    const struct shoal_bytes key = listed->entry.key;
-    const enum shoal_type type = listed->typed.type;
-    const uint64_t version = shoal_entry_version(&listed->entry);
+    const struct shoal_bytes key = entry->key;
+    const uint64_t version = shoal_entry_version(entry);
 
-    if (walk->tool->arguments.json) {
+    if (arguments->json) {
         json_print(json_pack("{s:o, s:s*, s:o*}", "key", json_bytes(bytes_of(key.data, key.size)),
                              "type", type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type),
                              "version", version ? json_integer((json_int_t)version) : NULL));
@@ -176,6 +176,11 @@ static void print_key(struct walk *walk, const struct listed *listed)
     }
     (void)fwrite(key.data, 1, key.size, stdout);
     (void)fputc('\n', stdout);
+}
+
+static void print_key(struct walk *walk, const struct listed *listed)
+{
+    tool_print_listed(&walk->tool->arguments, &listed->entry, listed->typed.type);
 }
 
 enum exit_code tool_list(struct tool *tool)

@@ -118,6 +118,21 @@ int file_remove(const char *path)
     return unlink(path) == 0 || errno == ENOENT ? 0 : -errno;
 }
 
+FILE *file_append(const char *path, bool creates)
+{
+    const int flags = O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+
+    return stream_of(open(path, flags | (creates ? O_CREAT : 0), 0600), "ab");
+}
+
+void file_give_to_owner_of(const char *path, const char *directory)
+{
+    struct stat status;
+
+    if (geteuid() == 0 && stat(directory, &status) == 0 && status.st_uid != 0)
+        (void)!lchown(path, status.st_uid, status.st_gid);
+}
+
 static int lock(int fd, int how)
 {
     int r;
@@ -134,9 +149,9 @@ int file_lock_exclusive(const char *path)
     return lock(open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600), LOCK_EX | LOCK_NB);
 }
 
-int file_lock_shared(const char *path)
+int file_lock_shared(const char *path, bool waits)
 {
-    return lock(open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC), LOCK_SH);
+    return lock(open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC), LOCK_SH | (waits ? 0 : LOCK_NB));
 }
 
 void file_unlock(int fd)

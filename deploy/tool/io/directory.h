@@ -21,10 +21,14 @@ FILE *file_create(const char *path);
 MUST_CHECK int file_sync_and_close(FILE *file); /* it is closed either way */
 MUST_CHECK int file_size(const char *path, uint64_t *ret_size);
 MUST_CHECK int file_move(const char *from, const char *to);
-int file_remove(const char *path); /* it need not exist */
+int file_remove(const char *path);                 /* it need not exist */
+FILE *file_append(const char *path, bool creates); /* NULL: see errno */
+/* If this process is root, gives the file to the owner of `directory`. Otherwise one run with sudo
+ * would leave files that the user of a scheduled job cannot open. */
+void file_give_to_owner_of(const char *path, const char *directory);
 
 /* Both return a descriptor for file_unlock, or a negative errno. The end of the process unlocks,
- * too. An exclusive lock creates the file, and fails with -EWOULDBLOCK; a shared one waits. */
+ * too. An exclusive lock creates the file. A lock that does not wait fails with -EWOULDBLOCK. */
 MUST_CHECK int file_lock_exclusive(const char *path);
-MUST_CHECK int file_lock_shared(const char *path);
+MUST_CHECK int file_lock_shared(const char *path, bool waits);
 void file_unlock(int fd); /* it may be negative */

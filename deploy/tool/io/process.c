@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/io/process.h"
 
+#include "deploy/tool/io/interrupt.h"
+
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -23,6 +26,30 @@ int process_start(const char *const *arguments)
         r = posix_spawn(&id, arguments[0], &actions, NULL, (char *const *)arguments, environ);
     (void)posix_spawn_file_actions_destroy(&actions);
     return r ? -r : id;
+}
+
+int process_run(const char *const *arguments)
+{
+    posix_spawn_file_actions_t actions;
+    int status, r = posix_spawn_file_actions_init(&actions);
+    pid_t id;
+
+    if (r)
+        return -r;
+    r = posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO);
+    if (r == 0)
+        r = posix_spawnp(&id, arguments[0], &actions, NULL, (char *const *)arguments, environ);
+    (void)posix_spawn_file_actions_destroy(&actions);
+    if (r)
+        return -r;
+    for (;;) {
+        if (interrupted())
+            (void)kill(id, SIGTERM);
+        if (waitpid(id, &status, 0) == id)
+            return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+        if (errno != EINTR)
+            return -errno;
+    }
 }
 
 bool process_ended(int id, int *ret_code)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Other programs, for the demo: started without waiting for them. */
+ * Runs other programs. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -8,6 +8,11 @@
 /* Starts a program with these arguments (NULL at the end); its output goes nowhere. Its id, or a
  * negative value. */
 MUST_CHECK int process_start(const char *const *arguments);
+
+/* Runs a program that is found in PATH, with its output on standard error, and waits for it. A
+ * deferred signal (interrupt.h) ends it. Its exit code, 128 plus the signal that ended it, or a
+ * negative errno. */
+MUST_CHECK int process_run(const char *const *arguments);
 
 /* Whether it has ended; then `*ret_code` is its exit code, -1 if a signal ended it. Its id is
  * free afterwards. */

@@ -124,6 +124,11 @@ bool terminal_is(FILE *file)
     return isatty(file == stdout ? STDOUT_FILENO : STDERR_FILENO) == 1;
 }
 
+bool terminal_has_person(void)
+{
+    return isatty(STDIN_FILENO) == 1 && terminal_is(stderr);
+}
+
 unsigned terminal_columns(void)
 {
     struct winsize size = {0};

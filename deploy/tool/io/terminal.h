@@ -21,6 +21,9 @@ unsigned terminal_columns(void); /* of standard error; 80 if it is no terminal *
 void terminal_erase_line(void);  /* of standard error, which must be a terminal */
 void terminal_new_page(void);    /* standard output: clears a terminal; else an empty line */
 
+/* Whether a person can be asked: standard input and standard error are both terminals. */
+bool terminal_has_person(void);
+
 int terminal_output_fd(
     void); /* of standard output; poll reports an error when its reader is gone */
 /* Does what a write without a reader does: raises SIGPIPE, and else makes terminal_end fail. */

@@ -24,3 +24,8 @@ uint64_t unix_now_ms(void)
 {
     return shoal_unix_ms(teller);
 }
+
+uint64_t host_now_ms(void)
+{
+    return shoal_unix_ms(NULL);
+}

@@ -12,4 +12,5 @@ void wait_readable(int fd, uint64_t us);
 
 /* The cluster's time, as the handle that was named last knows it. NULL: this machine's. */
 uint64_t unix_now_ms(void);
+uint64_t host_now_ms(void); /* always this machine's */
 void unix_time_from(const struct shoal *shoal);

@@ -71,6 +71,10 @@ class Backups:
                                  if found.get(key) != wanted.get(key)][:5]
         return taken
 
+    def manifest(self, number):
+        path, = self.path.glob(f'manifests/{number:08}.*')
+        return path
+
     def files(self):
         return {path: path.read_bytes() for path in self.path.rglob('*') if path.is_file()}
 

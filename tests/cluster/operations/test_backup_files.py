@@ -83,7 +83,7 @@ def test_damaged_files_are_named_with_their_backups_and_replaced(cluster):
     data = backups.path / 'data'
     base = sorted(path for path in first if path.suffix == '.data')
     index = next(path for path in data.glob('*.index') if path not in first)
-    for path, affected in (base[0], [1, 3]), (index, [2, 3]), (backups.path / 'manifests/00000002.0', [2, 2]):
+    for path, affected in (base[0], [1, 3]), (index, [2, 3]), (backups.manifest(2), [2, 2]):
         good = path.read_bytes()
         flips = [good[:at] + bytes([good[at] ^ 4]) + good[at + 1:]
                  for at in (9, 13, 25, 45, 60, len(good) - 1)]
@@ -99,6 +99,16 @@ def test_damaged_files_are_named_with_their_backups_and_replaced(cluster):
     backups.refuses('is missing; affected backups: 1 to 3', 'backups', '--verify')
     assert 0 < backups.take_exact()['changed'] < 200
     assert backups.numbers('--keep', 1) == backups.numbers('--verify') == [4]
+
+
+def test_nothing_is_removed_while_the_newest_backup_lacks_a_file(cluster):
+    node, backups = started(cluster)
+    backups.take()
+    shared = next(backups.path.glob('data/*.data'))
+    backups.take()
+    shared.unlink()
+    backups.refuses('is missing, so nothing was removed', 'backups', '--keep', 1)
+    assert backups.numbers() == [1, 2]
 
 
 def test_the_last_intact_backup_stays_and_found_damage_is_not_inherited(cluster):

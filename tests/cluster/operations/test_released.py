@@ -14,6 +14,7 @@ import operator
 import pathlib
 import tarfile
 
+from harness.backups import Backups
 from harness.cluster import free_block, patiently, refused, run, shoal, shoald, wait_until, wait_whole
 from operations.test_compression import put_documents, wait_compressed
 
@@ -240,6 +241,33 @@ def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
         node = import_whole(cluster, release)
         check_registers(node, operator.gt, release)
         check_types(node, {'r': 'all'}, release)
+
+
+def test_backups_restore_and_their_directories_take_new_ones(cluster):
+    release = RELEASES[3]
+    with tarfile.open(release / 'backups.tar.xz') as archive:
+        archive.extractall(cluster.directory)
+    key = cluster.directory / 'backup.key'
+    key.touch(0o600)
+    key.write_bytes((release / 'backup.key').read_bytes())
+    saved = [each for each in expected(release)['keys'] if 'while node3 was down' not in each['note']]
+    old = unpacked(cluster, release)
+    start(old)
+    for name, key_file in ('backups', None), ('encrypted-backups', key):
+        new, = cluster.start([f'new-{name}'], partitions=16)
+        wait_until('it has all features', lambda new=new: 'key_ttl' in new.call('hello')['features'])
+        backups = Backups(cluster, new, name=name, key=key_file)
+        assert backups.numbers('--verify') == [1, 2] and backups.json('restore')['backup'] == 2
+        check_values(new, {}, release, saved)
+        check_registers(new, operator.gt, release)
+        check_types(new, {}, release)
+        backups.node, second = old[0], backups.keys(2)
+        added = backups.take()
+        assert added['number'] == 3 and added['changed'] < added['keys'] / 2, added
+        assert backups.numbers('--verify', '--keep', 2) == [2, 3] and backups.keys(2) == second
+        backups.node = new
+        assert backups.json('restore', '--exact')['backup'] == 3
+        check_values(new, {}, release)
 
 
 if __name__ == '__main__':

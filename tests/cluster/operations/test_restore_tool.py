@@ -16,6 +16,7 @@ from harness.cluster import SHOAL, environment, run, shoal, wait_until, wait_who
 from harness.proxy import Proxy
 from harness.restoring import HOUR_MS, KINDS, content, each_kind, restored, send, started, tool, versions
 from operations.test_admin import metrics, started as started_with_admin
+from operations.test_purge import FAST
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[3] / 'deploy'
 
@@ -96,6 +97,83 @@ def test_exact_makes_only_the_chosen_keys_as_they_were(cluster):
     assert restored(node, directory, '--exact', '--bucket', 'b', '--as', 'new') == {
         'added': 3 * KINDS, 'deleted': KINDS}
     assert content(node, 'b') == before
+
+
+def test_exact_spares_a_prefix_of_which_the_backup_has_no_key(cluster):
+    node, = started(cluster, 'a')
+    send(node, each_kind('b', 'old-'))
+    directory = saved(cluster, node)
+    send(node, each_kind('b', 'new-'))
+    before = content(node)
+    assert 'nothing is deleted' in complaint(node, directory, '--exact', '--bucket', 'b', '--prefix', 'new-')
+    assert content(node) == before
+
+
+def test_overwrite_puts_changed_keys_back_and_keeps_new_ones(cluster):
+    node, = started(cluster, 'a')
+    send(node, each_kind('b', 'a-') + each_kind('b', 'b-') + each_kind('b', 'c-'))
+    node.call('register_put', 'b', 'freed', 'old')
+    node.call('register_delete', 'b', 'freed')
+    before, directory = content(node), saved(cluster, node)
+    send(node, each_kind('b', 'a-', 2) + each_kind('b', 'new-') + [('register_put', 'b', 'freed', 'new')])
+    for flags in [], ['--registers']:
+        tool(node, 'drop', 'b', '--prefix', 'b-', *flags)
+    changed = content(node)
+    lines = shoal('--node', node.address, 'restore', directory, '--diff').stdout.splitlines()[:-1]
+    words = {'a-': 'changed', 'b-': 'absent', 'ne': 'new', 'fr': 'new'}
+    assert sorted(lines) == sorted(f'{words[key[:2]]:7} "b" "{key}"' + ' (register)' * is_register
+                                   for _, key, is_register in before | changed if key[:2] in words)
+    assert 'give only one' in complaint(node, directory, '--overwrite', '--exact')
+    assert content(node) == changed
+    assert restored(node, directory, '--overwrite') == {
+        'added': KINDS, 'replaced': KINDS, 'unchanged': KINDS, 'kept': 1}
+    assert content(node) == changed | before
+
+
+def test_a_restore_into_its_own_cluster_leaves_no_record_for_ever(cluster):
+    node, = started(cluster, 'a', **FAST)
+    for ttl_ms in (500 << doubled for doubled in range(7)):  # until the backup is faster
+        ends = time.monotonic() + ttl_ms / 1000
+        node.call('register_put', 'b', 'session', 'v', {'ttl_ms': ttl_ms})
+        node.call('register_put', 'b', 'lasting', 'v')
+        directory = saved(cluster, node)
+        if time.monotonic() < ends:
+            break
+    version = versions(node)['b', 'lasting']
+    node.call('register_delete', 'b', 'lasting')
+    wait_until('both are purged', lambda: node.status()['keys'] == 0, seconds=60)
+    assert restored(node, directory) == {'added': 1, 'expired': 1}
+    assert node.call('register_get', 'b', 'lasting')['version'] > version
+    node.call('register_delete', 'b', 'lasting')
+    wait_until('no record is left', lambda: node.status()['keys'] == 0)
+
+
+def test_a_backup_can_be_listed_read_and_exported_without_a_cluster(cluster):
+    def look(*words, code=0):
+        done = shoal(*words, '--backup', directory, '--node', node.address)
+        assert done.returncode == code, done
+        return done.stdout
+
+    node, = started(cluster, 'a')
+    send(node, each_kind('b', 'a-') + each_kind('b', 'b-', 2) + each_kind('other', ''))
+    directory = saved(cluster, node)
+    listings = [('list', 'b'), ('list', 'b', '--registers', '--json'),
+                ('list', 'b', '--prefix', 'a-', '--count')]
+    live, before = [shoal(*words, '--node', node.address).stdout for words in listings], content(node, 'b')
+    node.stop()
+    assert [look(*words) for words in listings] == live
+    assert look('get', 'b', 'b-plain') == '2' and look('get', 'b', 'a-lease') == '1'
+    assert len(json.loads(look('get', 'b', 'a-siblings', code=3))['values']) == 3
+    assert json.loads(look('get', 'b', 'a-set'))['type'] == 'set'
+    assert look('get', 'b', 'a-', code=1) == ''
+    assert 'need --backup' in shoal('get', 'b', 'k', '--at', 1, '--node', node.address).stderr
+    new, = started(cluster, 'x')
+    assert shoal('import', '-', '--node', new.address, stdin=look('export', 'b')).returncode == 0
+    found = content(new)
+    for keys in found, before:  # an import begins their lifetime anew
+        for name in 'a-map', 'b-map':
+            del keys['b', name, False]['key_expires_ms']
+    assert found == before
 
 
 def test_exact_deletes_nothing_that_a_damaged_backup_lacks(cluster):
@@ -216,8 +294,8 @@ def test_the_backup_is_chosen_by_time_and_mistakes_are_refused(cluster):
     for value, buckets in ('1', []), ('2', []), ('3', ['other']):
         node.call('put', 'b', 'k', value, {'overwrite': True})
         ends.append(tool(node, 'backup', directory, *buckets)['ended_ms'])
-    for number, *flags in ((3,), (2, '--bucket', 'b'), (1, '--at', ends[1] - 1),
-                           (3, '--at', '2100-01-01 00:00Z')):
+    for number, *flags in ((2,), (2, '--bucket', 'b'), (1, '--at', ends[1] - 1),
+                           (2, '--at', '2100-01-01 00:00Z')):
         assert tool(node, 'restore', directory, '--plan', *flags)['backup'] == number
     for words, *flags in (('had ended by', '--at', '1d'), ('--at takes', '--at', 'noon'),
                           ('no backup 4', '--at', 4),
@@ -275,6 +353,31 @@ def test_the_shipped_jobs_take_backups_whose_age_is_a_metric(cluster):
     for node in nodes:
         wait_until('the metric', lambda node=node: metrics(node).get('shoal_backup_age_seconds', 1e9) <=
                    time.monotonic() - begun)
+
+
+def test_the_shipped_jobs_report_a_failed_copy_or_check(cluster):
+    def fails(script, variables, words):
+        node.stop()
+        wait_whole([node.start()])
+        done = subprocess.run(['sh', '-ec', script], capture_output=True, text=True, timeout=60, env={
+            **environment(), **variables, 'BACKUP_DIR': str(directory), 'SHOAL_NODES': node.address,
+            'PATH': os.path.dirname(SHOAL)}, executable='/bin/sh')
+        assert done.returncode == 2 and words in done.stderr, done
+        wait_until('the metric', lambda: 'shoal_backup_failure_age_seconds' in metrics(node))
+        assert 'shoal_backup_age_seconds' not in metrics(node)
+
+    node, = started_with_admin(cluster, 'a', partitions=16)
+    wait_until('a put', lambda: node.call('put', 'b', 'k', 'v', {'overwrite': True}))
+    for number, (variables, script) in enumerate(jobs()):
+        variables = {name: value for name, value in variables.items() if name.startswith('BACKUP_')}
+        directory = cluster.directory / f'backups{number}'
+        fails(script, {**variables, 'BACKUP_COPY': f'rclone:{cluster.directory}/copy'}, 'cannot run rclone')
+        path, = directory.glob('data/*.data')
+        path.write_bytes(path.read_bytes()[:-3] + b'bad')
+        if number == 0:  # the first run has checked, and a day has not passed
+            tool(node, 'backup', directory, '--verify-every', '1d')
+        fails(script, {**variables, 'BACKUP_VERIFY_EVERY': '0s'}, f'{path} is damaged')
+    fails(script, variables, 'the last check')
 
 
 if __name__ == '__main__':

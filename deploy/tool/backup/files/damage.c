@@ -27,6 +27,7 @@ void damage_note(const struct backup_dir *dir, const struct layer *layer, bool d
     file = file_create(note_path(dir, layer, &path));
     if (file)
         (void)fclose(file);
+    file_give_to_owner_of(path.text, dir->path);
 }
 
 bool damage_check(struct backup_dir *dir, const struct layer *layer)
@@ -37,7 +38,7 @@ bool damage_check(struct backup_dir *dir, const struct layer *layer)
     if (file_size(note_path(dir, layer, &path), &size) != 0)
         return true;
     dir_layer_path(dir, layer->id, STREAM_DATA, &path);
-    dir_fail(dir, "a check has found damage in %.800s or its index", path.text);
+    dir_fail(dir, "a check could not read all of %.800s or its index", path.text);
     dir->error_is_damage = true;
     return false;
 }

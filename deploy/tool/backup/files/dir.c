@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/backup/files/dir.h"
 
+#include "deploy/tool/backup/files/catalog.h"
 #include "deploy/tool/backup/files/damage.h"
 #include "deploy/tool/io/directory.h"
 #include "deploy/tool/io/secret_file.h"
-#include "deploy/tool/io/utc.h"
+#include "proto/base/map.h"
 #include "proto/base/memory.h"
 
 #include <errno.h>
@@ -15,8 +16,8 @@
 #include <sodium.h>
 
 /* A program that copies in the order of the names takes the layers before their manifests. */
-#define DATA       "data"
-#define MANIFESTS  "manifests"
+#define DATA       DIR_DATA
+#define MANIFESTS  DIR_MANIFESTS
 #define UNFINISHED DIR_UNFINISHED
 #define PROGRESS   "progress"
 
@@ -27,6 +28,12 @@ static const char *const suffixes[] = {
 
 /* --- errors and names --- */
 
+static void clear_causes(struct backup_dir *dir)
+{
+    dir->error_is_damage = dir->error_is_content = false;
+    dir->error_is_unreadable = dir->error_is_full = false;
+}
+
 bool dir_fail(struct backup_dir *dir, const char *format, ...)
 {
     va_list arguments;
@@ -34,7 +41,7 @@ bool dir_fail(struct backup_dir *dir, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(dir->error, sizeof(dir->error), format, arguments);
     va_end(arguments);
-    dir->error_is_damage = false;
+    clear_causes(dir);
     return false;
 }
 
@@ -45,19 +52,25 @@ bool dir_fail_reading(struct backup_dir *dir, const struct path *path, int outco
     dir_fail(dir, "%.800s %s%s%s", path->text, stream_outcome_text(outcome), has_cause ? ": " : "",
              has_cause ? strerror(-outcome) : "");
     dir->error_is_damage = outcome == STREAM_E_DAMAGED || outcome == -ENOENT || outcome == -EIO;
+    dir->error_is_content = outcome == STREAM_E_DAMAGED;
+    dir->error_is_unreadable = has_cause;
     return false;
 }
 
 /* `r` is 0 or a negative errno. */
 static bool succeeded(struct backup_dir *dir, int r, const char *verb, const char *path)
 {
-    return r == 0 || dir_fail(dir, "cannot %s %.800s: %s", verb, path, strerror(-r));
+    if (r == 0)
+        return true;
+    dir_fail(dir, "cannot %s %.800s: %s", verb, path, strerror(-r));
+    dir->error_is_full = r == -ENOSPC || r == -EDQUOT;
+    return false;
 }
 
 void dir_forget_error(struct backup_dir *dir)
 {
     dir->error[0] = '\0';
-    dir->error_is_damage = false;
+    clear_causes(dir);
 }
 
 const char *backup_dir_error(const struct backup_dir *dir)
@@ -65,8 +78,8 @@ const char *backup_dir_error(const struct backup_dir *dir)
     return dir->error;
 }
 
-static const char *path_of(const struct backup_dir *dir, const char *folder, const char *name,
-                           struct path *ret_path)
+const char *dir_path(const struct backup_dir *dir, const char *folder, const char *name,
+                     struct path *ret_path)
 {
     (void)snprintf(ret_path->text, sizeof(ret_path->text), "%s/%s%s%s", dir->path, folder,
                    name ? "/" : "", name ? name : "");
@@ -102,7 +115,7 @@ static bool file_of_name(const char *name, struct backup_file *ret_file)
 {
     char again[NAME_SIZE], *end;
 
-    ret_file->number = strtoull(name, &end, 10);
+    *ret_file = (struct backup_file){.number = strtoull(name, &end, 10)};
     ret_file->generation = *end == '.' ? strtoull(end + 1, NULL, 10) : 0;
     return (ret_file->number | ret_file->generation) >> 53 == 0 &&
            strcmp(name, name_of_file(*ret_file, again)) == 0;
@@ -113,7 +126,7 @@ void dir_layer_path(const struct backup_dir *dir, const uint8_t id[static STREAM
 {
     char name[NAME_SIZE];
 
-    (void)path_of(dir, DATA, name_of_id(id, kind, name), ret_path);
+    (void)dir_path(dir, DATA, name_of_id(id, kind, name), ret_path);
 }
 
 static void manifest_path(const struct backup_dir *dir, struct backup_file file,
@@ -121,7 +134,7 @@ static void manifest_path(const struct backup_dir *dir, struct backup_file file,
 {
     char name[NAME_SIZE];
 
-    (void)path_of(dir, MANIFESTS, name_of_file(file, name), ret_path);
+    (void)dir_path(dir, MANIFESTS, name_of_file(file, name), ret_path);
 }
 
 static const char *unfinished_path(const struct backup_dir *dir, const struct stream *stream,
@@ -129,7 +142,7 @@ static const char *unfinished_path(const struct backup_dir *dir, const struct st
 {
     char name[NAME_SIZE];
 
-    return path_of(dir, UNFINISHED, name_of_id(stream->id, stream->kind, name), ret_path);
+    return dir_path(dir, UNFINISHED, name_of_id(stream->id, stream->kind, name), ret_path);
 }
 
 uint64_t layer_key(const struct layer *layer)
@@ -141,7 +154,7 @@ static bool sync_folder(struct backup_dir *dir, const char *folder)
 {
     struct path path;
 
-    return succeeded(dir, directory_sync(path_of(dir, folder, NULL, &path)), "sync", path.text);
+    return succeeded(dir, directory_sync(dir_path(dir, folder, NULL, &path)), "sync", path.text);
 }
 
 /* --- writing a file --- */
@@ -161,6 +174,7 @@ bool dir_create(struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
     ret_stream->file = file_create(unfinished_path(dir, ret_stream, &path));
     if (!ret_stream->file)
         return succeeded(dir, errno ? -errno : -EIO, "write in", dir->path);
+    file_give_to_owner_of(path.text, dir->path);
     stream_write_begin(ret_stream);
     return true;
 }
@@ -233,22 +247,31 @@ static bool save(struct backup_dir *dir, const struct manifest *manifest, const 
     return dir_finish(dir, &stream, to);
 }
 
-bool dir_load(struct backup_dir *dir, size_t index, struct manifest *ret_manifest)
+bool dir_load_file(struct backup_dir *dir, struct backup_file file, struct manifest *ret_manifest)
 {
     struct path path;
 
+    manifest_path(dir, file, &path);
+    if (!load(dir, &path, ret_manifest))
+        return false;
+    ret_manifest->info.generation = file.generation;
+    return ret_manifest->info.number == file.number ||
+           dir_fail_reading(dir, &path, STREAM_E_DAMAGED);
+}
+
+bool dir_load(struct backup_dir *dir, size_t index, struct manifest *ret_manifest)
+{
     assert(index < dir->count);
-    manifest_path(dir, dir->files[index], &path);
-    return load(dir, &path, ret_manifest) &&
-           (ret_manifest->info.number == dir->files[index].number ||
-            dir_fail_reading(dir, &path, STREAM_E_DAMAGED));
+    return dir_load_file(dir, dir->files[index], ret_manifest);
 }
 
 bool dir_add(struct backup_dir *dir, const struct manifest *manifest)
 {
+    const struct backup_file file = {.number = manifest->info.number,
+                                     .generation = manifest->info.generation};
     struct path path;
 
-    manifest_path(dir, (struct backup_file){manifest->info.number, 0}, &path);
+    manifest_path(dir, file, &path);
     return save(dir, manifest, &path) && sync_folder(dir, MANIFESTS);
 }
 
@@ -256,9 +279,12 @@ bool dir_add(struct backup_dir *dir, const struct manifest *manifest)
 bool dir_replace(struct backup_dir *dir, size_t index, const struct manifest *manifest)
 {
     struct backup_file next = dir->files[index];
+    uint8_t random[STREAM_ID_SIZE];
     struct path path;
 
-    next.generation++;
+    if (!dir_draw_id(dir, random))
+        return false;
+    next.generation = generation_next(next.generation, bytes_load64(random));
     manifest_path(dir, next, &path);
     if (!save(dir, manifest, &path))
         return false;
@@ -270,7 +296,7 @@ bool dir_load_progress(struct backup_dir *dir, struct manifest *ret_manifest)
 {
     struct path path;
 
-    (void)path_of(dir, UNFINISHED, PROGRESS, &path);
+    (void)dir_path(dir, UNFINISHED, PROGRESS, &path);
     return load(dir, &path, ret_manifest);
 }
 
@@ -280,7 +306,7 @@ bool dir_save_progress(struct backup_dir *dir, const struct manifest *manifest)
     struct path path;
     bool saved;
 
-    (void)path_of(dir, UNFINISHED, PROGRESS, &path);
+    (void)dir_path(dir, UNFINISHED, PROGRESS, &path);
     saved = save(dir, manifest, &path);
     dir->bytes_added = bytes_added;
     return saved;
@@ -290,7 +316,7 @@ void dir_remove_progress(struct backup_dir *dir)
 {
     struct path path;
 
-    (void)file_remove(path_of(dir, UNFINISHED, PROGRESS, &path));
+    (void)file_remove(dir_path(dir, UNFINISHED, PROGRESS, &path));
 }
 
 size_t backup_count(const struct backup_dir *dir)
@@ -306,23 +332,6 @@ bool backup_info(struct backup_dir *dir, size_t index, struct backup_info *ret_i
         return false;
     *ret_info = manifest->info;
     return true;
-}
-
-bool backup_choose(struct backup_dir *dir, uint64_t at_ms, struct shoal_bytes bucket,
-                   struct backup_info *ret_info)
-{
-    char time[UTC_TEXT_SIZE];
-
-    for (size_t index = dir->count; index-- > 0;) {
-        if (!backup_info(dir, index, ret_info))
-            return false;
-        if (ret_info->ended_ms <= at_ms && (bucket.size == 0 || backup_covers(ret_info, bucket)))
-            return true;
-    }
-    return dir_fail(dir, "%.800s has no backup%s%s%s", dir->path,
-                    bucket.size > 0 ? " of this bucket" : "",
-                    at_ms == UINT64_MAX ? "" : " that had ended by ",
-                    at_ms == UINT64_MAX ? "" : utc_text(at_ms, time));
 }
 
 /* --- removing --- */
@@ -342,22 +351,29 @@ static bool remove_file(struct backup_dir *dir, const char *path)
     if (file_size(path, &size) != 0)
         return true;
     dir->bytes_removed += size;
+    if (dir->removed) {
+        (void)fprintf(dir->removed, "%s\n", path + strlen(dir->path) + 1);
+        (void)fflush(dir->removed);
+    }
     return succeeded(dir, file_remove(path), "remove", path);
 }
 
+static uint64_t file_key(struct backup_file file)
+{
+    const uint64_t name[] = {file.number, file.generation};
+
+    return digest64(bytes_of(name, sizeof(name)));
+}
+
+/* The sweep's context is a map of the names that stay. */
 static void sweep_manifest(void *context, const char *name)
 {
     struct sweep *sweep = context;
-    const struct backup_dir *dir = sweep->dir;
     struct backup_file file;
     struct path path;
-    unsigned at;
 
-    if (!file_of_name(name, &file))
-        return;
-    at = LOWER_BOUND(i, (unsigned)dir->count, dir->files[i].number < file.number);
-    if (at == dir->count || memcmp(&dir->files[at], &file, sizeof(file)) != 0)
-        sweep->failed |= !remove_file(sweep->dir, path_of(dir, MANIFESTS, name, &path));
+    if (file_of_name(name, &file) && !map_get_number(sweep->context, file_key(file)))
+        sweep->failed |= !remove_file(sweep->dir, dir_path(sweep->dir, MANIFESTS, name, &path));
 }
 
 static void sweep_by_id(void *context, const char *name)
@@ -369,14 +385,14 @@ static void sweep_by_id(void *context, const char *name)
     if (!id_of_name(name, layer.id) ||
         (sweep->is_needed && sweep->is_needed(sweep->context, layer_key(&layer))))
         return;
-    sweep->failed |= !remove_file(sweep->dir, path_of(sweep->dir, sweep->folder, name, &path));
+    sweep->failed |= !remove_file(sweep->dir, dir_path(sweep->dir, sweep->folder, name, &path));
     damage_note(sweep->dir, &layer, false);
 }
 
 static bool run_sweep(struct sweep sweep, void (*visit)(void *context, const char *name))
 {
     struct path path;
-    const int r = directory_each(path_of(sweep.dir, sweep.folder, NULL, &path), visit, &sweep);
+    const int r = directory_each(dir_path(sweep.dir, sweep.folder, NULL, &path), visit, &sweep);
 
     return succeeded(sweep.dir, r, "list", path.text) && !sweep.failed;
 }
@@ -384,14 +400,18 @@ static bool run_sweep(struct sweep sweep, void (*visit)(void *context, const cha
 /* A new generation is synced before the old one goes, and the removals before any layer goes. */
 bool dir_remove_manifests(struct backup_dir *dir, const bool *kept)
 {
+    CLEANUP(map_fini) struct map names = {0};
     size_t count = 0;
 
-    for (size_t i = 0; i < dir->count; i++)
-        if (!kept || kept[i])
-            dir->files[count++] = dir->files[i];
+    for (size_t i = 0; i < dir->count; i++) {
+        if (kept && !kept[i])
+            continue;
+        map_set_number(&names, file_key(dir->files[i]), 1);
+        dir->files[count++] = dir->files[i];
+    }
     dir->count = count;
     return sync_folder(dir, MANIFESTS) &&
-           run_sweep((struct sweep){.dir = dir, .folder = MANIFESTS}, sweep_manifest) &&
+           run_sweep((struct sweep){dir, MANIFESTS, NULL, &names, false}, sweep_manifest) &&
            sync_folder(dir, MANIFESTS);
 }
 
@@ -422,20 +442,11 @@ static void note_manifest(void *context, const char *name)
         buffer_append(files, &file, sizeof(file));
 }
 
-static int compare_files(const void *left, const void *right)
-{
-    const struct backup_file *a = left, *b = right;
-
-    if (a->number != b->number)
-        return a->number < b->number ? -1 : 1;
-    return (a->generation > b->generation) - (a->generation < b->generation);
-}
-
 static bool list_manifests(struct backup_dir *dir)
 {
     struct buffer files = {0};
     struct path path;
-    const int r = directory_each(path_of(dir, MANIFESTS, NULL, &path), note_manifest, &files);
+    const int r = directory_each(dir_path(dir, MANIFESTS, NULL, &path), note_manifest, &files);
     const size_t found = files.size / sizeof(*dir->files);
 
     dir->files = (struct backup_file *)(void *)files.data;
@@ -443,11 +454,7 @@ static bool list_manifests(struct backup_dir *dir)
         return dir_fail(dir, "%.800s is no directory of backups", dir->path);
     if (found > (size_t)2 * BACKUPS_MAX)
         return dir_fail(dir, "%.800s has more than %d backups", dir->path, BACKUPS_MAX);
-    if (found > 0)
-        qsort(dir->files, found, sizeof(*dir->files), compare_files);
-    for (size_t i = 0; i < found; i++)
-        if (i + 1 == found || dir->files[i + 1].number != dir->files[i].number)
-            dir->files[dir->count++] = dir->files[i];
+    catalog_arrange(dir, found);
     return succeeded(dir, r, "list", path.text);
 }
 
@@ -468,7 +475,8 @@ static bool take_lock(struct backup_dir *dir, const char *name, const char *hold
 {
     struct path path;
 
-    *ret_fd = file_lock_exclusive(path_of(dir, name, NULL, &path));
+    *ret_fd = file_lock_exclusive(dir_path(dir, name, NULL, &path));
+    file_give_to_owner_of(path.text, dir->path);
     if (*ret_fd == -EWOULDBLOCK)
         return dir_fail(dir, "%s is at work in %.800s; try again later", holder, dir->path);
     return succeeded(dir, MIN(*ret_fd, 0), "lock", path.text);
@@ -480,9 +488,10 @@ static bool make_folders(struct backup_dir *dir)
     struct path path;
 
     for (unsigned i = 0; i < ARRAY_SIZE(folders); i++) {
-        if (!succeeded(dir, directory_make(path_of(dir, folders[i], NULL, &path)), "make",
+        if (!succeeded(dir, directory_make(dir_path(dir, folders[i], NULL, &path)), "make",
                        path.text))
             return false;
+        file_give_to_owner_of(path.text, dir->path);
     }
     return true;
 }
@@ -509,32 +518,47 @@ static bool check_unused(struct backup_dir *dir)
 }
 
 /* A reader of a copy without the lock file has nobody to wait for. */
+static void lock_for_reading(struct backup_dir *dir)
+{
+    struct path path;
+
+    dir->reader_lock = file_lock_shared(dir_path(dir, "readers.lock", NULL, &path), false);
+    if (dir->reader_lock != -EWOULDBLOCK)
+        return;
+    (void)fprintf(stderr, "shoal: waiting for the lock %s, which a thinning holds\n", path.text);
+    (void)fflush(stderr);
+    dir->reader_lock = file_lock_shared(path.text, true);
+}
+
 static bool lock(struct backup_dir *dir, enum backup_access access)
 {
     struct path path;
     uint64_t size;
 
     if (access == BACKUP_READ) {
-        dir->reader_lock = file_lock_shared(path_of(dir, "readers.lock", NULL, &path));
+        lock_for_reading(dir);
         return true;
     }
-    if (file_size(path_of(dir, MANIFESTS, NULL, &path), &size) == -ENOENT) {
-        if (access == BACKUP_THIN)
+    if (file_size(dir_path(dir, MANIFESTS, NULL, &path), &size) == -ENOENT) {
+        if (access != BACKUP_WRITE)
             return dir_fail(dir, "%.800s is no directory of backups", dir->path);
         if (!check_unused(dir))
             return false;
     }
     if (!make_folders(dir) ||
-        !take_lock(dir, "writers.lock", "another backup or a thinning", &dir->writer_lock))
+        !take_lock(dir, "writers.lock", "another backup, a thinning or a copy", &dir->writer_lock))
         return false;
     if (access == BACKUP_THIN)
         return take_lock(dir, "readers.lock", "a restore or a check", &dir->reader_lock);
-    file_unlock(file_lock_exclusive(path_of(dir, "readers.lock", NULL, &path))); /* creates it */
+    file_unlock(file_lock_exclusive(dir_path(dir, "readers.lock", NULL, &path))); /* creates it */
+    file_give_to_owner_of(path.text, dir->path);
     return true;
 }
 
 static bool open_dir(struct backup_dir *dir, const char *key_file, enum backup_access access)
 {
+    struct path path;
+
     if (!dir->path[0] || strlen(dir->path) > DIR_PATH_SIZE - 2 * NAME_SIZE)
         return dir_fail(dir, "the name of the directory is %s",
                         dir->path[0] ? "too long" : "empty");
@@ -547,6 +571,8 @@ static bool open_dir(struct backup_dir *dir, const char *key_file, enum backup_a
         return false;
     if (access == BACKUP_WRITE)
         dir->bytes_removed = 0;
+    if (access == BACKUP_THIN)
+        dir->removed = file_append(dir_path(dir, DIR_REMOVED, NULL, &path), false);
     return true;
 }
 
@@ -570,6 +596,8 @@ void backup_dir_close(struct backup_dir *dir)
 {
     if (!dir)
         return;
+    if (dir->removed)
+        (void)fclose(dir->removed);
     file_unlock(dir->reader_lock);
     file_unlock(dir->writer_lock);
     stream_codec_fini(&dir->codec);

@@ -7,25 +7,37 @@
  * Functions that return false have left a sentence for backup_dir_error. */
 #pragma once
 
+#include "deploy/tool/backup/files/generation.h"
 #include "deploy/tool/backup/files/manifest.h"
 
+#define DIR_DATA       "data"
+#define DIR_MANIFESTS  "manifests"
 #define DIR_UNFINISHED "unfinished"
+/* While this file exists, the path of each removed manifest and layer file is appended to it, so
+ * that the next copy (copy.h) can remove them at the other site too. */
+#define DIR_REMOVED    "removed"
 
 enum { DIR_PATH_SIZE = 4096, BACKUPS_MAX = 100000 };
 
 struct backup_file {
     uint64_t number, generation; /* a thinning writes a manifest anew, with the next generation */
+    uint64_t ended_ms;           /* these two are only for catalog.c */
+    bool has_files;
 };
 
 struct backup_dir {
     char *path;
     struct stream_codec codec;
     int writer_lock, reader_lock;
-    struct backup_file *files; /* the highest generation of each number, ascending */
+    struct backup_file *files; /* one for each backup, the oldest first (catalog.h) */
     size_t count;
     uint64_t bytes_added, bytes_removed;
     char error[BACKUP_ERROR_SIZE];
-    bool error_is_damage; /* of a file that was read: it is damaged, missing or unreadable */
+    bool error_is_damage;  /* of a file that was read: it is damaged, missing, or the disk fails */
+    bool error_is_content; /* of these, it was read, and its content is wrong */
+    bool error_is_unreadable; /* the system does not let it be read, so it may be intact */
+    bool error_is_full;       /* a write has failed for lack of space */
+    FILE *removed;            /* DIR_REMOVED, during a thinning; NULL: there is none */
 };
 
 struct path {
@@ -38,6 +50,9 @@ bool dir_fail(struct backup_dir *dir, const char *format, ...)
 bool dir_fail_reading(struct backup_dir *dir, const struct path *path, int outcome);
 void dir_forget_error(struct backup_dir *dir);
 
+/* The path of a folder or file at the top, or with `name`, of a file in that folder. */
+const char *dir_path(const struct backup_dir *dir, const char *folder, const char *name,
+                     struct path *ret_path);
 void dir_layer_path(const struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
                     enum stream_kind kind, struct path *ret_path);
 /* The first 64 bits of a layer's id, which tell layers apart. */
@@ -52,6 +67,9 @@ void dir_discard(struct backup_dir *dir, struct stream *stream); /* harmless aft
 MUST_CHECK bool dir_draw_id(struct backup_dir *dir, uint8_t ret_id[static STREAM_ID_SIZE]);
 
 MUST_CHECK bool dir_load(struct backup_dir *dir, size_t index, struct manifest *ret_manifest);
+MUST_CHECK bool dir_load_file(struct backup_dir *dir, struct backup_file file,
+                              struct manifest *ret_manifest);
+/* The manifest's name is made of its `number` and its `generation`. */
 MUST_CHECK bool dir_add(struct backup_dir *dir, const struct manifest *manifest);
 MUST_CHECK bool dir_replace(struct backup_dir *dir, size_t index, const struct manifest *manifest);
 
@@ -60,7 +78,7 @@ MUST_CHECK bool dir_load_progress(struct backup_dir *dir, struct manifest *ret_m
 MUST_CHECK bool dir_save_progress(struct backup_dir *dir, const struct manifest *manifest);
 void dir_remove_progress(struct backup_dir *dir);
 
-/* Keeps the backups for which `kept` (NULL: all) is true, and only their last generation. */
+/* Keeps the backups for which `kept` (NULL: all) is true, and only one generation of each. */
 MUST_CHECK bool dir_remove_manifests(struct backup_dir *dir, const bool *kept);
 void dir_remove_layer(struct backup_dir *dir, const struct layer *layer);
 MUST_CHECK bool dir_remove_layers(struct backup_dir *dir,

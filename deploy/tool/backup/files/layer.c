@@ -89,13 +89,25 @@ bool layer_is_there(struct backup_dir *dir, const struct layer *layer)
     return true;
 }
 
-static bool open_stream(struct stack *stack, const struct layer *layer, enum stream_kind kind,
-                        struct stream *stream)
+bool manifest_has_files(struct backup_dir *dir, const struct manifest *manifest, struct map *found)
+{
+    for (const struct part *part = manifest->parts; part < manifest->parts + PARTS; part++) {
+        for (const struct layer *at = part->layers; at < part->layers + part->layer_count; at++) {
+            if (!map_get_number(found, layer_key(at)) && !layer_is_there(dir, at))
+                return false;
+            map_set_number(found, layer_key(at), 1);
+        }
+    }
+    return true;
+}
+
+void layer_open_stream(struct backup_dir *dir, const struct layer *layer, enum stream_kind kind,
+                       struct stream *stream)
 {
     struct path path;
 
-    dir_layer_path(stack->dir, layer->id, kind, &path);
-    *stream = (struct stream){.codec = &stack->dir->codec, .kind = kind};
+    dir_layer_path(dir, layer->id, kind, &path);
+    *stream = (struct stream){.codec = &dir->codec, .kind = kind};
     stream->file = file_open(path.text);
     if (stream->file)
         stream_read_begin(stream);
@@ -104,11 +116,16 @@ static bool open_stream(struct stack *stack, const struct layer *layer, enum str
     if (memcmp(stream->id, layer->id, STREAM_ID_SIZE) != 0)
         stream_fail(stream, STREAM_E_DAMAGED);
     memcpy(stream->id, layer->id, STREAM_ID_SIZE);
+}
+
+static bool open_stream(struct stack *stack, const struct layer *layer, enum stream_kind kind,
+                        struct stream *stream)
+{
+    layer_open_stream(stack->dir, layer, kind, stream);
     return check_stream(stack, stream);
 }
 
-/* False: the index has ended or failed. */
-static bool read_item(struct layer_cursor *cursor, unsigned part)
+bool layer_read_item(struct layer_cursor *cursor, unsigned part)
 {
     const struct bytes bytes = stream_peek(&cursor->index, ENCODED_SIZE_MAX);
     struct reader reader = {.rest = bytes};
@@ -144,7 +161,7 @@ static bool read_item(struct layer_cursor *cursor, unsigned part)
 static void advance_first(struct stack *stack)
 {
     struct layer_cursor *cursor = stack->order[0];
-    const bool has_item = read_item(cursor, stack->part);
+    const bool has_item = layer_read_item(cursor, stack->part);
     unsigned at = 0;
 
     for (; at + 1 < stack->active; at++) {
@@ -241,7 +258,7 @@ bool stack_fail(struct stack *stack)
     return check_stream(stack, &stack->order[0]->data);
 }
 
-static void close_stream(struct stream *stream)
+void layer_close_stream(struct stream *stream)
 {
     if (stream->file)
         (void)fclose(TAKE(stream->file));
@@ -251,8 +268,8 @@ static void close_stream(struct stream *stream)
 void stack_close(struct stack *stack)
 {
     for (unsigned i = 0; i < stack->count; i++) {
-        close_stream(&stack->cursors[i].index);
-        close_stream(&stack->cursors[i].data);
+        layer_close_stream(&stack->cursors[i].index);
+        layer_close_stream(&stack->cursors[i].data);
     }
     stack->count = stack->active = 0;
     stack->given = false;

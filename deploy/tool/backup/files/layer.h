@@ -5,6 +5,7 @@
 #pragma once
 
 #include "deploy/tool/backup/files/dir.h"
+#include "proto/base/map.h"
 
 enum { ITEM_KEYS_MAX = 63, ITEM_SIZE_MAX = 64 << 20 };
 
@@ -62,6 +63,16 @@ struct stack {
 
 /* Checks that the files exist with their sizes. */
 MUST_CHECK bool layer_is_there(struct backup_dir *dir, const struct layer *layer);
+/* The same for all layers of a backup. `found` remembers those that were seen in earlier calls. */
+MUST_CHECK bool manifest_has_files(struct backup_dir *dir, const struct manifest *manifest,
+                                   struct map *found);
+
+/* One file of a layer, for salvage.h. A failure is left in the stream's `outcome`. */
+void layer_open_stream(struct backup_dir *dir, const struct layer *layer, enum stream_kind kind,
+                       struct stream *stream);
+void layer_close_stream(struct stream *stream);
+/* Reads the cursor's next `item`. False: the index has ended or failed. */
+MUST_CHECK bool layer_read_item(struct layer_cursor *cursor, unsigned part);
 
 /* The stack needs stack_close either way. Without `with_data` it reads only the indexes. */
 MUST_CHECK bool stack_open(struct stack *stack, struct backup_dir *dir, struct layer_span span,

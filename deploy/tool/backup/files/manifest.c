@@ -18,6 +18,20 @@ bool scope_equal(const struct backup_scope *a, const struct backup_scope *b)
            memcmp(a->prefixes, b->prefixes, a->prefix_count * sizeof(*a->prefixes)) == 0;
 }
 
+bool backup_is_of_cluster(const struct backup_info *info, const char *cluster_id,
+                          const uint8_t ring_seed[static HASH_KEY_SIZE])
+{
+    return strcmp(info->cluster_id, cluster_id) == 0 &&
+           memcmp(info->ring_seed, ring_seed, sizeof(info->ring_seed)) == 0;
+}
+
+bool backup_has_shrunk(uint64_t keys_before, uint64_t keys)
+{
+    enum { LOST_MIN = 20 }; /* a handful of keys can halve by chance */
+
+    return keys == 0 ? keys_before > 0 : keys * 2 < keys_before && keys_before - keys >= LOST_MIN;
+}
+
 bool backup_covers(const struct backup_info *info, struct shoal_bytes bucket)
 {
     const struct backup_scope *scope = &info->scope;

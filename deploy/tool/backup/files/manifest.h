@@ -45,6 +45,10 @@ static inline struct bytes backup_name_bytes(const struct backup_name *name)
 
 void backup_name_set(struct backup_name *name, struct bytes bytes);
 bool scope_equal(const struct backup_scope *a, const struct backup_scope *b);
+bool backup_is_of_cluster(const struct backup_info *info, const char *cluster_id,
+                          const uint8_t ring_seed[static HASH_KEY_SIZE]);
+/* Whether a backup is suddenly empty, or has lost more than half of the keys of the one before. */
+bool backup_has_shrunk(uint64_t keys_before, uint64_t keys);
 /* Puts one layer in place of `count` from `first` on. A layer without weight is left out. */
 void part_replace(struct part *part, unsigned first, unsigned count, const struct layer *layer);
 uint64_t manifest_bytes(const struct manifest *manifest); /* of its layers' files */

@@ -20,6 +20,9 @@ enum {
     STORED_SIZE_MAX = ZSTD_COMPRESSBOUND(STREAM_FRAME_SIZE) + TAG_SIZE,
     INDEX_FRAME_SIZE = 32 << 10, /* a backup reads many indexes at once */
     KEY_TEXT_MIN = 32,
+    SEARCHED_BYTES = 2 << 20, /* behind a damaged frame, for the next intact one */
+    SEARCHED_FRAMES = 64,     /* that the damage may have destroyed */
+    BLOCK_SIZE = 4096,
 };
 
 #define LAST_FRAME (UINT32_C(1) << 31)
@@ -231,6 +234,7 @@ static bool read_frame(struct stream *stream)
     uint8_t word[4];
     size_t size;
 
+    stream->frame_at = stream->file_size;
     if (!get(stream, word, sizeof(word)))
         return false;
     stream->ended = bytes_load32(word) & LAST_FRAME;
@@ -253,7 +257,7 @@ static bool read_frame(struct stream *stream)
         return false;
     stream->frame.size += content_size;
     stream->frames++;
-    return !stream->ended || fgetc(stream->file) == EOF;
+    return !stream->ended || stream->resumed_at > 0 || fgetc(stream->file) == EOF;
 }
 
 struct bytes stream_peek_more(struct stream *stream, size_t size)
@@ -277,6 +281,74 @@ struct bytes stream_take(struct stream *stream, uint64_t max)
     if (bytes.size == 0)
         stream_fail(stream, STREAM_E_DAMAGED);
     return bytes;
+}
+
+/* --- going on after damage --- */
+
+/* Blocks that the disk cannot read are filled with zeroes. */
+static void read_window(FILE *file, uint64_t from, struct buffer *window)
+{
+    while (window->size < SEARCHED_BYTES + STORED_SIZE_MAX) {
+        uint8_t block[BLOCK_SIZE] = {0};
+        size_t size;
+
+        clearerr(file);
+        if (fseeko(file, (off_t)(from + window->size), SEEK_SET) != 0)
+            return;
+        size = fread(block, 1, sizeof(block), file);
+        buffer_append(window, block, ferror(file) ? sizeof(block) : size);
+        if (feof(file))
+            return;
+    }
+}
+
+/* Whether an intact frame begins with these bytes. Its tag covers its number, so trying the next
+ * few numbers finds that out too, and leaves it in `frames`. */
+static bool begins_frame(struct stream *stream, struct bytes bytes)
+{
+    const uint32_t word = bytes_load32(bytes.data), size = word & ~LAST_FRAME;
+    struct buffer *stored = &stream->codec->stored;
+    const uint64_t first = stream->frames;
+
+    if (size <= TAG_SIZE || size > STORED_SIZE_MAX || size > bytes.size - 4 ||
+        (stream->codec->key_id == 0 && bytes_load32(bytes.data + 4) != ZSTD_MAGICNUMBER))
+        return false;
+    for (; stream->frames < first + SEARCHED_FRAMES; stream->frames++) {
+        buffer_clear(stored);
+        buffer_append(stored, bytes.data + 4, size);
+        if (unseal(stream, word & LAST_FRAME, stored->data, size - TAG_SIZE))
+            return true;
+    }
+    stream->frames = first;
+    return false;
+}
+
+bool stream_resume(struct stream *stream)
+{
+    const uint64_t from = MAX(MAX(stream->frame_at, stream->resumed_at + 1), (uint64_t)HEADER_SIZE);
+    CLEANUP(buffer_fini) struct buffer window = {0};
+
+    assert(stream->outcome != 0);
+    if (!stream->file)
+        return false;
+    /* read_frame has counted a last frame that is followed by other bytes. */
+    if (stream->ended && stream->frames > 0 && stream->resumed_at == 0)
+        stream->frames--;
+    read_window(stream->file, from, &window);
+    for (size_t at = 0; at + 4 < window.size; at++) {
+        if (!begins_frame(stream, bytes_of(window.data + at, window.size - at)))
+            continue;
+        clearerr(stream->file);
+        if (fseeko(stream->file, (off_t)(from + at), SEEK_SET) != 0)
+            return false;
+        stream->file_size = stream->resumed_at = from + at;
+        stream->outcome = 0;
+        stream->ended = false;
+        stream->taken = 0;
+        buffer_clear(&stream->frame);
+        return true;
+    }
+    return false;
 }
 
 void stream_fini(struct stream *stream)

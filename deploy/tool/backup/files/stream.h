@@ -39,6 +39,8 @@ struct stream {
     /* The first failure: a stream_outcome or a negative errno. Later calls do nothing. */
     int outcome;
     uint64_t frames, file_size; /* so far */
+    uint64_t frame_at;          /* where the frame that was read last begins in the file */
+    uint64_t resumed_at;        /* where stream_resume last went on; 0: it has not */
     bool ended;                 /* the last frame was read */
     struct buffer frame;
     size_t taken; /* of the frame, by the reader */
@@ -66,6 +68,9 @@ static inline struct bytes stream_peek(struct stream *stream, size_t size)
 }
 /* Takes 1 to `max` bytes. Empty: it has failed; an end counts as damage. */
 struct bytes stream_take(struct stream *stream, uint64_t max);
+/* After a failure: goes on at the next intact frame, whose number is then in `frames`. The caller
+ * has set `id`, because the header may be the damaged part. False: there is no such frame. */
+MUST_CHECK bool stream_resume(struct stream *stream);
 void stream_fail(struct stream *stream, int outcome);
 void stream_fini(struct stream *stream);
 

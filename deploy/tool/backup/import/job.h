@@ -5,6 +5,34 @@
 
 #include "deploy/tool/backup/import/jobs.h"
 
+/* What a job's request is for. A job ends after any step that leaves nothing to do.
+ *
+ *     JOB_STORES_WHOLE ---> JOB_READS ---> JOB_CLEARS ---> JOB_WRITES (repeated)
+ *                               ^  \________________________^  |
+ *                               |______________________________|
+ *
+ * A key goes beyond the first step only if it must be merged or is too large for one request. A
+ * register begins with JOB_READS or JOB_WRITES. A write leads back to JOB_READS if it met a
+ * conflict, or if it is not known whether it took effect. */
+enum job_step {
+    JOB_STORES_WHOLE, /* a put with `whole` */
+    JOB_READS,
+    JOB_CLEARS, /* deletes the key with `context`, because it is to be replaced */
+    JOB_WRITES, /* one value, one group of items, or the register */
+};
+
+/* What the steps have found out. Unlike the steps, several of these hold at once. */
+enum job_fact {
+    JOB_WAS_EMPTY = 1 << 0,  /* the key had no values */
+    JOB_HAS_OTHERS = 1 << 1, /* it keeps values that the file lacks */
+    JOB_HAS_ITEMS = 1 << 2,  /* it was there, with the line's data type */
+    JOB_REPLACED = 1 << 3,   /* it had other content, which is gone now */
+    JOB_FORCED = 1 << 4,     /* it exceeds the cluster's limits */
+    JOB_COLLIDED = 1 << 5,   /* the line had several types */
+    JOB_HAD_VALUE = 1 << 6,  /* a register had one in the file, which may have expired */
+    JOB_IN_DOUBT = 1 << 7,   /* a failed write of a register may have been applied */
+};
+
 /* One key that is under way. Its values are put from the last to the first. */
 struct job {
     struct export_key *key;       /* NULL: the job is free */
@@ -14,26 +42,29 @@ struct job {
     enum fate fate;
     uint16_t slot; /* of its key's hash */
     uint64_t failing_us;
-    unsigned written;           /* values, or other writes of a data type */
-    bool was_empty, has_others; /* the key had no values; it keeps some that the file lacks */
-    bool forced;                /* it passes the cluster's limits */
-    bool had_value;             /* a register had one in the file, which may have expired */
-    bool in_doubt;              /* a failed write of a register may have been applied */
-    bool clears;                /* the key is deleted first, with `context` */
-    bool has_items;             /* the key was there, with the line's data type */
-    bool collided;              /* the line had several types */
-    bool replaced;              /* the key had other content, which is gone now */
-    bool paused;                /* its request failed, and will be repeated */
+    unsigned written; /* values, or other writes of a data type */
+    enum job_step step;
+    unsigned facts; /* enum job_fact */
 };
+
+static inline bool job_is(const struct job *job, enum job_fact fact)
+{
+    return job->facts & fact;
+}
+
+static inline void job_note(struct job *job, enum job_fact fact, bool holds)
+{
+    job->facts = holds ? job->facts | fact : job->facts & ~(unsigned)fact;
+}
 
 static inline bool import_replaces(const struct import *import)
 {
-    return import->mode == IMPORT_OVERWRITE || import->mode == IMPORT_EXACT;
+    return import->mode != IMPORT_MERGE && import->mode != IMPORT_ABSENT;
 }
 
 static inline bool import_restores(const struct import *import)
 {
-    return import->mode == IMPORT_ABSENT || import->mode == IMPORT_EXACT;
+    return import->mode != IMPORT_MERGE && import->mode != IMPORT_OVERWRITE;
 }
 
 static inline bool import_same(struct shoal_bytes a, struct shoal_bytes b)
@@ -65,7 +96,7 @@ void import_take_register(struct import *import, struct job *job, const struct s
 void import_arrange(struct job *job);
 void import_begin_steps(struct import *import, struct job *job);
 void import_take_result(struct import *import, struct job *job, const struct shoal_reply *reply);
-/* Sets `forced`. False: the key does not fit beside the `kept` values; that was printed. */
+/* Notes JOB_FORCED. False: the key does not fit beside the `kept` values; that was printed. */
 bool import_check_limits(const struct import *import, struct job *job, unsigned kept_count,
                          const struct shoal_bytes *kept);
 bool import_take_back(const struct import *import, struct job *job);

@@ -39,10 +39,15 @@ void import_end_job(struct import *import, struct job *job)
         job->fate = FATE_EXPIRED;
     if (job->fate == FATE_STORED && import->stored.bytes_max > 0 && !remember(import, job->key))
         job->fate = FATE_REPEATED;
-    counts->conflicts += job->has_others && job->written > 0;
-    counts->replaced += job->replaced && job->fate == FATE_STORED;
-    counts->deleted += job->replaced && job->fate == FATE_EXPIRED;
+    counts->conflicts += job_is(job, JOB_HAS_OTHERS) && job->written > 0;
+    counts->replaced += job_is(job, JOB_REPLACED) && job->fate == FATE_STORED;
+    counts->deleted += job_is(job, JOB_REPLACED) && job->fate == FATE_EXPIRED;
     counts->fates[job->fate]++;
+    if (import->on_change && job->fate == FATE_STORED)
+        import->on_change(import, job->key,
+                          job_is(job, JOB_REPLACED) ? IMPORT_REPLACES : IMPORT_ADDS);
+    if (import->on_change && job->fate == FATE_EXPIRED && job_is(job, JOB_REPLACED))
+        import->on_change(import, job->key, IMPORT_DELETES);
     import->free[JOBS_MAX - import->job_count--] = (uint16_t)(job - import->jobs);
     import->slots[job->slot]--;
     import->job_bytes -= job->key->size;
@@ -77,8 +82,9 @@ void import_prepare(const struct import *import, struct job *job, enum shoal_met
         options.set |= SHOAL_OPTION_TYPED;
     if (method == SHOAL_PUT)
         options.set |= SHOAL_OPTION_CONTEXT | SHOAL_OPTION_TTL_MS;
-    if (method == SHOAL_PUT && job->forced)
+    if (method == SHOAL_PUT && job_is(job, JOB_FORCED))
         options.set |= SHOAL_OPTION_FORCE;
+    job->step = method == SHOAL_GET ? JOB_READS : method == SHOAL_DELETE ? JOB_CLEARS : JOB_WRITES;
     job->request = (struct shoal_request){.method = method,
                                           .bucket = job->key->bucket,
                                           .key = job->key->key,
@@ -95,20 +101,20 @@ uint64_t import_ttl_ms(const struct shoal_value *value)
     return value->expires_ms > now_ms ? MIN(value->expires_ms - now_ms, TTL_MS_MAX) : 1;
 }
 
-static void print_name(struct shoal_bytes name)
+void import_print_name(FILE *file, struct shoal_bytes name)
 {
     const uint8_t *data = name.data;
 
-    (void)fputc('"', stderr);
+    (void)fputc('"', file);
     for (size_t at = 0, size; at < name.size; at += MAX(size, (size_t)1)) {
         size = data[at] == '"' || data[at] == '\\' ? 0
                                                    : text_character_size(data + at, name.size - at);
         if (size > 0)
-            (void)fwrite(data + at, 1, size, stderr);
+            (void)fwrite(data + at, 1, size, file);
         else
-            (void)fprintf(stderr, "\\x%02x", data[at]);
+            (void)fprintf(file, "\\x%02x", data[at]);
     }
-    (void)fputc('"', stderr);
+    (void)fputc('"', file);
 }
 
 void import_complain_of(struct shoal_bytes bucket, struct shoal_bytes key, const char *code,
@@ -117,9 +123,9 @@ void import_complain_of(struct shoal_bytes bucket, struct shoal_bytes key, const
     if (terminal_is(stderr))
         terminal_erase_line();
     (void)fputs("shoal: ", stderr);
-    print_name(bucket);
+    import_print_name(stderr, bucket);
     (void)fputc(' ', stderr);
-    print_name(key);
+    import_print_name(stderr, key);
     (void)fprintf(stderr, ": %s: %s\n", code, message);
 }
 
@@ -143,7 +149,7 @@ void import_print_refusal(const struct import *import, const struct job *job, co
 
 static bool is_whole(const struct job *job)
 {
-    return job->request.options.set & SHOAL_OPTION_WHOLE;
+    return job->step == JOB_STORES_WHOLE;
 }
 
 void import_submit(struct import *import, struct job *job)
@@ -167,8 +173,9 @@ static void send_request(struct import *import, struct job *job)
         r = shoal_batch_submit(import->tool->shoal, &job->request, NULL);
     check_outcome(import, r);
     if (r) {
-        job->fate = job->written > 0 || job->request.options.retry || job->in_doubt ? FATE_UNCERTAIN
-                                                                                    : FATE_REFUSED;
+        job->fate = job->written > 0 || job->request.options.retry || job_is(job, JOB_IN_DOUBT)
+                        ? FATE_UNCERTAIN
+                        : FATE_REFUSED;
     }
     if (r || !sent)
         import_end_job(import, job);
@@ -211,15 +218,15 @@ static void pause_job(struct import *import, struct job *job, const struct shoal
     }
     if (reply->method == SHOAL_CHANGE && reply->may_apply != 0)
         import_read_again(import, job);
-    job->paused = true;
-    import->paused_count++;
+    import->paused[import->paused_count++] = (uint16_t)(job - import->jobs);
 }
 
 /* A key that passes a limit of this cluster does not stop the others. Nodes before 0.3, and tokens
  * other than the admin's, refuse a put with `force`. */
 static bool stops_import(const struct job *job, const char *code)
 {
-    if (job->forced && (strcmp(code, "bad_request") == 0 || strcmp(code, "unauthorized") == 0))
+    if (job_is(job, JOB_FORCED) &&
+        (strcmp(code, "bad_request") == 0 || strcmp(code, "unauthorized") == 0))
         return false;
     return strcmp(code, "too_large") != 0 && strcmp(code, "too_many_siblings") != 0 &&
            strcmp(code, "wrong_type") != 0;
@@ -228,7 +235,7 @@ static bool stops_import(const struct job *job, const char *code)
 static void take_failure(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     const bool may_apply =
-        job->in_doubt || (reply->method != SHOAL_GET && reply->may_apply == 1) ||
+        job_is(job, JOB_IN_DOUBT) || (reply->method != SHOAL_GET && reply->may_apply == 1) ||
         (reply->method == SHOAL_PUT && (reply->may_apply != 0 || job->request.options.retry));
 
     if (!import->stopped && stops_import(job, reply->code)) {
@@ -250,11 +257,8 @@ static void take_failure(struct import *import, struct job *job, const struct sh
 static void resume_jobs(struct import *import)
 {
     wait_readable(-1, RETRY_PAUSE_US);
-    for (unsigned i = 0; i < JOBS_MAX; i++) {
-        if (import->jobs[i].paused)
-            import_submit(import, &import->jobs[i]);
-        import->jobs[i].paused = false;
-    }
+    for (unsigned i = 0; i < import->paused_count; i++)
+        import_submit(import, &import->jobs[import->paused[i]]);
     import->paused_count = 0;
 }
 
@@ -275,7 +279,8 @@ static void take_reply(struct import *import, struct job *job, const struct shoa
 {
     const bool damaged = found_damage(reply);
 
-    job->in_doubt |= job->key->version && reply->failed && reply->may_apply == 1;
+    if (job->key->version && reply->failed && reply->may_apply == 1)
+        job->facts |= JOB_IN_DOUBT;
     if (reply->method == SHOAL_GET && tool_lacks_types(reply) && job->key->item_count == 0)
         get_untyped(import, job);
     else if (import_forces_change(import, job, reply))

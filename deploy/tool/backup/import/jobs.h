@@ -19,15 +19,22 @@ enum import_mode {
     IMPORT_MERGE,     /* it gets the values and items that it lacks */
     IMPORT_OVERWRITE, /* it is replaced, unless all of the given key has expired */
     IMPORT_ABSENT,    /* it stays as it is */
-    IMPORT_EXACT,     /* it is replaced, or deleted if the given key is empty or has expired */
+    IMPORT_CHANGED, /* it is replaced if it differs, unless the given key is empty or has expired */
+    IMPORT_EXACT,   /* it is replaced, or deleted if the given key is empty or has expired */
 };
+
+enum import_change { IMPORT_ADDS, IMPORT_REPLACES, IMPORT_DELETES };
 
 enum { JOBS_MAX = 768, JOB_SLOTS = 1 << 16 };
 
 struct import {
     struct tool *tool;
     enum import_mode mode;
-    bool plans;            /* it only counts; not for the first two modes */
+    bool plans;        /* it only counts; not for the first two modes */
+    bool same_cluster; /* the keys come from this cluster, where versions cannot fall */
+    /* If set, it hears of each key that is added, replaced or deleted. */
+    void (*on_change)(const struct import *import, const struct export_key *key,
+                      enum import_change change);
     struct key_set stored; /* counts keys that come twice, if it may have memory */
     struct import_counts counts;
     bool stopped; /* no more keys are begun; the cause was printed */
@@ -36,14 +43,15 @@ struct import {
     struct job *jobs;
     uint16_t free[JOBS_MAX],
         ready[JOBS_MAX];       /* indexes; the requests of `ready` are not yet sent */
+    uint16_t paused[JOBS_MAX]; /* their requests have failed, and will be repeated */
     uint16_t slots[JOB_SLOTS]; /* how many jobs have a key with this hash */
     unsigned job_count, ready_count, paused_count;
     size_t job_bytes;
     uint64_t stepped_us;
     struct patience patience;
     struct key_limits limits;
-    bool stepwise; /* a node is older than puts with `whole` */
-    bool untyped;  /* a node is older than data types */
+    bool stepwise; /* a node before 0.4 lacks puts with `whole` */
+    bool untyped;  /* a node before 0.3 lacks data types */
 };
 
 /* Takes over the key, and waits while too many others are under way. A register with `line` 0 does
@@ -58,6 +66,7 @@ void import_fini(struct import *import);
 /* Values expire by the cluster's time, which the handle learns when it connects. If no node
  * answers, the writes report that. */
 void import_learn_time(struct tool *tool);
+void import_print_name(FILE *file, struct shoal_bytes name); /* escaped, in double quotes */
 /* Says on standard error what is wrong with a key of a backup. */
 void import_complain_of(struct shoal_bytes bucket, struct shoal_bytes key, const char *code,
                         const char *message);

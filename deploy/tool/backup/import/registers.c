@@ -10,7 +10,14 @@
 /* A register's expiry is set by a duration, so it is late by the time that the request takes. */
 enum { EXPIRY_SLACK_MS = SHOAL_TIMEOUT_MS_DEFAULT };
 
-/* A register without a value is deleted here too, only to raise its version. */
+/* Whether the register is written even if it is absent. One without a value is deleted only to
+ * raise its version above those of another cluster. That leaves a record which is never purged,
+ * as does any write far above the present versions. So neither is done in its own cluster. */
+static bool is_written_if_absent(const struct import *import, const struct export_key *key)
+{
+    return key->line > 0 && (key->value_count > 0 || !import->same_cluster);
+}
+
 int import_submit_register(const struct import *import, const struct job *job)
 {
     const struct shoal_options *given = &import->tool->arguments.options;
@@ -22,14 +29,18 @@ int import_submit_register(const struct import *import, const struct job *job)
                                              .tag = (uint64_t)(job - import->jobs)};
 
     if (request.method != SHOAL_REGISTER_GET) {
-        request.options.condition = job->replaced ? SHOAL_ALWAYS : SHOAL_IF_MATCH; /* 0: absent */
-        if (key->line > 0)
-            request.options.after_version = register_import_floor(key->version, unix_now_ms());
+        request.options.condition =
+            job_is(job, JOB_REPLACED) ? SHOAL_ALWAYS : SHOAL_IF_MATCH; /* 0: absent */
+        if (key->line > 0) {
+            request.options.after_version =
+                import->same_cluster ? key->version
+                                     : register_import_floor(key->version, unix_now_ms());
+        }
     }
     if (request.method == SHOAL_REGISTER_PUT) {
         request.value = key->values[0].bytes;
         request.options.ttl_ms = import_ttl_ms(&key->values[0]);
-        request.options.force = job->forced;
+        request.options.force = job_is(job, JOB_FORCED);
         if (import->mode == IMPORT_OVERWRITE)
             request.options.condition = SHOAL_ALWAYS;
     }
@@ -38,6 +49,7 @@ int import_submit_register(const struct import *import, const struct job *job)
 
 static void read_register(struct import *import, struct job *job)
 {
+    job->step = JOB_READS;
     job->request.method = SHOAL_REGISTER_GET;
     import_submit(import, job);
 }
@@ -49,19 +61,23 @@ static void write_register(struct import *import, struct job *job)
         import_end_job(import, job);
         return;
     }
+    job->step = JOB_WRITES;
     job->request.method = job->key->value_count > 0 ? SHOAL_REGISTER_PUT : SHOAL_REGISTER_DELETE;
     import_submit(import, job);
 }
 
 void import_begin_register(struct import *import, struct job *job)
 {
-    job->had_value = job->key->value_count > 0;
+    job_note(job, JOB_HAD_VALUE, job->key->value_count > 0);
     import_arrange(job);
     job->fate = job->key->value_count > 0 ? FATE_STORED : FATE_EXPIRED;
     if (job->key->version > rpc_option_rows[RPC_ROW_AFTER_VERSION].max) {
         import_print_refusal(import, job, "too_large", "a version above 2^52 cannot be imported");
     } else if (import_check_limits(import, job, 0, NULL)) {
-        (import->plans || job->key->line == 0 ? read_register : write_register)(import, job);
+        if (!import->plans && is_written_if_absent(import, job->key))
+            write_register(import, job);
+        else
+            read_register(import, job);
         return;
     }
     job->fate = FATE_REFUSED;
@@ -76,7 +92,7 @@ static bool is_as_given(const struct import *import, const struct export_key *ke
     if (key->value_count == 0 || !import_same(found->value, value->bytes) ||
         found->version < key->version)
         return false;
-    return import->mode != IMPORT_EXACT ||
+    return (import->mode != IMPORT_EXACT && import->mode != IMPORT_CHANGED) ||
            MAX(found->expires_ms, value->expires_ms) - MIN(found->expires_ms, value->expires_ms) <=
                EXPIRY_SLACK_MS;
 }
@@ -88,11 +104,13 @@ static bool must_replace(const struct import *import, const struct job *job,
 {
     const struct export_key *key = job->key;
 
-    return import->mode == IMPORT_EXACT &&
-           (job->had_value || key->line == 0 || (found->version < key->version && !import->plans));
+    if (import->mode == IMPORT_CHANGED)
+        return key->value_count > 0;
+    return import->mode == IMPORT_EXACT && (job_is(job, JOB_HAD_VALUE) || key->line == 0 ||
+                                            (found->version < key->version && !import->plans));
 }
 
-/* Unless the key is to be exact, a register that has a value stays as it is. Even a new version
+/* Unless the mode replaces keys, a register that has a value stays as it is. Even a new version
  * would take a lock from its holder. */
 void import_take_register(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
@@ -103,12 +121,13 @@ void import_take_register(struct import *import, struct job *job, const struct s
         read_register(import, job);
         return;
     }
-    if (reply->method != SHOAL_REGISTER_GET) {
+    if (job->step == JOB_WRITES) {
         job->written = key->value_count;
     } else if (found.exists && is_as_given(import, key, &found)) {
         job->fate = FATE_PRESENT;
-    } else if (found.exists ? must_replace(import, job, &found) : key->line > 0) {
-        job->replaced = found.exists;
+    } else if (found.exists ? must_replace(import, job, &found)
+                            : is_written_if_absent(import, key)) {
+        job_note(job, JOB_REPLACED, found.exists);
         write_register(import, job);
         return;
     } else if (found.exists && import->mode != IMPORT_EXACT) {

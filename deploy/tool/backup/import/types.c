@@ -17,7 +17,7 @@ int import_submit_change(const struct import *import, struct job *job, bool *ret
     CLEANUP(buffer_fini) struct buffer edits = {0};
 
     request.options.set &= ~(uint32_t)SHOAL_OPTION_LWW;
-    request.options.set |= job->forced ? SHOAL_OPTION_FORCE : 0;
+    request.options.set |= job_is(job, JOB_FORCED) ? SHOAL_OPTION_FORCE : 0;
     if (job->key->key_ttl_ms) {
         request.options.set &= ~(uint32_t)SHOAL_OPTION_TTL_MS;
         request.options.set |= SHOAL_OPTION_KEY_TTL_MS;
@@ -51,16 +51,18 @@ bool import_take_typed(const struct import *import, struct job *job,
     struct export_key *key = job->key;
     struct shoal_typed found = {0}; /* stays so if the key is damaged, or the node is old */
     const bool absent = !shoal_typed_open(reply, &found) || found.type == SHOAL_TYPE_NONE;
-    const bool first = job->written == 0;
+    const bool first = job->written == 0, clears = first && !absent && import_replaces(import);
 
     if (key->type == SHOAL_TYPE_PLAIN && (absent || found.type == SHOAL_TYPE_PLAIN))
         return false;
-    job->was_empty |= absent;
-    job->clears = first && !absent && import_replaces(import);
-    job->replaced |= job->clears;
-    if (job->clears && key->type == SHOAL_TYPE_PLAIN)
+    if (absent)
+        job->facts |= JOB_WAS_EMPTY;
+    job->step = clears ? JOB_CLEARS : job->step;
+    if (clears)
+        job->facts |= JOB_REPLACED;
+    if (clears && key->type == SHOAL_TYPE_PLAIN)
         return false;
-    if (job->clears)
+    if (clears)
         buffer_append(&job->context, reply->context.data, reply->context.size);
     else if (first && !absent && import->mode == IMPORT_ABSENT)
         keep_key(job);
@@ -69,7 +71,8 @@ bool import_take_typed(const struct import *import, struct job *job,
         refuse_type(import, job, found.type);
     else if (import_items_match(key, found, unix_now_ms()))
         job->fate = FATE_KEPT;
-    job->has_items |= !absent && !job->clears;
+    if (!absent && !clears)
+        job->facts |= JOB_HAS_ITEMS;
     return true;
 }
 
@@ -89,19 +92,21 @@ void import_read_again(const struct import *import, struct job *job)
 bool import_forces_change(const struct import *import, struct job *job,
                           const struct shoal_reply *reply)
 {
-    if (reply->method != SHOAL_CHANGE || strcmp(reply->code, "too_large") != 0 || job->forced)
+    if (reply->method != SHOAL_CHANGE || strcmp(reply->code, "too_large") != 0 ||
+        job_is(job, JOB_FORCED))
         return false;
-    job->forced = import->tool->arguments.force || (job->key->unedited && job->was_empty);
-    return job->forced;
+    job_note(job, JOB_FORCED,
+             import->tool->arguments.force || (job->key->unedited && job_is(job, JOB_WAS_EMPTY)));
+    return job_is(job, JOB_FORCED);
 }
 
 void import_end_typed(struct import *import, struct job *job)
 {
     char message[MESSAGE_SIZE];
 
-    if (job->fate == FATE_STORED && job->written == 0 && job->has_items)
+    if (job->fate == FATE_STORED && job->written == 0 && job_is(job, JOB_HAS_ITEMS))
         job->fate = FATE_PRESENT;
-    if (job->collided && job->fate != FATE_REFUSED && job->fate != FATE_UNCERTAIN) {
+    if (job_is(job, JOB_COLLIDED) && job->fate != FATE_REFUSED && job->fate != FATE_UNCERTAIN) {
         (void)snprintf(message, sizeof(message),
                        "the line has several types, and only its %s is imported",
                        shoal_type_name(job->key->type));

@@ -52,7 +52,8 @@ static void keep_missing(struct job *job, const struct shoal_reply *found)
     struct export_key *key = job->key;
 
     for (unsigned i = 0; i < found->value_count; i++)
-        job->has_others |= !remove_equal(key, found->values[i]);
+        if (!remove_equal(key, found->values[i]))
+            job->facts |= JOB_HAS_OTHERS;
     if (key->value_count == 0) {
         job->fate = FATE_PRESENT;
     } else if (key->values[key->value_count - 1].lww) { /* it would replace what may be newer */
@@ -76,9 +77,9 @@ bool import_check_limits(const struct import *import, struct job *job, unsigned 
     used.of[LIMIT_VALUE_BYTES] = 0; /* this limit is only for new values */
     for (unsigned i = 0; i < key->value_count; i++)
         key_limits_add_value(&used, key->values[i].bytes.size);
-    job->forced = key_limits_passed(&import->limits, &used, NULL) != LIMIT_COUNT;
+    job_note(job, JOB_FORCED, key_limits_passed(&import->limits, &used, NULL) != LIMIT_COUNT);
     passed = key_limits_passed(&import->limits, &used,
-                               key->unedited && !job->has_others ? &key->source : NULL);
+                               key->unedited && !job_is(job, JOB_HAS_OTHERS) ? &key->source : NULL);
     if (passed == LIMIT_COUNT || key->value_count == 0 || import->tool->arguments.force)
         return true;
     import_print_refusal(import, job, passed == LIMIT_SIBLINGS ? "too_many_siblings" : "too_large",
@@ -90,13 +91,13 @@ static void take_found(struct import *import, struct job *job, const struct shoa
 {
     const bool replaces = found->value_count == 0 || import_replaces(import);
 
-    job->was_empty = found->value_count == 0;
+    job_note(job, JOB_WAS_EMPTY, found->value_count == 0);
     if (replaces)
         buffer_append(&job->context, found->context.data, found->context.size);
     else
         keep_missing(job, found);
-    job->replaced = replaces && found->value_count > 0;
-    if (job->has_others && import->mode == IMPORT_ABSENT) {
+    job_note(job, JOB_REPLACED, replaces && found->value_count > 0);
+    if (job_is(job, JOB_HAS_OTHERS) && import->mode == IMPORT_ABSENT) {
         job->fate = FATE_KEPT;
         job->key->value_count = 0;
     }
@@ -108,10 +109,11 @@ static void take_found(struct import *import, struct job *job, const struct shoa
 
 void import_take_result(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
-    if (reply->method != SHOAL_GET) {
+    if (job->step != JOB_READS) {
         job->key->value_count -= reply->method == SHOAL_PUT;
-        job->was_empty |= job->clears;
-        job->clears = false;
+        if (job->step == JOB_CLEARS)
+            job->facts |= JOB_WAS_EMPTY;
+        job->step = JOB_WRITES;
         job->written++;
         buffer_clear(&job->context);
         import_items_stored(job->key);
@@ -121,7 +123,7 @@ void import_take_result(struct import *import, struct job *job, const struct sho
     if (import->plans) {
         job->written = job->key->value_count + job->key->item_count;
         import_end_job(import, job);
-    } else if (job->clears && job->fate != FATE_REFUSED) {
+    } else if (job->step == JOB_CLEARS && job->fate != FATE_REFUSED) {
         import_prepare(import, job, SHOAL_DELETE);
         job->request.options.set |= SHOAL_OPTION_CONTEXT;
         job->request.options.context = shoal_view(job->context.data, job->context.size);
@@ -143,7 +145,7 @@ bool import_take_back(const struct import *import, struct job *job)
     struct export_key *key = job->key;
 
     import_prepare(import, job, SHOAL_GET);
-    if (!job->was_empty || key->item_count > 0 ||
+    if (!job_is(job, JOB_WAS_EMPTY) || key->item_count > 0 ||
         shoal_call(import->tool->shoal, &job->request, &found) != 0 || found.failed ||
         found.value_count != job->written)
         return false;
@@ -173,7 +175,8 @@ void import_arrange(struct job *job)
             key->values[key->value_count++] = value;
         }
     }
-    job->collided |= import_items_arrange(key, unix_now_ms());
+    if (import_items_arrange(key, unix_now_ms()))
+        job->facts |= JOB_COLLIDED;
 }
 
 void import_begin_steps(struct import *import, struct job *job)

@@ -69,6 +69,7 @@ static void submit_whole(struct import *import, struct job *job)
     const struct shoal_options *given = &import->tool->arguments.options;
 
     import_prepare(import, job, SHOAL_PUT);
+    job->step = JOB_STORES_WHOLE;
     options->set &= ~(uint32_t)(SHOAL_OPTION_CONTEXT | SHOAL_OPTION_TTL_MS | SHOAL_OPTION_LWW);
     options->set |= SHOAL_OPTION_WHOLE | SHOAL_OPTION_R | (import->plans ? SHOAL_OPTION_PLAN : 0);
     options->r = given->set & SHOAL_OPTION_R ? given->r : SHOAL_QUORUM;
@@ -111,7 +112,7 @@ static void take_conflict(struct import *import, struct job *job, const struct s
             job->fate = FATE_PRESENT;
     } else if (reply_has_reason(reply, REASON_ABSENT) || import_replaces(import)) { /* a plan */
         job->written = 1;
-        job->replaced = reply_has_reason(reply, REASON_DIFFERS);
+        job_note(job, JOB_REPLACED, reply_has_reason(reply, REASON_DIFFERS));
     } else if (import->mode == IMPORT_MERGE) {
         import_begin_steps(import, job);
         return;
@@ -125,15 +126,15 @@ static void take_conflict(struct import *import, struct job *job, const struct s
 static bool force(struct import *import, struct job *job)
 {
     if (job->key->item_count > 0) {
-        job->forced = import->tool->arguments.force || job->key->unedited;
+        job_note(job, JOB_FORCED, import->tool->arguments.force || job->key->unedited);
     } else if (!import_check_limits(import, job, 0, NULL)) {
         job->fate = FATE_REFUSED;
         import_end_job(import, job);
         return true;
     }
-    if (job->forced)
+    if (job_is(job, JOB_FORCED))
         submit_whole(import, job);
-    return job->forced;
+    return job_is(job, JOB_FORCED);
 }
 
 /* A newer node may have taken an earlier attempt, and any one owner may have its counters. */
@@ -154,14 +155,14 @@ bool import_take_whole(struct import *import, struct job *job, const struct shoa
 {
     if (!reply->failed) {
         job->written = 1;
-        job->replaced = has_replaced(reply);
+        job_note(job, JOB_REPLACED, has_replaced(reply));
         import_end_job(import, job);
     } else if (strcmp(reply->code, "conflict") == 0) {
         take_conflict(import, job, reply);
     } else if (reply_has_reason(reply, REASON_LACKS_FEATURE) && !import_restores(import)) {
         turn_to_steps(import, job, reply);
     } else {
-        return !job->forced &&
+        return !job_is(job, JOB_FORCED) &&
                (strcmp(reply->code, "too_large") == 0 ||
                 strcmp(reply->code, "too_many_siblings") == 0) &&
                force(import, job);

@@ -2,33 +2,34 @@
  *
  * restore: chooses a backup, and stores its keys as an import does (import/jobs.h). With --exact it
  * then deletes the newer keys (sweep.h). It keeps no state, so a second run simply begins again. */
+#include "deploy/tool/backup/files/manifest.h"
+#include "deploy/tool/backup/restore/choose.h"
 #include "deploy/tool/backup/restore/sweep.h"
 #include "deploy/tool/cli/progress.h"
 #include "deploy/tool/io/interrupt.h"
-#include "deploy/tool/io/moment.h"
 #include "deploy/tool/io/terminal.h"
 #include "deploy/tool/io/utc.h"
-#include "deploy/tool/io/wait.h"
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
-enum { NUMBER_DIGITS_MAX = 9, DAMAGED_SHOWN = 10, PROGRESS_BITS = 20 };
+enum { DAMAGED_SHOWN = 10, PROGRESS_BITS = 20 };
 
 struct restore {
     struct tool *tool;
     struct backup_dir *dir;
-    struct backup_info backup;
+    struct chosen chosen;
+    struct records records;
     struct selection selection;
     struct import import;
-    struct sweep sweep;  /* only for --exact */
+    struct sweep sweep;
     uint64_t in_buckets; /* keys of the chosen buckets, also beside the prefix */
-    uint64_t selected, damaged;
-    unsigned unreadable; /* parts of the backup */
+    uint64_t existed;    /* of these, the keys that have the prefix */
+    uint64_t selected;   /* the same with deleted registers */
+    uint64_t damaged;
 };
 
-/* --- choosing --- */
+/* --- before the first write --- */
 
 /* An unset shell variable must not stand for all buckets, or for all keys. */
 static enum exit_code check_arguments(const struct arguments *arguments)
@@ -46,44 +47,114 @@ static enum exit_code check_arguments(const struct arguments *arguments)
         if (names[i].text && !arguments->bucket)
             return tool_complain("--%s needs --bucket", names[i].flag);
     }
+    if (arguments->exact && arguments->options.overwrite)
+        return tool_complain("--overwrite keeps new keys and --exact deletes them; give only one");
     return TOOL_OK;
 }
 
-static enum exit_code choose_by_number(struct restore *restore, uint64_t number)
+static enum import_mode mode_of(const struct arguments *arguments)
 {
-    const size_t index = backup_index(restore->dir, number);
-
-    if (index == backup_count(restore->dir))
-        return tool_complain("there is no backup %" PRIu64 "; 'shoal backups' lists them", number);
-    if (!backup_info(restore->dir, index, &restore->backup))
-        return tool_complain("%s", backup_dir_error(restore->dir));
-    return TOOL_OK;
+    if (arguments->options.overwrite)
+        return IMPORT_CHANGED;
+    return arguments->exact || arguments->diff ? IMPORT_EXACT : IMPORT_ABSENT;
 }
 
-static enum exit_code choose(struct restore *restore)
+static void print_intention(const struct restore *restore)
 {
-    const char *at = restore->tool->arguments.at;
-    const size_t digits = at ? strspn(at, "0123456789") : 0;
-    uint64_t at_ms = UINT64_MAX;
+    static const char *const effects[] = {
+        [IMPORT_ABSENT] = "absent keys are added, and no other key is changed",
+        [IMPORT_CHANGED] = "absent keys are added, changed keys are replaced, and new keys stay",
+        [IMPORT_EXACT] =
+            "absent keys are added, changed keys are replaced, and new keys are DELETED"};
+    const struct selection *selection = &restore->selection;
 
-    if (digits > 0 && digits <= NUMBER_DIGITS_MAX && at[digits] == '\0')
-        return choose_by_number(restore, strtoull(at, NULL, 10));
-    if (at && !moment_parse(at, unix_now_ms(), &at_ms)) {
-        return tool_complain("--at takes a time such as 2026-03-01T12:00Z, an age such as 2h, or "
-                             "the number of a backup, not '%s'",
-                             at);
+    backup_describe(restore->import.plans ? "comparing with" : "restoring", &restore->chosen.info);
+    if (!restore->import.same_cluster) {
+        tool_complain("the backup is from ANOTHER cluster; this one is %s",
+                      shoal_cluster_id(restore->tool->shoal));
     }
-    if (!backup_choose(restore->dir, at_ms, restore->selection.bucket, &restore->backup))
-        return tool_complain("%s", backup_dir_error(restore->dir));
-    return TOOL_OK;
+    if (restore->import.plans)
+        return;
+    (void)fputs(selection->target.size ? "shoal: in the bucket " : "shoal: in those buckets",
+                stderr);
+    if (selection->target.size > 0)
+        import_print_name(stderr, selection->target);
+    if (selection->prefix.size > 0) {
+        (void)fputs(" under the prefix ", stderr);
+        import_print_name(stderr, selection->prefix);
+    }
+    (void)fprintf(stderr, ", %s\n", effects[restore->import.mode]);
+}
+
+/* False: the cause was printed. */
+static bool may_change_keys(const struct restore *restore)
+{
+    const struct chosen *chosen = &restore->chosen;
+    char answer[16] = "";
+
+    if (restore->import.plans || restore->import.mode == IMPORT_ABSENT)
+        return true;
+    if (chosen->passed_over) {
+        tool_complain("nothing was changed; choose with --at %" PRIu64 " or --at %" PRIu64,
+                      chosen->info.number, chosen->passed_over);
+        return false;
+    }
+    if (restore->tool->arguments.yes || !terminal_has_person())
+        return true;
+    (void)fputs("shoal: --diff lists the keys that would change. Go on? [y/N] ", stderr);
+    (void)fflush(stderr);
+    (void)!fgets(answer, sizeof(answer), stdin);
+    answer[strcspn(answer, "\r\n")] = '\0';
+    if (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0)
+        return true;
+    tool_complain("nothing was changed");
+    return false;
+}
+
+/* False: the cause was printed. */
+static bool prepare(struct restore *restore)
+{
+    const struct backup_info *info = &restore->chosen.info;
+
+    import_learn_time(restore->tool);
+    if (!backup_choose(restore->dir, restore->tool->arguments.at, restore->selection.bucket,
+                       &restore->chosen) ||
+        !sweep_init(&restore->sweep, restore->tool, info, restore->selection))
+        return false;
+    restore->import.same_cluster = backup_is_of_cluster(
+        info, shoal_cluster_id(restore->tool->shoal), restore->sweep.ring_seed);
+    restore->records = (struct records){.dir = restore->dir,
+                                        .reader = backup_reader_new(restore->dir, info),
+                                        .selection = restore->selection,
+                                        .omits_doubtful = restore->import.mode != IMPORT_ABSENT};
+    if (!restore->records.reader) {
+        tool_complain("%s", backup_dir_error(restore->dir));
+        return false;
+    }
+    print_intention(restore);
+    return may_change_keys(restore);
 }
 
 /* --- storing --- */
 
-static bool has_prefix(struct shoal_bytes name, struct shoal_bytes prefix)
+static void print_difference(const struct import *import, const struct export_key *key,
+                             enum import_change change)
 {
-    return bytes_equal(bytes_of(name.data, MIN(name.size, prefix.size)),
-                       bytes_of(prefix.data, prefix.size));
+    static const char *const words[] = {
+        [IMPORT_ADDS] = "absent", [IMPORT_REPLACES] = "changed", [IMPORT_DELETES] = "new"};
+
+    if (import->tool->arguments.json) {
+        json_print(json_pack("{s:s, s:o, s:o, s:b}", "difference", words[change], "bucket",
+                             json_bytes(bytes_of(key->bucket.data, key->bucket.size)), "key",
+                             json_bytes(bytes_of(key->key.data, key->key.size)), "register",
+                             key->version > 0));
+        return;
+    }
+    printf("%-7s ", words[change]);
+    import_print_name(stdout, key->bucket);
+    (void)fputc(' ', stdout);
+    import_print_name(stdout, key->key);
+    (void)fputs(key->version > 0 ? " (register)\n" : "\n", stdout);
 }
 
 static void take_damaged(struct restore *restore, const struct backup_record *record)
@@ -105,10 +176,8 @@ static void take_record(struct restore *restore, const struct backup_record *rec
     const struct selection *selection = &restore->selection;
     const bool exact = restore->import.mode == IMPORT_EXACT;
     CLEANUP(mem_freep) struct export_key *key = record->key;
-    const bool in_bucket =
-        selection->bucket.size == 0 ||
-        (key->bucket.size == selection->bucket.size && has_prefix(key->bucket, selection->bucket));
-    const bool selected = in_bucket && has_prefix(key->key, selection->prefix);
+    const bool in_bucket = selection_has_bucket(selection, key);
+    const bool selected = selection_has_key(selection, key);
     const bool existed = key->value_count + key->item_count > 0; /* not a deleted register */
 
     if (record->damaged && (selected || key->key.size == 0))
@@ -118,49 +187,30 @@ static void take_record(struct restore *restore, const struct backup_record *rec
     if (selection->target.size > 0)
         key->bucket = selection->target;
     restore->in_buckets += existed;
-    if (exact && existed)
-        sweep_note_bucket(&restore->sweep, key->bucket);
     if (!selected)
         return;
     restore->selected++;
-    if (exact && existed)
+    restore->existed += existed;
+    if (exact && existed) {
+        sweep_note_bucket(&restore->sweep, key->bucket);
         sweep_note_key(&restore->sweep, key);
-    import_key(&restore->import, TAKE(key));
-}
-
-/* A damaged file costs only its part of the ring. False: the end. */
-static bool next_record(struct restore *restore, struct backup_reader *reader,
-                        struct backup_record *ret_record)
-{
-    while (!backup_read(reader, ret_record)) {
-        if (!backup_dir_error(restore->dir)[0])
-            return false;
-        if (terminal_is(stderr))
-            terminal_erase_line();
-        tool_complain("%s", backup_dir_error(restore->dir));
-        restore->unreadable++;
-        backup_skip_damage(reader);
     }
-    return true;
+    backup_release_entry(restore->records.reader);
+    import_key(&restore->import, TAKE(key));
 }
 
 /* False: the cause was printed. */
 static bool store_keys(struct restore *restore)
 {
     const struct arguments *arguments = &restore->tool->arguments;
-    struct backup_reader *reader = backup_reader_new(restore->dir, &restore->backup);
     struct import *import = &restore->import;
     struct backup_record record;
     struct progress progress;
 
-    if (!reader) {
-        tool_complain("%s", backup_dir_error(restore->dir));
-        return false;
-    }
-    progress_begin(&progress, arguments->plan ? "planning" : "restoring", 1 << PROGRESS_BITS,
+    progress_begin(&progress, import->plans ? "planning" : "restoring", 1 << PROGRESS_BITS,
                    shoal_now_us());
-    progress.quiet = arguments->json;
-    while (!import->stopped && !interrupted() && next_record(restore, reader, &record)) {
+    progress.quiet = arguments->json || arguments->diff;
+    while (!import->stopped && !interrupted() && records_next(&restore->records, &record)) {
         const uint64_t now_us = shoal_now_us();
 
         take_record(restore, &record);
@@ -169,36 +219,35 @@ static bool store_keys(struct restore *restore)
                       now_us);
     }
     import_finish(import);
-    backup_reader_free(reader);
-    if (import->stopped || interrupted())
+    if (import->stopped || interrupted() || restore->records.stopped)
         return false;
     progress_end(&progress, restore->selected, shoal_now_us());
-    if (restore->unreadable > 0) {
-        tool_complain(
-            "the keys in those files are not restored%s; 'shoal backups --verify' finds an "
-            "intact backup",
-            arguments->exact ? ", and newer keys stay" : "");
-    }
-    return restore->unreadable == 0;
+    records_print_damage(&restore->records);
+    if (restore->records.met_damage && import->mode == IMPORT_EXACT)
+        tool_complain("new keys stay, because the damaged files may have had them");
+    return !restore->records.met_damage;
 }
 
 static bool run(struct restore *restore)
 {
     const struct arguments *arguments = &restore->tool->arguments;
+    const bool exact = restore->import.mode == IMPORT_EXACT;
 
-    if (arguments->exact &&
-        !sweep_init(&restore->sweep, restore->tool, &restore->backup, restore->selection))
-        return false;
     if (!store_keys(restore))
         return false;
     if (arguments->bucket && restore->in_buckets == 0) {
         tool_complain("backup %" PRIu64
                       " has no keys in the bucket '%s'; if it was dropped before, "
                       "choose an earlier backup with --at",
-                      restore->backup.number, arguments->bucket);
+                      restore->chosen.info.number, arguments->bucket);
         return false;
     }
-    return !arguments->exact || sweep_run(&restore->sweep, &restore->import);
+    if (arguments->prefix && restore->existed == 0) {
+        tool_complain("this backup has no key with the prefix '%s'%s", arguments->prefix,
+                      exact ? ", so nothing is deleted" : "");
+        return !exact;
+    }
+    return !exact || sweep_run(&restore->sweep, &restore->import);
 }
 
 /* --- the result --- */
@@ -213,17 +262,16 @@ static void print_notes(const struct restore *restore, bool complete)
 {
     const struct arguments *arguments = &restore->tool->arguments;
     const struct import_counts *counts = &restore->import.counts;
-    const struct backup_scope *scope = &restore->backup.scope;
+    const struct backup_scope *scope = &restore->chosen.info.scope;
 
     if (!restore->selection.bucket.size && scope->bucket_count + scope->prefix_count > 0)
         tool_complain("this backup was taken of some buckets only; --bucket finds the others");
-    if (complete && arguments->prefix && restore->selected == 0)
-        tool_complain("this backup has no key with the prefix '%s'", arguments->prefix);
-    if (complete && !arguments->at && backup_count(restore->dir) > 1 &&
+    if (complete && !arguments->at && !arguments->diff && backup_count(restore->dir) > 1 &&
         counts->fates[FATE_STORED] + counts->deleted == 0)
         tool_complain(
             "this is the newest backup; to undo an earlier mistake, choose one with --at");
-    print_note(counts->fates[FATE_KEPT], "keys that keep other content, which --exact replaces");
+    print_note(counts->fates[FATE_KEPT],
+               "keys that keep other content, which --overwrite replaces");
     print_note(counts->lower_versions,
                "of these, registers whose versions and fencing tokens are below the backup's");
     print_note(restore->sweep.foreign, "keys that stay, because the backup lacks their bucket");
@@ -236,6 +284,7 @@ static void report(const struct restore *restore, bool complete)
 {
     const struct import_counts *counts = &restore->import.counts;
     const struct arguments *arguments = &restore->tool->arguments;
+    const bool plans = restore->import.plans;
     const uint64_t *fates = counts->fates;
     const struct {
         const char *name;
@@ -249,27 +298,33 @@ static void report(const struct restore *restore, bool complete)
                 {"refused", fates[FATE_REFUSED]}, /* this and the rest are notes for people */
                 {"uncertain", fates[FATE_UNCERTAIN]},
                 {"damaged", restore->damaged},
+                {"missing", restore->records.missing},
                 {"foreign", restore->sweep.foreign},
                 {"lower_versions", counts->lower_versions},
-                {"backup", restore->backup.number},
-                {"ended_ms", restore->backup.ended_ms}};
+                {"backup", restore->chosen.info.number},
+                {"ended_ms", restore->chosen.info.ended_ms}};
     char time[UTC_TEXT_SIZE];
 
     if (arguments->json) {
-        json_t *json = json_pack("{s:b, s:b}", "complete", complete, "plan", arguments->plan);
+        json_t *json = json_pack("{s:b, s:b}", "complete", complete, "plan", plans);
 
+        if (restore->records.named)
+            (void)json_object_set(json, "missing_keys", restore->records.named);
         for (unsigned i = 0; i < ARRAY_SIZE(rows); i++)
             (void)json_object_set_new(json, rows[i].name, json_integer((json_int_t)rows[i].count));
         json_print(json);
         return;
     }
     print_notes(restore, complete);
-    printf("%sbackup %" PRIu64 " of %s:", arguments->plan ? "plan for " : "",
-           restore->backup.number, utc_text(restore->backup.ended_ms, time));
+    printf("%sbackup %" PRIu64 " of %s:", plans ? "plan for " : "", restore->chosen.info.number,
+           utc_text(restore->chosen.info.ended_ms, time));
     for (unsigned i = 0; strcmp(rows[i].name, "refused") != 0; i++)
         printf("%s %" PRIu64 " %s", i > 0 ? "," : "", rows[i].count, rows[i].name);
-    printf("%s%s\n", complete ? "" : "; stopped early",
-           arguments->plan ? "; nothing was changed" : "");
+    printf("%s%s\n",
+           complete                      ? ""
+           : restore->records.met_damage ? "; incomplete"
+                                         : "; stopped early",
+           plans ? "; nothing was changed" : "");
 }
 
 static enum exit_code restore_chosen(struct restore *restore)
@@ -282,7 +337,7 @@ static enum exit_code restore_chosen(struct restore *restore)
     report(restore, complete);
     if (!complete || fates[FATE_REFUSED] + fates[FATE_UNCERTAIN] > 0)
         return TOOL_ERROR;
-    return restore->damaged > 0 ? TOOL_INCOMPLETE : TOOL_OK;
+    return restore->damaged > 0 || restore->chosen.passed_over ? TOOL_INCOMPLETE : TOOL_OK;
 }
 
 enum exit_code tool_restore(struct tool *tool)
@@ -295,8 +350,9 @@ enum exit_code tool_restore(struct tool *tool)
     if (code != TOOL_OK)
         return code;
     restore->tool = restore->import.tool = tool;
-    restore->import.mode = arguments->exact ? IMPORT_EXACT : IMPORT_ABSENT;
-    restore->import.plans = arguments->plan;
+    restore->import.mode = mode_of(arguments);
+    restore->import.plans = arguments->plan || arguments->diff;
+    restore->import.on_change = arguments->diff ? print_difference : NULL;
     restore->selection =
         (struct selection){shoal_text(arguments->bucket), shoal_text(arguments->prefix),
                            shoal_text(arguments->as ? arguments->as : arguments->bucket)};
@@ -304,10 +360,8 @@ enum exit_code tool_restore(struct tool *tool)
                                    BACKUP_READ, error);
     if (!restore->dir)
         return tool_complain("%s", error);
-    import_learn_time(tool);
-    code = choose(restore);
-    if (code == TOOL_OK)
-        code = restore_chosen(restore);
+    code = prepare(restore) ? restore_chosen(restore) : TOOL_ERROR;
+    records_fini(&restore->records);
     sweep_fini(&restore->sweep);
     import_fini(&restore->import);
     backup_dir_close(restore->dir);

@@ -6,14 +6,8 @@
 #pragma once
 
 #include "deploy/tool/backup/import/jobs.h"
-#include "deploy/tool/backup/reader.h"
 #include "deploy/tool/backup/restore/positions.h"
-
-/* Which keys a restore takes. Empty names stand for all. */
-struct selection {
-    struct shoal_bytes bucket, prefix;
-    struct shoal_bytes target; /* the bucket's name in the cluster */
-};
+#include "deploy/tool/backup/restore/records.h"
 
 struct sweep {
     const struct backup_info *backup;
@@ -26,7 +20,8 @@ struct sweep {
     uint64_t foreign;                 /* keys that were spared for their bucket */
 };
 
-/* False: the cause was printed. It needs sweep_fini in either case. */
+/* It asks for the cluster's `ring_seed`. False: the cause was printed. It needs sweep_fini in
+ * either case. */
 MUST_CHECK bool sweep_init(struct sweep *sweep, struct tool *tool, const struct backup_info *backup,
                            struct selection selection);
 /* Call these while the backup is read. The first two take names as they are in the cluster. */

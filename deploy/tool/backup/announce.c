@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "deploy/tool/backup/restore/announce.h"
+#include "deploy/tool/backup/announce.h"
 
 enum { TIMEOUT_MS = 300, PATIENCE_US = 1000 * 1000 };
 
-static const struct shoal_request ping = {
-    .method = SHOAL_PING,
-    .options = {.set = SHOAL_OPTION_BACKUP_DONE | SHOAL_OPTION_TIMEOUT_MS,
-                .timeout_ms = TIMEOUT_MS},
-    .once = true};
-
-static void tell(const struct tool *tool, const char *node)
+static void tell(const struct tool *tool, const char *node, uint32_t option)
 {
+    const struct shoal_request ping = {
+        .method = SHOAL_PING,
+        .options = {.set = option | SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = TIMEOUT_MS},
+        .once = true};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     struct shoal *shoal;
 
@@ -43,10 +41,10 @@ static json_t *other_nodes(const struct tool *tool)
     return nodes;
 }
 
-void backup_announce(struct tool *tool)
+void backup_announce(struct tool *tool, bool succeeded)
 {
-    const struct shoal_request first = {.method = SHOAL_PING,
-                                        .options.set = SHOAL_OPTION_BACKUP_DONE};
+    const uint32_t option = succeeded ? SHOAL_OPTION_BACKUP_DONE : SHOAL_OPTION_BACKUP_FAILED;
+    const struct shoal_request first = {.method = SHOAL_PING, .options.set = option};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     json_auto_t *nodes = NULL;
     uint64_t end_us;
@@ -56,6 +54,6 @@ void backup_announce(struct tool *tool)
     nodes = other_nodes(tool);
     JSON_EACH (node, nodes) {
         if (json_is_string(node) && shoal_now_us() < end_us)
-            tell(tool, json_string_value(node));
+            tell(tool, json_string_value(node), option);
     }
 }

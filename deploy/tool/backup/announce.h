@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells the nodes how a backup has ended, for their metrics shoal_backup_age_seconds and
+ * shoal_backup_failure_age_seconds. */
+#pragma once
+
+#include "deploy/tool/cli/tool.h"
+
+/* The alert needs only one node that knows, so failures are ignored. */
+void backup_announce(struct tool *tool, bool succeeded);

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * --copy: brings a copy of the directory at another site up to date, with rsync or rclone. After
+ * each single step the copy can restore every backup that it has, because of their order:
+ *
+ *     1. add the new files of data/
+ *     2. add the new manifests
+ *     3. remove the manifests that were thinned out here
+ *     4. remove the files of data/ that were thinned out here
+ *
+ * It does not mirror the directory. A mirror would empty the copy when the disk here is replaced or
+ * files are removed by mistake, which is just when the copy is needed. */
+#pragma once
+
+#include "deploy/tool/cli/tool.h"
+
+/* These have printed the cause if they return false. */
+MUST_CHECK bool copy_check_target(const char *text);
+MUST_CHECK bool copy_backups(const struct arguments *arguments);

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A manifest is named NUMBER.GENERATION. Up to 0.4 the generation only counted how often thinning
+ * had rewritten the manifest, so two directories used the same names for different backups, and one
+ * overwrote the other in a copy. Now it has these fields, from the highest bit down:
+ *
+ *     10 bits   rewrites; each removes at least one of the manifest's 640 layers, so they fit
+ *     20 bits   series: drawn for the first backup of a directory
+ *      1 bit    the backup is far smaller than the one before
+ *     22 bits   drawn for each file
+ *
+ * The name has kept its syntax on purpose. A tool of 0.4 that did not recognize the manifests would
+ * remove their layers as unused. */
+#pragma once
+
+#include "proto/base/base.h"
+
+enum {
+    GENERATION_RANDOM_BITS = 22,
+    GENERATION_SHRUNK = 1 << GENERATION_RANDOM_BITS,
+    GENERATION_SERIES_SHIFT = GENERATION_RANDOM_BITS + 1,
+    GENERATION_REWRITES_SHIFT = GENERATION_SERIES_SHIFT + 20,
+    SERIES_COUNT = 1 << 20,
+    SERIES_CONTINUED = 1, /* of new backups in a directory of 0.4, whose own backups have 0 */
+};
+
+static inline uint32_t generation_series_field(uint64_t generation)
+{
+    return (generation >> GENERATION_SERIES_SHIFT) % SERIES_COUNT;
+}
+
+static inline bool generation_is_of_0_4(uint64_t generation)
+{
+    return generation_series_field(generation) == 0;
+}
+
+static inline uint32_t generation_series(uint64_t generation)
+{
+    return generation_is_of_0_4(generation) ? SERIES_CONTINUED
+                                            : generation_series_field(generation);
+}
+
+/* `series` is 0 for the first backup of a directory. */
+static inline uint64_t generation_first(uint32_t series, bool shrunk, uint64_t random)
+{
+    const uint64_t field = series ? series : 2 + (random >> 32) % (SERIES_COUNT - 2);
+
+    return field << GENERATION_SERIES_SHIFT | (shrunk ? GENERATION_SHRUNK : 0) |
+           random % GENERATION_SHRUNK;
+}
+
+static inline uint64_t generation_next(uint64_t generation, uint64_t random)
+{
+    return generation - generation % GENERATION_SHRUNK + random % GENERATION_SHRUNK +
+           (UINT64_C(1) << GENERATION_REWRITES_SHIFT);
+}

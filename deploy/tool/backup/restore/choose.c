@@ -1,0 +1,235 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "deploy/tool/backup/restore/choose.h"
+
+#include "deploy/tool/backup/dates.h"
+#include "deploy/tool/backup/files/layer.h"
+#include "deploy/tool/backup/import/jobs.h"
+#include "deploy/tool/backup/report.h"
+#include "deploy/tool/io/moment.h"
+#include "deploy/tool/io/utc.h"
+#include "deploy/tool/io/wait.h"
+#include "proto/base/memory.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum { NUMBER_DIGITS_MAX = 9, FAR_MS = 25 * 3600 * 1000 /* more than a daily schedule leaves */ };
+
+struct search {
+    struct backup_dir *dir;
+    struct shoal_bytes bucket;
+    uint64_t at_ms, now_ms;
+    uint64_t *dates_ms; /* corrected */
+    bool takes_some;    /* a backup of some buckets will do, as there is none of all */
+    struct map found;   /* for manifest_has_files */
+    struct manifest manifest;
+    size_t index; /* of the choice; the number of backups: none */
+    uint64_t passed_over;
+    char why[BACKUP_ERROR_SIZE]; /* that one was */
+};
+
+static bool is_of_everything(const struct backup_info *info)
+{
+    return info->scope.bucket_count + info->scope.prefix_count == 0;
+}
+
+static bool fits(const struct search *search, const struct backup_info *info)
+{
+    if (search->bucket.size > 0)
+        return backup_covers(info, search->bucket);
+    return search->takes_some || is_of_everything(info);
+}
+
+static void pass_over(struct search *search, size_t index)
+{
+    if (search->passed_over)
+        return;
+    search->passed_over = search->dir->files[index].number;
+    memcpy(search->why, search->dir->error, sizeof(search->why));
+}
+
+/* Finds the newest backup that fits and has all its files, or else the newest that fits. The newest
+ * of a copy may still lack files. False: a manifest cannot be read, and not for damage. */
+static bool find(struct search *search)
+{
+    struct backup_dir *dir = search->dir;
+
+    search->index = dir->count;
+    search->passed_over = 0;
+    for (size_t i = dir->count; i-- > 0;) {
+        if (!dir_load(dir, i, &search->manifest)) {
+            if (!dir->error_is_damage)
+                return false;
+            pass_over(search, i);
+        } else if (search->dates_ms[i] > search->at_ms) {
+            if (search->index == dir->count)
+                search->passed_over = 0; /* it was later still, so it is not the wanted one */
+        } else if (!fits(search, &search->manifest.info)) {
+            continue;
+        } else if (manifest_has_files(dir, &search->manifest, &search->found) ||
+                   !dir->error_is_damage) {
+            search->index = i;
+            return true;
+        } else {
+            search->index = search->index == dir->count ? i : search->index;
+            pass_over(search, i);
+        }
+    }
+    if (search->index < dir->count && search->passed_over == dir->files[search->index].number)
+        search->passed_over = 0;
+    return true;
+}
+
+static bool fail_for_none(const struct search *search)
+{
+    const bool has_time = search->at_ms != UINT64_MAX;
+    char time[UTC_TEXT_SIZE];
+
+    if (search->passed_over)
+        return dir_fail(search->dir, "%.900s, and there is no earlier backup", search->why);
+    return dir_fail(search->dir, "%.800s has no backup%s%s%s", search->dir->path,
+                    search->bucket.size > 0 ? " of this bucket" : "",
+                    has_time ? " that had ended by " : "",
+                    has_time ? utc_text(search->at_ms, time) : "");
+}
+
+/* Without a backup of everything, the newest is right only if all are of the same buckets. */
+static bool check_buckets(struct search *search, const struct backup_info *info)
+{
+    for (size_t i = 0; search->takes_some && i < search->index; i++) {
+        if (dir_load(search->dir, i, &search->manifest) &&
+            !scope_equal(&search->manifest.info.scope, &info->scope)) {
+            return dir_fail(search->dir,
+                            "there is no backup of everything, and backups %" PRIu64 " and %" PRIu64
+                            " have different buckets; choose with --bucket, or --at NUMBER",
+                            search->manifest.info.number, info->number);
+        }
+    }
+    return true;
+}
+
+/* Thinning leaves wider gaps among older backups, so the gap may grow with the age that is asked
+ * for. Without --at, the wanted time is that of the newest backup of any buckets. */
+static bool check_age(const struct search *search, const struct backup_info *info)
+{
+    const uint64_t date_ms = search->dates_ms[search->index];
+    uint64_t wanted_ms = MIN(search->at_ms, search->now_ms), allowed_ms = FAR_MS;
+    char time[UTC_TEXT_SIZE], gap[SIZE_TEXT_SIZE];
+
+    if (search->at_ms == UINT64_MAX) {
+        wanted_ms = 0;
+        for (size_t i = search->index; i < search->dir->count; i++)
+            wanted_ms = search->dates_ms[i] == DATE_UNKNOWN ? wanted_ms : search->dates_ms[i];
+    } else {
+        allowed_ms = MAX(allowed_ms, search->now_ms - wanted_ms);
+    }
+    if (wanted_ms <= date_ms || wanted_ms - date_ms <= allowed_ms)
+        return true;
+    return dir_fail(
+        search->dir,
+        "the last backup that fits is number %" PRIu64 " of %s, which is %s older than "
+        "%s; to take it anyway, use --at %" PRIu64,
+        info->number, utc_text(info->ended_ms, time), age_text(wanted_ms - date_ms, gap),
+        search->at_ms == UINT64_MAX ? "the newest backup" : "--at asks for", info->number);
+}
+
+/* Backups of 0.4 have no mark, so they are compared with the one before. */
+static bool check_size(struct search *search, const struct backup_info *info)
+{
+    const struct backup_info *earlier = &search->manifest.info;
+    const bool marked = info->generation & GENERATION_SHRUNK;
+
+    if (!marked && !generation_is_of_0_4(info->generation))
+        return true;
+    for (size_t i = search->index; i-- > 0;) {
+        if (!dir_load(search->dir, i, &search->manifest) ||
+            !scope_equal(&earlier->scope, &info->scope) || earlier->generation & GENERATION_SHRUNK)
+            continue;
+        if (!backup_has_shrunk(earlier->keys, info->keys + info->damaged))
+            return true;
+        return dir_fail(search->dir,
+                        "backup %" PRIu64 " has only %" PRIu64 " keys, and backup %" PRIu64
+                        " had %" PRIu64 "; choose an earlier backup with --at %" PRIu64
+                        ", or take this one with --at %" PRIu64,
+                        info->number, info->keys, earlier->number, earlier->keys, earlier->number,
+                        info->number);
+    }
+    return true;
+}
+
+static bool choose_by_time(struct search *search, struct chosen *ret_chosen)
+{
+    struct backup_dir *dir = search->dir;
+    struct backup_info *info = &ret_chosen->info;
+
+    if (!find(search))
+        return false;
+    search->takes_some = search->index == dir->count && search->bucket.size == 0;
+    if (search->takes_some && !find(search))
+        return false;
+    if (search->index == dir->count)
+        return fail_for_none(search);
+    ret_chosen->passed_over = search->passed_over;
+    if (search->passed_over) {
+        tool_complain("warning: backup %" PRIu64 " is passed over, because %s", search->passed_over,
+                      search->why);
+    }
+    return backup_info(dir, search->index, info) && check_buckets(search, info) &&
+           check_age(search, info) && check_size(search, info);
+}
+
+bool backup_choose(struct backup_dir *dir, const char *at, struct shoal_bytes bucket,
+                   struct chosen *ret_chosen)
+{
+    const size_t digits = at ? strspn(at, "0123456789") : 0;
+    CLEANUP(mem_freep) struct search *search = mem_alloc(sizeof(*search));
+    bool good;
+
+    search->dir = dir;
+    search->bucket = bucket;
+    search->at_ms = UINT64_MAX;
+    search->now_ms = unix_now_ms();
+    ret_chosen->passed_over = 0;
+    if (digits > 0 && digits <= NUMBER_DIGITS_MAX && at[digits] == '\0') {
+        good = backup_find(dir, strtoull(at, NULL, 10), &search->index) &&
+               backup_info(dir, search->index, &ret_chosen->info);
+    } else if (at && !moment_parse(at, search->now_ms, &search->at_ms)) {
+        good = dir_fail(dir,
+                        "--at takes a time such as 2026-03-01T12:00Z, an age such as 2h, or the "
+                        "number of a backup, not '%.100s'",
+                        at);
+    } else {
+        search->dates_ms = dates_of_backups(dir, search->now_ms);
+        good = choose_by_time(search, ret_chosen);
+    }
+    if (!good)
+        tool_complain("%s", dir->error);
+    mem_free(search->dates_ms);
+    map_fini(&search->found);
+    return good;
+}
+
+static void print_names(const char *title, const struct backup_name *names, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        (void)fputs(i == 0 ? title : ", ", stderr);
+        import_print_name(stderr, shoal_view(names[i].data, names[i].size));
+    }
+}
+
+void backup_describe(const char *doing, const struct backup_info *info)
+{
+    const uint64_t now_ms = unix_now_ms();
+    char time[UTC_TEXT_SIZE], age[SIZE_TEXT_SIZE];
+
+    (void)fprintf(stderr,
+                  "shoal: %s backup %" PRIu64 " of %s (%s %s), from the cluster %s: %" PRIu64
+                  " key%s in ",
+                  doing, info->number, utc_text(info->ended_ms, time),
+                  age_text(MAX(now_ms, info->ended_ms) - MIN(now_ms, info->ended_ms), age),
+                  info->ended_ms > now_ms + 1000 ? "in the future" : "old", info->cluster_id,
+                  info->keys, info->keys == 1 ? "" : "s");
+    print_names("the buckets ", info->scope.buckets, info->scope.bucket_count);
+    print_names("the buckets that begin with ", info->scope.prefixes, info->scope.prefix_count);
+    (void)fputs(is_of_everything(info) ? "all buckets\n" : "\n", stderr);
+}

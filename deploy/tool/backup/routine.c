@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * shoal backup: all that a schedule must do in one run. It takes a backup, and then thins out,
+ * copies and checks the directory if flags ask for that. A step that fails does not keep the later
+ * ones from running. The nodes hear of success only if all steps have succeeded. */
+#include "deploy/tool/backup/announce.h"
+#include "deploy/tool/backup/copy.h"
+#include "deploy/tool/backup/run.h"
+#include "deploy/tool/backup/upkeep.h"
+#include "deploy/tool/io/directory.h"
+#include "deploy/tool/io/interrupt.h"
+#include "deploy/tool/io/moment.h"
+#include "deploy/tool/io/wait.h"
+#include "proto/base/memory.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+/* It has the time of the last check, and behind it a word if that has failed. */
+#define VERIFIED "verified"
+
+enum { VERIFY_AGAIN_MS = 3600 * 1000, RECORD_SIZE = 40 };
+
+struct routine {
+    const struct arguments *arguments;
+    struct keep_rules rules;
+    uint64_t verify_every_ms;
+};
+
+/* Schedules pass a variable to each flag, and an empty one turns the step off. */
+static bool is_given(const char *text)
+{
+    return text && text[0];
+}
+
+static bool parse_interval(const char *text, uint64_t *ret_ms)
+{
+    const uint64_t far_ms = UINT64_C(1) << 60;
+    uint64_t then_ms;
+
+    if (!moment_parse(text, far_ms, &then_ms) || then_ms < far_ms / 2) {
+        tool_complain("--verify-every takes an age such as 12h or 7d, not '%s'", text);
+        return false;
+    }
+    *ret_ms = far_ms - then_ms;
+    return true;
+}
+
+static bool parse_flags(struct routine *routine)
+{
+    const struct arguments *arguments = routine->arguments;
+
+    return (!is_given(arguments->keep) || upkeep_parse_keep(arguments->keep, &routine->rules)) &&
+           (!is_given(arguments->copy) || copy_check_target(arguments->copy)) &&
+           (!is_given(arguments->verify_every) ||
+            parse_interval(arguments->verify_every, &routine->verify_every_ms));
+}
+
+/* Opens the directory for one step, and prints the step's error. */
+static bool run_step(const struct routine *routine, enum backup_access access,
+                     bool (*step)(const struct routine *routine, struct backup_dir *dir))
+{
+    char error[BACKUP_ERROR_SIZE];
+    struct backup_dir *dir = backup_dir_open(
+        routine->arguments->positional[0], routine->arguments->encryption_key_file, access, error);
+    const bool good = dir && upkeep_check_directory(dir) && step(routine, dir);
+
+    if (!good)
+        tool_complain("%s", dir ? dir->error : error);
+    backup_dir_close(dir);
+    return good;
+}
+
+static bool thin(const struct routine *routine, struct backup_dir *dir)
+{
+    CLEANUP(mem_freep) bool *kept = mem_alloc(dir->count);
+
+    return upkeep_choose(dir, &routine->rules, kept) &&
+           upkeep_remove(dir, routine->arguments->json, kept);
+}
+
+/* 0: there was none. */
+static uint64_t last_check_ms(const struct path *path, bool *ret_failed)
+{
+    FILE *file = file_open(path->text);
+    char text[RECORD_SIZE] = "";
+
+    if (file) {
+        (void)!fgets(text, sizeof(text), file);
+        (void)fclose(file);
+    }
+    *ret_failed = strstr(text, "failed") != NULL;
+    return strtoull(text, NULL, 10);
+}
+
+/* If this fails, the next run only checks again. */
+static void record_check(const struct backup_dir *dir, const struct path *path, bool failed)
+{
+    FILE *file;
+
+    (void)file_remove(path->text);
+    file = file_create(path->text);
+    if (!file)
+        return;
+    (void)fprintf(file, "%" PRIu64 "%s\n", unix_now_ms(), failed ? " failed" : "");
+    (void)fclose(file);
+    file_give_to_owner_of(path->text, dir->path);
+}
+
+/* A failed check counts until one succeeds, but is not repeated in every run: it may take long. */
+static bool verify_if_due(const struct routine *routine, struct backup_dir *dir)
+{
+    json_auto_t *problems = json_array();
+    const uint64_t now_ms = unix_now_ms();
+    struct path path;
+    uint64_t last_ms;
+    bool failed;
+
+    (void)dir_path(dir, VERIFIED, NULL, &path);
+    last_ms = last_check_ms(&path, &failed);
+    if (last_ms > now_ms || now_ms - last_ms >= routine->verify_every_ms ||
+        (failed && now_ms - last_ms >= VERIFY_AGAIN_MS)) {
+        if (!upkeep_verify(dir, routine->arguments->json, problems))
+            return false;
+        failed = json_array_size(problems) > 0;
+        record_check(dir, &path, failed);
+    }
+    return !failed || dir_fail(dir,
+                               "the last check of %.800s has failed, and is repeated within an "
+                               "hour; 'shoal backups --verify' names the files",
+                               dir->path);
+}
+
+static bool run_later_steps(const struct routine *routine)
+{
+    const struct arguments *arguments = routine->arguments;
+    bool good = true;
+
+    if (is_given(arguments->keep) && !interrupted())
+        good &= run_step(routine, BACKUP_THIN, thin);
+    if (is_given(arguments->copy) && !interrupted())
+        good &= copy_backups(arguments);
+    if (is_given(arguments->verify_every) && !interrupted())
+        good &= run_step(routine, BACKUP_READ, verify_if_due);
+    return good && !interrupted();
+}
+
+enum exit_code tool_backup(struct tool *tool)
+{
+    struct routine routine = {.arguments = &tool->arguments};
+    enum backup_outcome outcome = BACKUP_FAILED;
+    bool good;
+
+    interrupt_defer();
+    if (parse_flags(&routine))
+        outcome = backup_take(tool, is_given(tool->arguments.keep));
+    /* After other failures a thinning would only discard the progress of the unfinished backup. */
+    if (outcome == BACKUP_DISK_FULL) {
+        (void)run_step(&routine, BACKUP_THIN, thin);
+        outcome = backup_take(tool, false);
+    }
+    good = outcome != BACKUP_FAILED && run_later_steps(&routine);
+    if (!interrupted())
+        backup_announce(tool, good && outcome == BACKUP_GOOD);
+    if (!good)
+        return TOOL_ERROR;
+    return outcome == BACKUP_INCOMPLETE ? TOOL_INCOMPLETE : TOOL_OK;
+}

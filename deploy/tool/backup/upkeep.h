@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The check and the thinning of a whole directory, as `shoal backup` and `shoal backups` both run
+ * them. Functions that return false have left a sentence for backup_dir_error. */
+#pragma once
+
+#include "deploy/tool/backup/files/dir.h"
+#include "deploy/tool/backup/keep.h"
+#include "deploy/tool/cli/tool.h"
+
+/* False: the cause was printed. */
+MUST_CHECK bool upkeep_parse_keep(const char *text, struct keep_rules *ret_rules);
+/* Fails if the directory has no backup, or if its key is wrong or missing. */
+MUST_CHECK bool upkeep_check_directory(struct backup_dir *dir);
+/* Appends the bad files to `problems` (verify.h), and prints them. */
+MUST_CHECK bool upkeep_verify(struct backup_dir *dir, bool quiet, json_t *problems);
+/* Sets `kept`, which has an element for each backup. */
+MUST_CHECK bool upkeep_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *kept);
+MUST_CHECK bool upkeep_remove(struct backup_dir *dir, bool quiet, const bool *kept);
