@@ -143,7 +143,10 @@ class Commands:
         before = [['watch', *key], *(self.for_keys(key) for _ in range(self.pick([0, 0, 1, 2])))]
         inside = [self.spoiled(self.pick([self.for_keys(key)] * 9 + [['ping'], ['unwatch']]))
                   for _ in range(self.pick([0, 1, 2, 4]))]
-        return [*self.pick([[], before]), ['multi'], *inside, ['discard' if self.rarely() else 'exec']]
+        # The gateway caches a script when it is queued, and Valkey only if the transaction runs.
+        loads = [['script', 'load', words[1]] for words in inside if words[:1] in (['eval'], ['eval_ro'])]
+        last = ['discard' if self.rarely() else 'exec']
+        return [*loads, *self.pick([[], before]), ['multi'], *inside, last]
 
     def pipeline(self):
         keys, commands = self.pick([KEYS, KEYS[:1]]), []
