@@ -12,6 +12,7 @@
 
 enum { HEAP_SIZE = 1 << 20, BLOCKS = 32 };
 
+/* NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void must(bool holds)
@@ -104,9 +105,9 @@ static void resize_blocks(struct reader input)
         must(block || size == 0 || size > sizes[i]);
         if (!block && size > 0)
             continue;
-        if (MIN(size, sizes[i]) > 0)
+        if (block && sizes[i] > 0)
             must(block[0] == i && memcmp(block, block + 1, MIN(size, sizes[i]) - 1) == 0);
-        if (size > 0)
+        if (block)
             memset(block, (int)i, size);
         blocks[i] = block;
         sizes[i] = size;

@@ -353,6 +353,7 @@ static enum parsed parse(struct redis_session *session, struct reader *input)
 {
     struct resp_scanner *scanner = &session->scanner;
     const int r = resp_scan(scanner, input->rest);
+    const char *code = scanner->is_too_long ? "LIMIT" : "ERR";
     const char *problem = size_problem(session, MAX(scanner->needed, scanner->size));
 
     if (r != RESP_E_MALFORMED && !problem &&
@@ -362,8 +363,7 @@ static enum parsed parse(struct redis_session *session, struct reader *input)
         problem = "OOM other large requests and answers fill the gateway's memory";
     }
     if (r == RESP_E_MALFORMED)
-        resp_error(new_answer(session), "%s Protocol error: %s",
-                   scanner->is_too_long ? "LIMIT" : "ERR", scanner->problem);
+        resp_error(new_answer(session), "%s Protocol error: %s", code, scanner->problem);
     else if (problem)
         resp_error(new_answer(session), "%s", problem);
     session->closing = r == RESP_E_MALFORMED || problem;
