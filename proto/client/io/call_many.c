@@ -3,6 +3,7 @@
  * The calls of shoal_batch.h for plain keys. */
 #include "proto/client/io/handle.h"
 #include "proto/client/io/many.h"
+#include "proto/client/lib/greeting.h"
 
 int shoal_batch_submit(struct shoal *shoal, const struct shoal_request *request, uint64_t *ret_id)
 {
@@ -54,13 +55,50 @@ static int submit(struct shoal *shoal, const struct many *many, size_t index, ui
     return shoal_batch_submit(shoal, &request, ret_id);
 }
 
-static bool replaces_all(const struct shoal_request *request)
+/* NULL: the handle has no connection on which a node has greeted it. */
+static const struct link *greeted_link(const struct shoal *shoal)
+{
+    const struct endpoints *endpoints = &shoal->client.endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            if (endpoints->at[i].links[lane].state == LINK_UP)
+                return &endpoints->at[i].links[lane];
+        }
+    }
+    return NULL;
+}
+
+/* Nodes tell the defaults of buckets in their greeting, so a handle without a connection makes one
+ * first. If no node answers, the puts find that out for themselves. */
+static bool is_lww(struct many *many, const struct shoal_request *put)
+{
+    const struct shoal_request ping = {
+        .method = SHOAL_PING,
+        .options = {.set = put->options.set & SHOAL_OPTION_TIMEOUT_MS,
+                    .timeout_ms = put->options.timeout_ms}};
+    const struct link *link;
+    struct shoal_reply reply;
+
+    if (put->options.set & SHOAL_OPTION_LWW)
+        return put->options.lww;
+    if (!many->has_pinged && !greeted_link(many->shoal)) {
+        many->has_pinged = true;
+        if (shoal_call(many->shoal, &ping, &reply) == 0)
+            shoal_reply_fini(&reply);
+    }
+    link = greeted_link(many->shoal);
+    return link && greeting_bucket_is_lww(link, bytes_of(put->bucket.data, put->bucket.size));
+}
+
+static bool replaces_all(struct many *many, const struct shoal_request *request)
 {
     const struct shoal_options *options = &request->options;
 
     return request->method == SHOAL_PUT && !(options->set & SHOAL_OPTION_PLAN) &&
-           (options->lww || ((options->set & SHOAL_OPTION_OVERWRITE) && options->overwrite &&
-                             options->context.size == 0));
+           (((options->set & SHOAL_OPTION_OVERWRITE) && options->overwrite &&
+             options->context.size == 0) ||
+            is_lww(many, request));
 }
 
 /* Concurrent puts of one key would leave siblings, although the later one is to replace all. So the
@@ -74,7 +112,7 @@ static void order(struct many *many, const size_t *indexes, size_t count)
 
         if (request.method == SHOAL_PUT)
             many->rows[indexes[i]].replaced_by = winner;
-        if (winner == MANY_NONE && replaces_all(&request))
+        if (winner == MANY_NONE && replaces_all(many, &request))
             winner = indexes[i];
     }
 }

@@ -181,6 +181,7 @@ int many_call(struct shoal *shoal, struct many *many)
 
     if (!shoal || many->count == 0)
         return shoal ? 0 : SHOAL_E_ARGUMENT;
+    many->shoal = shoal;
     r = many->replies && many->requests ? prepare(many) : SHOAL_E_ARGUMENT;
     if (r)
         return r;

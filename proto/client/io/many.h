@@ -47,8 +47,10 @@ struct many {
     const struct shoal_bytes *keys;
     const struct shoal_pair *pairs;
     struct shoal_reply *replies;
+    bool has_pinged; /* `order` has tried to connect, to learn the defaults of buckets */
 
     /* These belong to the driver. */
+    struct shoal *shoal;
     struct many_row *rows;
     size_t begun, done, failed_in_a_row;
     uint64_t first_id;

@@ -58,6 +58,28 @@ static void part_repeats(struct shoal *shoal)
     shoal_reply_fini(replies);
 }
 
+/* The bucket's default is `lww`. In the first round, the handle has no connection yet. */
+static void part_default(struct shoal *shoal)
+{
+    static unsigned numbers[ROWS];
+    static struct shoal_pair pairs[ROWS];
+    static struct shoal_reply replies[ROWS];
+    const struct shoal_options options = {.set = SHOAL_OPTION_RETURN_BODY, .return_body = true};
+
+    for (unsigned i = 0; i < ROWS; i++) {
+        numbers[i] = i;
+        pairs[i] = (struct shoal_pair){shoal_text("k"), shoal_view(&numbers[i], sizeof(i))};
+    }
+    for (unsigned round = 0; round < 2; round++) {
+        CHECK(shoal_put_many(shoal, shoal_text("latest"), (struct shoal_pairs){pairs, ROWS},
+                             &options, replies) == 0);
+        for (unsigned i = 0; i < ROWS; shoal_reply_fini(&replies[i++])) {
+            CHECK(replies[i].value_count == 1);
+            CHECK(memcmp(replies[i].values[0].data, &numbers[ROWS - 1], sizeof(i)) == 0);
+        }
+    }
+}
+
 static void part_listed(struct shoal *shoal)
 {
     const struct shoal_bytes bucket = shoal_text("listed"), key = shoal_text("k");
@@ -139,6 +161,7 @@ int main(int argc, char **argv)
         const char *name;
         void (*run)(struct shoal *shoal);
     } parts[] = {{"repeats", part_repeats},
+                 {"default", part_default},
                  {"listed", part_listed},
                  {"cancel", part_cancel},
                  {"turns", part_turns}};

@@ -83,6 +83,8 @@ async function repeatedKeys() {
   equal([await texts('row0'), await texts('row1')], [['298'], ['299']]);
   await db.putMany('b', [['both', 'a'], ['both', 'b']]);
   equal(await texts('both'), ['a', 'b']);
+  const latest = await db.bucket('latest', { codec: JSON }).putMany(rows, { returnBody: true }); // lww by default
+  equal(latest.map(({ values }) => values), rows.map((_, i) => [298 + i % 2]));
 }
 
 async function endingAWatch() {

@@ -12,6 +12,7 @@ import threading
 import urllib.request
 
 from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, shoal, wait_until
+from operations.test_reload import reload
 
 PROGRAM = pathlib.Path(os.environ['BUILD']) / 'tests/cluster/libshoal_mistakes'
 
@@ -49,7 +50,8 @@ def output_of(process):
 
 def test_repeated_keys_listed_versions_and_cancelled_watches_in_c(cluster):
     node, tool = one_node(cluster)
-    for part in 'repeats', 'listed', 'cancel':
+    reload(node, '[bucket latest]\nlww = true\n')
+    for part in 'repeats', 'default', 'listed', 'cancel':
         with running(PROGRAM, part, node.address) as process:
             output_of(process)
     listed = json.loads(tool('list', 'listed', '--registers', '--json').stdout)

@@ -10,6 +10,7 @@ from clients.test_node_client import PACKAGE, install_tools
 from harness.client_rules import behind_proxies, execute
 from harness.cluster import SLOW_S, run, wait_until
 from harness.proxy import WITHHOLD
+from operations.test_reload import reload
 
 
 def play(script, scenario, addresses, **facts):
@@ -43,6 +44,7 @@ def test_calls_sums_and_locks(cluster):
 
 def test_nothing_is_dropped_in_silence_and_contenders_take_turns(cluster):
     node, = cluster.start('a')
+    reload(node, '[bucket latest]\nlww = true\n')
     for scenario in 'silence', 'contention':
         play('node_mistakes.mjs', scenario, [node.address])
 

@@ -67,14 +67,23 @@ def check_calls(registers, b):
 
     done = registers.modify(b, 'm', lambda old: old or '', ttl_ms=HOUR_MS)
     assert done.value == b'' and expires_in(registers.get(b, 'm'), HOUR_MS)
-    assert registers.modify(b, 'm', lambda old: None).version > done.version
-    assert registers.modify(b, 'm', lambda old: old) == shoal.Register(None, 0)
+    with warnings.catch_warnings(record=True) as warned:
+        warnings.simplefilter('always', RuntimeWarning)
+        assert registers.modify(b, 'm', lambda old: shoal.DELETE).version > done.version
+        for absent in None, shoal.DELETE:
+            assert registers.modify(b, 'm', lambda old, result=absent: result) == shoal.Register(None, 0)
+        assert not [each for each in warned if each.category is RuntimeWarning]
+        registers.put(b, 'm', 'v')
+        assert registers.modify(b, 'm', lambda old: None).value is registers.get(b, 'm').value is None
+    assert any('shoal.DELETE' in str(each.message) for each in warned)
     fails('ZeroDivisionError', '', registers.modify, b, 'm', lambda old: 1 / 0)
 
 
 def check_handle(registers):
     registers.put('ann', {'age': 1})
     assert registers.modify('ann', lambda old: {'age': old['age'] + 1}).value == {'age': 2}
+    registers.put('bob', 1)
+    assert registers.modify('bob', lambda old: shoal.DELETE).value is registers.get('bob').value is None
     registers.put('bob', None, ttl_ms=0)
     assert registers.add('count').value == registers.get('count').value == 1
     assert expires_in(registers.get('ann'), HOUR_MS) and not registers.get('bob').expires_ms

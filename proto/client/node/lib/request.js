@@ -123,7 +123,7 @@ export class Request {
       throw errorOf('bad_request', 'overwrite and context exclude each other');
     }
     return this.#run('put', async () => {
-      if (this.#options.overwrite === true && !await this.#isLww()) await this.#readContext(true);
+      if (this.#options.overwrite === true && !await this.isLww()) await this.#readContext(true);
       return this.#write('put', [value]);
     });
   }
@@ -131,7 +131,7 @@ export class Request {
   delete() {
     return this.#run('delete', async () => {
       if (this.#options.context === null) return this.#deleteNothing();
-      if (!('context' in this.#options) && !await this.#isLww()) {
+      if (!('context' in this.#options) && !await this.isLww()) {
         const seen = await this.#readContext(false);
         const values = this.#options.return_body ? [] : undefined;
         if (this.#options.context === null) return writtenOf({ ...seen, siblings: 0, values });
@@ -296,7 +296,7 @@ export class Request {
     return errorOf('timeout', `no answer within ${this.#timeoutMs} ms`);
   }
 
-  async #isLww() {
+  async isLww() {
     return this.#options.lww ?? (await this.#pick('write')).lwwBuckets.has(String(this.#key?.[0]));
   }
 

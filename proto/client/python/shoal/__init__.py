@@ -8,12 +8,13 @@ from ._registers.bucket import AsyncBucketRegisters, BucketRegisters, DecodedReg
 from ._registers.calls import AsyncRegisters, Registers
 from ._registers.lock import AsyncLock, Lock
 from ._sync import Client
-from ._types import (ChangedMap, Entry, LocalQuorum, Quorum, Read, RegionQuorum, Register, RegisterEntry,
-                     Report, Sum, Typed, TypedRead, Versioned, Written)
+from ._types import (DELETE, ChangedMap, Delete, Entry, LocalQuorum, Quorum, Read, RegionQuorum, Register,
+                     RegisterEntry, Report, Sum, Typed, TypedRead, Versioned, Written)
 
 __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
            'Bucket', 'BucketRegisters', 'ChangedMap', 'Client', 'Codec', 'Conflict', 'ContextExpired',
-           'DecodedEntry', 'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry', 'DecodedWritten',
+           'DELETE', 'DecodedEntry', 'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry',
+           'DecodedWritten', 'Delete',
            'Entry', 'Full', 'LocalQuorum', 'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'RegionQuorum',
            'Register', 'RegisterEntry', 'Registers', 'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge',
            'TooManySiblings', 'Typed', 'TypedRead', 'Unauthorized', 'Unavailable', 'Versioned', 'Written',

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Arguments and results of requests."""
+import enum
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -342,3 +343,11 @@ def value_of_items(kind: str, items: list[Answer]) -> TypedValue:
     return value_of({'type': kind, 'value': sums.pop(None, 0), 'counters': sums.items(),
                      'elements': [item['element'] for item in items if 'element' in item],
                      'fields': [(item['field'], item['value']) for item in items if 'value' in item]})
+
+
+class Delete(enum.Enum):
+    """The type of `shoal.DELETE`, which the function of `modify` returns to delete the register."""
+    DELETE = enum.auto()
+
+
+DELETE = Delete.DELETE

@@ -105,7 +105,10 @@ export async function many(newRequest, method, bucket, given, options) {
   const shared = protocolOptions(`${method}Many`, options);
   const withContext = splitOptions(shared)[1]; // nothing is read then
   const rows = several(given).map((each) => itemOf(method, each));
-  const winners = method === 'put' && (shared.overwrite || shared.lww) ? winnersOf(rows, shared) : rows;
+  const repeats = method === 'put' && new Set(rows.map(({ key }) => key.toString('latin1'))).size < rows.length;
+  // The bucket's default needs a connection. If there is none, the puts fail for themselves.
+  const lww = repeats && await newRequest([name, rows[0].key], { ...shared }).isLww().catch(() => false);
+  const winners = repeats ? winnersOf(rows, { ...shared, lww }) : rows;
   const items = rows.filter((row, index) => row === winners[index]);
   checkTimeout(shared.timeout_ms ?? 1);
   const run = (/** @type {Item} */ { key, value, own }) => {

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 from .._batches.registers import rows
 from .._errors import ShoalError, warn
 from .._options import KNOWN, Options, check_options
-from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
+from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
                       RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
                       RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
@@ -65,8 +65,8 @@ class _Handle(Generic[R]):
                 each if isinstance(each, ShoalError) else self._register(each) for each in error.results]
             raise
 
-    def _changed(self, value: Any) -> Data | None:
-        return None if value is None else self._encode(value)
+    def _changed(self, value: Any) -> Data | Delete | None:
+        return cast(Delete | None, value) if value is None or value is DELETE else self._encode(value)
 
     def _decode(self, value: bytes | None) -> Any:
         return self._codec.loads(value) if self._codec and value is not None else value
@@ -174,7 +174,7 @@ class AsyncBucketRegisters(_Handle[AsyncRegisters]):
 
     async def modify(self, key: Data, change: Callable[[Any], Any],
                      **options: Unpack[ExpiryOptions]) -> DecodedRegister:
-        async def encoded(value: bytes | None) -> Data | None:
+        async def encoded(value: bytes | None) -> Data | Delete | None:
             changed = change(self._decode(value))
             return self._changed(await changed if isinstance(changed, Awaitable) else changed)
 

@@ -12,7 +12,7 @@ from .._request import Request
 from .._steps import Returned, Steps, follow, follow_async, pauses
 from .._system import new_request_id, now
 from .._turns import STALL_S, Turn
-from .._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
+from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
                       RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
                       RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
@@ -96,6 +96,11 @@ class RegisterCalls:
         while True:
             seen = yield self.get(bucket, key, time_left())
             value = yield Returned(change(seen.value))
+            if value is None and seen.version:
+                warn('the function of modify has returned None, which deletes the register; return the new '
+                     'value, or shoal.DELETE if that is meant')
+            if value is DELETE:
+                value = None
             if value is None and not seen.version:
                 return Register(None, 0)
             write = {'if_match': seen.version, **time_left()}
@@ -161,10 +166,12 @@ class Registers:
         """A sum past `min` or `max` is a Conflict. The expiry counts only if this creates the register."""
         return cast(Sum, self._run(self._calls.add(bucket, key, amount, options)))
 
-    def modify(self, bucket: Data, key: Data, change: Callable[[bytes | None], Data | None],
+    def modify(self, bucket: Data, key: Data, change: Callable[[bytes | None], Data | Delete | None],
                **options: Unpack[ExpiryOptions]) -> Register:
-        """Replaces the value with change(value); None stands for an absent register. `change` may run
-        several times, and one of its results is stored. The timeout covers all rounds."""
+        """Replaces the value with change(value), which gets None if the register is absent. To delete
+        the register, return `shoal.DELETE`. None deletes it too, but with a warning, because that is what
+        a forgotten `return` gives. `change` may run several times, and one of its results is stored. The
+        timeout covers all rounds."""
         return follow(self._calls.modify(bucket, key, change, options), self._run)
 
     def list(self, bucket: Data | None = None, *, prefix: Data = b'', values: bool = False,
@@ -220,7 +227,7 @@ class AsyncRegisters:
         return cast(Sum, await self._run(self._calls.add(bucket, key, amount, options)))
 
     async def modify(self, bucket: Data, key: Data,
-                     change: Callable[[bytes | None], Data | None | Awaitable[Data | None]],
+                     change: Callable[[bytes | None], Data | Delete | None | Awaitable[Data | Delete | None]],
                      **options: Unpack[ExpiryOptions]) -> Register:
         return await follow_async(self._calls.modify(bucket, key, change, options), self._run)
 
