@@ -75,6 +75,7 @@ tool_program_sources = files(
   'commands/cluster_key.c',
   'commands/gateway.c',
   'commands/get_put.c',
+  'commands/identity.c',
   'commands/list.c',
   'commands/lock.c',
   'commands/register.c',

@@ -23,7 +23,8 @@ struct key_ids {
 };
 
 static_assert(sizeof(prologue_label) + CLUSTER_NAME_SIZE_MAX <= 128, "the prologue's buffer");
-static_assert(3 * NOISE_KEY_SIZE + 2 * NOISE_TAG_SIZE + 1 + IDS_SIZE_MAX <= CHANNEL_SHAKE_SIZE_MAX,
+static_assert(3 * NOISE_KEY_SIZE + 2 * NOISE_TAG_SIZE + 1 + IDS_SIZE_MAX + 8 <=
+                  CHANNEL_SHAKE_SIZE_MAX,
               "the longest handshake message");
 
 static int fail(struct channel *channel, const char *why)
@@ -70,7 +71,23 @@ static bool ids_read(struct reader *reader, struct key_ids *ret_ids)
         return false;
     for (unsigned i = 0; i < ret_ids->count; i++)
         ret_ids->at[i] = reader_u32(reader);
-    return !reader->failed && reader->rest.size == 0;
+    return !reader->failed;
+}
+
+static void append_adopted_id(const struct channel *channel, struct buffer *payload)
+{
+    if (channel->adopted_id != 0)
+        buffer_append_u64(payload, channel->adopted_id);
+}
+
+/* The end of a handshake message is empty, or has the id that the peer has adopted. The handshake
+ * only succeeds if the peer has the cluster key, with which it could pose as any node in gossip. */
+static bool read_adopted_id(struct channel *channel, struct reader reader)
+{
+    if (reader.rest.size == 0)
+        return true;
+    channel->peer_id = reader_u64(&reader);
+    return !reader.failed && reader.rest.size == 0 && channel->peer_id != 0;
 }
 
 static void ids_text(const struct key_ids *ids, char ret_text[static IDS_TEXT_SIZE])
@@ -127,12 +144,13 @@ static int answer_ids(struct channel *channel, struct bytes payload, struct buff
     unsigned chosen = 0;
     int r;
 
-    if (!ids_read(&reader, &theirs))
+    if (!ids_read(&reader, &theirs) || reader.rest.size > 0)
         return fail(channel, "the peer's first message is malformed");
     while (chosen < theirs.count && !(key = key_ring_find(channel->keys, theirs.at[chosen])))
         chosen++;
     buffer_append_u8(&answer, (uint8_t)(key ? chosen : CHOSEN_NONE));
     ids_append(channel->keys, &answer);
+    append_adopted_id(channel, &answer);
     r = write_shake(channel, buffer_bytes(&answer), wire);
     if (r != 0)
         return r;
@@ -145,24 +163,27 @@ static int answer_ids(struct channel *channel, struct bytes payload, struct buff
 /* The initiator's. */
 static int take_choice(struct channel *channel, struct bytes payload, struct buffer *wire)
 {
+    CLEANUP(buffer_fini) struct buffer last = {0};
     struct reader reader = {.rest = payload};
     unsigned chosen = reader_u8(&reader);
     struct key_ids theirs;
 
-    if (!ids_read(&reader, &theirs))
+    if (!ids_read(&reader, &theirs) || !read_adopted_id(channel, reader))
         return fail(channel, "the peer's answer is malformed");
     if (chosen == CHOSEN_NONE)
         return fail_without_common_key(channel, &theirs);
     if (chosen >= channel->keys->count)
         return fail(channel, "the peer's answer is malformed");
     choose_key(channel, &channel->keys->at[chosen]);
-    return write_shake(channel, bytes_of(NULL, 0), wire);
+    append_adopted_id(channel, &last);
+    return write_shake(channel, buffer_bytes(&last), wire);
 }
 
 static void finish(struct channel *channel)
 {
     channel->keys = NULL;
-    channel->peer_id = digest64(bytes_of(noise_remote_static(&channel->noise), NOISE_KEY_SIZE));
+    if (channel->peer_id == 0)
+        channel->peer_id = digest64(bytes_of(noise_remote_static(&channel->noise), NOISE_KEY_SIZE));
 }
 
 /* What could not be read, in the words that help most. */
@@ -190,7 +211,7 @@ static int take_shake(struct channel *channel, struct bytes record, struct buffe
         r = take_choice(channel, buffer_bytes(&payload), wire);
     else if (noise_turn(&channel->noise) == NOISE_WRITE)
         r = answer_ids(channel, buffer_bytes(&payload), wire);
-    else if (payload.size > 0)
+    else if (!read_adopted_id(channel, (struct reader){.rest = buffer_bytes(&payload)}))
         r = fail(channel, "the peer's last handshake message is malformed");
     if (r == 0 && noise_turn(&channel->noise) == NOISE_DONE)
         finish(channel);
@@ -288,7 +309,10 @@ void channel_init(struct channel *channel, const struct channel_config *config, 
     int r;
 
     assert(config->keys->count > 0);
-    *channel = (struct channel){.keys = config->keys, .initiator = config->initiator};
+    *channel =
+        (struct channel){.keys = config->keys,
+                         .initiator = config->initiator,
+                         .adopted_id = config->identity->adopted ? config->identity->node_id : 0};
     buffer_append(&prologue, prologue_label, sizeof(prologue_label));
     buffer_append(&prologue, config->cluster_name.data, config->cluster_name.size);
     noise_init(&channel->noise, &(struct noise_config){

@@ -36,6 +36,7 @@ struct channel {
     bool sends_aes;
     uint32_t aes_records_left; /* under the present key */
     uint32_t key_id;           /* once it is chosen */
+    uint64_t adopted_id;       /* this node's (identity.h); 0: it has its own */
     uint64_t peer_id;
     struct buffer kept; /* the beginning of a record */
     char why[CHANNEL_WHY_SIZE];
@@ -66,8 +67,8 @@ void channel_prefer_aes(struct channel *channel);
 /* One sentence for people; empty unless it failed. */
 const char *channel_why(const struct channel *channel);
 
-/* When it is open: the peer's node id, proven, and the key under which the channel was opened (to
- * end channels whose key has left the ring). */
+/* When it is open: the peer's node id, proven or adopted (identity.h), and the key under which the
+ * channel was opened (to end channels whose key has left the ring). */
 uint64_t channel_peer_id(const struct channel *channel);
 uint32_t channel_key_id(const struct channel *channel);
 

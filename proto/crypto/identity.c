@@ -8,6 +8,7 @@
 
 static const char head_label[] = "shoal identity 1\nname = ";
 static const char secret_label[] = "secret = ";
+static const char id_label[] = "id = ";
 static const char check_label[] = "check = ";
 
 static bool derive(struct identity *identity)
@@ -31,6 +32,13 @@ int identity_init(struct identity *identity, const char *name,
     memcpy(identity->name, name, size);
     memcpy(identity->secret_key, secret_key, IDENTITY_KEY_SIZE);
     return derive(identity) ? 0 : IDENTITY_E_INVALID;
+}
+
+void identity_adopt(struct identity *identity, uint64_t node_id)
+{
+    assert(node_id != 0);
+    identity->node_id = node_id;
+    identity->adopted = true;
 }
 
 void hex_append(struct buffer *buffer, struct bytes bytes)
@@ -59,12 +67,12 @@ static void append_string(struct buffer *buffer, const char *string)
     buffer_append(buffer, string, strlen(string));
 }
 
-static void append_check(struct buffer *buffer)
+static void append_number(struct buffer *buffer, const char *label, uint64_t number)
 {
     uint8_t bytes[8];
 
-    bytes_store_big64(bytes, digest64(buffer_bytes(buffer)));
-    append_string(buffer, check_label);
+    bytes_store_big64(bytes, number);
+    append_string(buffer, label);
     hex_append(buffer, bytes_of(bytes, sizeof(bytes)));
     append_string(buffer, "\n");
 }
@@ -79,7 +87,9 @@ void identity_encode(const struct identity *identity, struct buffer *buffer)
     append_string(&text, secret_label);
     hex_append(&text, bytes_of(identity->secret_key, IDENTITY_KEY_SIZE));
     append_string(&text, "\n");
-    append_check(&text);
+    if (identity->adopted)
+        append_number(&text, id_label, identity->node_id);
+    append_number(&text, check_label, digest64(buffer_bytes(&text)));
     buffer_append(buffer, text.data, text.size);
     sodium_memzero(text.data, text.size);
     buffer_fini(&text);
@@ -88,6 +98,21 @@ void identity_encode(const struct identity *identity, struct buffer *buffer)
 static bool skip(struct reader *reader, const char *string)
 {
     return bytes_equal(reader_bytes(reader, strlen(string)), bytes_of_string(string));
+}
+
+/* A line that is malformed is left out, so the file does not encode to the same bytes. */
+static void read_adopted_id(struct reader reader, struct identity *identity)
+{
+    uint8_t bytes[8];
+    uint64_t id = 0;
+
+    if (!skip(&reader, id_label) ||
+        !hex_decode(text_file_next_line(&reader.rest), bytes, sizeof(bytes)))
+        return;
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        id = id << 8 | bytes[i];
+    if (id != 0)
+        identity_adopt(identity, id);
 }
 
 /* Everything is there, and encodes to the same bytes: so no second reading of it exists. */
@@ -108,6 +133,7 @@ int identity_decode(struct bytes text, struct identity *ret_identity)
     secret = text_file_next_line(&reader.rest);
     if (!hex_decode(secret, identity.secret_key, IDENTITY_KEY_SIZE) || !derive(&identity))
         return IDENTITY_E_INVALID;
+    read_adopted_id(reader, &identity);
     identity_encode(&identity, &again);
     same = bytes_equal(buffer_bytes(&again), text);
     sodium_memzero(again.data, again.size);

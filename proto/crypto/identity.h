@@ -6,7 +6,11 @@
  *     shoal identity 1
  *     name = NAME
  *     secret = 64 hexadecimal digits
- *     check = 16 hexadecimal digits: digest64 of all bytes before this line */
+ *     check = 16 hexadecimal digits: digest64 of all bytes before this line
+ *
+ * A node that stands in for a lost machine has a new key pair, but *adopts* the old id, and says so
+ * in its handshakes. Its file has the line `id = 16 hexadecimal digits` before `check`. Releases
+ * before 0.5 refuse both that file and those handshakes. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -15,6 +19,7 @@ enum { IDENTITY_NAME_SIZE_MAX = 63, IDENTITY_KEY_SIZE = 32 };
 
 struct identity {
     uint64_t node_id; /* never 0 */
+    bool adopted;     /* the id is not the digest of the public key */
     char name[IDENTITY_NAME_SIZE_MAX + 1];
     uint8_t public_key[IDENTITY_KEY_SIZE];
     uint8_t secret_key[IDENTITY_KEY_SIZE];
@@ -26,6 +31,8 @@ enum identity_outcome { IDENTITY_E_INVALID = 1 };
  * characters. IDENTITY_E_INVALID: of this secret no identity can be made; draw another. */
 MUST_CHECK int identity_init(struct identity *identity, const char *name,
                              const uint8_t secret_key[static IDENTITY_KEY_SIZE]);
+
+void identity_adopt(struct identity *identity, uint64_t node_id);
 
 /* Appends the file's content. */
 void identity_encode(const struct identity *identity, struct buffer *buffer);

@@ -162,6 +162,17 @@ static void test_each_learns_who_the_other_is(void **state)
                      fixture->dialler.identity.node_id);
 }
 
+static void test_an_adopted_id_is_told_in_both_directions(void **state)
+{
+    struct fixture *fixture = *state;
+
+    identity_adopt(&fixture->dialler.identity, 7);
+    identity_adopt(&fixture->acceptor.identity, UINT64_MAX);
+    open_with_one_key(fixture);
+    assert_int_equal(channel_peer_id(&fixture->dialler.channel), UINT64_MAX);
+    assert_int_equal(channel_peer_id(&fixture->acceptor.channel), 7);
+}
+
 static void test_bytes_may_arrive_one_by_one(void **state)
 {
     struct fixture *fixture = *state;
@@ -546,6 +557,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_both_sides_read_what_the_other_wrote),
         cmocka_unit_test(test_each_learns_who_the_other_is),
+        cmocka_unit_test(test_an_adopted_id_is_told_in_both_directions),
         cmocka_unit_test(test_bytes_may_arrive_one_by_one),
         cmocka_unit_test(test_the_first_words_may_follow_the_handshake_at_once),
         cmocka_unit_test(test_much_goes_in_few_records),
