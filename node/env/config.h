@@ -88,7 +88,8 @@ struct node_config {
     unsigned loop;                                  /* the index of this loop */
     struct address node_address;                    /* links and datagrams reach this node here */
     char client_host_port[NODE_ADVERTISE_SIZE_MAX]; /* clients that route reach it here */
-    bool has_seeds;
+    bool
+        has_seeds; /* it stays true if a reload removes them, or a new node would found a cluster */
     bool trust_store;           /* --trust-store: this start is no restore */
     const uint8_t *cluster_key; /* CLUSTER_KEY_SIZE bytes, or NULL for insecure = true */
     struct bytes auth_file;     /* content of client_auth_file; data NULL: clients need no token */

@@ -38,7 +38,7 @@ static const struct setting table[] = {
      "copies of each key"},
     {"expect", START, SETTING_NAMES, AT(expect), 1, NODE_NAME_SIZE_MAX, {0},
      "name of a node that the first layout waits for; repeat it"},
-    {"seed", START, SETTING_HOST_PORTS, AT(seeds), 0, 0, {0},
+    {"seed", LIVE, SETTING_HOST_PORTS, AT(seeds), 0, 0, {0},
      "node port of another node, to find the cluster; repeat it"},
     {"join", START, SETTING_BOOLEAN, AT(join), 0, 0, {.number = false},
      "a new node adds itself to the running cluster of its seeds, as by `shoal add`"},
@@ -197,6 +197,7 @@ void settings_encode_live(const struct node_config *config, struct buffer *buffe
         if (is_live_number(&table[i]))
             buffer_append_u64(buffer, setting_number(&table[i], config));
     }
+    buffer_append_u8(buffer, config->has_seeds);
     buffer_append(buffer, &config->chosen, sizeof(config->chosen));
     buffer_append(buffer, config->buckets, config->bucket_count * sizeof(*config->buckets));
 }
@@ -209,6 +210,7 @@ void settings_take_live(struct node_config *config, struct bytes encoded)
         if (is_live_number(&table[i]))
             setting_set_number(&table[i], config, reader_u64(&reader));
     }
+    config->has_seeds |= reader_u8(&reader);
     assert(reader.rest.size >= sizeof(config->chosen));
     memcpy(&config->chosen, reader_bytes(&reader, sizeof(config->chosen)).data,
            sizeof(config->chosen));

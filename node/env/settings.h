@@ -62,6 +62,6 @@ void setting_set_number(const struct setting *setting, struct node_config *confi
 /* A set of settings has a bit for each row. Returns the name of its lowest. */
 const char *settings_first_name(uint64_t settings);
 
-/* The live numbers, `chosen` and the buckets, for another thread of this process. */
+/* The live numbers, `has_seeds`, `chosen` and the buckets, for another thread of this process. */
 void settings_encode_live(const struct node_config *config, struct buffer *buffer);
 void settings_take_live(struct node_config *config, struct bytes encoded); /* it owns its buckets */

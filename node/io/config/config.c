@@ -400,6 +400,32 @@ static void warn_ignored(struct config *config)
         config_warn(config, "loop_port_step", "loops is 1");
 }
 
+/* For these sizes, 0 means automatic or unlimited, so the table cannot have their minimum. A value
+ * below it nearly always lacks its unit. */
+static void check_least_sizes(const struct config *config, char *errors)
+{
+    const struct {
+        const char *key, *zero_means;
+        unsigned least_kib;
+    } sizes[] = {{"memory_max", "75 % of the available memory", 1024 * config->node.loops},
+                 {"repair_bytes_per_second", "no limit", 1},
+                 {"wan_rate", "no limit", 1}};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(sizes); i++) {
+        const struct setting *setting = setting_find(sizes[i].key);
+        const uint64_t bytes = setting_number(setting, &config->node);
+
+        if (bytes > 0 && bytes / 1024 < sizes[i].least_kib) {
+            config_invalid(errors,
+                           "%s: %s = %" PRIu64
+                           " B: a node cannot work with less than %u KiB; give a "
+                           "unit, as in 512 MiB, or 0 for %s",
+                           config->origins[index_of(setting)].text, setting->key, bytes,
+                           sizes[i].least_kib, sizes[i].zero_means);
+        }
+    }
+}
+
 int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE])
 {
     ret_error[0] = '\0';
@@ -422,6 +448,12 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
                        "one value",
                        config->node.object_bytes_max, config->node.value_bytes_max);
     }
+    if (config->node.inflight_bytes_max < config->node.value_bytes_max) {
+        config_invalid(ret_error,
+                       "inflight_bytes_max = %" PRIu64 " is less than value_bytes_max = %" PRIu64
+                       ": a node would refuse large values whenever it has any other request",
+                       config->node.inflight_bytes_max, config->node.value_bytes_max);
+    }
     if (config->node.stop_timeout_ms == 0) {
         config_invalid(ret_error, "stop_timeout = 0: a node needs time to finish its requests and "
                                   "tell the others; the default is 10 s");
@@ -432,6 +464,7 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
                 config_invalid(ret_error, "expect = %s is there twice", config->node.expect.at[i]);
         }
     }
+    check_least_sizes(config, ret_error);
     check_ports(&config->node, ret_error);
     check_key(&config->node, ret_error);
     check_tls(config, ret_error);

@@ -83,6 +83,8 @@ MUST_CHECK int config_check_names(const struct config *config,
 
 /* The set of the settings that `file` sets, and to which `all` gives another value. */
 uint64_t config_overridden(const struct config *file, const struct config *all);
+/* The settings that differ in `fresh`, and that only a start can change. */
+uint64_t config_needs_restart(const struct config *config, const struct config *fresh);
 /* Exchanges the live settings and the buckets of the two. Sets `applied` and `needs_restart`. */
 void config_take_live(struct config *config, struct config *fresh, struct reload_report *report);
 

@@ -302,13 +302,14 @@ static void log_sockets(const struct setup *setup)
     }
 }
 
-int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
+int setup_begin(struct setup *setup, const struct config *config, enum setup_mode mode,
                 char ret_error[static NODE_ERROR_SIZE])
 {
     int r;
 
-    *setup = (struct setup){
-        .config = config, .dry_run = dry_run, .data = {.directory = -1, .store = -1, .lock = -1}};
+    *setup = (struct setup){.config = config,
+                            .dry_run = mode != SETUP_START,
+                            .data = {.directory = -1, .store = -1, .lock = -1}};
     for (unsigned i = 0; i < LOOPS_MAX; i++)
         setup->stores[i].data = setup->data;
     setup->node = config->node;
@@ -320,7 +321,7 @@ int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
     setup->node.aes = noise_has_aes();
     boot_id_read(setup->node.boot_id);
     draw(&setup->node);
-    r = setup_addresses(setup, ret_error);
+    r = mode == SETUP_DRY_RUN_WITHOUT_ADDRESSES ? 0 : setup_addresses(setup, ret_error);
     if (r == 0)
         r = read_keys(setup, ret_error);
     if (r == 0)
@@ -333,7 +334,7 @@ int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
 int setup_init(struct setup *setup, struct setup_settings *settings,
                char ret_error[static NODE_ERROR_SIZE])
 {
-    int r = setup_begin(setup, &settings->config, false, ret_error);
+    int r = setup_begin(setup, &settings->config, SETUP_START, ret_error);
 
     setup->settings = settings;
     if (r == 0) {

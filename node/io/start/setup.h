@@ -30,6 +30,8 @@ struct setup_settings {
     char **arguments;
 };
 
+enum setup_mode { SETUP_START, SETUP_DRY_RUN, SETUP_DRY_RUN_WITHOUT_ADDRESSES };
+
 /* Fields are private. */
 struct setup {
     const struct config *config;     /* the caller's */
@@ -69,9 +71,13 @@ MUST_CHECK int setup_init(struct setup *setup, struct setup_settings *settings,
  * this neither opens its store nor asks whether its ports are free. */
 MUST_CHECK int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_SIZE]);
 
+/* The same for a reload. It checks the addresses only if none of them has a host name. */
+MUST_CHECK int setup_check_restart(const struct config *config,
+                                   char ret_error[static NODE_ERROR_SIZE]);
+
 /* The steps that setup_init and setup_dry_run share: addresses, keys, tokens and the certificate.
  * Call setup_fini afterwards. */
-MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
+MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, enum setup_mode mode,
                            char ret_error[static NODE_ERROR_SIZE]);
 /* A step of setup_begin. Waits up to a minute for each name that does not resolve yet, and for each
  * listening address that the machine does not have yet. */

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The checks of a start, for --print-config. */
+ * The checks of a start, for --print-config and for a reload. */
 #include "node/io/net/net.h"
 #include "node/io/start/setup.h"
+
+#include <arpa/inet.h>
 
 static int check_local(const char *setting, const struct address *address, char *ret_error)
 {
@@ -32,10 +34,10 @@ static int check_data(struct setup *setup, char *ret_error)
     return r;
 }
 
-int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_SIZE])
+static int check_start(const struct config *config, enum setup_mode mode, char *ret_error)
 {
     struct setup setup;
-    int r = setup_begin(&setup, config, true, ret_error);
+    int r = setup_begin(&setup, config, mode, ret_error);
 
     if (r == 0)
         r = check_data(&setup, ret_error);
@@ -47,4 +49,30 @@ int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_
         r = check_local("listen_admin", &setup.admin_address, ret_error);
     setup_fini(&setup);
     return r;
+}
+
+int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_SIZE])
+{
+    return check_start(config, SETUP_DRY_RUN, ret_error);
+}
+
+static bool needs_lookup(const char *host_port)
+{
+    char host[NET_HOST_SIZE];
+    struct in6_addr address;
+    uint16_t port;
+
+    return net_split(host_port, host, &port) && strcmp(host, "*") != 0 &&
+           inet_pton(AF_INET, host, &address) != 1 && inet_pton(AF_INET6, host, &address) != 1;
+}
+
+/* A slow name server would block the thread of gossip, and the node would be taken for dead. */
+int setup_check_restart(const struct config *config, char ret_error[static NODE_ERROR_SIZE])
+{
+    const struct node_config *node = &config->node;
+    const bool has_names = needs_lookup(node->listen_node) || needs_lookup(node->advertise_node) ||
+                           needs_lookup(node->listen_client) || needs_lookup(node->listen_admin);
+
+    return check_start(config, has_names ? SETUP_DRY_RUN_WITHOUT_ADDRESSES : SETUP_DRY_RUN,
+                       ret_error);
 }

@@ -36,11 +36,18 @@ static int read_settings(struct setup_settings *settings, char *ret_error)
         config_read_flags(&all, settings->count, settings->arguments, ret_error) != 0 ||
         config_check(&all, ret_error) != 0)
         return CONFIG_E_INVALID;
+    if (config_needs_restart(&settings->config, &all) && setup_check_restart(&all, ret_error) != 0)
+        return CONFIG_E_INVALID;
     settings->report.overridden = config_overridden(&file, &all);
     config_take_live(&settings->config, &all, &settings->report);
     if (settings->report.applied | settings->report.needs_restart)
         setup_log_warnings(&all);
     return 0;
+}
+
+static uint64_t bit_of(const char *key)
+{
+    return UINT64_C(1) << (setting_find(key) - setting_at(0));
 }
 
 /* `setup->node` borrows its lists and buckets from the settings. */
@@ -58,13 +65,13 @@ static void derive_node(struct setup *setup)
                    sizeof(struct config_list));
         }
     }
+    setup->node.has_seeds |= given->seeds.count > 0;
     setup->node.buckets = given->buckets;
     setup->node.bucket_count = given->bucket_count;
     setup_memory(setup);
     setup_port_limits(setup);
     if (setup->node.memory_max != memory_max) /* perhaps the control group's limit has changed */
-        setup->settings->report.applied |= UINT64_C(1)
-                                           << (setting_find("memory_max") - setting_at(0));
+        setup->settings->report.applied |= bit_of("memory_max");
 }
 
 static void tell_threads(struct setup *setup, struct control_loop *control)
@@ -85,6 +92,8 @@ static void tell_threads(struct setup *setup, struct control_loop *control)
     feed_event(&control->feed,
                (struct event){.kind = EVENT_SETTINGS, .bytes = buffer_bytes(&live)});
     control->stop_timeout_ms = share.stop_timeout_ms;
+    if (setup->settings->report.applied & bit_of("seed"))
+        resolver_renew(&control->resolver);
 }
 
 static void log_names(enum log_level level, const char *event, uint64_t settings, const char *hint)

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import random
+import shlex
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -41,6 +42,25 @@ def filled(node, count):
                                    for key in keys]):
         assert not isinstance(answer, Refused), answer
     return keys
+
+
+LEAST_MEMORY = '1 MiB'  # for memory_max
+
+
+def overfill(node, count=20000, w='all'):
+    """Stores keys of which a node with LEAST_MEMORY cannot hold two thirds. Returns their number."""
+    pairs = [[str(number), ''] for number in range(count)]
+    for at in range(0, count, 1000):
+        node.call('put_many', 'ballast', pairs[at:at + 1000], {'w': w, 'timeout_ms': 20000})
+    return count
+
+
+def paste_advice(node, words, *more):
+    """Runs the command with these words that `shoal status` advises, as a shell would."""
+    line, = [each for each in command(node, 'status').splitlines() if f': shoal {words}' in each]
+    done = shoal(*shlex.split(line.rpartition(': shoal ')[2]), *more, timeout=3 * SLOW_S)
+    assert done.returncode == 0, (line, done, command(node, 'status'))
+    return done.stdout
 
 
 @contextlib.contextmanager

@@ -6,8 +6,8 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from clients.test_tool_output import on_terminal
-from harness.changes import (check_members, command, filled, grow_and_shrink, move_twice, newcomers,
-                             plain_load, wait_away)
+from harness.changes import (LEAST_MEMORY, check_members, command, filled, grow_and_shrink, move_twice,
+                             newcomers, overfill, paste_advice, plain_load, wait_away)
 from harness.cluster import SHOAL, environment, free_port, refused, run, shoal, wait_until, wait_whole
 from operations import test_loops
 from operations.test_admin import metrics
@@ -78,9 +78,9 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
 
 def test_a_change_is_planned_shown_and_cancelled(cluster):
     nodes = first, _, away = cluster.start('abc', **SMALL)
-    keys = filled(first, 100)
+    keys, ballast = filled(first, 100), overfill(first)
     port = free_port()
-    new, = newcomers(cluster, first, 'd', listen_admin=f'127.0.0.1:{port}', memory_max='1 B')
+    new, = newcomers(cluster, first, 'd', listen_admin=f'127.0.0.1:{port}', memory_max=LEAST_MEMORY)
     new.admin_port = port
     plan = command(first, 'add d --plan --json')
     copies = plan['copies']
@@ -115,20 +115,20 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
         assert next(stages) == 'copying'
         assert 'is cancelled' in command(first, 'cancel --wait')
         assert 'stable' in stages
-    check_members(nodes, keys)
+    check_members(nodes, keys, ballast)
 
 
 def test_status_advises_a_cancel_for_a_new_node_that_is_away(cluster):
     nodes = first, _ = cluster.start('ab', **SMALL)
-    keys = filled(first, 20)
-    new, = newcomers(cluster, first, 'c', memory_max='1 B')
+    keys, ballast = filled(first, 20), overfill(first)
+    new, = newcomers(cluster, first, 'c', memory_max=LEAST_MEMORY)
     command(first, 'add c')
     wait_until('c copies', lambda: first.status()['epoch']['stage'] == 'copying')
     new.stop()
     wait_away(first, 'c')
     assert 'give it up with: shoal cancel' in command(first, 'status')
-    assert 'being cancelled' in command(first, 'cancel')
-    check_members(nodes, keys)
+    assert 'being cancelled' in paste_advice(first, 'cancel')
+    check_members(nodes, keys, ballast)
 
 
 def test_status_tells_a_cancelled_change_from_a_complete_one(cluster):

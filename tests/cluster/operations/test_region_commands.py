@@ -2,9 +2,10 @@
 """`shoal region` on real processes, and what nodes say about regions."""
 import struct
 
-from harness.changes import command, filled, newcomers, plain_load
+from harness.changes import (LEAST_MEMORY, command, filled, newcomers, overfill, paste_advice, plain_load,
+                             wait_away)
 from harness.cluster import Refused, free_port, patiently, refused, run, wait_until, wait_whole
-from harness.soak_faults import BUCKET, in_bursts
+from harness.soak_faults import BUCKET, Key, in_bursts
 from operations.test_admin import ask, metrics
 from operations.test_released import FIRST_WITH_EXPORT, check_values, start, unpacked
 
@@ -124,8 +125,7 @@ def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
         assert words in text, text
 
     assert 'u1 is away' in command(first, 'region remove us', code=2)
-    assert 'RISK: writes that only the region us has' in command(
-        first, 'region remove us --lost --force --plan')
+    assert 'RISK: writes that only the region us has' in paste_advice(first, 'region remove')
     assert '--force accepts this' in command(first, 'region remove us --lost', code=2)
     assert 'complete' in command(first, 'region remove us --lost --force --wait')
     assert list(regions(first)) == ['eu']
@@ -136,6 +136,38 @@ def test_a_region_that_is_away_is_shown_and_can_be_given_up(cluster):
     lost.settings['region'] = 'us'
     lost.start()
     wait_until('it knows that it was removed', lambda: lost.status()['state'] == 'removed')
+
+
+def test_a_lost_machine_is_replaced_while_a_region_is_away(cluster):
+    nodes = first, second, lost, *far = cluster.add_group(['e1', 'e2', 'e3', 'u1', 'u2'], n_max=2)
+    for node in nodes:
+        node.settings['region'] = {'e': 'eu', 'u': 'us'}[node.name[0]]
+        node.start()
+    wait_whole(nodes)
+    keys = filled(first, 100)
+    before = lost.status()
+    assert 'e3 is running' in command(first, 'identity e3', code=2)
+    assert 'no member is called' in command(first, 'identity e4', code=2)
+    for node in *far, lost:
+        node.stop()
+        wait_away(first, node.name)
+    assert 'u1 may only be cut off' in command(first, 'identity u1', code=2)
+
+    new = cluster.add('e3', region='eu', n_max=2, seed=first.settings['seed'])
+    new.data.mkdir(mode=0o700, parents=True)
+    (new.data / 'identity').write_text(paste_advice(first, 'identity e3'))
+    new.start()
+    wait_until('it has the old copies', lambda: new.status()['keys'] == before['keys'])
+    assert new.status()['id'] == before['id']
+    keys += [Key('later', {b'v'})]
+    patiently(new.call, 'put', BUCKET, 'later', b'v', {'w': 'all'})
+    for node in far:
+        node.start()
+    wait_whole([first, second, new, *far])
+    wait_until('it has caught up', lambda: not new.status()['catching_up'])
+    command(first, 'repair --wait')
+    for node in new, far[0]:
+        check_keys(node, keys)
 
 
 def test_a_copying_region_is_not_ready_and_a_member_keeps_its_region(cluster):
@@ -167,8 +199,8 @@ def test_a_copying_region_is_not_ready_and_a_member_keeps_its_region(cluster):
 
 def test_a_region_that_is_being_added_is_named_when_it_stops_registers(cluster):
     first, _ = cluster.start('ab', n_max=1, partitions=16)
-    new, = newcomers(cluster, first, ['u1'], n_max=1, region='us', memory_max='1 B')
-    filled(first, 20)
+    new, = newcomers(cluster, first, ['u1'], n_max=1, region='us', memory_max=LEAST_MEMORY)
+    overfill(first)
     assert 'If it cannot be reached, all registers stop' in command(first, 'region add us u1')
     wait_until('it copies', new.serves)
     new.stop()

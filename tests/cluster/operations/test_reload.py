@@ -8,7 +8,8 @@ import signal
 import threading
 
 from clients.test_auth import Tokens
-from harness.cluster import Refused, patiently, refused, run, shoal, shoald, wait_until
+from harness.changes import LEAST_MEMORY, overfill
+from harness.cluster import Refused, free_port, patiently, refused, run, shoal, shoald, wait_until
 from operations.test_admin import ask, metrics, started
 
 # Another value for every setting that --help marks as live.
@@ -18,7 +19,7 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
         'waiting_requests_max': 1, 'read_repair_chance': '0 %', 'memory_max': '200 MiB',
         'repair_bytes_per_second': '1 MiB', 'wan_rate': '1 MiB', 'unsynced_bytes_max': '4 MiB',
         'hint_bytes_max': '1 MiB', 'log_level': 'error', 'slow_request': '1 ms', 'stop_timeout': '20 s',
-        'compression': 'true'}
+        'compression': 'true', 'seed': None}
 
 
 def write(node, sections='', **settings):
@@ -41,6 +42,7 @@ def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     assert {flag.replace('-', '_') for flag in marked} == set(LIVE)
     node, = started(cluster, 'a', loops=2)
     before = node.status()
+    LIVE['seed'] = f'127.0.0.1:{free_port()}'
     done = reload(node, **LIVE)
     assert set(done['applied']) == set(LIVE) and not done['needs_restart'], done
     status = node.status()
@@ -48,7 +50,7 @@ def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     assert (status['limits']['connection_requests'], status['limits']['connection_bytes']) == (7, 1 << 20)
     for key in range(20):  # in both loops
         refused('too_large', '2048', node.call, 'put', 'b', str(key), 'v' * 3000)
-    assert 'code=too_large' not in node.log() and 'settings-changed settings=epoch_ms,' in node.log()
+    assert 'code=too_large' not in node.log() and 'settings-changed settings=seed,epoch_ms,' in node.log()
     assert json.loads(ask(node, '/dashboard.json')[1])['shows_names']
     assert reload(node)['applied'] == []
 
@@ -71,9 +73,11 @@ def test_the_store_follows_new_limits(cluster):
     wait_until('hints are refused', lambda: call('put', 'b', next(keys), 'v') and
                any('hints-refused' in node.log() for node in nodes))
     assert hints() == 0
+    overfill(nodes[0], w=1)
+    wait_until('all have their share', lambda: all(node.status()['keys'] > 13000 for node in nodes))
     for node in nodes:
-        reload(node, hint_bytes_max=None, memory_max='1 KiB')
-    refused('memory_full', '', call, 'put', 'b', 'new', 'v')
+        reload(node, hint_bytes_max=None, memory_max=LEAST_MEMORY)
+    refused('memory_full', 'add nodes or memory', call, 'put', 'b', 'new', 'v')
     for node in nodes:
         reload(node, memory_max=None)
     wait_until('a hint is kept', lambda: call('put', 'b', next(keys), 'v') and hints())
@@ -86,6 +90,11 @@ def test_a_bad_file_changes_nothing(cluster):
     for text, words in ((good + 'sibling_max = 1\n', "did you mean 'siblings_max'"),
                         (good + 'value_bytes_max = 8 MiB\nobject_bytes_max = 1 MiB\n', 'is less than'),
                         (good + '[bucket b]\nttl_ms = 5\nr = many\n', 'r = many'),
+                        (good + 'memory_max = 512\n', 'cannot work with less than 1024 KiB'),
+                        (good + 'value_bytes_max = 2 MiB\ninflight_bytes_max = 1 MiB\n', 'large values'),
+                        (good + 'wan_rate = 100\n', 'give a unit'),
+                        (good.replace('name = a\n', 'name = b\n'), "belongs to the node named 'a'"),
+                        (good + 'client_auth_file = missing\n', 'missing'),
                         ('', 'data_dir is not set'), (None, 'No such file'), (os.mkfifo, 'is no file')):
         path.unlink(missing_ok=True)
         if text is not None:
@@ -101,6 +110,37 @@ def test_a_bad_file_changes_nothing(cluster):
     node.process.send_signal(signal.SIGHUP)
     wait_until('SIGHUP applies the file', lambda: node.status()['limits']['siblings'] == 6)
     wait_until('the alarm ends', lambda: node.status()['settings_error'] is None)
+
+
+def test_a_corrected_seed_is_used_without_a_restart(cluster):
+    first, = cluster.start('a')
+    new = cluster.add('b', seed=f'127.0.0.1:{free_port()}', join='true').start()
+    wait_until('it waits', lambda: new.status()['state'] == 'joining')
+    assert reload(new, seed=None)['applied'] == ['seed']
+    assert reload(new, seed=f'localhost:{first.node_port}')['applied'] == ['seed']
+    wait_until('it joins', lambda: len(first.call('layout')['members']) == 2)
+
+
+def test_a_cluster_works_at_both_ends_of_the_ranges(cluster):
+    least = {'epoch_ms': 100, 'siblings_max': 1, 'value_bytes_max': '1 KiB', 'object_bytes_max': '1 KiB',
+             'inflight_bytes_max': '1 MiB', 'client_requests_max': 1, 'client_bytes_max': '1 KiB',
+             'waiting_requests_max': 1, 'memory_max': '1 MiB', 'repair_bytes_per_second': '1 KiB',
+             'wan_rate': '1 KiB', 'unsynced_bytes_max': '1 MiB', 'hint_bytes_max': '0 B'}
+    large = {'value_bytes_max': '8 MiB', 'object_bytes_max': '16 MiB', 'inflight_bytes_max': '8 MiB'}
+    most = {**dict.fromkeys([key for key in least if 'bytes' in key], '1024 GiB'), **large,
+            'inflight_bytes_max': '1024 GiB',
+            'memory_max': '1024 GiB', 'wan_rate': '1024 GiB', 'client_requests_max': 1000000,
+            'waiting_requests_max': 1000000, 'epoch_ms': 3600000}
+    nodes = cluster.start('abc', segment_bytes='1 MiB', **least)
+    call, everywhere = nodes[0].call, {'timeout_ms': 20000, 'w': 'all'}
+    wait_until('registers work', lambda: call('register_get', 'b', 'k'))
+    for key, (settings, size) in enumerate([(least, 1 << 10), (large, 8 << 20), (most, 8 << 20)]):
+        for node in nodes:
+            reload(node, **settings)
+        call('put', 'b', str(key), bytes(size), everywhere)
+        assert call('get', 'b', str(key), {'timeout_ms': 20000, 'r': 'all'})['values'] == [bytes(size)]
+        patiently(call, 'register_put', 'b', str(key), bytes(size), {'timeout_ms': 20000})
+        assert call('register_get', 'b', str(key), {'timeout_ms': 20000})['value'] == bytes(size)
 
 
 def test_a_bad_file_keeps_no_token_valid(cluster):

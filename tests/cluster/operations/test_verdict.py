@@ -4,6 +4,7 @@ import json
 import shutil
 import subprocess
 
+from harness.changes import LEAST_MEMORY, overfill
 from harness.cluster import Skipped, free_block, free_port, run, shoal, wait_until, wait_whole
 from harness.regions import delaying, found
 from operations.test_admin import ROOT, ask, with_admin
@@ -155,11 +156,9 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
     for case, (title, text) in zip(CASES, verdicts(answer_of(first), [change for change, _, _ in CASES])):
         assert title == case[1] and case[2] in text, (case, title, text)
 
-    filled = shoal('bench', '--mode=insert', '--requests=5000', '--keys=5000', '--depth=64',
-                   '--node', first.address)
-    assert filled.returncode == 0, filled.stderr
+    overfill(first)
     port = free_port()
-    small = cluster.add('d', seed=first.settings['seed'], memory_max='64 KiB',
+    small = cluster.add('d', seed=first.settings['seed'], memory_max=LEAST_MEMORY,
                         listen_admin=f'127.0.0.1:{port}').start()
     small.admin_port = port
     wait_until('d is seen', lambda: len(first.status()['members']) == 4)
@@ -176,7 +175,7 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
     nodes[2].kill()
     wait_for_events(first, 'c', 'down')
     wait_until('the page offers the command of the tool', lambda: all(
-        'shoal replace c NEW' in text
+        'shoal replace c c' in text
         for text in (verdicts(answer_of(first))[0][1], shoal('status', '--node', first.address).stdout)))
     nodes[2].start()
     wait_for_events(first, 'c', 'down', 'back')
