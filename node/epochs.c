@@ -80,7 +80,9 @@ static uint32_t progress_flags(struct node *node)
     if (has_drained(node))
         flags |= NOTE_HANDED_OVER;
     /* Each start adds a share to counters, and makes the epoch's age count from 0 again. */
-    if (purge.hurry || (purge.may_hurry && replica->crowded_in == epoch->number) ||
+    if (purge.hurry ||
+        (purge.may_hurry &&
+         (replica->crowded_in == epoch->number || headroom_wants_purge(replica))) ||
         (!node->cluster.previous && replica->unfolded_in == epoch->number))
         flags |= NOTE_PURGE_MANY;
     /* cluster_settled needs one more epoch after a change to survive restarts. */

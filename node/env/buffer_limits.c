@@ -47,7 +47,9 @@ struct buffer_limits buffer_limits_of(const struct node_config *config, uint64_t
         .waiting = MIN(room / 16, (uint64_t)WAITING_BYTES_MAX),
         .ids = room / 16,
         .spare = room / 64,
-        .store = {.unsynced = MAX(room / 8, config->chosen.unsynced), .buffer = room / 16}};
+        .store = {.unsynced = MAX(room / 8, config->chosen.unsynced),
+                  .buffer = room / 16,
+                  .keys = key_bytes_max(config->memory_max)}};
 }
 
 uint64_t buffer_limits_key_claim(const struct node_config *config, uint64_t key_bytes)

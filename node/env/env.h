@@ -41,6 +41,7 @@ struct env {
     struct prng prng;
     uint64_t backup_done_ms;   /* a backup tool last reported success then; 0: none has */
     uint64_t backup_failed_ms; /* the same for a failure */
+    uint64_t purge_blocker;    /* the member that purging waits for, at the last tick; 0: none */
     uint64_t request_bytes;    /* held by requests */
     uint64_t peer_bytes;       /* held by peers' operations that wait for the disk or a key */
     struct budget budget;      /* of background work */

@@ -339,7 +339,8 @@ static int merge_register(struct replica *replica, struct replica_merge *merge,
         return STORE_E_UNREADABLE;
     if (!register_join(&joined, &incoming))
         return 0;
-    if (register_has_value(&joined) && replica_no_room_for_register(replica, merge->key))
+    if (register_has_value(&joined) && replica_no_room_for_register(replica, merge->key) &&
+        !headroom_may_overdraw(replica, merge->key))
         return REPLICA_E_MEMORY;
     if (is_marker || register_join(&incoming, &joined)) { /* else the peer's bytes are reused */
         buffer_clear(&replica->env->scratch);
@@ -441,7 +442,8 @@ static int store_merged(struct replica *replica, struct replica_merge *merge,
             return REPLICA_E_OVERLOADED;
         record->targets[record->target_count++] = merge->target;
     }
-    if (replica_no_room(replica, &record->key, result->merged))
+    if (replica_no_room(replica, &record->key, result->merged) &&
+        !headroom_may_overdraw(replica, &record->key))
         return REPLICA_E_MEMORY;
     if (!object_fits(result->merged))
         return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */

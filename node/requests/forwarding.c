@@ -100,18 +100,11 @@ enum request_next forwarding_fail(struct requests *requests, struct request *req
                             " bytes for each loop)",
                             config->inflight_bytes_max);
     }
-    if (request->forwarding.refusal == MESSAGE_MEMORY_FULL) {
-        return request_fail(requests, request, RPC_MEMORY_FULL, &details,
-                            "the nodes that may coordinate this write have no room in memory for "
-                            "new keys (on this node, memory_max is %" PRIu64
-                            " bytes); add nodes or memory",
-                            config->memory_max * config->loops);
-    }
-    if (request->forwarding.refusal == MESSAGE_DISK_FULL) {
-        error = RPC_DISK_FULL;
-        why = "the disks of the nodes that may coordinate this write are nearly full (less than 10 "
-              "% is free, or less than their reserve); make room (deletes still work)";
-    } else if (request->forwarding.refusal == MESSAGE_DISK_FAILED) {
+    if (request->forwarding.refusal == MESSAGE_MEMORY_FULL)
+        return request_fail_for_room(requests, request, RPC_MEMORY_FULL, &details);
+    if (request->forwarding.refusal == MESSAGE_DISK_FULL)
+        return request_fail_for_room(requests, request, RPC_DISK_FULL, &details);
+    if (request->forwarding.refusal == MESSAGE_DISK_FAILED) {
         error = RPC_DISK_FAILED;
         why = "the disks of the nodes that may coordinate this write failed";
     } else if (request->forwarding.refusal == MESSAGE_UNREADABLE) {

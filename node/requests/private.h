@@ -116,6 +116,9 @@ void request_withdraw(struct requests *requests, struct request *request);
 __attribute__((format(printf, 5, 6))) enum request_next
 request_fail(struct requests *requests, struct request *request, enum rpc_error error,
              const struct rpc_details *details, const char *format, ...);
+/* The same for RPC_MEMORY_FULL or RPC_DISK_FULL, with a message that names the cause. */
+enum request_next request_fail_for_room(struct requests *requests, struct request *request,
+                                        enum rpc_error error, const struct rpc_details *details);
 /* Tells the peer that forwarded it that nothing was done here, so that it may ask another node. */
 enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome);

@@ -30,7 +30,7 @@ struct subject {
 };
 
 struct command {
-    char words[TEXT_SIZE];
+    char words[2 * TEXT_SIZE];
 };
 
 /* The name is quoted for a shell if it needs that. */
@@ -43,8 +43,9 @@ static struct command command_with(const char *before, const char *name, const c
 
     for (; *name; name++)
         end = stpcpy(end, *name == '\'' ? "'\\''" : (const char[]){*name, '\0'});
-    (void)snprintf(command.words, sizeof(command.words), plain ? "%s %s %s" : "%s '%s' %s", before,
-                   quoted, after);
+    (void)snprintf(command.words, sizeof(command.words),
+                   plain ? "%.500s %s%s%s" : "%.500s '%s'%s%s", before, quoted, *after ? " " : "",
+                   after);
     return command;
 }
 
@@ -201,6 +202,40 @@ static unsigned count_weakened(const struct adviser *adviser, uint64_t id)
     return loss_with_doubts(adviser->node->cluster.epoch, &removals, &adviser->doubts).weakened;
 }
 
+/* The name of a new node that waits in the member's region, if there is no doubt which one is
+ * meant. Otherwise the member's own, which a new node may have too. */
+static const char *successor_of(const struct adviser *adviser, const struct layout_member *member)
+{
+    const struct cluster *cluster = &adviser->node->cluster;
+    const char *region = adviser->layout->regions[member->region].name, *name = member->name;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < cluster->member_count; i++) {
+        const struct cluster_member *each = &cluster->members[i];
+
+        if (!each->has_meta || each->meta.layout_digest != 0 ||
+            !cluster_is_stray(cluster, each->id) ||
+            strcmp(status_state_of(adviser->node, each->id), "alive") != 0 ||
+            strcmp(region_name(each->meta.region), region) != 0)
+            continue;
+        if (layout_find_name(adviser->layout, each->meta.name) >= 0)
+            return member->name;
+        name = each->meta.name;
+        count++;
+    }
+    return count == 1 ? name : member->name;
+}
+
+/* A change of members would wait for that region. */
+static bool some_region_is_away(const struct adviser *adviser)
+{
+    for (unsigned i = 0; i < adviser->layout->region_count; i++) {
+        if (adviser->region_up[i] == 0 && epoch_region_serves(adviser->node->cluster.epoch, i))
+            return true;
+    }
+    return false;
+}
+
 #define START_IT "%s does not answer: start it, or check its network"
 
 /* True: the member runs, so neither starting nor replacing it would help. */
@@ -240,6 +275,27 @@ static void advise_on_disk(struct adviser *adviser, unsigned index)
            member->name);
 }
 
+static void advise_to_replace(struct adviser *adviser, const struct layout_member *member)
+{
+    const struct subject subject = {"member", member->name, false};
+    const struct command replace = command_with("replace", member->name, "");
+    const char *successor = successor_of(adviser, member);
+    const char *step = successor == member->name ? "start a new node with the same name and"
+                                                 : "keep the new node running and";
+    const bool weakens = count_weakened(adviser, member->id) > 0;
+
+    if (!weakens && !is_held(adviser->node)) {
+        advise(adviser, subject, command_with(replace.words, successor, "").words,
+               START_IT ". If it is lost, %s run", member->name, step);
+        return;
+    }
+    advise(adviser, subject, command_with(replace.words, successor, "--force --plan").words,
+           START_IT ". %s Only if its disk is lost for good, %s see the risk with", member->name,
+           weakens ? "It may have the last copies of acknowledged writes."
+                   : "Replacing it ends the hold.",
+           step);
+}
+
 static void advise_on_member(struct adviser *adviser, unsigned index)
 {
     const struct layout_member *member = &adviser->layout->members[index];
@@ -247,8 +303,14 @@ static void advise_on_member(struct adviser *adviser, unsigned index)
     const bool runs =
         is_in_state(adviser, index, "alive") || is_in_state(adviser, index, "suspect");
     const bool held = is_held(adviser->node);
-    unsigned weakened;
 
+    if (!runs && some_region_is_away(adviser) && !is_joining(adviser, index)) {
+        advise(adviser, subject, command_with("identity", member->name, "").words,
+               START_IT ". Members cannot change while a region is away. Only if its machine is "
+                        "lost for good, start a new one with the file from",
+               member->name);
+        return;
+    }
     if (runs || loss_is_of_minority(&adviser->loss)) {
         advise(adviser, subject, "", START_IT, member->name);
         return;
@@ -258,18 +320,7 @@ static void advise_on_member(struct adviser *adviser, unsigned index)
                member->name);
         return;
     }
-    weakened = count_weakened(adviser, member->id);
-    if (weakened == 0 && !held) {
-        advise(adviser, subject, command_with("replace", member->name, "NEW").words,
-               START_IT ". If it is lost, start a new node and run", member->name);
-        return;
-    }
-    advise(adviser, subject, command_with("replace", member->name, "NEW" ONLY_THE_PLAN).words,
-           START_IT
-           ". %s Only if its disk is lost for good, start a new node and see the risk with",
-           member->name,
-           weakened > 0 ? "It may have the last copies of acknowledged writes."
-                        : "Replacing it ends the hold.");
+    advise_to_replace(adviser, member);
 }
 
 static void advise_on_all(struct adviser *adviser, const struct loop_status *sum)

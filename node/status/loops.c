@@ -61,7 +61,8 @@ static void follow_growth(struct node *node)
     if (!node->replica.store)
         return;
     purge = purging_status(&node->background);
-    forecast_tick(node, purge_blocker(node, &purge) != 0);
+    node->env.purge_blocker = purge_blocker(node, &purge);
+    forecast_tick(node, node->env.purge_blocker != 0);
 }
 
 static void observe_regions(const struct node *node, struct loop_status *status)

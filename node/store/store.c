@@ -437,6 +437,8 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
         store_probe_tick(store);
         store_rewrite_tick(store);
     }
+    store->index.cramped =
+        store->options.memory.keys > 0 && store_key_memory(store) > store->options.memory.keys;
     if (!store->recovery)
         store_index_shrink(&store->index, store->now_ms);
     store_writer_trim(&store->writer, store->now_ms, store->loaded);

@@ -95,6 +95,7 @@ struct store_log_end {
 struct store_memory_limits {
     uint64_t unsynced; /* past it writes should wait (store_is_crowded); none is refused for it */
     uint64_t buffer;   /* records that compaction holds, and a slice of a checkpoint */
+    uint64_t keys; /* with more than this in store_key_memory, the index shrinks without delay */
 };
 
 enum { STORE_UNSYNCED_BYTES_DEFAULT = 256 << 20, STORE_HINT_BYTES_DEFAULT = 1 << 30 };

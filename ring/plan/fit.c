@@ -29,7 +29,9 @@ static uint64_t compressed_size(uint64_t plain, const struct room *members)
     return MIN(size + size / 8 + 1, plain);
 }
 
-/* A node that is catching up lacks some of its data, so it would make partitions look small. */
+/* A node that is catching up lacks some of its data, so it would make partitions look small.
+ * Tombstones count an eighth less than they are reported: a disk as large as those that they have
+ * filled is just enough, and the caution in the members' estimates must not refuse it. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
     struct room sum = {0}, compressing = {0};
@@ -47,7 +49,7 @@ static struct partition_size partition_bytes(const struct plan_input *input)
     sum.partitions = MAX(sum.partitions, 1U);
     size = (struct partition_size){
         .live = MAX((sum.own_bytes - sum.dead_bytes) / sum.partitions, UINT64_C(1)),
-        .dead = sum.dead_bytes / sum.partitions};
+        .dead = (sum.dead_bytes - sum.dead_bytes / 8) / sum.partitions};
     size.compressed = compressed_size(size.live, &compressing);
     return size;
 }

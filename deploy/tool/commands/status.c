@@ -109,13 +109,51 @@ static void print_alarms(const json_t *status, const json_t *layout)
 }
 
 /* Nodes before 0.4 give none. */
-static void print_advice(const json_t *status)
+/* Quoted for a shell, if it needs that. */
+static void print_flag(const char *flag, const char *value)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:/=-";
+
+    if (!value || !*value)
+        return;
+    if (!value[strspn(value, plain)]) {
+        printf(" %s %s", flag, value);
+        return;
+    }
+    printf(" %s '", flag);
+    for (; *value; value++)
+        (void)(*value == '\'' ? fputs("'\\''", stdout) : putchar(*value));
+    (void)putchar('\'');
+}
+
+/* With these, a pasted command reaches the same cluster as this one did. */
+static void print_connection_flags(const struct arguments *arguments)
+{
+    for (unsigned i = 0; !arguments->nodes_text && i < arguments->node_count; i++)
+        print_flag("--node", arguments->nodes[i]);
+    print_flag("--token-file", arguments->token_file);
+    if (!arguments->tls)
+        return;
+    printf(" --tls");
+    print_flag("--ca-file", arguments->tls_settings.ca_file);
+    print_flag("--certificate-file", arguments->tls_settings.certificate_file);
+    print_flag("--key-file", arguments->tls_settings.key_file);
+    print_flag("--server-name", arguments->tls_settings.server_name);
+}
+
+static void print_advice(const struct tool *tool, const json_t *status)
 {
     JSON_EACH (each, json_object_get(status, "advice")) {
         const char *command = json_get_string(each, "command");
 
-        printf("  %-14s %s%s%s\n", json_get_bool(each, "alarm") ? "ALARM" : "advice",
-               json_get_string(each, "text"), command[0] ? ": shoal " : "", command);
+        printf("  %-14s %s", json_get_bool(each, "alarm") ? "ALARM" : "advice",
+               json_get_string(each, "text"));
+        if (command[0]) {
+            printf(": shoal %s", command);
+            print_connection_flags(&tool->arguments);
+        }
+        (void)putchar('\n');
     }
 }
 
@@ -256,7 +294,7 @@ static long long most_owners(const json_t *status)
     return sum ? sum : json_get_number(json_object_get(status, "layout"), "n_max");
 }
 
-static void print_status(const json_t *status)
+static void print_status(const struct tool *tool, const json_t *status)
 {
     const json_t *layout = json_object_get(status, "layout");
     json_auto_t *members = region_sorted(json_object_get(status, "members"));
@@ -290,7 +328,7 @@ static void print_status(const json_t *status)
     }
     region_print_status(status);
     change_print_status(status, members);
-    print_advice(status);
+    print_advice(tool, status);
     print_alarms(status, layout);
     JSON_EACH (member, members)
         print_member_alarms(member);
@@ -352,7 +390,7 @@ static enum exit_code show_status(struct tool *tool)
     } else {
         if (tool->arguments.watch)
             terminal_new_page();
-        print_status(status);
+        print_status(tool, status);
     }
     return TOOL_OK;
 }

@@ -5,6 +5,9 @@ enum {
     HEADROOM_PART = 6,    /* of the keys' memory; the index grows by an eighth at a time */
     ALLOWANCE_PART = 128, /* of the keys: so many may be fetched into the headroom in an epoch */
     GROWTH_PART = 32,     /* but none if so few more would make the index grow */
+    NEAR_PART = 4,        /* with less than this left of memory or disk, the limit is near */
+    OVERDRAFT_PART = 4,   /* of the keys' memory: two steps of the index's growth */
+    PURGE_KEYS_MIN = 100, /* fewer tombstones free too little to be worth an epoch */
     TOLD_MS = 30000,      /* longer than the pause between two comparisons with one partner */
 };
 
@@ -59,6 +62,37 @@ bool headroom_holds_back(struct replica *replica, const struct replica_merge *me
     }
     headroom->held_ms = replica->env->now_ms;
     return true;
+}
+
+bool headroom_wants_purge(const struct replica *replica)
+{
+    const uint64_t limit = replica->env->limits.key_bytes;
+    struct store_status store;
+
+    store_status(replica->store, &store);
+    if (store.dead_keys < PURGE_KEYS_MIN)
+        return false;
+    if (store_purge_frees_memory(&store) &&
+        store_key_memory(replica->store) > limit - limit / NEAR_PART)
+        return true;
+    return store_purge_frees_disk(&store) && store_client_room_bytes(replica->store) <
+                                                 store_kept_bytes(replica->store) / (NEAR_PART - 1);
+}
+
+/* Owners that tombstones have filled are a little over their limit, so a replacement of the same
+ * size reaches its own before it has their last keys. The purge that would make room waits for
+ * that copy. So it may use some of the buffers' memory, if its live keys alone would fit. */
+bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key)
+{
+    const uint64_t used = store_key_memory(replica->store), limit = replica->env->limits.key_bytes;
+    struct store_status store;
+
+    if (key->space != STORE_OWN || used > limit + limit / OVERDRAFT_PART ||
+        !replica->votes.repair || !repair_must_fetch(replica->votes.repair, key->partition))
+        return false;
+    store_status(replica->store, &store);
+    return store_purge_frees_memory(&store) &&
+           (store.keys - store.dead_keys) * (used / store.keys) < limit;
 }
 
 void headroom_note_full_disk(struct replica *replica)

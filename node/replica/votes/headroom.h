@@ -19,4 +19,8 @@ struct headroom {
 bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge);
 void headroom_note_full_disk(struct replica *replica);      /* it has kept a fetched key out */
 bool headroom_has_held_back(const struct replica *replica); /* lately, for either reason */
+/* Whether memory or disk is near its limit, and a purge would make room. */
+bool headroom_wants_purge(const struct replica *replica);
+/* Whether a copy of a new key may be stored although the keys have used up their memory. */
+bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key);
 void headroom_tick(struct replica *replica);

@@ -384,7 +384,7 @@ void store_index_shrink(struct store_index *index, uint64_t now_ms)
             slots += index->shards[index->moved].slots;
     } else if (index->count >= index->peak - index->peak / 32) {
         index->dense_ms = now_ms;
-    } else if (now_ms >= index->dense_ms + SPARSE_MS) {
+    } else if (index->cramped || now_ms >= index->dense_ms + SPARSE_MS) {
         begin_shrinking(index);
     }
 }

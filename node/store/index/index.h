@@ -149,6 +149,7 @@ struct store_index { /* all zeroes: empty */
     uint32_t moved;    /* shards that have left `former` */
     uint64_t peak;     /* the most entries that a removal found since the index last shrank */
     uint64_t dense_ms; /* when it last had nearly as many */
+    bool cramped;      /* new keys are refused, so none will fill the gaps; the owner sets it */
     struct index_shard shards[INDEX_SHARDS];
 };
 

@@ -81,9 +81,8 @@ static uint64_t spare_space_limit(const struct store *store)
 
 /* A new owner needs the tombstones, or an older value could win on it. If they counted as data, a
  * cluster that tombstones have filled could never replace the member that their purge waits for. */
-static uint64_t live_copy_space_limit(const struct store *store)
+static uint64_t without_tombstones(const struct store *store, uint64_t usual)
 {
-    const uint64_t usual = copy_space_limit(store);
     const uint64_t dead = store_dead_bytes(store) * store->options.loops;
 
     return MAX(usual - MIN(usual, dead), spare_space_limit(store));
@@ -91,7 +90,7 @@ static uint64_t live_copy_space_limit(const struct store *store)
 
 bool store_may_copy(const struct store *store)
 {
-    return is_above(store, live_copy_space_limit(store));
+    return is_above(store, without_tombstones(store, copy_space_limit(store)));
 }
 
 bool store_may_hint(const struct store *store)
@@ -101,8 +100,10 @@ bool store_may_hint(const struct store *store)
 
 bool store_may_repair(const struct store *store)
 {
-    return is_above(store,
-                    MAX(store->total_bytes / 20, reserve_of(store) + store->writer.segment_bytes));
+    const uint64_t usual =
+        MAX(store->total_bytes / 20, reserve_of(store) + store->writer.segment_bytes);
+
+    return is_above(store, without_tombstones(store, usual));
 }
 
 bool store_space_allows_growth(const struct store *store, uint64_t bytes)
@@ -148,7 +149,7 @@ static uint64_t room_above(const struct store *store, uint64_t disk_limit)
 
 uint64_t store_room_bytes(const struct store *store)
 {
-    return room_above(store, live_copy_space_limit(store));
+    return room_above(store, without_tombstones(store, copy_space_limit(store)));
 }
 
 uint64_t store_spare_bytes(const struct store *store)

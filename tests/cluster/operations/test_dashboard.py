@@ -131,7 +131,7 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         dead.kill()
         page.wait_for('#verdict', 'c does not answer')
         page.wait_for('#verdict', 'Degraded')
-        page.wait_for('#verdict', f'shoal replace c NEW --node {first.address}')
+        page.wait_for('#verdict', f'shoal replace c c --node {first.address}')
         page.wait_for('#events', 'c went down')
         page.wait_for('#ring', '1,024 with an owner away')
         page.wait_for('#coverage', '2 of 3 nodes, without c')

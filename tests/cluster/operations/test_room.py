@@ -2,14 +2,16 @@
 """Changes of members on small disks: what cannot fit is refused, and what adds room completes."""
 import contextlib
 import itertools
+import os
 import re
 
-from harness.changes import command, newcomers, wait_away
-from harness.cluster import Refused, mounted, run, wait_until, wait_whole
+from harness.changes import LEAST_MEMORY, command, newcomers, paste_advice, wait_away
+from harness.cluster import SLOW_S, Refused, mounted, run, wait_until, wait_whole
 from harness.soak_faults import in_bursts
 
 SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB'}
 VALUE = b'v' * 20000
+PURGING = {'epoch_ms': 200, 'purge_delay': '500 ms'}
 
 
 def disk(stack, cluster, name, mib):
@@ -17,8 +19,8 @@ def disk(stack, cluster, name, mib):
     return stack.enter_context(mounted(place, '-t', 'tmpfs', '-o', f'size={mib}m', 'none')) / 'data'
 
 
-def small_cluster(stack, cluster, names):
-    nodes = cluster.add_group(names, **SETTINGS)
+def small_cluster(stack, cluster, names, **more):
+    nodes = cluster.add_group(names, **SETTINGS, **more)
     for node in nodes:
         node.settings['data_dir'] = disk(stack, cluster, node.name, 24)
         node.start()
@@ -26,8 +28,8 @@ def small_cluster(stack, cluster, names):
     return nodes
 
 
-def newcomer(stack, cluster, seed, name, mib):
-    return newcomers(cluster, seed, name, data_dir=disk(stack, cluster, name, mib), **SETTINGS)[0]
+def newcomer(stack, cluster, seed, name, mib, **more):
+    return newcomers(cluster, seed, name, data_dir=disk(stack, cluster, name, mib), **SETTINGS, **more)[0]
 
 
 def failures(node, bucket, count, value, quorum=2):
@@ -77,6 +79,52 @@ def test_a_full_cluster_takes_puts_again_after_it_has_grown(cluster):
         command(nodes[0], 'add d --wait')
         wait_until('all have room', lambda: not any(node.status()['disk_full'] for node in nodes))
         assert failures(nodes[0], 'later', 100, b'small', 'all') == 0
+
+
+def fill_with_tombstones(node, code, key_size):
+    """Every twentieth key stays."""
+    def burst():
+        keys = [os.urandom(key_size) for _ in range(1000)]
+        answers = in_bursts(node, [('put', 'sessions', key, 'v', {'ttl_ms': 100} if number % 20 else {})
+                                   for number, key in enumerate(keys)])
+        return next((each for each in answers if isinstance(each, Refused) and each.code == code), None)
+    wait_until('the nodes are full', burst, 4 * SLOW_S)
+
+
+def check_outage_ends(first, code, forecast, start_successor, successor):
+    def refusal():
+        answer, = in_bursts(first, [('put', 'sessions', os.urandom(8), 'v')])
+        return answer.message if isinstance(answer, Refused) and answer.code == code else ''
+    wait_until('the error names the member', lambda: 'purging waits for the member c' in refusal())
+    wait_until('the status warns', lambda: re.search(f'ALARM +.*{forecast} ', command(first, 'status')))
+    start_successor()
+    paste_advice(first, f'replace c {successor}', '--wait', '--seconds', int(2 * SLOW_S))
+    wait_until('the tombstones are purged', lambda: not first.status()['purge']['waiting'])
+    wait_until('new keys fit', lambda: failures(first, os.urandom(4), 100, b'small', 'all') == 0)
+
+
+def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_memory(cluster):
+    settings = {'partitions': 64, 'memory_max': LEAST_MEMORY, **PURGING}
+    first, _, lost = cluster.start('abc', **settings)
+    lost.stop()
+    fill_with_tombstones(first, 'memory_full', 8)
+    check_outage_ends(first, 'memory_full', 'memory', lambda: newcomers(cluster, first, 'c', **settings), 'c')
+
+
+def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_disks(cluster):
+    with contextlib.ExitStack() as stack:
+        first, _, lost = small_cluster(stack, cluster, 'abc', **PURGING)
+        lost.stop()
+        fill_with_tombstones(first, 'disk_full', 1000)
+        check_outage_ends(first, 'disk_full', 'the disk',
+                          lambda: newcomer(stack, cluster, first, 'd', 24, **PURGING), 'd')
+
+
+def test_few_tombstones_are_purged_at_once_near_the_limit(cluster):
+    node, = cluster.start('a', memory_max=LEAST_MEMORY, epoch_ms=3600000, purge_delay='500 ms')
+    fill_with_tombstones(node, 'memory_full', 8)
+    assert node.status()['purge']['waiting'] < 10000  # so many would shorten the epochs anyway
+    wait_until('new keys fit', lambda: failures(node, os.urandom(4), 100, b'small', 1) == 0)
 
 
 if __name__ == '__main__':

@@ -425,9 +425,9 @@ static void test_tombstones_need_only_the_spare_space(void **state)
     f.dead = 1 << C;
     assert_says(ask(&f, PLAN_REPLACE, "ce", 0), "e must fetch 64.0 MiB but has room for 20.0 MiB");
     f.dead_quarters = 3;
-    f.spare[E] = 40;
+    f.spare[E] = 34;
     assert_says(ask(&f, PLAN_REPLACE, "ce", 0), "e must fetch 16.0 MiB but has room for 12.0 MiB");
-    f.spare[E] = 48;
+    f.spare[E] = 42;
     assert_accepted(ask(&f, PLAN_REPLACE, "ce", 0));
 }
 

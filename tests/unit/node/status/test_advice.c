@@ -58,7 +58,7 @@ static void check_second_loss(struct fixture *f, bool wiped)
     node_rig_kill(&f->rig, C);
     node_rig_run(&f->rig, DEAD_MS);
     assert_int_equal(stopped(f, A), 0);
-    assert_true(status_has(f, A, " NEW") && !status_has(f, A, "--force"));
+    assert_true(status_has(f, A, "replace ") && !status_has(f, A, "--force"));
 
     node_rig_kill(&f->rig, B);
     if (wiped) {
@@ -71,7 +71,7 @@ static void check_second_loss(struct fixture *f, bool wiped)
     for (unsigned machine = A; machine <= B; machine++) {
         assert_int_equal(stopped(f, machine), f->rig.machines[A].node->env.config.partitions);
         assert_true(status_has(f, machine, "registers have no majority"));
-        assert_true(status_has(f, machine, " NEW --force --plan"));
+        assert_true(status_has(f, machine, " --force --plan"));
     }
     assert_int_equal(status_has(f, B, "--trust-store"), !wiped);
     assert_true(answer_has(f, give_up(f, RPC_REMOVE, name_of(f, C), 0),
