@@ -448,11 +448,12 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
                        "one value",
                        config->node.object_bytes_max, config->node.value_bytes_max);
     }
-    if (config->node.inflight_bytes_max < config->node.value_bytes_max) {
+    if (config->node.store.unsynced_bytes_max / config->node.loops < config->node.value_bytes_max) {
         config_invalid(ret_error,
-                       "inflight_bytes_max = %" PRIu64 " is less than value_bytes_max = %" PRIu64
-                       ": a node would refuse large values whenever it has any other request",
-                       config->node.inflight_bytes_max, config->node.value_bytes_max);
+                       "unsynced_bytes_max = %" PRIu64
+                       " leaves each loop less than value_bytes_max = %" PRIu64
+                       ": large values could never be written to registers",
+                       config->node.store.unsynced_bytes_max, config->node.value_bytes_max);
     }
     if (config->node.stop_timeout_ms == 0) {
         config_invalid(ret_error, "stop_timeout = 0: a node needs time to finish its requests and "

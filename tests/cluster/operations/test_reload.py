@@ -91,7 +91,7 @@ def test_a_bad_file_changes_nothing(cluster):
                         (good + 'value_bytes_max = 8 MiB\nobject_bytes_max = 1 MiB\n', 'is less than'),
                         (good + '[bucket b]\nttl_ms = 5\nr = many\n', 'r = many'),
                         (good + 'memory_max = 512\n', 'cannot work with less than 1024 KiB'),
-                        (good + 'value_bytes_max = 2 MiB\ninflight_bytes_max = 1 MiB\n', 'large values'),
+                        (good + 'value_bytes_max = 2 MiB\nunsynced_bytes_max = 1 MiB\n', 'large values'),
                         (good + 'wan_rate = 100\n', 'give a unit'),
                         (good.replace('name = a\n', 'name = b\n'), "belongs to the node named 'a'"),
                         (good + 'client_auth_file = missing\n', 'missing'),
@@ -126,9 +126,9 @@ def test_a_cluster_works_at_both_ends_of_the_ranges(cluster):
              'inflight_bytes_max': '1 MiB', 'client_requests_max': 1, 'client_bytes_max': '1 KiB',
              'waiting_requests_max': 1, 'memory_max': '1 MiB', 'repair_bytes_per_second': '1 KiB',
              'wan_rate': '1 KiB', 'unsynced_bytes_max': '1 MiB', 'hint_bytes_max': '0 B'}
-    large = {'value_bytes_max': '8 MiB', 'object_bytes_max': '16 MiB', 'inflight_bytes_max': '8 MiB'}
+    large = {'value_bytes_max': '8 MiB', 'object_bytes_max': '16 MiB', 'unsynced_bytes_max': '9 MiB'}
     most = {**dict.fromkeys([key for key in least if 'bytes' in key], '1024 GiB'), **large,
-            'inflight_bytes_max': '1024 GiB',
+            'unsynced_bytes_max': '1024 GiB',
             'memory_max': '1024 GiB', 'wan_rate': '1024 GiB', 'client_requests_max': 1000000,
             'waiting_requests_max': 1000000, 'epoch_ms': 3600000}
     nodes = cluster.start('abc', segment_bytes='1 MiB', **least)
