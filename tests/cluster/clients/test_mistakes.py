@@ -55,7 +55,8 @@ def test_repeated_keys_listed_versions_and_cancelled_watches_in_c(cluster):
         with running(PROGRAM, part, node.address) as process:
             output_of(process)
     listed = json.loads(tool('list', 'listed', '--registers', '--json').stdout)
-    assert listed['version'] == node.call('register_get', 'listed', 'k')['version']
+    with node.connect() as client:  # the reload has closed the earlier connection
+        assert listed['version'] == client.call('register_get', 'listed', 'k')['version']
 
 
 def test_the_locks_of_one_handle_take_turns(cluster):
