@@ -101,7 +101,7 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
 
     def copying():
         shown = command(first, 'status')
-        return re.search(rf'd has \d+ of {copies} new.*d, which could not store', shown, re.S) and (
+        return re.search(r'd has [\d.]+ KiB of about.*d, which could not store', shown, re.S) and (
             not re.search('ALARM|degraded|catching up', shown))
     wait_until('status shows that d copies and has no room', copying)
     numbers = metrics(new)
