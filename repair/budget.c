@@ -12,6 +12,7 @@ enum {
     LIMITED_PORTIONS = 20, /* in a second, under the operator's limit */
     COPIES_MIN = 4,        /* portions in a tick; fewer are no run of copying */
     REACHED_DEFAULT = 700,
+    PAUSE_MS_MAX = 60000, /* that a message can carry; the rest stays booked for later portions */
 };
 
 static const struct pace {
@@ -175,7 +176,8 @@ unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, 
     if (budget->booked_until_us + TIMER_US < now_us)
         budget->booked_until_us = now_us;
     budget->booked_until_us += takes_us;
-    return (unsigned)((MAX(budget->booked_until_us, now_us) - now_us) / 1000);
+    return (unsigned)MIN((MAX(budget->booked_until_us, now_us) - now_us) / 1000,
+                         (uint64_t)PAUSE_MS_MAX);
 }
 
 /* --- estimating --- */
