@@ -140,7 +140,7 @@ def test_a_cluster_works_at_both_ends_of_the_ranges(cluster):
         call('put', 'b', str(key), bytes(size), everywhere)
         assert call('get', 'b', str(key), {'timeout_ms': 20000, 'r': 'all'})['values'] == [bytes(size)]
         patiently(call, 'register_put', 'b', str(key), bytes(size), {'timeout_ms': 20000})
-        assert call('register_get', 'b', str(key), {'timeout_ms': 20000})['value'] == bytes(size)
+        assert patiently(call, 'register_get', 'b', str(key), {'timeout_ms': 20000})['value'] == bytes(size)
 
 
 def test_a_bad_file_keeps_no_token_valid(cluster):

@@ -6,7 +6,7 @@ import os
 import re
 
 from harness.changes import LEAST_MEMORY, command, newcomers, paste_advice, wait_away
-from harness.cluster import SLOW_S, Refused, mounted, run, wait_until, wait_whole
+from harness.cluster import SLOW_S, Refused, mounted, run, shoal, wait_until, wait_whole
 from harness.soak_faults import in_bursts
 
 SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB'}
@@ -88,16 +88,18 @@ def fill_with_tombstones(node, code, key_size):
         answers = in_bursts(node, [('put', 'sessions', key, 'v', {'ttl_ms': 100} if number % 20 else {})
                                    for number, key in enumerate(keys)])
         return next((each for each in answers if isinstance(each, Refused) and each.code == code), None)
-    wait_until('the nodes are full', burst, 4 * SLOW_S)
+    return wait_until('the nodes are full', burst, 4 * SLOW_S)
 
 
-def check_outage_ends(first, code, forecast, start_successor, successor):
-    def refusal():
-        answer, = in_bursts(first, [('put', 'sessions', os.urandom(8), 'v')])
-        return answer.message if isinstance(answer, Refused) and answer.code == code else ''
-    wait_until('the error names the member', lambda: 'purging waits for the member c' in refusal())
+def check_outage_ends(first, code, key_size, forecast, start_successor, successor):
+    # Compaction frees a little room now and then, so the nodes are filled again for each look.
+    wait_until('the error names the member', lambda: 'purging waits for the member c' in
+               fill_with_tombstones(first, code, key_size).message, 4 * SLOW_S)
     wait_until('the status warns', lambda: re.search(f'ALARM +.*{forecast} ', command(first, 'status')))
     start_successor()
+    # The test has filled the nodes within seconds, which is faster than members report their tombstones.
+    wait_until('the plan counts the expired keys as dead', lambda: shoal(
+        'replace', 'c', successor, '--plan', '--node', first.address).returncode == 0)
     paste_advice(first, f'replace c {successor}', '--wait', '--seconds', int(2 * SLOW_S))
     wait_until('the tombstones are purged', lambda: not first.status()['purge']['waiting'])
     wait_until('new keys fit', lambda: failures(first, os.urandom(4), 100, b'small', 'all') == 0)
@@ -107,16 +109,15 @@ def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_memory(cluster):
     settings = {'partitions': 64, 'memory_max': LEAST_MEMORY, **PURGING}
     first, _, lost = cluster.start('abc', **settings)
     lost.stop()
-    fill_with_tombstones(first, 'memory_full', 8)
-    check_outage_ends(first, 'memory_full', 'memory', lambda: newcomers(cluster, first, 'c', **settings), 'c')
+    check_outage_ends(first, 'memory_full', 8, 'memory',
+                      lambda: newcomers(cluster, first, 'c', **settings), 'c')
 
 
 def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_disks(cluster):
     with contextlib.ExitStack() as stack:
         first, _, lost = small_cluster(stack, cluster, 'abc', **PURGING)
         lost.stop()
-        fill_with_tombstones(first, 'disk_full', 1000)
-        check_outage_ends(first, 'disk_full', 'the disk',
+        check_outage_ends(first, 'disk_full', 1000, 'the disk',
                           lambda: newcomer(stack, cluster, first, 'd', 24, **PURGING), 'd')
 
 
