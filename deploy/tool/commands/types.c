@@ -81,8 +81,9 @@ static const struct verb *find_verb(const struct arguments *arguments)
             return verb;
         return NULL;
     }
-    tool_complain("there is no command '%s %s'; see shoal %s --help", type,
-                  arguments->positional[0], type);
+    tool_complain("there is no command '%s %s'; see shoal %s --help%s", type,
+                  arguments->positional[0], type,
+                  strcmp(type, "set") == 0 ? ". To store a value, use shoal put" : "");
     return NULL;
 }
 

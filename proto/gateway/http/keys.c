@@ -232,12 +232,17 @@ static bool read_edits(struct http_request *request, struct buffer *edits)
 {
     static const char *const names[] = {
         [SHOAL_EDIT_ADD] = "add", [SHOAL_EDIT_SET] = "set", [SHOAL_EDIT_REMOVE] = "remove"};
+    static const char *const examples[] = {
+        [SHOAL_EDIT_ADD] = "[\"tea\"] for a set, or [{\"name\": \"tea\", \"amount\": 2}] for a map",
+        [SHOAL_EDIT_SET] = "[{\"name\": \"city\", \"value\": \"Oslo\"}]",
+        [SHOAL_EDIT_REMOVE] = "[\"tea\"]"};
 
     for (unsigned action = SHOAL_EDIT_ADD; action <= SHOAL_EDIT_REMOVE; action++) {
         const json_t *list = json_object_get(request->json, names[action]);
 
         if (list && !json_is_array(list))
-            return HTTP_BAD(request, "%s is an array", names[action]);
+            return HTTP_BAD(request, "%s must be an array, such as %s", names[action],
+                            examples[action]);
         for (size_t i = 0; i < json_array_size(list); i++) {
             struct shoal_edit edit = {.action = action};
 
@@ -256,7 +261,7 @@ static bool may_repeat(struct http_request *request, const struct shoal_change_r
     if (change->type == SHOAL_TYPE_COUNTER ||
         (change->type == SHOAL_TYPE_MAP && json_array_size(add) > 0)) {
         return HTTP_BAD(request, "an increment takes no Idempotency-Key, because a repeat could "
-                                 "count twice; that of a register does");
+                                 "count twice. To count safely with repeats, use a register");
     }
     return json_array_size(json_object_get(request->json, "remove")) == 0 ||
            change->options.context.size > 0 || refuse_repeat(request, "a remove");
