@@ -59,11 +59,11 @@ static bool add_files(const struct copy *copy, const char *folder)
 
     (void)snprintf(pattern, sizeof(pattern), "--include=/%s/**", folder);
     if (copy->uses_rsync) {
-        return run_program(
-            copy, (const char *[]){"rsync", "--recursive", "--perms", "--fsync",
-                                   "--ignore-existing", "--timeout=600", "--include=/" DIR_DATA "/",
-                                   "--include=/" DIR_MANIFESTS "/", pattern, "--exclude=*",
-                                   copy->source.text, copy->target, NULL});
+        return run_program(copy,
+                           (const char *[]){"rsync", "--recursive", "--perms", "--fsync",
+                                            "--ignore-existing", "--timeout=600",
+                                            "--include=/data/", "--include=/manifests/", pattern,
+                                            "--exclude=*", copy->source.text, copy->target, NULL});
     }
     return run_program(copy, (const char *[]){"rclone", "copy", "--size-only", pattern,
                                               copy->source.text, copy->target, NULL});

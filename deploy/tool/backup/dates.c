@@ -18,6 +18,12 @@ static void forget_future(uint64_t *dates_ms, size_t count, uint64_t now_ms)
             dates_ms[i] = 0;
 }
 
+/* How many of the descending dates are not before this one. */
+static unsigned count_from(const uint64_t *dates_ms, unsigned count, uint64_t date_ms)
+{
+    return LOWER_BOUND(at, count, dates_ms[at] >= date_ms);
+}
+
 /* Leaves the longest ascending subsequence, and of several the one with the earliest backups. */
 static void forget_disordered(uint64_t *dates_ms, size_t count)
 {
@@ -30,7 +36,7 @@ static void forget_disordered(uint64_t *dates_ms, size_t count)
     for (size_t i = count; i-- > 0;) {
         if (dates_ms[i] == 0)
             continue;
-        lengths[i] = 1 + LOWER_BOUND(at, longest, beginnings[at] >= dates_ms[i]);
+        lengths[i] = 1 + count_from(beginnings, longest, dates_ms[i]);
         beginnings[lengths[i] - 1] = dates_ms[i];
         longest = MAX(longest, lengths[i]);
     }

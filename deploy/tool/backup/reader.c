@@ -83,7 +83,7 @@ static bool next_position(struct backup_reader *reader)
 
 bool backup_read(struct backup_reader *reader, struct backup_record *ret_record)
 {
-    struct backup_entry entry;
+    struct backup_entry entry = {0};
 
     dir_forget_error(reader->dir);
     while (reader->rest.size == 0) {

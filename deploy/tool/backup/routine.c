@@ -145,6 +145,24 @@ static bool run_later_steps(const struct routine *routine)
     return good && !interrupted();
 }
 
+/* A failed run leaves requests under way, whose replies the next one would take for its own. */
+static bool discard_replies(struct shoal *shoal)
+{
+    for (;;) {
+        int r;
+
+        for (struct shoal_reply reply; shoal_next(shoal, &reply);)
+            shoal_reply_fini(&reply);
+        if (!shoal_under_way(shoal))
+            return true;
+        r = shoal_step(shoal, -1);
+        if (r) {
+            (void)tool_refused(r);
+            return false;
+        }
+    }
+}
+
 enum exit_code tool_backup(struct tool *tool)
 {
     struct routine routine = {.arguments = &tool->arguments};
@@ -157,7 +175,7 @@ enum exit_code tool_backup(struct tool *tool)
     /* After other failures a thinning would only discard the progress of the unfinished backup. */
     if (outcome == BACKUP_DISK_FULL) {
         (void)run_step(&routine, BACKUP_THIN, thin);
-        outcome = backup_take(tool, false);
+        outcome = discard_replies(tool->shoal) ? backup_take(tool, false) : BACKUP_FAILED;
     }
     good = outcome != BACKUP_FAILED && run_later_steps(&routine);
     if (!interrupted())
