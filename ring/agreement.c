@@ -272,6 +272,8 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
 
     if (agreement->removed_in || (epoch && peer->said.cluster != epoch->cluster))
         return false;
+    if (peer->said.number < agreement->returns_from) /* it still counts this node's former life */
+        return false;
     if (!epoch || (!agreement->certain && !named))
         return named;
     if (peer->said.number < epoch->number || peer->said.digest == epoch->digest ||

@@ -21,6 +21,19 @@ enum announcement_flag {
     ANNOUNCES_YOU = 1 << 4,       /* the receiver is a member in the epoch */
     ANNOUNCES_OLD_STORE = 1 << 5, /* it has just kept a store from an old backup */
     ANNOUNCES_NAMESAKE = 1 << 6,  /* a member in the epoch has the receiver's name */
+    ANNOUNCES_RETURN = 1 << 7,    /* the receiver was given up automatically, and may return */
+};
+
+enum absence_flag {
+    ABSENCE_CONFIRMED = 1 << 0, /* it has been the only one for long enough to be given up */
+    ABSENCE_OVERDUE = 1 << 1,   /* it has been away for `give_up_after` */
+    ABSENCE_URGENT = 1 << 2,    /* waiting tombstones threaten the sender's memory or disk */
+};
+
+/* The member that the sender finds away (node/control/give_up.c). */
+struct absence {
+    uint64_t id;    /* 0: none */
+    unsigned flags; /* enum absence_flag */
 };
 
 struct announcement {
@@ -28,6 +41,7 @@ struct announcement {
     uint64_t wanted;                  /* the digest of its changes */
     unsigned flags;                   /* enum announcement_flag */
     struct room room;                 /* for plans; the agreement only keeps it */
+    struct absence absence;           /* likewise */
 };
 
 struct agreement {
@@ -37,6 +51,8 @@ struct agreement {
      * only a candidate, until enough members have confirmed it. */
     bool certain;
     uint64_t removed_in; /* not 0: this epoch does not have this node; that is final */
+    /* Not 0: this epoch had given the node up, which has started anew since. Set by the caller. */
+    uint64_t returns_from;
     struct changes wanted;
     bool needs_force;   /* `wanted` removes too many members */
     bool all_announced; /* every member has announced `epoch` */
@@ -81,7 +97,8 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
 void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch);
 void agreement_got_changes(struct agreement *agreement, const struct changes *changes);
 
-/* The caller adds ANNOUNCES_YOU, ANNOUNCES_NAMESAKE, ANNOUNCES_OLD_STORE and `room`. */
+/* The caller adds ANNOUNCES_YOU, ANNOUNCES_NAMESAKE, ANNOUNCES_RETURN, ANNOUNCES_OLD_STORE, `room`
+ * and `absence`. */
 struct announcement agreement_announcement(const struct agreement *agreement);
 
 bool agreement_stays(const struct agreement *agreement,

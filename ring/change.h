@@ -13,11 +13,13 @@ enum change_kind {
     CHANGE_ZONE,    /* id, zone */
     CHANGE_DRAIN,   /* id: it gives up its partitions, and then asks to LEAVE */
     CHANGE_LEAVE,   /* id: it has handed over everything */
-    CHANGE_REMOVE,  /* id: it is given up at once, and need not agree */
-    CHANGE_HOLD,    /* value = Unix time in ms until which the epoch must not end */
-    CHANGE_FULL,    /* id; value 1: it gets no new partitions in this change. 0: it does again */
-    CHANGE_REGION,  /* region, which may be new; value = its copies. 0: all its members DRAIN */
-    CHANGE_KEEP,    /* id: its earlier removals in this set do not count (agreement_may_keep) */
+    /* id: it is given up at once, and need not agree. value = 0 if an operator asks for that, and
+     * otherwise the Unix time in ms: then the member may return (given_up.h). */
+    CHANGE_REMOVE,
+    CHANGE_HOLD,   /* value = Unix time in ms until which the epoch must not end */
+    CHANGE_FULL,   /* id; value 1: it gets no new partitions in this change. 0: it does again */
+    CHANGE_REGION, /* region, which may be new; value = its copies. 0: all its members DRAIN */
+    CHANGE_KEEP,   /* id: its earlier removals in this set do not count (agreement_may_keep) */
 };
 
 struct change {

@@ -19,6 +19,8 @@ const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switc
 const char *const epoch_wait_names[WAIT_KINDS] = {"",      "away", "old_version", "announce",
                                                   "agree", "copy", "hand_over"};
 
+const char *const give_up_state_names[GIVE_UP_STATES] = {"", "planned", "if_needed", "blocked"};
+
 static struct epoch *epoch_alloc(void)
 {
     struct epoch *epoch = mem_alloc(sizeof(*epoch));
@@ -60,6 +62,11 @@ bool epoch_has_member(const struct epoch *epoch, uint64_t id)
     int index = layout_find(epoch->from, id);
 
     return index >= 0 && !epoch->from->members[index].removed;
+}
+
+bool epoch_awaits_return(const struct epoch *epoch, uint64_t id)
+{
+    return given_up_find(&epoch->given_up, id) && !epoch_has_member(epoch, id);
 }
 
 bool epoch_region_serves(const struct epoch *epoch, unsigned region)
@@ -192,6 +199,18 @@ static void aim_at_goals(struct epoch *next, struct table *table, const struct e
     next->to = TAKE(to);
 }
 
+/* An entry ends when its member's return is complete, or when another node has taken its name. */
+static void keep_given_up(struct epoch *next, const struct table *table)
+{
+    for (unsigned i = 0; i < table->given_up.count; i++) {
+        const struct given_up_member *member = &table->given_up.at[i];
+        const int row = table_find_name(table, member->name);
+
+        if (row < 0 || (table->rows[row].member.id == member->id && next->stage != EPOCH_STABLE))
+            given_up_add(&next->given_up, member);
+    }
+}
+
 static void change_table(struct epoch *next, const struct epoch *epoch)
 {
     CLEANUP(mem_freep) struct table *table = table_new(epoch, &next->changes);
@@ -201,6 +220,7 @@ static void change_table(struct epoch *next, const struct epoch *epoch)
     else
         aim_at_goals(next, table, epoch);
     next->held_until_ms = table->held_until_ms;
+    keep_given_up(next, table);
     next->goals = mem_alloc(table->count * sizeof(*next->goals));
     for (unsigned i = 0; i < table->count; i++)
         next->goals[layout_find(next->from, table->rows[i].member.id)] = table->rows[i].goal;
@@ -228,6 +248,7 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
         next->stage = EPOCH_SWITCHING;
     else
         next->changed = epoch->changed;
+    next->given_up = epoch->given_up;
     next->from = layout_ref(epoch->from);
     next->to = layout_ref(epoch->to);
     next->goals = mem_copy(epoch->goals, epoch->to->member_count * sizeof(*epoch->goals));
@@ -278,6 +299,7 @@ void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
     if (epoch_uses_regions(epoch))
         buffer_append(buffer, epoch->goal_copies, epoch->to->region_count);
     changes_encode(&epoch->changes, buffer);
+    given_up_encode(&epoch->given_up, buffer);
 }
 
 static uint64_t read_number(struct reader *reader)
@@ -354,6 +376,7 @@ int epoch_decode(struct bytes bytes, const struct epoch *known, struct epoch **r
         reader.failed |= epoch->goal_copies[i] < 1 || epoch->goal_copies[i] > LAYOUT_OWNERS_MAX;
     }
     changes_read(&reader, &epoch->changes);
+    given_up_read(&reader, &epoch->given_up);
     if (reader.failed || reader.rest.size > 0)
         return EPOCH_E_MALFORMED;
     *ret_epoch = TAKE(epoch);

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "ring/change.h"
+#include "ring/given_up.h"
 
 enum epoch_stage { EPOCH_STABLE, EPOCH_COPYING, EPOCH_SWITCHING, EPOCH_STAGES };
 extern const char *const epoch_stage_names[EPOCH_STAGES];
@@ -49,6 +50,7 @@ struct epoch {
     struct epoch_goal *goals;         /* by the same indexes */
     uint8_t goal_copies[REGIONS_MAX]; /* what operators asked for each region */
     struct changes changes;           /* that led here from the epoch before */
+    struct given_up given_up;
 };
 
 /* Each result is one reference, for one thread. epoch_free gives it up. */
@@ -86,5 +88,8 @@ bool epoch_uses_regions(const struct epoch *epoch);
 /* False for a node that was removed or never added. A removed node stays in the layouts only while
  * it has partitions there; after that it is refused like any other stranger. */
 bool epoch_has_member(const struct epoch *epoch, uint64_t id);
+/* Whether the cluster has given the node up by itself, and has not taken it back yet. */
+bool epoch_awaits_return(const struct epoch *epoch, uint64_t id);
+
 bool epoch_has_queued(const struct epoch *epoch); /* some goal differs from `to` */
 bool epoch_has_full(const struct epoch *epoch);   /* some goal is marked `full` */

@@ -19,6 +19,26 @@ extern const char *const epoch_wait_names[WAIT_KINDS];
 
 enum { PROGRESS_GOALS_MAX = 16 }; /* a cancel takes back all goals, so a few show it */
 
+/* What the cluster is going to do about a member that is away (node/control/give_up.c). */
+enum give_up_state {
+    GIVE_UP_NOBODY,    /* no member is away */
+    GIVE_UP_PLANNED,   /* at `due_ms` */
+    GIVE_UP_IF_NEEDED, /* only if tombstones threaten a node: its copies cannot be restored */
+    GIVE_UP_BLOCKED,   /* for the `obstacle` */
+    GIVE_UP_STATES,
+};
+
+extern const char *const give_up_state_names[GIVE_UP_STATES];
+
+struct give_up_outlook {
+    enum give_up_state state;
+    uint64_t since_ms, due_ms; /* monotonic */
+    bool urgent;               /* waiting tombstones threaten some member's memory or disk */
+    char name[NODE_NAME_SIZE_MAX + 1];
+    char ailment[48]; /* why it counts as away, as in "node3 keeps crashing" */
+    char obstacle[256];
+};
+
 struct epoch_progress {
     uint64_t number; /* 0: nothing is known yet */
     enum epoch_stage stage;
@@ -29,6 +49,7 @@ struct epoch_progress {
     unsigned wanted;        /* changes that are not in an epoch yet */
     bool needs_force;       /* they remove too many members */
     bool may_keep;          /* a cancel would take their removals back */
+    struct give_up_outlook give_up;
     unsigned goal_count;
     struct progress_goal { /* of a member that the change is about */
         char name[NODE_NAME_SIZE_MAX + 1];

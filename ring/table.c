@@ -102,6 +102,23 @@ static void give_up(struct table_row *row)
     row->goal.joining = row->goal.leaving = false;
 }
 
+static void await_return(struct table *table, const struct table_row *row, uint64_t at_ms)
+{
+    struct given_up_member member = {
+        .id = row->member.id, .at_ms = at_ms, .weight = row->goal.weight};
+
+    memcpy(member.name, row->member.name, sizeof(member.name));
+    memcpy(member.zone, row->goal.zone, sizeof(member.zone));
+    given_up_add(&table->given_up, &member);
+}
+
+/* Whether an operator wants the node to go. It then stays out, also if it was given up before. */
+static bool dismisses(const struct change *change)
+{
+    return change->kind == CHANGE_REPLACE || change->kind == CHANGE_DRAIN ||
+           (change->kind == CHANGE_REMOVE && change->value == 0);
+}
+
 static void replace(struct table *table, struct table_row *row, const struct change *change)
 {
     row->member.removed = true; /* frees its name */
@@ -169,6 +186,8 @@ static void apply(struct table *table, const struct change *change)
 {
     struct table_row *row = member_row(table, change->id);
 
+    if (dismisses(change))
+        given_up_forget(&table->given_up, change->id);
     if (!row && change->kind != CHANGE_ADD && change->kind != CHANGE_HOLD &&
         change->kind != CHANGE_REGION)
         return;
@@ -187,6 +206,8 @@ static void apply(struct table *table, const struct change *change)
         memcpy(row->goal.zone, change->zone, sizeof(change->zone));
         break;
     case CHANGE_REMOVE:
+        if (change->value != 0 && !row->goal.leaving)
+            await_return(table, row, change->value);
         give_up(row);
         break;
     case CHANGE_HOLD:
@@ -277,6 +298,7 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
     assert(epoch->from->member_count == epoch->to->member_count);
     table->number = epoch->number + 1;
     table->held_until_ms = epoch->held_until_ms;
+    table->given_up = epoch->given_up;
     table->count = epoch->from->member_count;
     for (unsigned i = 0; i < table->count; i++) {
         struct table_row *row = &table->rows[i];

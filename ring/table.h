@@ -26,6 +26,7 @@ struct table_region {
 struct table {
     uint64_t number; /* of the next epoch */
     uint64_t held_until_ms;
+    struct given_up given_up;
     unsigned region_count;
     struct table_region regions[REGIONS_MAX];
     unsigned count;

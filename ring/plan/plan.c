@@ -113,6 +113,7 @@ void planner_add(struct planner *planner, const char *name)
 {
     const struct table_row *row = row_named(planner, name);
     struct change change = {.kind = CHANGE_ADD};
+    const struct given_up_member *former = given_up_find_name(&planner->table->given_up, name);
     const struct plan_node *node;
 
     if (row && count_strangers(planner, name, false, &node) > 0) {
@@ -128,9 +129,10 @@ void planner_add(struct planner *planner, const char *name)
     if (planner->table->count + planner->plan->changes.count >= LAYOUT_MEMBERS_MAX)
         planner_refuse(planner, "a cluster has at most %d members", LAYOUT_MEMBERS_MAX);
     change.id = node->id;
-    change.weight = node->weight;
+    former = former && former->id == node->id ? former : NULL;
+    change.weight = former ? former->weight : node->weight;
     (void)snprintf(change.name, sizeof(change.name), "%s", name);
-    (void)snprintf(change.zone, sizeof(change.zone), "%s", node->zone);
+    (void)snprintf(change.zone, sizeof(change.zone), "%s", former ? former->zone : node->zone);
     planner_choose_region(planner, node, &change);
     planner_want(planner, change);
 }
@@ -140,7 +142,7 @@ static void check_switched_off(struct planner *planner, const struct layout_memb
     if (member->id == planner->input->self) {
         planner_refuse(planner, "%s cannot give itself up: stop it, and ask another member",
                        member->name);
-    } else if (running(planner, member->id)) {
+    } else if (running(planner, member->id) && !planner->command->automatic) {
         planner->risk_reason = REASON_NODE_RUNNING;
         (void)snprintf(planner->plan->risk, PLAN_TEXT_SIZE,
                        "%s is running, and writes that only it has would be lost; a plain remove "
@@ -182,8 +184,11 @@ static void repeat_removal(struct planner *planner, const struct layout_member *
 void planner_remove(struct planner *planner, const char *name)
 {
     const struct layout_member *gone = given_up(planner, name);
-    const struct table_row *row = gone ? NULL : member_named(planner, name);
+    const struct table_row *row;
 
+    if (planner_dismiss(planner, name))
+        return;
+    row = gone ? NULL : member_named(planner, name);
     if (gone)
         repeat_removal(planner, gone);
     if (!row)
@@ -202,7 +207,32 @@ void planner_remove(struct planner *planner, const char *name)
             name);
     }
     check_switched_off(planner, &row->member);
-    planner_want(planner, (struct change){.kind = CHANGE_REMOVE, .id = row->member.id});
+    planner_want(planner, (struct change){
+                              .kind = CHANGE_REMOVE,
+                              .id = row->member.id,
+                              .value = planner->command->automatic ? planner->input->wall_ms : 0});
+}
+
+/* The member was given up before the operator came. The new node gets its zone and weight. */
+static void replace_given_up(struct planner *planner, const struct given_up_member *former,
+                             const char *new_name)
+{
+    const struct plan_node *node = NULL;
+    struct change change = {.kind = CHANGE_ADD, .weight = former->weight};
+
+    if (row_named(planner, new_name))
+        planner_refuse(planner, "%s is a member already: start a new node", new_name);
+    else
+        node = newcomer_named(planner, new_name);
+    if (!node)
+        return;
+    change.id = node->id;
+    (void)snprintf(change.name, sizeof(change.name), "%s", new_name);
+    memcpy(change.zone, former->zone, sizeof(change.zone));
+    planner_choose_region(planner, node, &change);
+    planner_want(planner, change);
+    if (node->id != former->id)
+        (void)planner_dismiss(planner, former->name);
 }
 
 static void plan_replace(struct planner *planner, const char *old_name, const char *new_name)
@@ -212,6 +242,10 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
     struct change change = {.kind = CHANGE_REPLACE};
     const struct plan_node *node;
 
+    if (planner_awaited(planner, old_name)) {
+        replace_given_up(planner, planner_awaited(planner, old_name), new_name);
+        return;
+    }
     if (gone && namesake && namesake->member.place == gone->place) {
         repeat_removal(planner, gone);
         return;

@@ -28,7 +28,8 @@ enum plan_verb {
 struct plan_command {
     enum plan_verb verb;
     bool force, lost;
-    uint64_t hold_ms;                      /* HOLD: for how long; 0 ends a hold */
+    bool automatic;   /* REMOVE with `lost`: the cluster itself asks, and the member may return */
+    uint64_t hold_ms; /* HOLD: for how long; 0 ends a hold */
     char region[REGION_NAME_SIZE_MAX + 1]; /* REGION_* */
     unsigned copies;                       /* REGION_ADD, where 0 means n_max, and REGION_COPIES */
     unsigned count;                        /* REPLACE: 2, the old and the new node */
@@ -72,6 +73,7 @@ struct plan {
     enum rpc_reason reason;       /* of the refusal */
     char risk[PLAN_TEXT_SIZE];    /* what `force` accepts; "": the plan is safe */
     char warning[PLAN_TEXT_SIZE]; /* a consequence that loses no data; "": there is none */
+    bool fewer_copies;            /* an automatic removal leaves a region fewer nodes than copies */
     struct changes changes;       /* empty: everything is as asked already */
     struct layout *from, *to;     /* the owners now and in the end, with the same indexes */
     unsigned partitions;          /* that get a new owner */

@@ -90,3 +90,19 @@ void planner_keep_members(const struct plan_input *input, struct changes *keeps)
         }
     }
 }
+
+const struct given_up_member *planner_awaited(const struct planner *planner, const char *name)
+{
+    if (table_find_name(planner->table, name) >= 0)
+        return NULL;
+    return given_up_find_name(&planner->table->given_up, name);
+}
+
+bool planner_dismiss(struct planner *planner, const char *name)
+{
+    const struct given_up_member *member = planner_awaited(planner, name);
+
+    if (member)
+        planner_want(planner, (struct change){.kind = CHANGE_REMOVE, .id = member->id});
+    return member != NULL;
+}

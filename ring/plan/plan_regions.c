@@ -118,6 +118,10 @@ void planner_check_copies(struct planner *planner)
         keepers += region->present > 0 ? owners : 0;
         if (owners >= copies || owners >= table_region_owners(table, i))
             continue;
+        if (planner->command->automatic && 2 * owners > region->copies[TABLE_GOAL]) {
+            planner->plan->fewer_copies = true;
+            continue;
+        }
         planner->risk_reason = REASON_NONE;
         (void)snprintf(planner->plan->risk, PLAN_TEXT_SIZE,
                        "each key would have only %u of its %u copies%s%s; add a node first%s",

@@ -30,6 +30,12 @@ void planner_remove(struct planner *planner, const char *name);
 void planner_add_risk(struct planner *planner, const char *text);
 /* Adds the risks of the members and regions that this command gives up. */
 void planner_name_losses(struct planner *planner, const struct changes *all);
+/* The member of this name that was given up automatically and has not returned. NULL: none. */
+const struct given_up_member *planner_awaited(const struct planner *planner, const char *name);
+
+/* Makes such a member stay out. False: there is none of this name. */
+bool planner_dismiss(struct planner *planner, const char *name);
+
 /* Adds the changes with which a cancel takes the wanted removals back, if it still can. */
 void planner_keep_members(const struct plan_input *input, struct changes *keeps);
 

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The members that the cluster has given up by itself. Each epoch carries this list, so that such a
+ * member can be told to return, and gets its zone and weight back. A member that an operator has
+ * removed is not on the list, and therefore stays out. */
+#pragma once
+
+#include "ring/layout.h"
+
+enum { GIVEN_UP_MAX = 16 }; /* a further entry replaces the oldest, whose member then stays out */
+
+struct given_up_member {
+    uint64_t id;
+    uint64_t at_ms; /* Unix time of the decision */
+    uint32_t weight;
+    char name[NODE_NAME_SIZE_MAX + 1];
+    char zone[ZONE_SIZE_MAX + 1];
+};
+
+/* All zeroes is the empty list. An entry stays until its member's return is complete. */
+struct given_up {
+    unsigned count;
+    struct given_up_member at[GIVEN_UP_MAX]; /* the oldest first */
+};
+
+/* Both return NULL if there is no such entry. */
+const struct given_up_member *given_up_find(const struct given_up *list, uint64_t id);
+const struct given_up_member *given_up_find_name(const struct given_up *list, const char *name);
+
+void given_up_add(struct given_up *list, const struct given_up_member *member);
+void given_up_forget(struct given_up *list, uint64_t id); /* does nothing if it is not listed */
+
+/* The empty list takes no bytes, so that a node before 0.5 can read an epoch without entries. */
+void given_up_encode(const struct given_up *list, struct buffer *buffer);
+void given_up_read(struct reader *reader, struct given_up *list);
