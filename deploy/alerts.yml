@@ -109,6 +109,23 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Registers have no majority in {{ $value }} partitions: `shoal status` names the missing owner"
+      - alert: ShoalGiveUpPlanned
+        expr: min(shoal_give_up_in_seconds and shoal_give_up_state == 1)
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A member is away, and will be given up in {{ $value | humanizeDuration }}: `shoal status` names it"
+      - alert: ShoalGiveUpBlocked
+        expr: max(shoal_give_up_state) == 3
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A member is away and cannot be given up, so tombstones pile up: `shoal status` says why"
+      - alert: ShoalMemberGivenUp
+        expr: max(shoal_members_given_up) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The cluster has given up {{ $value }} of its members: start or replace those that `shoal status` names"
       - alert: ShoalStoreSetAside
         expr: shoal_store_set_aside == 1
         labels: {severity: ticket}

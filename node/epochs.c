@@ -20,6 +20,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
         (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
                        epoch->cluster);
         peers_follow_layout(&node->peers);
+        peers_close_given_up(&node->peers);
         peers_redial_refused(&node->peers);
         votes_check(&node->replica);
         waiting_renew(&node->waiting);
@@ -75,6 +76,8 @@ static uint32_t progress_flags(struct node *node)
     uint32_t flags = 0;
 
     assert(replica->open);
+    if (node->background.rescue.stage != RESCUE_DONE)
+        return NOTE_RESCUING;
     if (holds_durably(replica, &node->epochs.copied, copied))
         flags |= NOTE_COPIED;
     if (has_drained(node))
@@ -103,6 +106,18 @@ static uint64_t linked_strays(const struct node *node)
     return linked & ~unlinked;
 }
 
+/* A member that gossip shows, and to which this loop has no link. UINT64_MAX: there are several. */
+static uint64_t unlinked_member(const struct node *node)
+{
+    uint64_t id = 0;
+
+    MAP_FOR_EACH (const struct peer, peer, &node->peers.table)
+        if (peer->needed && !peer->gone && !peer_usable(peer) && peer->id != id &&
+            cluster_listens_to(&node->cluster, peer->id))
+            id = id ? UINT64_MAX : peer->id;
+    return node->env.config.give_up_after_ms == 0 ? 0 : id;
+}
+
 void epochs_report(struct node *node)
 {
     const struct cluster *cluster = &node->cluster;
@@ -122,8 +137,9 @@ void epochs_report(struct node *node)
     if (facts.epoch == cluster->epoch->number)
         facts.flags = progress_flags(node);
     facts.linked = linked_strays(node);
+    facts.id = unlinked_member(node);
     if (facts.epoch == told->epoch && facts.serial == told->serial && facts.flags == told->flags &&
-        facts.linked == told->linked)
+        facts.linked == told->linked && facts.id == told->id)
         return;
     assert(facts.epoch >= told->epoch);
     *told = facts;

@@ -205,6 +205,7 @@ static void tick_modules(struct node *node, uint64_t worked_us)
     layout_fetch_tick(node);
     receive_peer_held(node);
     epochs_report(node);
+    room_report_threat(node);
     loops_tick(node);
     check_drained(node);
     check_ended(node);
@@ -281,6 +282,8 @@ static void dispatch(struct node *node, const struct event *event)
         break;
     case EVENT_LINK_BYTES:
         peers_link_bytes(&node->peers, event->from, event->bytes);
+        if (replica_is_solo(&node->replica) && peers_reach_member(&node->peers))
+            replica_end_solo(&node->replica);
         break;
     case EVENT_LINK_DOWN:
         peers_link_down(&node->peers, event);
@@ -297,6 +300,10 @@ static void dispatch(struct node *node, const struct event *event)
         break;
     case EVENT_DISK_SPACE:
         replica_disk_space(&node->replica, event);
+        room_report(node);
+        break;
+    case EVENT_OLD_STORE:
+        rescue_take(&node->background, event->bytes, event->again);
         room_report(node);
         break;
     case EVENT_TLS:
@@ -370,6 +377,11 @@ uint64_t node_intake_bytes(const struct node *node)
 const struct buffer_limits *node_buffer_limits(const struct node *node)
 {
     return &node->env.limits;
+}
+
+enum old_store_work node_old_store_work(const struct node *node)
+{
+    return rescue_work(&node->background);
 }
 
 uint64_t node_hint_count(const struct node *node)

@@ -34,6 +34,10 @@ uint64_t node_intake_bytes(const struct node *node);
 /* For the driver's own buffers, too. They change slowly, with the number of keys. */
 const struct buffer_limits *node_buffer_limits(const struct node *node);
 
+/* What the driver is to do next with the loop's old store, if config.old_store_bytes said that
+ * there is one (node/background/rescue.h). It asks every few milliseconds until nothing is left. */
+enum old_store_work node_old_store_work(const struct node *node);
+
 /* For the admin port (node/status/observe.c): metrics, readiness, and the packed `status`. */
 void node_metrics(const struct node *node, struct metrics *ret_metrics);
 bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);

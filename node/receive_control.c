@@ -114,6 +114,7 @@ void receive_control(struct node *node, const struct event *event)
     case NOTE_EPOCH_FACTS:
     case NOTE_LATER_EPOCH:
     case NOTE_COMMAND:
+    case NOTE_THREAT:
     case NOTE_ROOM:
         assert(false);
         break;

@@ -263,6 +263,8 @@ static void on_request(struct node *node, const struct arrival *arrival, uint64_
     const struct message *request = arrival->message;
     struct message foreign;
 
+    if (replica_is_solo(&node->replica) && arrival->from_member && !(arrival->link & LOCAL_LINK))
+        replica_end_solo(&node->replica);
     if (request->epoch && hold_for_epoch(node, arrival->link, request, since_ms))
         return;
     if (!arrival->from_member) { /* each module refuses what is not of this cluster */

@@ -2,6 +2,9 @@
  *
  * Tells the control what this loop stores, and its share of the room on the disk. */
 #include "node/machine.h"
+#include "node/status/status.h"
+
+enum { THREAT_MS = 250 };
 
 static void count_partitions(const struct node *node, struct room *room)
 {
@@ -44,6 +47,8 @@ void room_report(struct node *node)
         return;
     room.free_bytes = MIN(store_room_bytes(store), ROOM_UNLIMITED);
     room.spare_bytes = MIN(store_spare_bytes(store), ROOM_UNLIMITED) - room.free_bytes;
+    if (node->background.rescue.stage != RESCUE_DONE) /* it goes before the loop refills */
+        room.free_bytes += node->env.config.old_store_bytes;
     if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
         count_partitions(node, &room);
         room.own_bytes = store_own_bytes(store) - MIN(store_own_bytes(store), room.moved_bytes);
@@ -58,4 +63,20 @@ void room_report(struct node *node)
     node->room = room;
     note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_ROOM},
               bytes_of(&room, sizeof(room)));
+}
+
+/* The control gives an absent member up before the tombstones that wait for it fill this loop. */
+void room_report_threat(struct node *node)
+{
+    struct note note = {.kind = NOTE_THREAT};
+    struct store_status store;
+
+    if (node->env.phase != NODE_SERVING || node->progress.give_up.state == GIVE_UP_NOBODY ||
+        node->env.now_ms < node->threat_told_ms + THREAT_MS)
+        return;
+    node->threat_told_ms = node->env.now_ms;
+    store_status(node->replica.store, &store);
+    note.threat_ms = forecast_of(node).threat_ms;
+    note.copy_ms = budget_estimate_ms(&node->env.budget, store.keys, store.live_bytes);
+    note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
 }

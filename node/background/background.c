@@ -14,6 +14,7 @@ void background_init(struct background *background, struct replica *replica,
                             .replica = replica,
                             .loops = loops,
                             .partners = mem_alloc(LAYOUT_MEMBERS_MAX * sizeof(struct partner))};
+    rescue_init(background);
 }
 
 /* One read a tick is too little to be worth booking in the budget. */
@@ -65,6 +66,7 @@ void background_tick(struct background *background, uint64_t gap_ms, uint64_t wo
 {
     assert(background->replica->store);
     measure(background, worked_us);
+    rescue_tick(background);
     hint_redirect_tick(background);
     hint_delivery_tick(background);
     anti_entropy_tick(background, gap_ms);
@@ -116,6 +118,7 @@ void background_fini(struct background *background)
     map_free_values(&background->redirects);
     purging_fini(background);
     reclaiming_fini(background);
+    rescue_fini(background);
     repair_status_fini(background);
     mem_free(background->partners);
 }

@@ -6,6 +6,7 @@
  * that carry it out. node/node.c and receive_peer.c call it. */
 #pragma once
 
+#include "node/background/rescue.h"
 #include "node/base/countdown.h"
 #include "node/replica/replica.h"
 #include "repair/purge.h"
@@ -106,6 +107,7 @@ struct background {
     LIST_HEAD(, strip_portion) strips;
     uint64_t purged_ms; /* its last tick */
     struct reclaiming reclaiming;
+    struct rescue rescue;
 };
 
 void background_init(struct background *background, struct replica *replica,

@@ -26,7 +26,7 @@ static bool is_misdirected(const struct background *background, const struct sto
 }
 
 /* The new owners are enough. If the change is cancelled, they hand over what they got. */
-static void direct_to_owners(const struct background *background, struct store_record *hint)
+void hint_direct_to_owners(const struct background *background, struct store_record *hint)
 {
     const struct layout *layout = background->cluster->epoch->to;
     struct preflist list;
@@ -51,7 +51,7 @@ static void redirect_run(void *owner, struct replica_op *op, int outcome,
 
     assert(op->exclusive);
     hint.key = op->key;
-    direct_to_owners(background, &hint);
+    hint_direct_to_owners(background, &hint);
     if (hint.target_count > 0 && outcome == STORE_E_UNREADABLE) {
         replica_report_damaged(background->replica, &op->key, hint.targets[0]);
     } else if (hint.target_count > 0 && found) {

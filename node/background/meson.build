@@ -10,6 +10,7 @@ background_lib = static_library('background',
   'reclaiming.c',
   'register_votes.c',
   'repair_status.c',
+  'rescue.c',
   'time_left.c',
   dependencies: [replica_dep])
 background_dep = declare_dependency(link_with: background_lib, dependencies: [replica_dep])

@@ -30,6 +30,7 @@ void handover_fini(struct background *background);
 
 void hint_redirect(struct background *background, const struct store_key *key); /* to all owners */
 void hint_redirect_tick(struct background *background);
+void hint_direct_to_owners(const struct background *background, struct store_record *hint);
 
 void anti_entropy_restart(struct background *background);
 void anti_entropy_tick(struct background *background, uint64_t gap_ms);

@@ -141,8 +141,13 @@ enum event_kind {
     EVENT_SETTINGS_READ, /* bytes = struct reload_report; it comes before EVENT_RELOADED */
     EVENT_STOP,          /* to the control: drain, leave, stop cleanly */
     EVENT_TLS,           /* bytes = struct tls_report: it has changed */
-    EVENT_TOLD,          /* from = machine of this node, bytes = note (node/base/loop_message.h) */
+    /* The result of OLD_STORE_READ or OLD_STORE_DELETE. bytes = the next records, as rescue_pack
+     * encodes them; again: more follow. */
+    EVENT_OLD_STORE,
+    EVENT_TOLD, /* from = machine of this node, bytes = note (node/base/loop_message.h) */
 };
+
+enum old_store_work { OLD_STORE_GONE, OLD_STORE_WAIT, OLD_STORE_READ, OLD_STORE_DELETE };
 
 /* What the driver of a loop knows about TLS, if that is on. */
 struct tls_report {

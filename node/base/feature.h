@@ -15,6 +15,7 @@ enum feature {
     FEATURE_CANCEL_REMOVAL,
     FEATURE_KEY_TTL,
     FEATURE_RECEIPTS, /* a register may have thousands of receipts, which are packed */
+    FEATURE_GIVE_UP,
     FEATURE_COUNT
 };
 
@@ -26,7 +27,8 @@ static inline const char *feature_name(enum feature feature)
     static const char *const names[FEATURE_COUNT] = {
         [FEATURE_REGISTERS] = "registers", [FEATURE_TYPES] = "types",
         [FEATURE_REGIONS] = "regions",     [FEATURE_CANCEL_REMOVAL] = "cancel_removal",
-        [FEATURE_KEY_TTL] = "key_ttl",     [FEATURE_RECEIPTS] = "receipts"};
+        [FEATURE_KEY_TTL] = "key_ttl",     [FEATURE_RECEIPTS] = "receipts",
+        [FEATURE_GIVE_UP] = "give_up"};
 
     return names[feature];
 }

@@ -27,11 +27,13 @@ enum note_kind {
                        control to all loops, too */
     /* Sent whenever one of its fields changes. epoch: the loop has ended what it began in earlier
      * epochs, its store is synced, and store/state holds this epoch. serial: of the last
-     * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE; linked. */
+     * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE, RESCUING;
+     * linked. id: a running member to which the loop has no link; UINT64_MAX: there are several. */
     NOTE_EPOCH_FACTS,
     NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */
     NOTE_ROOM,        /* bytes = struct room (ring/room.h) of this loop */
     NOTE_COMMAND,     /* id = client, bytes = its request; live_bytes, copy_ms */
+    NOTE_THREAT,      /* threat_ms, copy_ms; sent now and then while a member is away */
     /* the control to one loop */
     NOTE_ANSWER, /* id = client, method, bytes = the answer to its NOTE_COMMAND */
     /* the control to all loops */
@@ -76,6 +78,7 @@ enum note_flag {
     NOTE_PURGE_MANY = 1 << 13,  /* many keys wait to be purged: stable epochs should be short */
     NOTE_PURGE_NONE = 1 << 14,  /* none waits: this loop needs no further stable epoch */
     NOTE_GAVE_WAY = 1 << 15,    /* with NOTE_OUT: its cluster was formed by mistake */
+    NOTE_RESCUING = 1 << 16,    /* it still has its store from before it was given up */
     NOTE_DISK_SLOW = 1 << 20,
     NOTE_DISK_FAILED = 1 << 21,
     NOTE_DISK_MENDED = 1 << 22, /* with NOTE_DISK_FAILED: the failed store has saved all writes */
@@ -86,9 +89,10 @@ struct note {
     uint32_t flags;
     uint64_t id, store_id, tokens_digest;
     uint64_t epoch, serial;
-    uint64_t linked;        /* bit id % 64: the loop has its links to the strays with such ids */
-    uint64_t live_bytes;    /* of the whole node */
-    uint64_t copy_ms;       /* that copying all of them would take at the present load */
+    uint64_t linked;     /* bit id % 64: the loop has its links to the strays with such ids */
+    uint64_t live_bytes; /* of the whole node */
+    uint64_t copy_ms;    /* that copying all of them would take at the present load */
+    uint64_t threat_ms;  /* until waiting tombstones make the loop refuse writes; 0: they do not */
     int64_t time_offset_ms; /* the cluster's time minus the monotonic clock; 0: not known */
     unsigned method;        /* enum rpc_method */
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */

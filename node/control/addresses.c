@@ -92,10 +92,11 @@ void control_call_absent(struct control *control)
     if (control->now_ms < control->call_ms)
         return;
     control->calls = false;
-    if (!control->gossip || !control->layout || control->has_duplicate || control->gave_way ||
-        control->agreement.removed_in || control->phase >= STOPPING)
+    if (!control->gossip || (!control->layout && !control->agreement.returns_from) ||
+        control->has_duplicate || control->gave_way || control->agreement.removed_in ||
+        control->phase >= STOPPING)
         return;
-    if (control_note_addresses(control))
+    if (control->layout && control_note_addresses(control))
         control_persist(control);
     for (unsigned i = 0; i < control->address_count; i++) {
         const unsigned index = (first + i) % control->address_count;

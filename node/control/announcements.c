@@ -85,6 +85,10 @@ static unsigned flags_for(const struct announcements *announcements, uint64_t pe
 
     if (epoch && epoch_has_member(epoch, peer))
         return ANNOUNCES_YOU;
+    if (epoch && epoch_awaits_return(epoch, peer))
+        return ANNOUNCES_RETURN;
+    if (epoch && name && given_up_find_name(&epoch->given_up, name))
+        return ANNOUNCES_NAMESAKE;
     return namesake >= 0 && !epoch->from->members[namesake].removed ? ANNOUNCES_NAMESAKE : 0;
 }
 
@@ -113,6 +117,11 @@ static void announce(const struct announcements *announcements, const struct con
     buffer_append_u8(&message, (uint8_t)(own->flags | flags_for(announcements, contact->id)));
     buffer_append_u8(&message, asks_for_answer(announcements, contact, due));
     room_encode(&own->room, &message);
+    if (own->absence.id) {
+        assert(own->room.known);
+        buffer_append_u64(&message, own->absence.id);
+        buffer_append_u8(&message, (uint8_t)own->absence.flags);
+    }
     announcements->send(announcements->context, contact->id, buffer_bytes(&message));
 }
 
@@ -140,6 +149,10 @@ static void on_announce(struct announcements *announcements, struct contact *con
     const bool waits = reader_u8(reader);
 
     said.room = room_read(reader);
+    if (reader->rest.size > 0) {
+        said.absence.id = reader_u64(reader);
+        said.absence.flags = reader_u8(reader);
+    }
     if (reader->failed)
         return;
     contact->echo = challenge;
@@ -169,6 +182,7 @@ static bool is_news(const struct announcement *before, const struct announcement
 {
     return before->digest != now->digest || before->wanted != now->wanted ||
            (before->flags | ANNOUNCES_ALL) != (now->flags | ANNOUNCES_ALL) ||
+           before->absence.id != now->absence.id || before->absence.flags != now->absence.flags ||
            room_is_news(&before->room, &now->room);
 }
 

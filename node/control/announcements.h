@@ -9,10 +9,12 @@
  *     1 announce   the sender's run, challenge and sequence; the same of the receiver, as known;
  *                  cluster, epoch number, epoch digest, digest of the wanted changes;
  *                  flags u8 (enum announcement_flag); u8 1 if it wants an answer;
- *                  its room, which nodes before 0.3 omit: free, own and moved bytes, partitions
- * u32, and from 0.5 on dead, spare and saved bytes, and u8 1 if it compresses 2 fetch      digest
- * of an epoch or of wanted changes, offset u32 3 part       digest, offset u32, whole size u32,
- * bytes
+ *                  its room, which nodes before 0.3 omit: free, own and moved bytes,
+ *                  partitions u32, and from 0.5 on dead, spare and saved bytes,
+ *                  and u8 1 if it compresses;
+ *                  if it finds a member away: its id, flags u8 (enum absence_flag)
+ *     2 fetch      digest of an epoch or of wanted changes, offset u32
+ *     3 part       digest, offset u32, whole size u32, bytes
  *
  * A run is a random number for each start. A node accepts a peer's new run when that echoes its
  * challenge. It then draws a new challenge, and forgets what earlier runs announced. It believes an

@@ -66,30 +66,43 @@ static void read_members(struct reader *reader, struct control *control)
         control->address_count = count;
 }
 
+/* A node that returns has no epoch, but it needs the members' addresses to find them again. */
+static void append_return(struct buffer *file, const struct control *control)
+{
+    buffer_append_u32(file, 0);
+    buffer_append_u64(file, control->agreement.returns_from);
+    buffer_append_u64(file, 0);
+    buffer_append_u64(file, 0);
+    append_members(file, control);
+}
+
 void control_persist(struct control *control)
 {
     bool moving = control_has_moved(control);
+    const bool is_member = control->epoch && !control->returns;
     CLEANUP(buffer_fini) struct buffer file = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0};
 
     assert(control->banned.count <= ARRAY_SIZE(control->banned.at));
     assert(control->incarnation != 0);
-    if (control->layout)
+    if (is_member)
         layout_encode(control->layout, &layout);
     small_file_begin(&file, CLUSTER_MAGIC);
     buffer_append_u64(&file, control->incarnation);
-    buffer_append_u8(&file, control->formed);
+    buffer_append_u8(&file, control->formed && !control->returns);
     buffer_append_u32(&file, (uint32_t)layout.size);
     buffer_append(&file, layout.data, layout.size);
     append_address(&file, moving ? &control->served_at : &control->config.node_address);
     buffer_append_u8(&file, (uint8_t)control->banned.count);
     for (unsigned i = 0; i < control->banned.count; i++)
         append_address(&file, &control->banned.at[i]);
-    if (control->epoch) {
+    if (is_member) {
         append_epoch(&file, control);
         (void)control_note_addresses(control);
         append_members(&file, control);
         buffer_append_u32(&file, control->features);
+    } else if (control->agreement.returns_from) {
+        append_return(&file, control);
     }
     small_file_replace(control->effects, NODE_FILE_CLUSTER, &file);
 }
@@ -169,6 +182,15 @@ bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_fil
     return layout_decode(file.layout, &layout) == 0 && layout->owner_count > 1;
 }
 
+bool control_store_was_given_up(struct bytes cluster_file, struct bytes state_file)
+{
+    struct cluster_file file;
+    struct store_file state;
+
+    return read_cluster(cluster_file, &file) && file.epoch.size == 0 && file.removed_in != 0 &&
+           state_file.data && store_file_decode(state_file, &state) == 0 && state.layout.size > 0;
+}
+
 /* Versions without epochs wrote only the first layout. NULL: there is none, or it is malformed. */
 static struct epoch *read_epoch(struct bytes epoch, struct bytes layout, const struct epoch *known)
 {
@@ -228,7 +250,10 @@ static int load_cluster(struct control *control, struct bytes bytes, char *ret_e
     control->formed = file.formed;
     control->served_at = file.served_at;
     control->banned = file.banned;
-    control->agreement.removed_in = file.removed_in;
+    if (file.epoch.size > 0)
+        control->agreement.removed_in = file.removed_in;
+    else
+        control->agreement.returns_from = file.removed_in;
     control->store_accepted_in = file.store_accepted_in;
     control->first_store_id = file.first_store_id;
     control->epoch = read_epoch(file.epoch, file.layout, NULL);

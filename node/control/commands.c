@@ -50,7 +50,7 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
 }
 
 /* A member may have gone back to an older version since the cluster got the feature. */
-static const char *find_without(const struct control *control, enum feature feature)
+const char *control_find_without(const struct control *control, enum feature feature)
 {
     const uint32_t bit = feature_bit(feature);
 
@@ -67,19 +67,19 @@ static const char *find_without(const struct control *control, enum feature feat
 bool control_may_keep(const struct control *control)
 {
     return control->features & feature_bit(FEATURE_CANCEL_REMOVAL) &&
-           !find_without(control, FEATURE_CANCEL_REMOVAL) &&
+           !control_find_without(control, FEATURE_CANCEL_REMOVAL) &&
            changes_remove_any(&control->agreement.wanted) &&
            agreement_may_keep(&control->agreement);
 }
 
-static void make_plan(const struct control *control, const struct plan_command *command,
-                      struct plan *ret_plan)
+void control_make_plan(const struct control *control, const struct plan_command *command,
+                       struct plan *ret_plan)
 {
     struct plan_input input = {.epoch = control->epoch,
                                .wanted = &control->agreement.wanted,
                                .self = control->config.node_id,
                                .wall_ms = control->wall_ms,
-                               .lacks_regions = find_without(control, FEATURE_REGIONS),
+                               .lacks_regions = control_find_without(control, FEATURE_REGIONS),
                                .may_keep = control_may_keep(control)};
     CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &input.node_count);
 
@@ -90,8 +90,8 @@ static void make_plan(const struct control *control, const struct plan_command *
     plan_init(ret_plan, &input, command);
 }
 
-static void want_plan(struct control *control, const char *method,
-                      const struct plan_command *command, const struct plan *plan)
+void control_want_plan(struct control *control, const char *method,
+                       const struct plan_command *command, const struct plan *plan)
 {
     char names[PLAN_TEXT_SIZE] = "";
 
@@ -145,14 +145,14 @@ static int run_command(struct control *control, const struct note *note,
     }
     if (request->method == RPC_PACE)
         return control_set_pace(control, request, answer, ret_refusal);
-    make_plan(control, command, &plan);
+    control_make_plan(control, command, &plan);
     if (plan.refusal[0]) {
         (void)rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
         ret_refusal->reason = plan.reason;
         return RPC_E_REFUSED;
     }
     if (!request->options.plan)
-        want_plan(control, rpc_method_text(request->method), command, &plan);
+        control_want_plan(control, rpc_method_text(request->method), command, &plan);
     sample.partitions = count_owned(control);
     if (command->verb == PLAN_REGION_ADD && control->config.wan_rate > 0) {
         sample.copy_ms =
@@ -191,9 +191,9 @@ static void give_up_cancelled(struct control *control)
     CLEANUP(plan_fini) struct plan plan = {0};
 
     command->verb = PLAN_FINISH_CANCEL;
-    make_plan(control, command, &plan);
+    control_make_plan(control, command, &plan);
     if (!plan.refusal[0])
-        want_plan(control, "cancel", command, &plan);
+        control_want_plan(control, "cancel", command, &plan);
 }
 
 /* A cancel asks a running new node to leave. That node may have died before gossip noticed. */
@@ -220,7 +220,7 @@ static bool asks_to_join(const struct control *control, uint64_t id)
            control_running(control, id)->flags & MEMBER_JOIN;
 }
 
-static void log_join_refused(struct control *control, const char *name, const char *why)
+void control_log_join_refused(struct control *control, const char *name, const char *why)
 {
     if (control->now_ms < control->join_log_ms)
         return;
@@ -243,7 +243,7 @@ static bool has_region(struct control *control, const struct plan_node *node)
                    "its region %s has no owners; the cluster has %s: correct `region`, or use "
                    "`shoal region add`",
                    region_name(node->region), known);
-    log_join_refused(control, node->name, why);
+    control_log_join_refused(control, node->name, why);
     return false;
 }
 
@@ -270,7 +270,7 @@ static void list_joiners(struct control *control, struct plan_command *command)
 
 /* A change needs every member, so it is enough that the first one asks. While a member is away,
  * nobody does: the operator may want the new node to replace it. */
-static bool adds_joiners(const struct control *control)
+bool control_adds_joiners(const struct control *control)
 {
     uint64_t first = 0;
 
@@ -304,11 +304,11 @@ static void add_joiners(struct control *control)
     list_joiners(control, command);
     if (command->count == 0)
         return;
-    make_plan(control, command, &plan);
+    control_make_plan(control, command, &plan);
     if (plan.refusal[0])
-        log_join_refused(control, command->targets[0].name, plan.refusal);
+        control_log_join_refused(control, command->targets[0].name, plan.refusal);
     else
-        want_plan(control, "join", command, &plan);
+        control_want_plan(control, "join", command, &plan);
 }
 
 void control_add_joiners(struct control *control)
@@ -316,7 +316,7 @@ void control_add_joiners(struct control *control)
     assert(control->phase == SERVING);
     if (control->joiners_ms && control->now_ms >= control->joiners_ms) {
         control->joiners_ms = some_ask_to_join(control) ? control->now_ms + JOINERS_MS : 0;
-        if (adds_joiners(control))
+        if (control_adds_joiners(control))
             add_joiners(control);
     }
     if (control->joiners_ms)

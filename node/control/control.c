@@ -275,6 +275,7 @@ static void take_loop_note(struct control *control, const struct event *event)
         loop->epoch_flags = note.flags;
         loop->ignore_serial = note.serial;
         loop->linked = note.linked;
+        loop->unlinked = note.id;
         control_epochs_due(control, control->now_ms);
         break;
     case NOTE_LATER_EPOCH:
@@ -284,6 +285,11 @@ static void take_loop_note(struct control *control, const struct event *event)
         break;
     case NOTE_COMMAND:
         control_command(control, (unsigned)event->from, &note, bytes);
+        break;
+    case NOTE_THREAT:
+        loop->threat_ms = note.threat_ms;
+        loop->copy_ms = note.copy_ms;
+        control_epochs_due(control, control->now_ms);
         break;
     case NOTE_ROOM:
         assert(bytes.size == sizeof(loop->room));
@@ -439,6 +445,7 @@ void control_free(struct control *control)
     agreement_fini(&control->agreement);
     epoch_free(control->epoch);
     changes_fini(&control->wanted);
+    mem_free(control->give_up.watches);
     buffer_fini(&control->expect);
     node_config_fini(&control->config);
     mem_free(control);

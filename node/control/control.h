@@ -32,6 +32,10 @@ uint64_t control_kept_store_id(struct bytes cluster_file, uint64_t node_id);
  * must set such a store aside before the node starts. */
 bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_file);
 
+/* Whether the store is from before the node was given up, and the node is about to return. The
+ * driver must then set it aside as the loop's old store (node/background/rescue.h). */
+bool control_store_was_given_up(struct bytes cluster_file, struct bytes state_file);
+
 /* Whether this node may switch to these keys without losing contact with a member. `ids` has the
  * primary first. False: `ret_why` names the members. Call it before EVENT_KEYS, which does not
  * check. */

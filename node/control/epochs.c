@@ -147,6 +147,8 @@ void control_commit(struct control *control)
         return;
     }
     assert(agreement->epoch->number == control->epoch->number + entered);
+    if (entered)
+        control_log_given_up(control, control->epoch);
     control_take_agreed(control);
     control_persist(control); /* before loops and members hear of it */
     if (entered) {
@@ -193,6 +195,9 @@ static bool epoch_may_end(struct control *control)
     uint32_t length_ms = control->config.epoch_ms;
 
     assert(control->wall_ms >= epoch->held_until_ms);
+    /* A restart repeats the rescue, so no rescued value may be purged before it has ended. */
+    if (count_loops(control, NOTE_RESCUING) > 0)
+        return false;
     if (epoch->stage == EPOCH_COPYING)
         return all_loops(control, NOTE_COPIED);
     if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch))
@@ -219,7 +224,7 @@ static void leave_if_drained(struct control *control)
     agreement_want(&control->agreement, &leave);
 }
 
-static bool has_links(const struct control *control, uint64_t id)
+bool control_has_links(const struct control *control, uint64_t id)
 {
     for (unsigned i = 0; i < control->config.loops; i++)
         if (!(control->loops[i].linked >> id % 64 & 1))
@@ -238,7 +243,7 @@ static bool awaits_links(struct control *control)
         const uint64_t id = wanted->at[i].id;
 
         missing |= wanted->at[i].kind == CHANGE_ADD && control_is_stray(control, id) &&
-                   !changes_remove(wanted, id) && !has_links(control, id);
+                   !changes_remove(wanted, id) && !control_has_links(control, id);
     }
     if (!missing)
         control->linking_until_ms = 0;
@@ -269,6 +274,7 @@ static void feed_agreement(struct control *control)
     agreement->ready = epoch_may_end(control) ? control->epoch->number : 0;
     leave_if_drained(control);
     control_add_joiners(control);
+    control_admit_returned(control);
     control_finish_cancel(control);
 }
 
@@ -283,7 +289,9 @@ void control_run_epochs(struct control *control)
     if (!control->gossip || control->has_duplicate || control->phase >= ENDING)
         return;
     if (control->phase == SERVING) {
+        control_watch_members(control);
         feed_agreement(control);
+        control_consider_giving_up(control);
         agreement->awaits_links = awaits_links(control);
     }
     agreement_step(agreement);
@@ -291,6 +299,8 @@ void control_run_epochs(struct control *control)
     if (control->formed && !control->is_out && !control->gave_way)
         own = agreement_announcement(agreement);
     own.room = control_room(control, control->config.node_id);
+    if (control->phase == SERVING)
+        own.absence = control->give_up.absence;
     if (control->store_accepted_in && own.number <= control->store_accepted_in + 1)
         own.flags |= ANNOUNCES_OLD_STORE;
     if (own.flags & ANNOUNCES_ALL && !control->told_all_announced) {

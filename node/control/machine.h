@@ -11,6 +11,7 @@
 #include "proto/base/map.h"
 #include "proto/base/prng.h"
 #include "ring/formation.h"
+#include "ring/plan/plan.h"
 #include "ring/progress.h"
 
 enum { JOINERS_MS = 1000 }; /* nodes that start together join in one change */
@@ -23,12 +24,44 @@ struct loop_facts {
     uint64_t incarnation, store_id, tokens_digest;
     uint64_t epoch, ignore_serial, linked; /* NOTE_EPOCH_FACTS */
     uint32_t epoch_flags;
+    uint64_t unlinked;           /* `id` of NOTE_EPOCH_FACTS */
+    uint64_t threat_ms, copy_ms; /* NOTE_THREAT */
     struct room room;
 };
 
 struct member_address {
     uint64_t id;
     struct address address;
+};
+
+/* How a member has behaved lately, as this node has seen it. */
+struct member_watch {
+    uint64_t id;
+    uint64_t run;         /* its incarnation, without the refutations */
+    unsigned starts;      /* since `troubled_ms` */
+    uint64_t troubled_ms; /* it has not worked steadily since then; 0: it does */
+    uint64_t unwell_ms;   /* it has not worked at all since then; 0: it works now */
+    uint64_t well_ms;     /* when it last started, or began to work */
+    const char *ailment;  /* with `unwell_ms` */
+    bool is_member;
+};
+
+struct give_up {
+    struct member_watch *watches; /* by index in the layout, then those of the epoch's `given_up` */
+    unsigned watch_count;
+    uint64_t watched_change; /* `changed` of the epoch to which `watches` belong */
+    uint64_t looked_ms;
+    uint64_t crowded_ms;      /* when two members were last away, or this node was not watching */
+    uint64_t urgent_until_ms; /* a forecast wavers, so its warning counts for a while */
+
+    struct absence absence; /* as this node announces it */
+    struct give_up_outlook outlook;
+    bool outlook_is_news;
+
+    /* The planner's last verdict on the absent member. */
+    uint64_t replan_ms;
+    bool fewer_copies;
+    char refusal[PLAN_TEXT_SIZE];
 };
 
 struct control {
@@ -94,13 +127,17 @@ struct control {
     uint64_t linking_until_ms; /* it waits for links to new nodes until then; 0: it does not */
     uint64_t first_epoch;      /* of this run; its age is not known */
     bool told_all_announced;
-    bool is_out, restarts;               /* outdated.c */
+    bool is_out, restarts; /* outdated.c */
+    bool returns;          /* returning.c: the next start is without the epoch and the store */
     struct epoch_progress progress;      /* as last told */
     uint64_t progress_ms;                /* it is not told again before */
     uint64_t cancel_ms, cancel_until_ms; /* the next and the last check after a cancel */
     uint64_t join_log_ms;                /* a refused join is not logged again before */
     uint64_t first_room_bytes;           /* when gossip began; the member record has it */
     uint64_t joiners_ms;                 /* when to add the nodes that ask to join; 0: none does */
+
+    struct give_up give_up; /* absences.c, give_up.c */
+    uint64_t admit_ms;      /* returning.c: no returned member is admitted before */
 
     /* identity.c; the first two are kept in the cluster file */
     struct address served_at;       /* where this node last settled; port 0: unknown */
@@ -154,6 +191,27 @@ void control_take_agreed(struct control *control);  /* into `epoch` and `wanted`
 void control_begin_epochs(struct control *control); /* the agreement has got its first */
 void control_tell_first_epoch(struct control *control);
 
+/* Whether all loops have their links to this node, which is no member. */
+bool control_has_links(const struct control *control, uint64_t id);
+
+/* absences.c */
+void control_watch_members(struct control *control);
+bool member_keeps_crashing(const struct member_watch *watch);
+uint64_t member_away_since(const struct member_watch *watch); /* 0: it is not away */
+
+/* Trouble that has not lasted so long is an everyday delay. */
+uint64_t control_grace_ms(const struct control *control);
+
+/* give_up.c */
+void control_consider_giving_up(struct control *control);
+void control_log_given_up(struct control *control, const struct epoch *before);
+void control_give_up_metrics(const struct control *control, struct metrics *metrics);
+
+/* returning.c */
+bool control_told_to_return(const struct control *control); /* for a node that was removed */
+void control_begin_return(struct control *control);
+void control_admit_returned(struct control *control);
+
 /* features.c */
 bool control_gain_features(struct control *control);  /* true: persist and publish them */
 void control_check_features(struct control *control); /* does all of that */
@@ -170,6 +228,15 @@ void control_tell_progress(struct control *control, const struct announcement *o
 void control_command(struct control *control, unsigned machine, const struct note *note,
                      struct bytes bytes);
 bool control_may_keep(const struct control *control); /* a cancel would take a removal back */
+
+/* A member whose version lacks the feature, by name; NULL: there is none. */
+const char *control_find_without(const struct control *control, enum feature feature);
+void control_make_plan(const struct control *control, const struct plan_command *command,
+                       struct plan *ret_plan);
+void control_want_plan(struct control *control, const char *method,
+                       const struct plan_command *command, const struct plan *plan);
+void control_log_join_refused(struct control *control, const char *name, const char *why);
+bool control_adds_joiners(const struct control *control); /* it is this member's turn */
 void control_add_joiners(struct control *control);
 void control_finish_cancel(struct control *control);
 

@@ -27,6 +27,7 @@ static uint64_t cluster_digest(const struct control *control)
 static void describe_self(const struct control *control, struct member_meta *meta)
 {
     const struct node_config *config = &control->config;
+    const bool asks_to_join = config->join && !control->epoch && !control->agreement.returns_from;
 
     (void)snprintf(meta->name, sizeof(meta->name), "%s", config->name);
     (void)snprintf(meta->zone, sizeof(meta->zone), "%s", config->zone);
@@ -37,8 +38,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM | MEMBER_DEFAULTS |
                   FEATURES_KNOWN << MEMBER_FEATURES_SHIFT |
                   control->features << MEMBER_CLUSTER_FEATURES_SHIFT |
-                  (config->region[0] ? MEMBER_REGION : 0) |
-                  (config->join && !control->epoch ? MEMBER_JOIN : 0) |
+                  (config->region[0] ? MEMBER_REGION : 0) | (asks_to_join ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
                   (control_some_say(control, NOTE_UNCOMPARED) ? MEMBER_UNCOMPARED : 0) |
@@ -222,6 +222,9 @@ void control_form(struct control *control)
     if (control->has_duplicate || control->is_out || control->gave_way || control->phase != JOINING)
         return;
     doubt = control_identity_doubt(control);
+    if (!control->epoch && control->agreement.returns_from)
+        doubt = "this node was given up while it was away, and waits until the members take it "
+                "back; `shoal status` at a member says when they will";
     if (!control->epoch && control->agreement.epoch)
         doubt = "this node is a member, and more members must confirm the epoch to it";
     if (doubt) {
@@ -551,48 +554,4 @@ void control_leave(struct control *control)
     assert(control->phase == ENDING);
     if (control->gossip && !control->has_duplicate)
         gossip_leave(control->gossip, &effects);
-}
-
-static void count_differences(const struct control *control, const struct gossip_member *member,
-                              struct metrics *metrics)
-{
-    const struct member_meta *meta = map_get(&control->metas, member->id);
-    unsigned differs;
-
-    if (!meta || member->state > GOSSIP_SUSPECT || control_is_stray(control, member->id))
-        return;
-    differs = member_differs(map_get(&control->metas, control->config.node_id), meta);
-    for (unsigned i = 0; i < MEMBER_SETTINGS; i++)
-        metrics->differing[i] += differs >> i & 1;
-}
-
-void control_metrics(const struct control *control, struct metrics *metrics)
-{
-    struct gossip_counters gossip;
-
-    static_assert((int)METRICS_UNSEEN == (int)GOSSIP_REMOVED + 1, "one for each state");
-    metrics->has_aside = control->has_aside;
-    metrics->load.disk_failed += control->loop_hangs; /* such a loop cannot report it */
-    if (!control->gossip)
-        return;
-    gossip = gossip_counters(control->gossip);
-    metrics->gossip.sent = gossip.sent;
-    metrics->gossip.received = gossip.received;
-    metrics->gossip.malformed = gossip.malformed;
-    metrics->gossip.wrong_version = gossip.wrong_version;
-    metrics->gossip.wrong_cluster = gossip.wrong_cluster;
-    metrics->gossip.probes = gossip.probes;
-    metrics->gossip.probes_failed = gossip.probes_failed;
-    metrics->gossip.refutations = gossip.refutations;
-    metrics->gossip.duplicates = control->duplicates;
-    metrics->gossip.health = gossip.health;
-    for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
-        struct gossip_member member;
-
-        gossip_at(control->gossip, i, &member);
-        metrics->members[member.id == control->config.node_id ? GOSSIP_ALIVE : member.state]++;
-        count_differences(control, &member, metrics);
-    }
-    for (unsigned i = 0; control->layout && i < control->layout->member_count; i++)
-        metrics->members[METRICS_UNSEEN] += control_unseen(control, i) != NULL;
 }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 control_lib = static_library('control',
+  'absences.c',
   'addresses.c',
   'announcements.c',
   'cluster_file.c',
@@ -10,11 +11,14 @@ control_lib = static_library('control',
   'epochs.c',
   'features.c',
   'founding.c',
+  'give_up.c',
   'identity.c',
   'keys.c',
+  'member_metrics.c',
   'members.c',
   'outdated.c',
   'pace.c', 'progress.c',
+  'returning.c',
   dependencies: [cluster_dep])
 control_dep = declare_dependency(link_with: control_lib, dependencies: [cluster_dep])
 unit_tests += {'node/control/announcements': control_dep}

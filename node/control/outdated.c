@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A node that the cluster has left behind. If it was removed, it never serves again. If it runs on
- * an old copy of its data directory, it stores the present epoch and restarts. A store that is
- * three epochs old may hold values whose tombstones are purged, so that start sets it aside. */
+ * A node that the cluster has left behind. If an operator removed it, it never serves again; if
+ * it was given up automatically, it returns (returning.c). If it runs on an old copy of its data
+ * directory, it stores the present epoch and restarts. A store that is three epochs old may hold
+ * values whose tombstones are purged, so that start sets it aside. */
 #include "node/control/machine.h"
 
 #include <inttypes.h>
@@ -19,7 +20,11 @@ static void stop_serving(struct control *control)
     control->is_out = true;
     if (control->phase == SERVING)
         control->phase = JOINING;
-    if (agreement->removed_in) {
+    if (control_told_to_return(control)) {
+        (void)snprintf(control->forming, sizeof(control->forming),
+                       "the other members gave this node up while it was away: it restarts with "
+                       "an empty store, and rejoins by itself");
+    } else if (agreement->removed_in) {
         (void)snprintf(control->forming, sizeof(control->forming),
                        "this node was removed from the cluster and may be stopped; if it was given "
                        "up, keep its data_dir, which may hold last copies "
@@ -36,8 +41,12 @@ static void stop_serving(struct control *control)
                        "): this node restarts when enough members have answered",
                        control->epoch->number, agreement->epoch->number);
     }
-    effects_log(control->effects, drained ? LOG_INFO : LOG_ERROR, "%s reason=\"%s\"",
-                agreement->removed_in ? "removed" : "data-outdated", control->forming);
+    effects_log(control->effects,
+                drained                           ? LOG_INFO
+                : control_told_to_return(control) ? LOG_WARNING
+                                                  : LOG_ERROR,
+                "%s reason=\"%s\"", agreement->removed_in ? "removed" : "data-outdated",
+                control->forming);
     control_tell_state(control);
     control_publish(control);
 }
@@ -74,6 +83,8 @@ void control_stay_out(struct control *control)
     assert(control->epoch);
     if (agreement_notice_removal(&control->agreement) || !control->is_out)
         stop_serving(control);
+    if (control_told_to_return(control) && control->phase < STOPPING)
+        control_begin_return(control);
     if (agreement->removed_in || !agreement->certain || control->phase >= STOPPING)
         return;
     if (!others_have_all(agreement)) {

@@ -150,11 +150,13 @@ void control_tell_progress(struct control *control, const struct announcement *o
 {
     struct epoch_progress *progress = &control->progress;
     bool news = progress->number != own->number || progress->wanted != control->wanted.count ||
-                progress->may_keep != control_may_keep(control);
+                progress->may_keep != control_may_keep(control) || control->give_up.outlook_is_news;
 
     assert(own->number == control->epoch->number);
     if (news) {
         describe_epoch(control, progress);
+        progress->give_up = control->give_up.outlook;
+        control->give_up.outlook_is_news = false;
     } else if (control->now_ms < control->progress_ms) {
         control_epochs_due(control, control->progress_ms);
         return;

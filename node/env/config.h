@@ -13,6 +13,9 @@ enum {
     NODE_BUCKETS_MAX = 64,
 };
 
+/* A duration whose setting has this as its maximum also takes the word `never`. */
+#define DURATION_NEVER UINT32_MAX
+
 /* Advice for a store that lacks a part. It never says to delete the rest: that may be the last
  * copy. */
 #define NODE_STORE_LOST                                                                            \
@@ -53,6 +56,7 @@ struct node_config {
     char *cluster_key_file;
     bool insecure, join;
     uint32_t partitions, n_max, epoch_ms, purge_delay_ms;
+    uint32_t give_up_after_ms; /* 0, which only tests set: the node does not even prepare for it */
     struct config_list expect, seeds;
 
     char *listen_node, *advertise_node, *listen_client, *advertise_client, *listen_admin;
@@ -111,6 +115,7 @@ struct node_config {
     bool state_copied, log_copied;                      /* as in node/io/disk/originals.h */
     unsigned segment_count;
     const struct store_segment *segments;
+    uint64_t old_store_bytes; /* not 0: this loop has a store from before it was given up */
 };
 
 /* The result of the last reload. Each number is a set of settings (settings.h). */

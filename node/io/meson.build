@@ -30,7 +30,7 @@ io_dep = declare_dependency(link_with: io_lib, include_directories: root,
 
 # Whole stores, while no node uses them.
 store_tools_lib = static_library('store_tools',
-  'disk/reshard.c', 'disk/store_parts.c', 'disk/store_reader.c',
+  'disk/old_store.c', 'disk/reshard.c', 'disk/store_parts.c', 'disk/store_reader.c',
   include_directories: root, dependencies: [io_dep, node_dep])
 store_tools_dep = declare_dependency(link_with: store_tools_lib, dependencies: [io_dep, node_dep])
 

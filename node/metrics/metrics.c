@@ -450,6 +450,15 @@ static void whole_text(const struct metrics *m, struct buffer *text)
     gauge(text, "shoal_register_partitions_stopped",
           "Partitions of the cluster whose registers have no majority, as this node sees it.",
           m->load.copies.registers_stopped);
+    gauge(
+        text, "shoal_give_up_state",
+        "A member that is away: 0 none, 1 will be given up, 2 only if tombstones threaten a node, "
+        "3 cannot be.",
+        m->give_up.state);
+    gauge(text, "shoal_give_up_in_seconds", "Until a member is given up, while that is planned.",
+          m->give_up.in_s);
+    gauge(text, "shoal_members_given_up",
+          "Members that were given up automatically and have not returned.", m->give_up.members);
     gauge(text, "shoal_store_set_aside",
           "1 while the data directory has an old store that may hold last copies.", m->has_aside);
     gauge(text, "shoal_disk_slow", "1 while the disk is so slow that requests go around this node.",

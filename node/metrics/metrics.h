@@ -104,6 +104,10 @@ struct metrics {
         uint64_t days_left;
     } tls;
     bool has_aside; /* the data directory has a store that was set aside */
+    struct {
+        uint64_t state; /* enum give_up_state */
+        uint64_t in_s, members;
+    } give_up;
     uint64_t layout_version;
     struct {
         uint64_t number, stage, wanted;

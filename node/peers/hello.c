@@ -245,6 +245,12 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
         !check_loop(link, hello, ret_why))
         return false;
     if (peers->cluster->layout && hello->cluster_id &&
+        epoch_awaits_return(peers->cluster->epoch, hello->node_id)) {
+        return refuse(ret_why,
+                      "it was given up while it was away; it rejoins by itself when gossip "
+                      "(UDP) has told it so");
+    }
+    if (peers->cluster->layout && hello->cluster_id &&
         peers->cluster->epoch->cluster != hello->cluster_id) {
         return refuse(ret_why,
                       "two clusters of one name were formed apart: layout %016" PRIx64

@@ -373,13 +373,15 @@ void peers_close(struct peers *peers)
     }
 }
 
-void peers_close_all(struct peers *peers)
+/* `node_id` 0: the links of all nodes. */
+static void close_links(struct peers *peers, uint64_t node_id)
 {
     CLEANUP(mem_freep) uint64_t *ids = mem_alloc(peers->links.count * sizeof(*ids));
     unsigned count = 0;
 
     MAP_FOR_EACH (const struct link, link, &peers->links)
-        ids[count++] = link->id;
+        if (node_id == 0 || link->node_id == node_id)
+            ids[count++] = link->id;
     for (unsigned i = 0; i < count; i++) {
         struct link *link = map_get(&peers->links, ids[i]);
 
@@ -389,5 +391,23 @@ void peers_close_all(struct peers *peers)
             effects_signal(peers->env->effects, EFFECT_LINK_CLOSE, link->id);
             link_free(peers, ids[i]);
         }
+    }
+}
+
+void peers_close_all(struct peers *peers)
+{
+    close_links(peers, 0);
+}
+
+/* Such a node may not have heard of its removal. Without links it knows that it writes alone. */
+void peers_close_given_up(struct peers *peers)
+{
+    const struct epoch *epoch = peers->cluster->epoch;
+
+    for (unsigned i = 0; i < epoch->changes.count; i++) {
+        const struct change *change = &epoch->changes.at[i];
+
+        if (change->kind == CHANGE_REMOVE && epoch_awaits_return(epoch, change->id))
+            close_links(peers, change->id);
     }
 }

@@ -29,6 +29,17 @@ static uint32_t silence_ms(const struct peer *peer)
     return SILENCE_MS + peer_slack_ms(peer);
 }
 
+/* This node may be the one that is cut off. It can rescue its own writes only from the moment at
+ * which it knows that (replica_go_solo), and an idle link would not tell it for a long time. */
+static void probe_idle_links(struct peers *peers)
+{
+    if (peers->env->config.give_up_after_ms == 0)
+        return;
+    MAP_FOR_EACH (struct peer, peer, &peers->table)
+        if (peer_usable(peer) && TAILQ_EMPTY(&peer->interactive.calls))
+            (void)lane_ping(peers, &peer->interactive, 0);
+}
+
 static void check_silence(struct peers *peers, struct peer *peer)
 {
     uint64_t since_ms = peer_silent_since_ms(peers, peer);
@@ -45,6 +56,7 @@ static void check_silence(struct peers *peers, struct peer *peer)
                     " name=%s hint=\"no byte for %.2g s: routed around\"",
                     peer->id, peer_name(peers, peer), silence_ms(peer) / 1000.);
         calls_report(peers, &peer->interactive, ARRIVAL_DOWN);
+        probe_idle_links(peers);
     }
     if (quiet || peer->interactive.down || peer_clock_due(peers, peer) ||
         round_trip_unconfirmed(&peer->round_trip))
@@ -177,6 +189,14 @@ static void check_alone(struct peers *peers, bool heard)
                 "alone others=%u hint=\"no machine of the others answers: probably this node is "
                 "cut off; look at its network\"",
                 others);
+}
+
+bool peers_reach_member(const struct peers *peers)
+{
+    MAP_FOR_EACH (const struct peer, peer, &peers->table)
+        if (peer_usable(peer) && cluster_listens_to(peers->cluster, peer->id))
+            return true;
+    return false;
 }
 
 void peers_tick(struct peers *peers)

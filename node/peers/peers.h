@@ -268,6 +268,8 @@ bool peer_lacks_udp(const struct peer *peer);
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer);
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
 
+bool peers_reach_member(const struct peers *peers); /* some other member is usable */
+
 /* --- sending --- */
 
 #define PEER_LIMITS_TEXT "at most 65,536 calls or 48 MiB may wait for one loop"
@@ -304,8 +306,9 @@ void peers_redial_refused(struct peers *peers);      /* after a change of member
 void peers_link_up(struct peers *peers, const struct event *event);
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
 void peers_link_down(struct peers *peers, const struct event *event);
-void peers_close(struct peers *peers);     /* the links that this loop has dialled */
-void peers_close_all(struct peers *peers); /* accepted ones too */
+void peers_close_given_up(struct peers *peers); /* the links of members that were given up */
+void peers_close(struct peers *peers);          /* the links that this loop has dialled */
+void peers_close_all(struct peers *peers);      /* accepted ones too */
 void peers_tick(struct peers *peers);
 uint64_t peers_wake_ms(const struct peers *peers);
 void peers_fini(struct peers *peers);

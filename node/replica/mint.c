@@ -3,16 +3,53 @@
  * Chooses the actor for the dot of a new version. No dot may ever name two values, so a process
  * adds dots only under actors that it created itself, and each actor belongs to one record. */
 #include "node/replica/private.h"
+#include "proto/model/solo.h"
 
 static bool replica_may_mint(const struct replica *replica, const struct store_record *record)
 {
     return record && record->mint.e != 0 && record->mint.run == replica->run;
 }
 
-static void replica_new_run(struct replica *replica)
+static void draw_run(struct replica *replica)
 {
     replica->run = prng_next(&replica->env->prng) ^ (replica->run * UINT64_C(0x9e3779b97f4a7c15));
     replica->next_e = 0;
+}
+
+static void begin_solo_run(struct replica *replica)
+{
+    draw_run(replica);
+    buffer_append_u64(&replica->solo_runs, replica->run);
+    replica_save_state(replica, false);
+}
+
+static void replica_new_run(struct replica *replica)
+{
+    if (replica_is_solo(replica))
+        begin_solo_run(replica);
+    else
+        draw_run(replica);
+}
+
+/* A cluster of two cannot give a member up. Silent links are closed: when the network heals, their
+ * delayed bytes would look like contact with a member, although the node was given up meanwhile. */
+bool replica_go_solo(struct replica *replica)
+{
+    if (replica->cluster->layout->member_count < 3 || replica->env->config.give_up_after_ms == 0 ||
+        peers_reach_member(replica->peers))
+        return false;
+    if (!replica_is_solo(replica))
+        peers_close_all(replica->peers);
+    if (!solo_runs_have(buffer_bytes(&replica->solo_runs), replica->run))
+        begin_solo_run(replica);
+    return true;
+}
+
+/* The file is replaced before any later message leaves (node/base/effect.h). */
+void replica_end_solo(struct replica *replica)
+{
+    buffer_fini(&replica->solo_runs);
+    replica_save_state(replica, false);
 }
 
 /* Reuses the record's actor if this run created it, and otherwise creates one. */

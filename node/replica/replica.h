@@ -41,6 +41,7 @@ struct replica {
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
     enum store_space_limit logged_space_limit;
     bool no_copies, no_repair; /* there was no room for them when the disk was last measured */
+    bool holds_copies; /* the index of an old store takes the memory that new partitions need */
 
     /* records.c */
     struct map locks;             /* position and space: the operation that has the key */
@@ -56,7 +57,8 @@ struct replica {
     struct buffer news;            /* struct recent_put: what the present write brings */
     struct object local, incoming; /* a record, and what a peer sent for it */
     uint64_t run;
-    uint32_t next_e;                                /* the next actor of this run */
+    struct buffer solo_runs; /* as in proto/model/solo.h; store/state has the same */
+    uint32_t next_e;         /* the next actor of this run */
     uint64_t register_writes[REGISTER_WRITE_SLOTS]; /* by position: the last write of a register */
     uint64_t unfolded_in; /* the last epoch in which a counter had too many shares; it should end */
     uint64_t crowded_in; /* the last in which a key had many removed counters; it should end soon */
@@ -83,6 +85,12 @@ struct replica {
     struct damage damage;
     struct store_files files;
 };
+
+/* Whether the loop has solo writes that no other member can have seen. */
+static inline bool replica_is_solo(const struct replica *replica)
+{
+    return replica->solo_runs.size > 0;
+}
 
 /* --- answering other nodes --- */
 

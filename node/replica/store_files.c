@@ -39,6 +39,7 @@ void replica_save_state(struct replica *replica, bool clean)
     file.peer_starts = buffer_bytes(&peer_starts);
     sorted_save(replica, &sorted);
     file.sorted = buffer_bytes(&sorted);
+    file.solo_runs = buffer_bytes(&replica->solo_runs);
     if (replica->files.has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
         epoch_encode(replica->cluster->epoch, &epoch);
@@ -179,6 +180,8 @@ static int load_state(struct replica *replica, char *ret_error)
     replica->files.crash_unnoted = replica->files.machine_crashed;
     trust_load(replica, &file);
     sorted_load(replica, file.sorted);
+    if (!replica->env->config.state_copied) /* the original may have passed its solo writes on */
+        buffer_append(&replica->solo_runs, file.solo_runs.data, file.solo_runs.size);
     return 0;
 }
 

@@ -186,7 +186,7 @@ bool replica_may_fetch(const struct replica *replica, const struct replica_merge
         return true;
     return layout_owns(cluster->layout, merge->key->partition, (unsigned)cluster->self_member)
                ? store_may_repair(replica->store)
-               : store_may_copy(replica->store);
+               : store_may_copy(replica->store) && !replica->holds_copies;
 }
 
 bool object_fits(const struct object *object)

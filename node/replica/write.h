@@ -56,3 +56,11 @@ bool object_fits(const struct object *object); /* in a frame, so that it may be 
 struct actor replica_actor_for(struct replica *replica, const struct store_record *record);
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
                             const struct object *local, const struct version_vector *incoming);
+
+/* Call it before a write that this node may acknowledge alone. True: the loop has no link to any
+ * member, and new actors now belong to a solo run (proto/model/solo.h). */
+bool replica_go_solo(struct replica *replica);
+
+/* Call it before another member can get a record. From then on a solo value may be deleted and
+ * purged without this node, so it must never be rescued. */
+void replica_end_solo(struct replica *replica);

@@ -31,64 +31,6 @@ static void describe(struct requests *requests, struct request *request,
         (uint8_t)(entries + request->options.return_body + request->options.lww);
 }
 
-static void answer_write(struct requests *requests, struct request *request,
-                         const struct request *leader)
-{
-    const struct write_quorum *write = &leader->write_quorum;
-    const bool wide = rpc_quorum_is_wide(leader->options.w);
-    struct buffer *answer = answer_begin(requests, request);
-
-    assert(write->outcome == WRITE_OK);
-    pack_map(answer, 3U + request->writing.body_entries + request->options.explain + wide);
-    pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
-    pack_entry_uint(answer, "siblings", request->writing.siblings);
-    pack_entry_map(answer, "acks", 3);
-    pack_entry_uint(answer, "owners", write->acks.owners);
-    pack_entry_uint(answer, "fallbacks", write->acks.fallbacks);
-    pack_entry_uint(answer, "durable", write->acks.durable);
-    if (wide)
-        relays_pack(leader, answer);
-    pack_raw(answer, buffer_bytes(&request->body));
-    if (request->options.explain)
-        explain_pack(requests, request, answer);
-    request_answer(requests, request, answer);
-}
-
-static void answer_write_failed(struct requests *requests, struct request *request,
-                                const struct write_quorum *write)
-{
-    static const struct {
-        const char *option, *who;
-    } lacks[] = {[WRITE_LACKS_W] = {"w", "nodes"},
-                 [WRITE_LACKS_PW] = {"pw", "owners"},
-                 [WRITE_LACKS_DW] = {"dw", "disks"}};
-    struct rpc_details details = {.needed = (int)write->needed,
-                                  .got = (int)write->got,
-                                  .may_apply = true,
-                                  .retry_after_ms = RETRY_LATER_MS};
-    const bool late = write->outcome == WRITE_E_TIMEOUT;
-
-    assert(write->outcome != WRITE_OK);
-    assert(write->got < write->needed);
-    request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
-                 "%s=%u %s; %s that %s it: %u", lacks[write->lacks].option, write->needed,
-                 late ? "was not met in time" : "cannot be met", lacks[write->lacks].who,
-                 late ? "took" : "can take", write->got);
-}
-
-void writing_answer(struct requests *requests, struct request *request,
-                    const struct request *leader)
-{
-    const struct write_quorum *write = &leader->write_quorum;
-
-    if (write->outcome != WRITE_OK)
-        answer_write_failed(requests, request, write);
-    else if (!regions_agree(leader))
-        relays_fail_quorum(requests, request, leader);
-    else
-        answer_write(requests, request, leader);
-}
-
 /* --- the own copy --- */
 
 static enum request_next decline(struct request *request, enum message_outcome why)
@@ -260,7 +202,7 @@ static enum request_next answer_nothing_stored(struct requests *requests, struct
     request->write_quorum = (struct write_quorum){0};
     request->write_quorum.acks.owners = request->read_quorum.answers.owners;
     request->write_quorum.acks.fallbacks = request->read_quorum.answers.fallbacks;
-    answer_write(requests, request, request);
+    writing_answer_done(requests, request, request);
     return REQUEST_ENDS;
 }
 
@@ -344,6 +286,7 @@ static enum request_next write_local(struct requests *requests, struct request *
     struct object *object = &requests->changed;
     struct object_change change = {.record = record, .object = object};
     enum request_next next;
+    bool solo;
     int r;
 
     assert(!request->writing.started);
@@ -354,9 +297,14 @@ static enum request_next write_local(struct requests *requests, struct request *
         return decline(request, MESSAGE_UNREADABLE);
     if (must_read_timestamps(requests, request, object))
         return REQUEST_READS;
+    solo = solo_is_enough(request) && replica_go_solo(requests->replica);
+    if (replica_is_solo(requests->replica) && !solo)
+        return solo_refuse(requests, request);
     next = change_object(requests, request, &change);
     if (next != REQUEST_WRITES)
         return next;
+    if (solo)
+        solo_mark(requests, &change);
     if (replica_no_room(requests->replica, &request->writing.op.key, object))
         return fail_store(requests, request, REPLICA_E_MEMORY);
     describe(requests, request, object);

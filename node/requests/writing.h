@@ -45,3 +45,17 @@ bool change_find_attempt(struct requests *requests, struct request *request,
  * expiry and VERSION_DELETED. */
 void change_add_version(struct requests *requests, struct request *request,
                         struct object_change *change, struct version *version);
+
+/* write_answers.c: writing_answer for a write that has succeeded. */
+void writing_answer_done(struct requests *requests, struct request *request,
+                         const struct request *leader);
+
+/* solo_writes.c */
+static inline bool solo_is_enough(const struct request *request)
+{
+    return request->w <= 1 && request->pw <= 1 && request->dw <= 1 &&
+           !rpc_quorum_is_wide(request->options.w);
+}
+
+enum request_next solo_refuse(struct requests *requests, struct request *request);
+void solo_mark(struct requests *requests, struct object_change *change); /* after the change */

@@ -33,6 +33,24 @@ struct command {
     char words[2 * TEXT_SIZE];
 };
 
+struct rough_time {
+    char text[32];
+};
+
+static struct rough_time rough_time(uint64_t ms)
+{
+    const unsigned long long seconds = (ms + 999) / 1000;
+    struct rough_time time;
+
+    if (seconds < 120)
+        (void)snprintf(time.text, sizeof(time.text), "%llu s", seconds);
+    else if (seconds < 2 * 3600)
+        (void)snprintf(time.text, sizeof(time.text), "%llu min", (seconds + 30) / 60);
+    else
+        (void)snprintf(time.text, sizeof(time.text), "%llu h", (seconds + 1800) / 3600);
+    return time;
+}
+
 /* The name is quoted for a shell if it needs that. */
 static struct command command_with(const char *before, const char *name, const char *after)
 {
@@ -323,6 +341,52 @@ static void advise_on_member(struct adviser *adviser, unsigned index)
     advise_to_replace(adviser, member);
 }
 
+static void advise_on_absence(struct adviser *adviser)
+{
+    const struct give_up_outlook *outlook = &adviser->node->progress.give_up;
+    const uint64_t now_ms = adviser->node->env.now_ms;
+    const struct subject subject = {"give_up", outlook->name, false};
+
+    if (outlook->state == GIVE_UP_PLANNED) {
+        advise(adviser, subject, "",
+               "%s %s, and will be given up in %s%s. It rejoins by itself when it works again",
+               outlook->name, outlook->ailment,
+               rough_time(MAX(outlook->due_ms, now_ms) - now_ms).text,
+               outlook->urgent ? ", because the tombstones that wait for it fill a node" : "");
+    } else if (outlook->state == GIVE_UP_IF_NEEDED) {
+        advise(adviser, subject, "",
+               "%s %s. Too few members are left to restore its copies, so it will be given up only "
+               "before the tombstones that wait for it fill a node",
+               outlook->name, outlook->ailment);
+    } else if (outlook->state == GIVE_UP_BLOCKED) {
+        advise(adviser, subject, "", "%s %s, and cannot be given up automatically: %s",
+               outlook->name, outlook->ailment, outlook->obstacle);
+    }
+}
+
+static void advise_on_given_up(struct adviser *adviser, const struct given_up_member *member)
+{
+    const struct node *node = adviser->node;
+    const struct subject subject = {"given_up", member->name, false};
+    const struct rough_time ago = rough_time(MAX(node->env.wall_ms, member->at_ms) - member->at_ms);
+
+    if (epoch_has_member(node->cluster.epoch, member->id)) {
+        advise(adviser, subject, "", "%s was given up %s ago, has returned, and is refilling",
+               member->name, ago.text);
+    } else if (strcmp(status_state_of(node, member->id), "alive") == 0) {
+        advise(adviser, subject, "",
+               "%s was given up %s ago, and runs again. It is taken back when it works steadily, "
+               "all members answer, and no other change is under way",
+               member->name, ago.text);
+    } else {
+        advise(
+            adviser, subject, command_with("remove", member->name, "--lost").words,
+            "%s was given up %s ago, and rejoins by itself when it is started. If it is lost, add "
+            "a new node; to keep it out for good, run",
+            member->name, ago.text);
+    }
+}
+
 static void advise_on_all(struct adviser *adviser, const struct loop_status *sum)
 {
     const struct layout *layout = adviser->layout;
@@ -336,6 +400,9 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     }
     advise_on_registers(adviser, sum);
     advise_on_removal(adviser);
+    advise_on_absence(adviser);
+    for (unsigned i = 0; i < adviser->node->cluster.epoch->given_up.count; i++)
+        advise_on_given_up(adviser, &adviser->node->cluster.epoch->given_up.at[i]);
     for (unsigned i = 0; i < layout->region_count; i++) {
         if (adviser->region_up[i] == 0 && !advise_on_new_region(adviser, i))
             advise_on_region(adviser, i);

@@ -64,6 +64,34 @@ static void pack_goals(const struct epoch_progress *progress, struct buffer *buf
     }
 }
 
+static void pack_give_up(const struct node *node, struct buffer *buffer)
+{
+    const struct give_up_outlook *outlook = &node->progress.give_up;
+    const struct epoch *epoch = node->cluster.epoch;
+    const uint64_t now_ms = node->env.now_ms;
+
+    pack_entry_array(buffer, "given_up", epoch->given_up.count);
+    for (unsigned i = 0; i < epoch->given_up.count; i++) {
+        const struct given_up_member *member = &epoch->given_up.at[i];
+
+        pack_map(buffer, 3);
+        pack_entry_str(buffer, "name", member->name);
+        pack_entry_uint(buffer, "at_ms", member->at_ms);
+        pack_entry_bool(buffer, "returned", epoch_has_member(epoch, member->id));
+    }
+    pack_str(buffer, "give_up");
+    if (outlook->state == GIVE_UP_NOBODY) {
+        pack_nil(buffer);
+        return;
+    }
+    pack_map(buffer, 5);
+    pack_entry_str(buffer, "name", outlook->name);
+    pack_entry_str(buffer, "state", give_up_state_names[outlook->state]);
+    pack_entry_uint(buffer, "away_ms", now_ms - MIN(now_ms, outlook->since_ms));
+    pack_entry_uint(buffer, "in_ms", MAX(outlook->due_ms, now_ms) - now_ms);
+    pack_entry_str(buffer, "obstacle", outlook->obstacle);
+}
+
 void status_pack_epoch(const struct node *node, struct buffer *buffer)
 {
     const struct epoch_progress *progress = &node->progress;
@@ -87,6 +115,7 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
     pack_entry_uint(buffer, "held_ms",
                     MAX(progress->held_until_ms, node->env.wall_ms) - node->env.wall_ms);
     pack_goals(progress, buffer);
+    pack_give_up(node, buffer);
     pack_entry_array(buffer, "waits_for", progress->count);
     for (unsigned i = 0; i < progress->count; i++) {
         const struct epoch_waiting *waiting = &progress->waiting[i];

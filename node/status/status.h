@@ -64,8 +64,8 @@
  *
  * Each piece of **advice** has:
  *
- * - `about`, `name`: majority, registers, removal, region, member, disk or aside; and the member or
- *   region, or empty.
+ * - `about`, `name`: majority, registers, removal, give_up, given_up, region, member, disk or
+ * aside; and the member or region, or empty.
  * - `alarm`, `text`: whether it is urgent; the problem and the safe step.
  * - `command`: the words after "shoal" that the text leads to, or empty.
  *
@@ -136,6 +136,11 @@
  * - `held_ms`: how much longer a hold lasts.
  * - `goals`: for up to 16 members of the change: `name`, `weight`, `zone`, `leaves`, `cancelled`
  *   (it only takes an earlier goal back). Nodes before 0.3 omit this.
+ * - `give_up`: nil, or what will happen to a member that is away: `name`, `away_ms`, `state`
+ *   (planned, if_needed or blocked), `in_ms` (until it is given up, if that is planned) and
+ *   `obstacle` (why it is blocked). A node before 0.5 omits this and the next entry.
+ * - `given_up`: members that were given up automatically: `name`, `at_ms` (Unix time), `returned`
+ *   (it is a member again, and still refills).
  * - `waits_for`: members that keep the epoch from ending: `name`, `for_ms`, `advice`, `full`,
  *   `reason` (away, old_version, announce, agree, copy or hand_over).
  *

@@ -94,9 +94,13 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u64(buffer, file->starts);
     buffer_append_u32(buffer, (uint32_t)file->peer_starts.size);
     buffer_append(buffer, file->peer_starts.data, file->peer_starts.size);
-    if (file->sorted.size > 0) {
+    if (file->sorted.size > 0 || file->solo_runs.size > 0) {
         buffer_append_u32(buffer, (uint32_t)file->sorted.size);
         buffer_append(buffer, file->sorted.data, file->sorted.size);
+    }
+    if (file->solo_runs.size > 0) {
+        buffer_append_u32(buffer, (uint32_t)file->solo_runs.size);
+        buffer_append(buffer, file->solo_runs.data, file->solo_runs.size);
     }
 }
 
@@ -142,6 +146,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
     }
     if (reader.rest.size > 0)
         file.sorted = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0)
+        file.solo_runs = reader_bytes(&reader, reader_u32(&reader));
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

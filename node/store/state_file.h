@@ -28,7 +28,8 @@ struct store_file {
     bool trusted;        /* no start since the last comparison may have been a restore */
     uint64_t starts;     /* those in which the loop met a member */
     struct bytes peer_starts; /* as peers_save_starts encodes them */
-    struct bytes sorted; /* the buckets that have a sorted index, as sorted_save encodes them */
+    struct bytes sorted;    /* the buckets that have a sorted index, as sorted_save encodes them */
+    struct bytes solo_runs; /* as in proto/model/solo.h */
     char boot_id[STORE_BOOT_SIZE];
 };
 

@@ -30,7 +30,7 @@ unit_tests += {'node/requests/put_whole': node_rig_dep}
 unit_tests += {'node/waiting': node_rig_dep}
 unit_tests += {'node/status/advice': node_rig_dep}
 foreach name : ['control_copies', 'control_epochs', 'control_features', 'control_founding',
-    'control_restores']
+    'control_give_up', 'control_restores']
   unit_tests += {'node/control/' + name: control_rig_dep}
 endforeach
 foreach name : ['crc32c', 'store_index', 'store_log']

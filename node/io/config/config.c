@@ -137,6 +137,10 @@ static bool parse_setting(const struct setting *setting, const char *text, uint6
         valid = value_size(text, ret_number);
         break;
     case SETTING_DURATION:
+        if (setting->max == DURATION_NEVER && strcmp(text, "never") == 0) {
+            *ret_number = DURATION_NEVER;
+            return true;
+        }
         valid = value_duration(text, ret_number);
         break;
     case SETTING_PERCENT:
@@ -186,6 +190,11 @@ static void describe(const struct setting *setting, char *text, size_t size)
         return;
     case SETTING_DURATION:
         value_duration_text(setting->min, min);
+        if (setting->max == DURATION_NEVER) {
+            (void)snprintf(text, size, "a time from %s to 49 days, in ms, s, min or h, or never",
+                           min);
+            return;
+        }
         value_duration_text(setting->max, max);
         (void)snprintf(text, size, "a time %s%s to %s, in ms, s, min or h",
                        setting->min ? "from " : "up", setting->min ? min : "", max);

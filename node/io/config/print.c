@@ -29,6 +29,8 @@ static void number_text(enum setting_kind kind, uint64_t number, char text[stati
 {
     if (kind == SETTING_SIZE)
         value_size_text(number, text);
+    else if (kind == SETTING_DURATION && number == DURATION_NEVER)
+        (void)snprintf(text, VALUE_TEXT_SIZE, "never");
     else if (kind == SETTING_DURATION)
         value_duration_text(number, text);
     else if (kind == SETTING_PERCENT)

@@ -2,6 +2,7 @@
 #include "node/io/disk/reshard.h"
 
 #include "node/io/clock.h"
+#include "node/io/disk/originals.h"
 #include "node/io/disk/store_parts.h"
 #include "node/io/disk/store_places.h"
 #include "node/io/disk/store_reader.h"
@@ -38,7 +39,7 @@ struct resharding {
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
     uint64_t purged_below[LOOPS_MAX], outdated_below[LOOPS_MAX];
-    struct buffer format, layout, epoch;
+    struct buffer format, layout, epoch, sorted, solo_runs;
     uint32_t features; /* of all parts */
     unsigned part;     /* the one being copied */
     bool misplaced;    /* it has a record that belongs to another part */
@@ -236,6 +237,10 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
         buffer_append(&resharding->epoch, file.epoch.data, file.epoch.size);
     if (resharding->layout.size == 0)
         buffer_append(&resharding->layout, file.layout.data, file.layout.size);
+    if (resharding->sorted.size == 0)
+        buffer_append(&resharding->sorted, file.sorted.data, file.sorted.size);
+    if (!originals_state_copied(part->store))
+        buffer_append(&resharding->solo_runs, file.solo_runs.data, file.solo_runs.size);
     if (index == 0) {
         *sum = file;
         return 0;
@@ -266,6 +271,8 @@ static int write_files(const struct resharding *resharding, struct target *targe
     file.peer_starts = bytes_of(NULL, 0);
     file.layout = buffer_bytes(&resharding->layout);
     file.epoch = buffer_bytes(&resharding->epoch);
+    file.sorted = buffer_bytes(&resharding->sorted);
+    file.solo_runs = buffer_bytes(&resharding->solo_runs);
     store_file_encode(&file, &state);
     small_file_end(&state);
     if (r == 0)
@@ -375,6 +382,8 @@ static void release_resharding(struct resharding *resharding)
     buffer_fini(&resharding->format);
     buffer_fini(&resharding->layout);
     buffer_fini(&resharding->epoch);
+    buffer_fini(&resharding->sorted);
+    buffer_fini(&resharding->solo_runs);
     data_dir_close(&resharding->fresh);
 }
 

@@ -148,6 +148,7 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
     node->state_copied = originals_state_copied(store->data.store);
     node->log_copied =
         originals_log_copied(store->data.store, store->segments, node->segment_count);
+    old_store_open(&store->old, &store->data, node);
     r = sync_store(store, node, ret_error);
     if (r == 0 && node->state_file.data && node->state_file.size == 0)
         r = remake_state(store, node, ret_error);
@@ -230,6 +231,7 @@ static int open_data(struct setup *setup, char *ret_error)
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
         return node_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
+    r = old_stores_prepare(&setup->data, &setup->node, ret_error);
     for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
         r = set_aside_if_outdated(setup, place, ret_error);
     if (r == 0)
@@ -433,6 +435,11 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
     setup_memory_start(setup);
     warn_local_clients(setup);
     setup_tell_report(setup, &threads->control_loop);
+    for (unsigned i = 0; i < threads->count; i++) {
+        struct thread *thread = threads->all[i];
+
+        old_store_start(&setup->stores[i].old, thread->loop.ev, thread->node, &thread->loop.feed);
+    }
     snapshots_init(&setup->snapshots, threads);
     if (setup->admin_address.port == 0)
         return 0;
@@ -468,6 +475,7 @@ void setup_fini(struct setup *setup)
     for (unsigned i = 0; i < LOOPS_MAX; i++) {
         struct setup_store *store = &setup->stores[i];
 
+        old_store_fini(&store->old);
         data_dir_close(&store->data);
         mem_free(store->segments);
         buffer_fini(&store->format);

@@ -9,6 +9,7 @@
 #include "node/io/admin/snapshots.h"
 #include "node/io/config/config.h"
 #include "node/io/disk/data_dir.h"
+#include "node/io/disk/old_store.h"
 
 enum { HOST_NAME_SIZE = 256 };
 
@@ -17,6 +18,7 @@ struct setup_store {
     struct data_dir data;
     struct buffer format, state; /* files */
     struct store_segment *segments;
+    struct old_store old;
 };
 
 /* The settings in use, and where they come from. They outlast a restart within the process. */

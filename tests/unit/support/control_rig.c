@@ -134,6 +134,8 @@ void control_rig_start(struct control_rig *rig, unsigned index, uint64_t seeds)
                                  .cluster_name = "rig",
                                  .partitions = 16,
                                  .n_max = rig->n_max ? rig->n_max : 3,
+                                 .give_up_after_ms = rig->give_up_after_ms,
+                                 .purge_delay_ms = rig->purge_delay_ms,
                                  .expect.count = rig->members,
                                  .has_seeds = seeds != 0,
                                  .seed = rig->now_ms * CONTROL_RIG_MACHINES_MAX + index,
@@ -200,6 +202,11 @@ void control_rig_refuse(struct control_rig *rig, unsigned index, unsigned at)
 {
     tell(rig, index, &(struct note){.kind = NOTE_REFUSED, .address = address_of(at)},
          bytes_of_string("another node answers at its address"));
+}
+
+void control_rig_threaten(struct control_rig *rig, unsigned index)
+{
+    tell(rig, index, &(struct note){.kind = NOTE_THREAT, .threat_ms = 1}, bytes_of(NULL, 0));
 }
 
 /* Clears the flag in the node's record. A version without epochs counts messages as malformed. */

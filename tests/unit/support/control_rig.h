@@ -48,6 +48,7 @@ struct control_rig {
     uint64_t undated_id; /* likewise, of a version whose contexts have no epoch */
     uint64_t plain_id;   /* likewise, of a version without features */
     unsigned n_max;      /* 0: 3 */
+    uint32_t give_up_after_ms, purge_delay_ms; /* of the machines that start from now on */
     unsigned lost_percent, late_percent; /* of datagrams; the second applies each millisecond */
     struct prng prng;
     uint64_t messages;    /* datagrams about epochs so far */
@@ -70,6 +71,8 @@ void control_rig_run(struct control_rig *rig, uint64_t ms);
 void control_rig_learn(struct control_rig *rig, unsigned index, const struct layout *layout);
 /* Its loop has dialled a member, and found another node at the address of machine `at`. */
 void control_rig_refuse(struct control_rig *rig, unsigned index, unsigned at);
+/* Its loop says that waiting tombstones are about to fill it. */
+void control_rig_threaten(struct control_rig *rig, unsigned index);
 uint64_t control_rig_id(const struct control_rig *rig, unsigned index);
 
 /* Asks a machine for a change. `words` are names, weights or zones, with spaces between them.

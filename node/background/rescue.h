@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a loop does with its old store when its node returns after being given up. Once the node is
+ * a member again, the driver reads the old store in portions. The loop reduces each record to its
+ * solo writes (proto/model/solo.h), and stores the result as a hint for the key's owners. When all
+ * hints are delivered, the driver deletes the old store, and the loop refills.
+ *
+ * A restart begins again with the first record. That is safe because the epoch cannot end
+ * meanwhile: nothing is purged, so the owners recognise each value that they have had before. */
+#pragma once
+
+#include "node/store/store.h"
+
+#include <sys/queue.h>
+
+struct background;
+
+enum rescue_stage { RESCUE_DONE, RESCUE_READING, RESCUE_DELIVERING };
+
+struct rescue {
+    enum rescue_stage stage;
+    LIST_HEAD(, rescued_record) records; /* read, and not stored as hints yet */
+    uint64_t count;                      /* of the hints that were stored */
+};
+
+/* For the driver. Appends the old store's record to a portion, if solo writes have changed it. */
+void rescue_pack(struct buffer *portion, struct bytes solo_runs, const struct store_record *record);
+
+void rescue_init(struct background *background);
+enum old_store_work rescue_work(const struct background *background);
+void rescue_take(struct background *background, struct bytes portion, bool more);
+void rescue_tick(struct background *background);
+void rescue_fini(struct background *background);

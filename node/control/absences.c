@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out which members are away, and since when. A member is away if it cannot take part in
+ * purging, for whatever reason: it is down, its store has failed, only gossip reaches it, or it
+ * never runs for long. Each member judges by what it has seen since its own start. */
+#include "node/control/machine.h"
+#include "proto/base/memory.h"
+
+enum {
+    CRASHING_STARTS = 3,    /* a reboot and a restart after it are no crash loop yet */
+    STEADY_EXTRA_MS = 5000, /* for the few short epochs that a purge takes */
+    GRACE_MS_MAX = 5000,
+};
+
+uint64_t control_grace_ms(const struct control *control)
+{
+    return MIN(control->config.purge_delay_ms, (uint32_t)GRACE_MS_MAX);
+}
+
+/* A start makes every purge begin again, so a member must run about this long to let one end. */
+static uint64_t steady_ms(const struct control *control)
+{
+    return 2 * (uint64_t)control->config.purge_delay_ms + STEADY_EXTRA_MS;
+}
+
+bool member_keeps_crashing(const struct member_watch *watch)
+{
+    return watch->starts >= CRASHING_STARTS;
+}
+
+uint64_t member_away_since(const struct member_watch *watch)
+{
+    return member_keeps_crashing(watch) ? watch->troubled_ms : watch->unwell_ms;
+}
+
+static bool lacks_link(const struct control *control, uint64_t id)
+{
+    const uint64_t sought = id == control->config.node_id ? UINT64_MAX : id;
+
+    for (unsigned i = 0; i < control->config.loops; i++)
+        if (control->loops[i].unlinked == sought)
+            return true;
+    return false;
+}
+
+static bool has_announced(const struct control *control, uint64_t id)
+{
+    const struct announcement *said = agreement_heard(&control->agreement, id);
+
+    if (id == control->config.node_id)
+        return control->agreement.ended == control->epoch->number;
+    return said && said->digest == control->epoch->digest && said->flags & ANNOUNCES_EPOCH;
+}
+
+/* NULL: the node works. Of a node that waits to return, it is enough that it runs. */
+static const char *ailment_of(const struct control *control, uint64_t id)
+{
+    const struct member_meta *meta = control_running(control, id);
+
+    if (!meta)
+        return "does not answer";
+    if (meta->disk == DISK_FAILED)
+        return "has a failed disk";
+    if (!epoch_has_member(control->epoch, id))
+        return NULL;
+    if (!(meta->flags & MEMBER_SERVING))
+        return "does not serve";
+    if (lacks_link(control, id))
+        return "has no working TCP connection";
+    return has_announced(control, id) ? NULL : "does not follow the others";
+}
+
+static void watch_one(const struct control *control, struct member_watch *watch)
+{
+    const uint64_t now_ms = MAX(control->now_ms, UINT64_C(1));
+    const char *ailment = ailment_of(control, watch->id);
+    struct gossip_member member;
+    bool started = false;
+
+    if (gossip_find(control->gossip, watch->id, &member)) {
+        started = watch->run != 0 && watch->run != member.incarnation / INCARNATION_STEP;
+        watch->run = member.incarnation / INCARNATION_STEP;
+    }
+    /* The wait for a new epoch must not make one crash loop out of starts that lie hours apart. */
+    if (!watch->unwell_ms && now_ms >= watch->well_ms + steady_ms(control))
+        watch->troubled_ms = watch->starts = 0;
+    if (started || (watch->unwell_ms && now_ms >= watch->unwell_ms + control_grace_ms(control))) {
+        watch->well_ms = now_ms;
+        if (!watch->troubled_ms)
+            watch->troubled_ms = watch->unwell_ms ? watch->unwell_ms : now_ms;
+    }
+    watch->starts += started;
+    watch->unwell_ms = !ailment ? 0 : watch->unwell_ms ? watch->unwell_ms : now_ms;
+    watch->ailment = ailment;
+}
+
+static void follow_members(struct control *control)
+{
+    struct give_up *state = &control->give_up;
+    const struct epoch *epoch = control->epoch;
+    const unsigned members = epoch->from->member_count, count = members + epoch->given_up.count;
+    struct member_watch *watches = mem_alloc(count * sizeof(*watches));
+
+    for (unsigned i = 0; i < count; i++) {
+        watches[i].id =
+            i < members ? epoch->from->members[i].id : epoch->given_up.at[i - members].id;
+        for (unsigned k = 0; k < state->watch_count; k++)
+            if (state->watches[k].id == watches[i].id)
+                watches[i] = state->watches[k];
+        /* The starts of a return are no crashes, and the member needs time for its rescue. */
+        if (!watches[i].is_member && epoch_has_member(epoch, watches[i].id))
+            watches[i] = (struct member_watch){.id = watches[i].id};
+        watches[i].is_member = epoch_has_member(epoch, watches[i].id);
+    }
+    mem_free(state->watches);
+    state->watches = watches;
+    state->watch_count = count;
+    state->watched_change = epoch->changed;
+}
+
+void control_watch_members(struct control *control)
+{
+    struct give_up *state = &control->give_up;
+
+    assert(control->phase == SERVING);
+    if (state->watched_change != control->epoch->changed)
+        follow_members(control);
+    for (unsigned i = 0; i < state->watch_count; i++)
+        watch_one(control, &state->watches[i]);
+}

@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Gives up a member that stays away, as an operator would with `shoal remove --lost`. Each member
+ * announces whom it finds away. When all that stay name the same member, and giving it up helps,
+ * the first of them asks the planner and wants the removal. From there on it is an ordinary change
+ * of members. deploy/manual/operate/members.md has the conditions. */
+#include "node/control/machine.h"
+#include "node/metrics/metrics.h"
+#include "proto/base/memory.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+enum {
+    LOOK_MS = 250,         /* while a member is away */
+    PAUSED_MS = 3000,      /* after a longer gap, what this node has heard is stale */
+    REPLAN_MS_MAX = 10000, /* a plan for a large cluster takes a while */
+};
+
+/* What this node knows in one look at the members. */
+struct survey {
+    int absent;   /* the member that has been away longest, by index in the layout; -1: none */
+    int other;    /* a second one; -1: none */
+    int doubter;  /* a member that does not confirm the absence; -1: all do */
+    bool leads;   /* this node is the first member that stays */
+    bool overdue; /* at all members */
+    bool urgent;  /* at some member */
+};
+
+static uint64_t floor_ms(const struct control *control)
+{
+    return 2 * (uint64_t)control->config.purge_delay_ms;
+}
+
+static uint64_t away_since(const struct control *control, unsigned index)
+{
+    if (control->layout->members[index].removed)
+        return 0;
+    return member_away_since(&control->give_up.watches[index]);
+}
+
+/* --- what this node finds -------------------------------------------------------------------- */
+
+static void find_absent(struct control *control, struct survey *survey)
+{
+    const struct layout *layout = control->layout;
+
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        if (away_since(control, i) && layout->members[i].id != control->config.node_id &&
+            (survey->absent < 0 ||
+             away_since(control, i) < away_since(control, (unsigned)survey->absent)))
+            survey->absent = (int)i;
+    }
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        if ((int)i == survey->absent || !away_since(control, i) ||
+            control->now_ms < away_since(control, i) + control_grace_ms(control))
+            continue;
+        survey->other = (int)i;
+        control->give_up.crowded_ms = control->now_ms;
+    }
+}
+
+/* There must be time for the move, and for the purge after it. Forecasts err, so the margin grows
+ * with the time that the tombstones took to pile up. If the others are to restore the copies, each
+ * gets more keys and tombstones, so they act when a third of the free room is used. */
+static bool is_threatened(const struct control *control, uint64_t away_ms)
+{
+    const uint64_t margin_ms = control->give_up.fewer_copies ? away_ms / 4 : 2 * away_ms;
+
+    for (unsigned i = 0; i < control->config.loops; i++) {
+        const struct loop_facts *loop = &control->loops[i];
+
+        if (loop->threat_ms > 0 &&
+            loop->threat_ms <= 5 * floor_ms(control) + 4 * loop->copy_ms + margin_ms)
+            return true;
+    }
+    return false;
+}
+
+/* After a network partition, members come back one by one. The last one must get its time, too.
+ * The margin is for an everyday delay that has turned into the absence, and counts as its start. */
+static uint64_t earliest_ms(const struct control *control, const struct survey *survey)
+{
+    return MAX(away_since(control, (unsigned)survey->absent), control->give_up.crowded_ms) +
+           floor_ms(control) + control_grace_ms(control) / 2;
+}
+
+static struct absence own_absence(struct control *control, const struct survey *survey)
+{
+    const uint64_t away_ms = control->now_ms - away_since(control, (unsigned)survey->absent);
+    struct absence absence = {.id = control->layout->members[survey->absent].id};
+
+    if (control->now_ms >= earliest_ms(control, survey))
+        absence.flags |= ABSENCE_CONFIRMED;
+    if (away_ms >= control->config.give_up_after_ms)
+        absence.flags |= ABSENCE_OVERDUE;
+    if (is_threatened(control, away_ms))
+        control->give_up.urgent_until_ms = control->now_ms + floor_ms(control);
+    if (control->now_ms < control->give_up.urgent_until_ms)
+        absence.flags |= ABSENCE_URGENT;
+    return absence;
+}
+
+/* --- what the others find -------------------------------------------------------------------- */
+
+static struct absence absence_at(const struct control *control, uint64_t id)
+{
+    const struct announcement *said = agreement_heard(&control->agreement, id);
+
+    if (id == control->config.node_id)
+        return control->give_up.absence;
+    return said && said->digest == control->epoch->digest ? said->absence : (struct absence){0};
+}
+
+static void count_votes(const struct control *control, struct survey *survey)
+{
+    const struct layout *layout = control->layout;
+
+    survey->overdue = true;
+    for (unsigned i = layout->member_count; i-- > 0;) {
+        const struct absence absence = absence_at(control, layout->members[i].id);
+        const unsigned flags = absence.id == layout->members[survey->absent].id ? absence.flags : 0;
+
+        if ((int)i == survey->absent || layout->members[i].removed)
+            continue;
+        survey->leads = layout->members[i].id == control->config.node_id;
+        if (!(flags & ABSENCE_CONFIRMED) || control->give_up.watches[i].unwell_ms)
+            survey->doubter = (int)i;
+        survey->overdue &= (flags & ABSENCE_OVERDUE) != 0;
+        survey->urgent |= (flags & ABSENCE_URGENT) != 0;
+    }
+}
+
+/* --- obstacles ------------------------------------------------------------------------------- */
+
+/* A hold that was asked for while the member was away is still among the wanted changes. */
+static bool is_held(const struct control *control)
+{
+    const struct changes *wanted = &control->agreement.wanted;
+    uint64_t until_ms = control->epoch->held_until_ms;
+
+    for (unsigned i = 0; i < wanted->count; i++)
+        if (wanted->at[i].kind == CHANGE_HOLD)
+            until_ms = wanted->at[i].value;
+    return MAX(until_ms, control->epoch->held_until_ms) > control->wall_ms;
+}
+
+/* The absent member's own return does not count. Otherwise a machine that fails again while it
+ * refills would stop purging for good. */
+static bool members_change(const struct control *control, unsigned absent)
+{
+    const struct epoch *epoch = control->epoch;
+    const struct changes *wanted = &control->agreement.wanted;
+    const bool returns = given_up_find(&epoch->given_up, epoch->from->members[absent].id);
+
+    for (unsigned i = 0; i < wanted->count; i++)
+        if (wanted->at[i].kind != CHANGE_HOLD)
+            return true;
+    for (unsigned i = 0; i < epoch->from->member_count; i++) {
+        const struct layout_member *from = &epoch->from->members[i], *to = &epoch->to->members[i];
+
+        if (epoch->goals[i].leaving ||
+            (i != absent && (from->weight != to->weight || strcmp(from->zone, to->zone) != 0)))
+            return true;
+    }
+    for (unsigned i = 0; i < epoch->from->region_count; i++)
+        if (epoch->from->regions[i].copies != epoch->to->regions[i].copies)
+            return true;
+    return epoch_has_queued(epoch) || (epoch->stage != EPOCH_STABLE && !returns);
+}
+
+/* Wants the removal if `acts` and the planner accepts it. */
+static void ask_planner(struct control *control, unsigned absent, bool acts)
+{
+    struct give_up *state = &control->give_up;
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    CLEANUP(plan_fini) struct plan plan = {0};
+
+    command->verb = PLAN_REMOVE;
+    command->lost = command->automatic = true;
+    command->count = 1;
+    memcpy(command->targets[0].name, control->layout->members[absent].name,
+           sizeof(command->targets[0].name));
+    control_make_plan(control, command, &plan);
+    state->replan_ms =
+        control->now_ms + MIN(control->config.purge_delay_ms, (uint32_t)REPLAN_MS_MAX);
+    state->fewer_copies = plan.fewer_copies;
+    memcpy(state->refusal, plan.refusal[0] && plan.risk[0] ? plan.risk : plan.refusal,
+           sizeof(state->refusal));
+    if (acts && !plan.refusal[0])
+        control_want_plan(control, "give_up", command, &plan);
+}
+
+__attribute__((format(printf, 2, 3))) static bool block(struct give_up_outlook *outlook,
+                                                        const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(outlook->obstacle, sizeof(outlook->obstacle), format, arguments);
+    va_end(arguments);
+    outlook->state = GIVE_UP_BLOCKED;
+    return true;
+}
+
+static bool is_blocked(struct control *control, const struct survey *survey,
+                       struct give_up_outlook *outlook)
+{
+    const char *old = control_find_without(control, FEATURE_GIVE_UP);
+
+    if (control->config.give_up_after_ms == DURATION_NEVER)
+        return block(outlook, "give_up_after is never");
+    if (old || !(control->features & feature_bit(FEATURE_GIVE_UP)))
+        return block(outlook, "%s is not known to run 0.5 or later", old ? old : outlook->name);
+    if (survey->other >= 0) {
+        return block(outlook, "%s is away too, and the two may have the only copies of some writes",
+                     control->layout->members[survey->other].name);
+    }
+    if (is_held(control))
+        return block(outlook, "`shoal hold` is in force");
+    if (members_change(control, (unsigned)survey->absent))
+        return block(outlook, "another change of members is under way");
+    if (control->now_ms >= control->give_up.replan_ms)
+        ask_planner(control, (unsigned)survey->absent, false);
+    return control->give_up.refusal[0] && block(outlook, "%s", control->give_up.refusal);
+}
+
+/* --- the decision ---------------------------------------------------------------------------- */
+
+static void log_outlook(struct control *control, const struct give_up_outlook *outlook)
+{
+    if (outlook->state == GIVE_UP_PLANNED) {
+        effects_log(control->effects, LOG_WARNING,
+                    "give-up-planned name=%s in_s=%" PRIu64 " reason=\"it %s%s\" hint=\"the other "
+                    "members will remove it, and take it back when it works again\"",
+                    outlook->name,
+                    (MAX(outlook->due_ms, control->now_ms) - control->now_ms + 999) / 1000,
+                    outlook->ailment,
+                    outlook->urgent ? ", and the tombstones that wait for it fill a node" : "");
+    } else if (outlook->state == GIVE_UP_IF_NEEDED) {
+        effects_log(control->effects, LOG_WARNING,
+                    "give-up-if-needed name=%s reason=\"it %s\" hint=\"too few members are left to "
+                    "restore its copies, so they remove it only before tombstones fill a node\"",
+                    outlook->name, outlook->ailment);
+    } else if (outlook->state == GIVE_UP_BLOCKED) {
+        effects_log(control->effects, LOG_WARNING, "give-up-blocked name=%s reason=\"%s\"",
+                    outlook->name, effects_quote(outlook->obstacle).text);
+    }
+}
+
+static void publish_outlook(struct control *control, const struct give_up_outlook *outlook)
+{
+    struct give_up *state = &control->give_up;
+    const struct give_up_outlook *before = &state->outlook;
+    const bool differs = before->state != outlook->state || before->urgent != outlook->urgent ||
+                         strcmp(before->name, outlook->name) != 0;
+
+    /* An obstacle may name sizes that keep changing, so only its beginning counts for the log. */
+    if (differs || strncmp(before->obstacle, outlook->obstacle, 16) != 0)
+        log_outlook(control, outlook);
+    state->outlook_is_news |= differs || before->due_ms != outlook->due_ms ||
+                              strcmp(before->ailment, outlook->ailment) != 0 ||
+                              strcmp(before->obstacle, outlook->obstacle) != 0;
+    state->outlook = *outlook;
+}
+
+static void decide(struct control *control, const struct survey *survey,
+                   struct give_up_outlook *outlook)
+{
+    const struct give_up *state = &control->give_up;
+    const bool helps = survey->urgent || (survey->overdue && !state->fewer_copies);
+
+    outlook->urgent = survey->urgent;
+    outlook->state = state->fewer_copies && !survey->urgent ? GIVE_UP_IF_NEEDED : GIVE_UP_PLANNED;
+    if (outlook->state == GIVE_UP_IF_NEEDED)
+        return;
+    outlook->due_ms = earliest_ms(control, survey);
+    if (!survey->urgent)
+        outlook->due_ms =
+            MAX(outlook->due_ms, outlook->since_ms + control->config.give_up_after_ms);
+    if (helps && survey->doubter < 0 && survey->leads) {
+        publish_outlook(control, outlook);
+        ask_planner(control, (unsigned)survey->absent, true);
+    } else if (control->now_ms >= outlook->due_ms + floor_ms(control) + control_grace_ms(control)) {
+        if (survey->doubter >= 0) {
+            (void)block(outlook, "%s does not confirm that it is the only member that is away",
+                        control->layout->members[survey->doubter].name);
+        } else if (!helps) {
+            (void)block(outlook,
+                        "another member has restarted since, or has a longer give_up_after");
+        }
+    }
+}
+
+static void consider(struct control *control, struct survey *survey,
+                     struct give_up_outlook *outlook)
+{
+    struct give_up *state = &control->give_up;
+    const struct layout_member *member = &control->layout->members[survey->absent];
+    const struct member_watch *watch = &state->watches[survey->absent];
+
+    if (strcmp(state->outlook.name, member->name) != 0)
+        state->replan_ms = state->urgent_until_ms = 0;
+    outlook->since_ms = member_away_since(watch);
+    memcpy(outlook->name, member->name, sizeof(outlook->name));
+    (void)snprintf(outlook->ailment, sizeof(outlook->ailment), "%s",
+                   member_keeps_crashing(watch) ? "keeps crashing" : watch->ailment);
+    if (is_blocked(control, survey, outlook))
+        return;
+    state->absence = own_absence(control, survey);
+    count_votes(control, survey);
+    decide(control, survey, outlook);
+}
+
+void control_consider_giving_up(struct control *control)
+{
+    struct give_up *state = &control->give_up;
+    struct survey survey = {.absent = -1, .other = -1, .doubter = -1};
+    struct give_up_outlook outlook = {0};
+
+    assert(control->phase == SERVING && state->watched_change == control->epoch->changed);
+    if (state->outlook.state != GIVE_UP_NOBODY && control->now_ms > state->looked_ms + PAUSED_MS)
+        state->crowded_ms = control->now_ms;
+    state->looked_ms = control->now_ms;
+    state->absence = (struct absence){0};
+    find_absent(control, &survey);
+    if (survey.absent >= 0 && control->config.give_up_after_ms != 0) {
+        control_epochs_due(control, control->now_ms + LOOK_MS);
+        if (control->now_ms >=
+                away_since(control, (unsigned)survey.absent) + control_grace_ms(control) &&
+            !changes_remove_any(&control->agreement.wanted))
+            consider(control, &survey, &outlook);
+    }
+    for (unsigned i = 0; outlook.state == GIVE_UP_NOBODY && i < control->config.loops; i++)
+        control->loops[i].threat_ms = 0;
+    publish_outlook(control, &outlook);
+}
+
+/* --- afterwards ------------------------------------------------------------------------------ */
+
+void control_log_given_up(struct control *control, const struct epoch *before)
+{
+    const struct epoch *epoch = control->agreement.epoch;
+
+    for (unsigned i = 0; i < epoch->given_up.count; i++) {
+        const struct given_up_member *member = &epoch->given_up.at[i];
+
+        if (epoch_has_member(before, member->id) && !epoch_has_member(epoch, member->id)) {
+            effects_log(control->effects, LOG_WARNING,
+                        "member-given-up name=%s epoch=%" PRIu64 " hint=\"it rejoins by itself "
+                        "when it works again; if it is lost, replace it\"",
+                        member->name, epoch->number);
+        }
+    }
+    for (unsigned i = 0; i < before->given_up.count; i++) {
+        const struct given_up_member *member = &before->given_up.at[i];
+
+        if (epoch->stage == EPOCH_STABLE && epoch_has_member(epoch, member->id) &&
+            !epoch->goals[layout_find(epoch->from, member->id)].leaving)
+            effects_log(control->effects, LOG_INFO, "member-returned name=%s", member->name);
+    }
+}
+
+void control_give_up_metrics(const struct control *control, struct metrics *metrics)
+{
+    const struct give_up_outlook *outlook = &control->give_up.outlook;
+
+    if (control->phase != SERVING)
+        return;
+    metrics->give_up.state = outlook->state;
+    if (outlook->state == GIVE_UP_PLANNED)
+        metrics->give_up.in_s = (MAX(outlook->due_ms, control->now_ms) - control->now_ms) / 1000;
+    for (unsigned i = 0; i < control->epoch->given_up.count; i++)
+        metrics->give_up.members +=
+            !epoch_has_member(control->epoch, control->epoch->given_up.at[i].id);
+}

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The return of a member that was given up automatically. It keeps its identity, and goes through
+ * these steps:
+ *
+ *  1. A member tells it that it was removed and may return. It writes a file `cluster` without an
+ *     epoch, and restarts within its process.
+ *  2. The driver sets the store aside, because it may hold values whose tombstones are purged.
+ *  3. The members see a new node whose id is on their list (ring/given_up.h), and add it.
+ *  4. Its loops rescue the writes that only it has, delete the old store, and refill
+ *     (node/background/rescue.h). */
+#include "node/control/machine.h"
+#include "proto/base/memory.h"
+
+/* --- at the node that returns ---------------------------------------------------------------- */
+
+/* An operator may have removed the node since, so only the latest epoch counts. */
+bool control_told_to_return(const struct control *control)
+{
+    const struct announcement *latest = NULL;
+
+    if (!control->agreement.removed_in || !control->gossip)
+        return false;
+    for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
+        const struct announcement *said;
+        struct gossip_member member;
+
+        gossip_at(control->gossip, i, &member);
+        said = agreement_heard(&control->agreement, member.id);
+        if (said && said->cluster == control->epoch->cluster &&
+            (!latest || said->number > latest->number))
+            latest = said;
+    }
+    return latest && latest->number >= control->agreement.removed_in &&
+           latest->flags & ANNOUNCES_RETURN;
+}
+
+void control_begin_return(struct control *control)
+{
+    assert(control->is_out && control->agreement.removed_in);
+    control->returns = true;
+    control->agreement.returns_from = control->agreement.removed_in;
+    control->on_probation = false;
+    control_persist(control);
+    control_stop(control);
+    control->restarts = true;
+}
+
+/* --- at the members -------------------------------------------------------------------------- */
+
+/* A node that is still sick would only block the change that adds it. */
+static bool is_fit_to_return(const struct control *control, const struct member_watch *watch)
+{
+    const struct member_meta *meta = control_running(control, watch->id);
+    struct gossip_member member;
+
+    return meta && meta->layout_digest == 0 && !(meta->flags & MEMBER_STOPPING) &&
+           gossip_find(control->gossip, watch->id, &member) && member.state == GOSSIP_ALIVE &&
+           !member_away_since(watch) && control_has_links(control, watch->id);
+}
+
+static void admit(struct control *control, const struct given_up_member *member)
+{
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    CLEANUP(plan_fini) struct plan plan = {0};
+
+    command->verb = PLAN_ADD;
+    command->count = 1;
+    memcpy(command->targets[0].name, member->name, sizeof(member->name));
+    control_make_plan(control, command, &plan);
+    if (plan.refusal[0])
+        control_log_join_refused(control, member->name, plan.refusal);
+    else
+        control_want_plan(control, "return", command, &plan);
+}
+
+/* One member at a time, and only between other changes. */
+void control_admit_returned(struct control *control)
+{
+    const struct epoch *epoch = control->epoch;
+    const struct member_watch *watches = control->give_up.watches + epoch->from->member_count;
+    const bool is_due = control->now_ms >= control->admit_ms;
+
+    for (unsigned i = 0; epoch->stage == EPOCH_STABLE && i < epoch->given_up.count; i++) {
+        if (!control_running(control, watches[i].id))
+            continue;
+        if (is_due && !epoch_has_queued(epoch) && is_fit_to_return(control, &watches[i]) &&
+            control_adds_joiners(control) && control->give_up.outlook.state == GIVE_UP_NOBODY) {
+            control->admit_ms = control->now_ms + JOINERS_MS; /* in case the planner refuses */
+            admit(control, &epoch->given_up.at[i]);
+        }
+        control_epochs_due(control, control->now_ms + JOINERS_MS / 4);
+    }
+}

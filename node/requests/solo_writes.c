@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes at a node that has no link to any member. It can acknowledge those with `w: 1`, and marks
+ * them, so that they can be rescued if it is given up meanwhile (proto/model/solo.h). */
+#include "node/requests/writing.h"
+#include "proto/model/solo.h"
+
+/* Any other write would fail after it was stored. It could then replace a solo value, which would
+ * be lost with it. Or it would be rescued, although its client has repeated it elsewhere, and has
+ * perhaps deleted it since. */
+enum request_next solo_refuse(struct requests *requests, struct request *request)
+{
+    const unsigned needed = MAX(MAX(request->w, request->pw), MAX(request->dw, 2U));
+    const struct rpc_details details = {
+        .needed = (int)needed, .got = 1, .may_apply = false, .retry_after_ms = RETRY_LATER_MS};
+
+    return request_fail(requests, request, RPC_UNAVAILABLE, &details,
+                        "the write needs %u nodes, but this node reaches no other member", needed);
+}
+
+void solo_mark(struct requests *requests, struct object_change *change)
+{
+    struct replica *replica = requests->replica;
+    CLEANUP(object_fini) struct object before = {0};
+
+    /* The rescue finds a record by its actor, also if a delete has issued no dot. */
+    if (change->minted.e == 0)
+        change->minted = replica_actor_for(replica, change->record);
+    if (change->record && object_decode(&before, change->record->object))
+        solo_note_removals(change->object, &before, buffer_bytes(&replica->solo_runs));
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The answer to a write: its acknowledgements, or the quorum that was not met. */
+#include "node/requests/regions/regions.h"
+#include "node/requests/writing.h"
+
+void writing_answer_done(struct requests *requests, struct request *request,
+                         const struct request *leader)
+{
+    const struct write_quorum *write = &leader->write_quorum;
+    const bool wide = rpc_quorum_is_wide(leader->options.w);
+    struct buffer *answer = answer_begin(requests, request);
+
+    assert(write->outcome == WRITE_OK);
+    pack_map(answer, 3U + request->writing.body_entries + request->options.explain + wide);
+    pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
+    pack_entry_uint(answer, "siblings", request->writing.siblings);
+    pack_entry_map(answer, "acks", 3);
+    pack_entry_uint(answer, "owners", write->acks.owners);
+    pack_entry_uint(answer, "fallbacks", write->acks.fallbacks);
+    pack_entry_uint(answer, "durable", write->acks.durable);
+    if (wide)
+        relays_pack(leader, answer);
+    pack_raw(answer, buffer_bytes(&request->body));
+    if (request->options.explain)
+        explain_pack(requests, request, answer);
+    request_answer(requests, request, answer);
+}
+
+static void answer_write_failed(struct requests *requests, struct request *request,
+                                const struct write_quorum *write)
+{
+    static const struct {
+        const char *option, *who;
+    } lacks[] = {[WRITE_LACKS_W] = {"w", "nodes"},
+                 [WRITE_LACKS_PW] = {"pw", "owners"},
+                 [WRITE_LACKS_DW] = {"dw", "disks"}};
+    struct rpc_details details = {.needed = (int)write->needed,
+                                  .got = (int)write->got,
+                                  .may_apply = true,
+                                  .retry_after_ms = RETRY_LATER_MS};
+    const bool late = write->outcome == WRITE_E_TIMEOUT;
+
+    assert(write->outcome != WRITE_OK);
+    assert(write->got < write->needed);
+    request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
+                 "%s=%u %s; %s that %s it: %u", lacks[write->lacks].option, write->needed,
+                 late ? "was not met in time" : "cannot be met", lacks[write->lacks].who,
+                 late ? "took" : "can take", write->got);
+}
+
+void writing_answer(struct requests *requests, struct request *request,
+                    const struct request *leader)
+{
+    const struct write_quorum *write = &leader->write_quorum;
+
+    if (write->outcome != WRITE_OK)
+        answer_write_failed(requests, request, write);
+    else if (!regions_agree(leader))
+        relays_fail_quorum(requests, request, leader);
+    else
+        writing_answer_done(requests, request, leader);
+}

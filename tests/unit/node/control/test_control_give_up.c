@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * When the members give up one that is away, when they must not, and when they take it back. */
+#include "tests/unit/node/control/epochs_fixture.h"
+
+enum { ABCD = ABC | AT(D), DELAY_MS = 10000, AFTER_MS = 40000, LONG_MS = AFTER_MS + 2 * DEAD_MS };
+
+static struct control_rig *form_watchful(void **state, unsigned members)
+{
+    struct control_rig *rig = *state;
+
+    rig->give_up_after_ms = AFTER_MS;
+    rig->purge_delay_ms = DELAY_MS;
+    return form(state, members);
+}
+
+static bool is_member(const struct control_rig *rig, unsigned index)
+{
+    return epoch_has_member(rig->machines[A].epoch, control_rig_id(rig, index));
+}
+
+static void run_threatened(struct control_rig *rig, unsigned ms)
+{
+    for (unsigned passed = 0; passed < ms; passed += 500) {
+        control_rig_threaten(rig, A);
+        control_rig_run(rig, 500);
+    }
+}
+
+static void assert_blocked(struct control_rig *rig, unsigned absent, const char *why)
+{
+    const struct give_up_outlook *outlook = &rig->machines[A].progress.give_up;
+
+    run_threatened(rig, LONG_MS);
+    assert_true(is_member(rig, absent));
+    assert_int_equal(outlook->state, GIVE_UP_BLOCKED);
+    if (!strstr(outlook->obstacle, why))
+        fail_msg("\"%s\" lacks \"%s\"", outlook->obstacle, why);
+}
+
+static void test_a_member_is_given_up_on_time_and_taken_back(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    control_rig_kill(rig, D);
+    control_rig_run(rig, AFTER_MS - 1);
+    assert_true(is_member(rig, D));
+    assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_PLANNED);
+    control_rig_run(rig, DEAD_MS);
+    assert_true(is_settled(rig, ABC));
+    start(rig, D);
+    control_rig_run(rig, DEAD_MS);
+    assert_true(is_settled(rig, ABCD));
+    assert_int_equal(rig->machines[A].epoch->given_up.count, 0);
+}
+
+static void test_tombstones_hasten_it_but_not_below_twice_the_purge_delay(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    control_rig_kill(rig, D);
+    run_threatened(rig, 2 * DELAY_MS);
+    assert_true(is_member(rig, D));
+    run_threatened(rig, AFTER_MS - 2 * DELAY_MS - 1000);
+    assert_false(is_member(rig, D));
+}
+
+static void test_three_become_two_only_under_threat_and_never_one(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 3);
+
+    control_rig_kill(rig, C);
+    control_rig_run(rig, LONG_MS);
+    assert_true(is_member(rig, C));
+    assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_IF_NEEDED);
+    run_threatened(rig, DEAD_MS);
+    assert_true(is_settled(rig, AT(A) | AT(B)));
+    control_rig_kill(rig, B);
+    assert_blocked(rig, B, "");
+}
+
+static void test_nobody_is_given_up_while_two_are_away(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 6);
+
+    lose(rig, F);
+    lose(rig, E);
+    assert_blocked(rig, F, "n4 is away too");
+    start(rig, E); /* after a network partition, the other one may be about to follow */
+    run_threatened(rig, 2 * DELAY_MS - 1000);
+    assert_true(is_member(rig, F));
+    run_threatened(rig, AFTER_MS);
+    assert_false(is_member(rig, F));
+}
+
+static void test_every_member_that_stays_must_confirm_it(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    control_rig_kill(rig, C);
+    rig->give_up_after_ms = DURATION_NEVER;
+    start(rig, C);
+    control_rig_kill(rig, D);
+    assert_blocked(rig, D, "n2 does not confirm");
+    assert_int_equal(rig->machines[C].progress.give_up.state, GIVE_UP_BLOCKED);
+}
+
+static void test_nobody_is_given_up_during_a_hold(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    ask(rig, RPC_HOLD, "3600000", 0);
+    control_rig_kill(rig, D);
+    assert_blocked(rig, D, "hold");
+}
+
+static void test_nobody_is_given_up_during_another_change(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    rig->machines[B].withholds = NOTE_COPIED;
+    ask(rig, RPC_WEIGHT, "n0 2", 0);
+    control_rig_kill(rig, D);
+    assert_blocked(rig, D, "another change");
+}
+
+static void test_nobody_is_given_up_while_a_member_runs_an_earlier_release(void **state)
+{
+    struct control_rig *rig = *state;
+
+    rig->machines[D].member = D;
+    rig->plain_id = control_rig_id(rig, D);
+    form_watchful(state, 4);
+    control_rig_kill(rig, D);
+    assert_blocked(rig, D, "n3 is not known to run 0.5");
+}
+
+static void test_a_member_that_keeps_crashing_is_out_until_it_runs_steadily(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    for (unsigned passed = 0; passed < 2 * LONG_MS; passed += 2000) {
+        control_rig_kill(rig, D);
+        control_rig_start(rig, D, ABC);
+        control_rig_run(rig, 2000);
+        assert_true(passed < LONG_MS || !is_member(rig, D));
+    }
+    control_rig_run(rig, LONG_MS);
+    assert_true(is_settled(rig, ABCD));
+}
+
+static void test_the_starts_of_a_return_count_as_no_crash_loop(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    lose(rig, D);
+    control_rig_run(rig, AFTER_MS);
+    start(rig, D);
+    control_rig_run(rig, DEAD_MS);
+    assert_true(is_settled(rig, ABCD));
+    control_rig_kill(rig, D);
+    start(rig, D);
+    control_rig_run(rig, DEAD_MS);
+    assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
+}
+
+static void test_a_member_that_an_operator_has_removed_stays_out(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 5);
+
+    lose(rig, E);
+    ask(rig, RPC_REMOVE, "n4", RPC_OPTION_LOST);
+    lose(rig, D);
+    control_rig_run(rig, AFTER_MS);
+    assert_false(is_member(rig, D));
+    ask(rig, RPC_REMOVE, "n3", RPC_OPTION_LOST);
+    start(rig, D);
+    start(rig, E);
+    control_rig_run(rig, LONG_MS);
+    assert_true(is_settled(rig, ABC));
+    assert_true(rig->machines[D].stays_out && rig->machines[E].stays_out);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_member_is_given_up_on_time_and_taken_back),
+        TEST(test_tombstones_hasten_it_but_not_below_twice_the_purge_delay),
+        TEST(test_three_become_two_only_under_threat_and_never_one),
+        TEST(test_nobody_is_given_up_while_two_are_away),
+        TEST(test_every_member_that_stays_must_confirm_it),
+        TEST(test_nobody_is_given_up_during_a_hold),
+        TEST(test_nobody_is_given_up_during_another_change),
+        TEST(test_nobody_is_given_up_while_a_member_runs_an_earlier_release),
+        TEST(test_a_member_that_keeps_crashing_is_out_until_it_runs_steadily),
+        TEST(test_the_starts_of_a_return_count_as_no_crash_loop),
+        TEST(test_a_member_that_an_operator_has_removed_stays_out),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
