@@ -132,18 +132,24 @@ static bool has_waiting(const struct machine *machine, enum purge_kind kind, uin
     return false;
 }
 
+bool cluster_keys_wait(const struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes * PURGE_KINDS; i++) {
+        if (driver_is_member(&cluster->driver, i / PURGE_KINDS) &&
+            has_waiting(&cluster->driver.machines[i / PURGE_KINDS], i % PURGE_KINDS,
+                        driver_wall_ms(&cluster->driver)))
+            return true;
+    }
+    return false;
+}
+
 bool cluster_purged(struct sim_cluster *cluster)
 {
     const uint64_t since_us = cluster->heap.now_us;
 
     cluster->purged_ms = driver_wall_ms(&cluster->driver);
     for (uint64_t now_us = since_us; cluster_run(cluster, now_us); now_us += POLL_US) {
-        bool any = false;
-
-        for (unsigned i = 0; i < cluster->driver.nodes * PURGE_KINDS && !any; i++)
-            any = has_waiting(&cluster->driver.machines[i / PURGE_KINDS], i % PURGE_KINDS,
-                              driver_wall_ms(&cluster->driver));
-        if (!any && cluster->stored_us + POLL_US <= now_us)
+        if (!cluster_keys_wait(cluster) && cluster->stored_us + POLL_US <= now_us)
             return true;
         if (now_us > since_us + PATIENCE_US + 2 * regions_far_us(cluster))
             checker_broken(&cluster->checker, 6, -1, "keys still wait to be purged");

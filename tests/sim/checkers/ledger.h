@@ -92,7 +92,8 @@ struct value {
     unsigned op;
     size_t size;
     unsigned mint_count;
-    struct mint *mints;           /* oldest first */
+    struct mint *mints; /* oldest first */
+    bool rescued;       /* only its coordinator had it, until that node was given up and returned */
     uint16_t written, synced;     /* machines that ever had it on disk, by bit */
     uint16_t unsynced;            /* machines that have it, but not safely */
     uint16_t lost, lost_synced;   /* machines whose copy (synced copy) may have been destroyed */

@@ -158,6 +158,30 @@ static void print_owners(const struct sim_cluster *cluster, const struct epoch *
     printf("\n");
 }
 
+/* A machine is awaited from the members' first wish to remove it, until it is taken back or an
+ * operator has removed it. */
+static void follow_returns(struct sim_cluster *cluster, const struct epoch *epoch)
+{
+    struct membership *membership = &cluster->membership;
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const uint64_t id = cluster->driver.machines[i].id;
+        const unsigned bit = 1U << i;
+
+        if (!(membership->awaited & bit))
+            continue;
+        cluster->absences.removals += epoch_awaits_return(epoch, id) && membership->listed & bit;
+        if (epoch_has_member(epoch, id) && !(membership->listed & bit)) {
+            cluster->absences.returns++;
+            membership->given_up &= ~bit;
+            membership->awaited &= ~bit;
+            memset(&membership->seen[i], 0, sizeof(membership->seen[i]));
+        } else if (!epoch_has_member(epoch, id) && !epoch_awaits_return(epoch, id)) {
+            membership->awaited &= ~bit;
+        }
+    }
+}
+
 static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
 {
     struct membership *membership = &cluster->membership;
@@ -167,6 +191,7 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
     membership->changes += membership->epoch && membership->epoch->stage == EPOCH_SWITCHING;
     for (unsigned i = 0; i < epoch->changes.count; i++)
         membership->changes += epoch->changes.at[i].kind == CHANGE_REPLACE;
+    follow_returns(cluster, epoch);
     epoch_free(membership->epoch);
     membership->epoch = epoch_ref(epoch);
     regions_note_epoch(cluster, epoch);
@@ -238,6 +263,28 @@ static void check_entry(struct sim_cluster *cluster, unsigned node, const struct
     }
 }
 
+/* A restored node may still want the removal of a member that has returned since. */
+static void note_removals(struct sim_cluster *cluster, const struct changes *changes,
+                          uint64_t number)
+{
+    const struct epoch *latest = cluster->membership.epoch;
+
+    for (unsigned i = 0; i < changes->count; i++) {
+        const struct change *change = &changes->at[i];
+        const int index = layout_find(latest->from, change->id);
+        const bool is_automatic = change->kind == CHANGE_REMOVE && change->value != 0;
+        unsigned machine;
+
+        if (!changes_remove_at(changes, i) ||
+            (is_automatic && index >= 0 && latest->from->members[index].rev > number))
+            continue;
+        machine = machine_of(cluster, change->id);
+        if (is_automatic && !(cluster->membership.given_up >> machine & 1))
+            cluster->membership.awaited |= 1U << machine;
+        membership_give_up(cluster, machine);
+    }
+}
+
 void membership_on_step(void *context, const struct machine *machine)
 {
     struct sim_cluster *cluster = context;
@@ -254,11 +301,8 @@ void membership_on_step(void *context, const struct machine *machine)
     membership->seen[node].digest = epoch->digest;
     membership->seen[node].is_new = is_new_in(epoch, machine->id);
     membership->seen[node].wanted = control->wanted.digest;
-    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
-        if (changes_remove(&control->wanted, cluster->driver.machines[i].id) ||
-            changes_remove(&epoch->changes, cluster->driver.machines[i].id))
-            membership_give_up(cluster, i);
-    }
+    note_removals(cluster, &control->wanted, epoch->number);
+    note_removals(cluster, &epoch->changes, epoch->number);
     if (epoch->changed == epoch->number)
         learn_owners(cluster, epoch);
     if (!(membership->given_up >> node & 1)) { /* such a node may be alone in its epoch */

@@ -19,6 +19,7 @@ struct membership {
     unsigned listed;      /* the machines that `epoch` has as members, by bit */
     unsigned ever_listed;
     unsigned given_up; /* machines that some member has wanted removed as lost */
+    unsigned awaited;  /* of these: the members themselves decided that, so they may return */
     unsigned changes;  /* completed: a move has ended, or a member was replaced */
 };
 

@@ -73,6 +73,11 @@ struct driver_part {
     struct disk disk;
     bool state_copied; /* store/state was restored, and not written since */
     bool lost_sync;    /* a process has ended before it had made up for a failed sync */
+    /* The store from before the node was given up: the portions that a rescue reads, each behind
+     * its size. It outlasts the process. */
+    bool has_old_store;
+    struct buffer old_store;
+    size_t old_store_read; /* by this process */
 
     /* the process; all of it ends with it */
     struct control *control; /* of MACHINE_CONTROL; NULL: none runs */
@@ -173,6 +178,8 @@ struct driver_hooks {
     /* The machine lost what was not synced; if `wiped`, anything. What it wrote from
      * `silent_since_us` on (0: nothing) may be gone without the node noticing. */
     void (*lost)(void *context, unsigned machine, bool wiped, uint64_t silent_since_us);
+    /* a portion of an old store (node/background/rescue.h), before the loop gets it */
+    void (*rescuing)(void *context, const struct driver_part *part, struct bytes portion);
     void (*client)(void *context, const struct network_event *event);
     void (*log)(void *context, unsigned machine, uint64_t level, struct bytes line);
     void (*broken)(void *context, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -189,6 +196,7 @@ struct driver_config {
     uint32_t reshard_per_million; /* starts with another number of them */
     uint32_t siblings_max;
     uint32_t purge_delay_ms;
+    uint32_t give_up_after_ms; /* 0: the nodes give nobody up by themselves */
     uint32_t register_receipts_max, register_epoch_versions; /* as in struct node_config */
     uint32_t type_items_max, counter_idle_max, counter_shares_max, counter_joined_max; /* too */
     uint32_t context_bytes_max;
@@ -247,6 +255,9 @@ void driver_wipe(struct driver *driver, unsigned index); /* its store; no proces
 /* Deals its store out to so many loops; no process. False: it must keep the number it has, because
  * the store is not complete. */
 bool driver_reshard(struct driver *driver, unsigned index, unsigned loops);
+/* Tells its control that tombstones are about to fill it, which a dozen keys never do. */
+void driver_threaten(struct driver *driver, unsigned index);
+
 /* Gives a machine without a process an address that is free now. */
 void driver_move(struct driver *driver, unsigned index);
 /* Copies a node's data directory to machine DRIVER_NODES + index, whose seeds are the clones. */

@@ -63,6 +63,26 @@ static bool understands(const struct machine *receiver, const struct machine *se
            primary(sender->key_step) <= newest(receiver->key_step);
 }
 
+/* A node that was given up has no say in a rotation. With encryption it cannot return before the
+ * operator has brought its key file up to date, so the simulator's operator does that at once. */
+static void update_absent(struct driver *driver)
+{
+    unsigned step = DRIVER_KEY_STEPS_MAX;
+
+    for (unsigned i = 0; i < driver->nodes; i++)
+        if (driver_is_member(driver, i))
+            step = MIN(step, driver->machines[i].key_step);
+    for (unsigned i = 0; driver->config.give_up_after_ms != 0 && i < driver->nodes; i++) {
+        struct machine *machine = &driver->machines[i];
+
+        if (machine->key_step >= step)
+            continue;
+        machine->key_step = step;
+        for (unsigned part = 0; part < part_count(machine); part++)
+            driver_feed_keys(driver, &machine->parts[part]);
+    }
+}
+
 bool driver_rotate(struct driver *driver, unsigned index)
 {
     struct machine *machine = &driver->machines[index];
@@ -88,5 +108,6 @@ bool driver_rotate(struct driver *driver, unsigned index)
         driver_feed_keys(driver, &machine->parts[i]);
     if (count == 1) /* shoald ends the links of a removed key */
         driver_break_links(driver, index);
+    update_absent(driver);
     return true;
 }

@@ -19,6 +19,11 @@ void driver_carry_out(struct driver *driver, struct driver_part *part, const str
 void driver_push(struct driver *driver, struct driver_part *part, uint32_t kind, uint64_t at_us,
                  void *data);
 
+/* driver/old_store.c */
+void driver_set_given_up_aside(struct driver *driver, struct machine *machine); /* before a start */
+void driver_work_on_old_store(struct driver *driver, struct driver_part *part);
+void driver_drop_old_store(struct driver_part *part);
+
 /* driver/clock.c */
 uint64_t driver_clock_us(const struct driver *driver, const struct machine *machine);
 

@@ -83,6 +83,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .siblings_max = driver->config.siblings_max,
         .epoch_ms = driver->config.epoch_ms,
         .purge_delay_ms = driver->config.purge_delay_ms,
+        .give_up_after_ms = driver->config.give_up_after_ms,
         .register_receipts_max = driver->config.register_receipts_max,
         .register_epoch_versions = driver->config.register_epoch_versions,
         .context_bytes_max = driver->config.context_bytes_max,
@@ -143,6 +144,7 @@ static int make_part(struct driver *driver, struct driver_part *part, struct nod
     config->format_file = disk_small(&part->disk, NODE_FILE_FORMAT);
     config->state_file = disk_small(&part->disk, NODE_FILE_STATE);
     config->state_copied = part->state_copied;
+    config->old_store_bytes = part->has_old_store;
     config->segment_count = disk_segments(&part->disk, segments);
     config->segments = segments;
     r = node_new(config, &part->node, ret_error);
@@ -191,6 +193,7 @@ void driver_start(struct driver *driver, unsigned index)
 
     assert(!machine->running);
     set_outdated_stores_aside(driver, machine);
+    driver_set_given_up_aside(driver, machine);
     machine->memory_max = machine->knobs.memory_max;
     configure(driver, machine, &config);
     machine->trust_store = false;
@@ -256,6 +259,7 @@ void driver_wipe(struct driver *driver, unsigned index)
     assert(!machine->running);
     for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
         disk_wipe(&machine->parts[i].disk);
+        driver_drop_old_store(&machine->parts[i]);
         machine->parts[i].unsynced_since_us = 0;
     }
     machine->store_harmed = true;
@@ -319,6 +323,7 @@ void driver_roll_back(struct driver *driver, unsigned index, bool whole)
     machine->loops = backup->loops;
     for (unsigned i = whole ? 0 : MACHINE_LOOP; i < DRIVER_PARTS_MAX; i++) {
         disk_copy(&machine->parts[i].disk, &backup->parts[i].disk);
+        driver_drop_old_store(&machine->parts[i]);
         machine->parts[i].unsynced_since_us = 0;
     }
     machine->store_harmed = true;

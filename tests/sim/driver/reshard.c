@@ -27,6 +27,7 @@ struct resharding {
     struct store_file state;
     struct target targets[DRIVER_LOOPS_MAX];
     uint64_t records, unreadable; /* copied */
+    struct buffer solo_runs;
 };
 
 /* --- writing --------------------------------------------------------------------------------- */
@@ -152,6 +153,8 @@ static bool merge_state(struct resharding *resharding, unsigned loop)
 
     if (!bytes.data || store_file_decode(bytes, &file) != 0)
         return false;
+    if (!resharding->machine->parts[MACHINE_LOOP + loop].state_copied)
+        buffer_append(&resharding->solo_runs, file.solo_runs.data, file.solo_runs.size);
     if (loop == 0)
         *sum = file;
     if (sum->clean && !file.clean)
@@ -194,6 +197,7 @@ static void write_files(struct resharding *resharding, struct target *target)
     file.purged_below = file.outdated_below = 0;
     file.trusted = false;
     file.peer_starts = bytes_of(NULL, 0);
+    file.solo_runs = buffer_bytes(&resharding->solo_runs);
     file.log_end = status.log_end;
     write_format(resharding, disk);
     store_file_encode(&file, &state);
@@ -262,13 +266,22 @@ static void switch_over(struct resharding *resharding)
     machine->loops = resharding->to;
 }
 
+static void resharding_fini(struct resharding *resharding)
+{
+    buffer_fini(&resharding->solo_runs);
+}
+
 bool driver_reshard(struct driver *driver, unsigned index, unsigned loops)
 {
+    CLEANUP(resharding_fini)
     struct resharding resharding = {
         .driver = driver, .machine = &driver->machines[index], .to = loops};
     unsigned states = 0;
 
     assert(!resharding.machine->running && loops >= 1 && loops <= DRIVER_LOOPS_MAX);
+    for (unsigned i = 0; i < resharding.machine->loops; i++)
+        if (resharding.machine->parts[MACHINE_LOOP + i].has_old_store)
+            return loops == resharding.machine->loops;
     for (unsigned i = 0; i < resharding.machine->loops; i++)
         states += merge_state(&resharding, i);
     if (states == 0) /* there is no store */

@@ -169,6 +169,8 @@ void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *st
             cluster->options.faults == FAULT_MEMBERS ? REGIONS_COMMANDS : REGIONS_STORMY;
     if (regions->founded == 1 && regions->weather != REGIONS_STORMY)
         regions->weather = REGIONS_COMMANDS;
+    if (cluster->absences.enabled)
+        regions->weather = REGIONS_STORMY;
     if (regions->weather != REGIONS_STORMY)
         cluster->driver.config.purge_delay_ms = style->timeout_ms_max = PATIENT_MS;
 }

@@ -233,6 +233,11 @@ static void check_counter(struct sim_cluster *cluster, unsigned key, const struc
             return;
         adds_join(&live, &counter->added);
     }
+    ADDS_FOR_EACH(add, &live)
+    {
+        if (adds_have(&held->rescued, add) && adds_have(&sight->removed, add))
+            return; /* the exception of the guarantees */
+    }
     if (adds_next(&live, 0) < TYPES_ADDS) {
         cluster->types_checker.values++;
         adds_take(&live, &sight->removed);

@@ -146,6 +146,7 @@ struct types_key {
     struct add_set removable; /* a remove had the right to take them, or they expired */
     struct add_set replaced;  /* by some mint */
     struct add_set reset;     /* by some version of their counter */
+    struct add_set rescued;   /* they came late, from a node that had been given up */
     struct {
         unsigned open;
         uint64_t until_us;
@@ -217,6 +218,10 @@ struct types_version {
 /* Learns and checks the counters of a record. Returns how many increments are new. */
 unsigned types_check_counters(struct sim_cluster *cluster, unsigned machine, unsigned key,
                               const struct object *object);
+/* A returned node is about to rescue this record. Its own increments move to `epoch`. */
+void types_note_rescue(struct sim_cluster *cluster, unsigned key, const struct object *object,
+                       struct bytes solo_runs, uint64_t epoch);
+
 /* Joins the versions of each counter, which are known. `ret_counters` gets struct types_counter. */
 void types_read_counters(struct sim_cluster *cluster, unsigned key, const struct object *object,
                          struct buffer *ret_counters);
@@ -242,6 +247,9 @@ MUST_CHECK bool types_read_shown(const struct types_key *key, const msgpack_obje
 /* end.c. The first judges a quiet cluster and deletes some keys; the second follows the purges. */
 bool types_checker_end(struct sim_cluster *cluster);
 bool types_checker_erased(struct sim_cluster *cluster);
+/* In a quiet cluster: no add that was acknowledged between these times is lost. */
+void types_check_arrived(struct sim_cluster *cluster, uint64_t since_us, uint64_t until_us);
+
 /* The first owner's copy. False: all copies are damaged. */
 bool types_peek(struct sim_cluster *cluster, unsigned key, struct object *ret_object);
 unsigned types_owner(const struct sim_cluster *cluster, unsigned key, unsigned nth);

@@ -4,6 +4,7 @@
  * new state adds increments that were on their way. A new base must equal what some earlier record
  * had of its epochs. */
 #include "proto/base/memory.h"
+#include "proto/model/solo.h"
 #include "tests/sim/world/cluster.h"
 
 struct part {
@@ -205,6 +206,67 @@ void types_read_counters(struct sim_cluster *cluster, unsigned key, const struct
     }
 }
 
+/* --- rescues --------------------------------------------------------------------------------- */
+
+static bool is_solo_twin(uint64_t twin_run, struct bytes runs)
+{
+    const struct actor twin = {.run = twin_run, .e = UINT32_MAX};
+
+    for (size_t at = 0; at < runs.size; at += 8)
+        if (twin_may_be_of(twin, bytes_load64(runs.data + at)))
+            return true;
+    return false;
+}
+
+/* The actor's increments that no reset has taken become one share of that epoch. */
+static void move_shares(struct reading *reading, const struct counter *counter, uint64_t actor,
+                        uint64_t epoch)
+{
+    const struct types_counter sets = read_counter(reading, counter);
+    struct part moved = {0};
+    uint64_t name;
+
+    for (unsigned i = 0; i < counter->added.count; i++) {
+        const struct share *share = &counter->added.shares[i];
+        const struct part *part = share->actor == actor ? read_share(reading, share) : NULL;
+
+        if (part)
+            adds_join(&moved.increments, &part->increments);
+    }
+    adds_take(&moved.increments, &sets.reset);
+    adds_join(&reading->held->rescued, &moved.increments);
+    ADDS_FOR_EACH(add, &moved.increments)
+    {
+        reading->held->adds[add].epoch = epoch;
+        moved.count++;
+    }
+    moved.total = types_sum(reading->held, &moved.increments);
+    name = name_part(reading, 0, epoch, actor, moved.count);
+    if (!map_get(&reading->held->parts, name))
+        (void)keep_part(reading, name, &moved);
+}
+
+void types_note_rescue(struct sim_cluster *cluster, unsigned key, const struct object *object,
+                       struct bytes solo_runs, uint64_t epoch)
+{
+    CLEANUP(counter_fini) struct counter counter = {0};
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+        struct reading reading = reading_of(cluster, key, version);
+        const struct types_mint *mint = types_mint_of(reading.held, version->dot);
+
+        if (mint && (solo_runs_have(solo_runs, version->dot.actor.run) ||
+                     is_solo_twin(version->dot.actor.run, solo_runs)))
+            adds_put(&reading.held->rescued, mint->add);
+        if (!version_is_counter(version) || !counter_decode(&counter, item_payload(version)))
+            continue;
+        for (unsigned k = 0; k < counter.added.count; k++)
+            if (is_solo_twin(counter.added.shares[k].actor, solo_runs))
+                move_shares(&reading, &counter, counter.added.shares[k].actor, epoch);
+    }
+}
+
 /* --- checks --------------------------------------------------------------------------------- */
 
 static void check_base(struct reading *reading, const struct tally_base *base)
@@ -241,8 +303,12 @@ static void check_value(struct reading *reading, const struct counter *counter,
     adds_take(&absent, &sets->added);
     ADDS_FOR_EACH(add, &absent)
     {
-        if (!adds_have(&held->reset, add) &&
-            types_losers(reading->cluster, &held->ops[held->adds[add].op]))
+        const struct types_op *op = &held->ops[held->adds[add].op];
+        /* A node that was given up may have been the only one to have the reset, too. */
+        const bool was_alone =
+            reading->cluster->absences.removals > 0 && op->owners + op->fallbacks <= 1;
+
+        if ((!adds_have(&held->reset, add) || was_alone) && types_losers(reading->cluster, op))
             excuse(reading);
         reading->wrong = "a reset takes an increment that the counter does not have";
     }

@@ -242,7 +242,9 @@ void types_draw(struct sim_cluster *cluster, struct types_order *ret_order)
     const struct types_style *style = &cluster->types.style;
     struct prng *prng = &cluster->types.prng;
     const unsigned key = (style->first_key + (unsigned)prng_below(prng, style->keys)) % TYPES_KEYS;
-    const unsigned node = draw_node(cluster, key);
+    const bool is_lonely = cluster->workload.lonely && chance(cluster, 400000);
+    const unsigned node =
+        is_lonely ? driver_pick(prng, cluster->workload.lonely) : draw_node(cluster, key);
     const uint32_t timeout_ms = one_of(prng, 200, 500, 2000);
     struct rpc_options *options = &ret_order->op.options;
 
@@ -251,6 +253,10 @@ void types_draw(struct sim_cluster *cluster, struct types_order *ret_order)
     if (chance(cluster, style->odd_per_million))
         draw_quorums(cluster, &ret_order->op);
     region_clients_widen(&cluster->workload, options, ret_order->op.method);
+    if (is_lonely) {
+        options->r = options->w = 1;
+        options->pr = options->pw = 0;
+    }
     if (ret_order->op.method == RPC_GET) {
         if (chance(cluster, 700000))
             return;

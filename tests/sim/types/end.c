@@ -142,7 +142,7 @@ static void check_removed(struct sim_cluster *cluster, unsigned key, const struc
 
             is_back |= mint && mint->add == add && version_vector_covers(&op->clock, mint->dot);
         }
-        if (is_back)
+        if (is_back && !adds_have(&held->rescued, add)) /* the exception of the guarantees */
             types_broken(cluster, key, "add %u is back, which the write at %.6f removed", add,
                          (double)op->begin_us / 1e6);
     }
@@ -166,6 +166,28 @@ static void check_writes(struct sim_cluster *cluster, unsigned key, const struct
     for (unsigned i = 0; i < held->op_count; i++)
         if (held->ops[i].removes && is_promised(cluster, &held->ops[i]))
             check_removed(cluster, key, &held->ops[i], object, remains);
+}
+
+void types_check_arrived(struct sim_cluster *cluster, uint64_t since_us, uint64_t until_us)
+{
+    CLEANUP(object_fini) struct object object = {0};
+
+    for (unsigned key = 0; key < TYPES_KEYS; key++) {
+        const struct types_key *held = &cluster->types_checker.keys[key];
+        struct remains remains = {0};
+
+        if (held->op_count == 0 || !types_peek(cluster, key, &object))
+            continue;
+        find_remains(cluster, key, &object, &remains);
+        for (unsigned add = 0; add < held->add_count; add++) {
+            const struct types_op *op = &held->ops[held->adds[add].op];
+
+            if (op->state == OP_DONE && op->begin_us > since_us && op->end_us < until_us &&
+                held->adds[add].applied && !adds_have(&remains.live, add) &&
+                !adds_have(&remains.replaced, add) && !types_may_be_gone(cluster, key, add))
+                types_broken(cluster, key, "add %u has not arrived after its node's return", add);
+        }
+    }
 }
 
 static bool judge(struct sim_cluster *cluster, unsigned key, const struct object *object)

@@ -173,6 +173,9 @@ static void draw_driver(struct sim_cluster *cluster, struct driver_config *confi
     if (cluster->options.scans || (!cluster->options.scripted && cluster->options.seed % 8 == 3))
         config->checkpoint_bytes = 4096;
     config->n_max = (unsigned)pick(&cluster->prng, copies, ARRAY_SIZE(copies));
+    /* With fewer copies nobody may be given up, which a few runs are enough to show. */
+    if (cluster->options.absences && cluster->options.seed % 5 != 0)
+        config->n_max = MAX(config->n_max, 3U);
     if (cluster->options.n_max > 0)
         config->n_max = cluster->options.n_max;
     config->nodes = (unsigned)pick(&cluster->prng, nodes, ARRAY_SIZE(nodes));
@@ -309,6 +312,7 @@ static void hook_up(struct sim_cluster *cluster)
                                                   .synced = on_synced,
                                                   .doubted = on_doubted,
                                                   .lost = on_lost,
+                                                  .rescuing = absences_on_rescuing,
                                                   .log = on_log,
                                                   .broken = on_broken};
 }
@@ -325,6 +329,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     draw_driver(cluster, &config);
     regions_draw(cluster, &config);
+    absences_draw(cluster, &config);
     cluster->partitions = config.partitions;
     cluster->n_max = config.n_max;
     driver_init(&cluster->driver, &cluster->heap, &cluster->network, &config,
@@ -351,6 +356,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     faults_init(&cluster->faults, &cluster->driver, enabled, CLUSTER_FAULT_KIND,
                 prng_next(&cluster->prng));
     regions_draw_weather(cluster);
+    absences_init(cluster);
     draw_wrong_clock(cluster);
     draw_no_rollback(cluster);
     registers_init(cluster);

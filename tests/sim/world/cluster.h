@@ -6,6 +6,7 @@
 #pragma once
 
 #include "node/store/log/log.h"
+#include "tests/sim/absences/absences.h"
 #include "tests/sim/checkers/membership.h"
 #include "tests/sim/regions/regions.h"
 #include "tests/sim/types/clients.h"
@@ -44,8 +45,9 @@ struct cluster_options {
     bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
     bool compression;  /* nodes compress their stores; otherwise the seed decides */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
+    bool absences;     /* members stay away, are given up, and return; otherwise the seed decides */
     bool all_features; /* the run has regions, registers, types, waiters and some scans */
-    bool no_regions, no_types, no_waiters, no_compression; /* the seed does not add these */
+    bool no_regions, no_types, no_waiters, no_compression, no_absences; /* not by the seed */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
     bool log;    /* print what the nodes log and store */
 };
@@ -67,6 +69,7 @@ struct sim_cluster {
     struct sim_regions regions;
     struct faults faults;
     struct membership membership;
+    struct absences absences;
     struct operator_state admin;
     struct prng prng;
     uint8_t ring_seed[HASH_KEY_SIZE];
@@ -100,6 +103,7 @@ cluster_serving(const struct sim_cluster *cluster); /* how many members do, and 
 bool cluster_quiet(struct sim_cluster *cluster);
 /* Waits until no key waits to be purged (cluster_purge.c). */
 bool cluster_purged(struct sim_cluster *cluster);
+bool cluster_keys_wait(const struct sim_cluster *cluster); /* at some member, to be purged */
 /* Fills all disks of a quiet cluster, and adds a node (cluster_room.c). */
 bool cluster_grow_when_full(struct sim_cluster *cluster);
 /* Reads without the store's help, so that the run goes on as if nobody had looked. */

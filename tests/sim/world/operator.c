@@ -123,7 +123,8 @@ static unsigned newcomers(const struct sim_cluster *cluster)
 /* False: nothing waits. */
 static bool follow_up(struct sim_cluster *cluster)
 {
-    const unsigned doomed = cluster->membership.given_up & cluster->membership.listed;
+    const unsigned doomed =
+        cluster->membership.given_up & cluster->membership.listed & ~cluster->membership.awaited;
     const unsigned waiting = newcomers(cluster);
     const struct command *loss = &cluster->admin.loss;
     struct command command;
@@ -177,7 +178,7 @@ static void retire_removed(struct sim_cluster *cluster)
          * switched off. */
         if (machine->retired && machine->joins && machine->store_harmed && wanted >> i & 1)
             membership_give_up(cluster, i);
-        if (control && !(wanted >> i & 1) &&
+        if (control && !((wanted | cluster->membership.awaited) >> i & 1) &&
             (!can_be_told(&cluster->driver, control) || control->agreement.removed_in))
             retire(cluster, i);
     }

@@ -74,13 +74,14 @@ struct workload {
     struct workload_style style;
     struct region_clients regions;
     struct workload_client clients[WORKLOAD_CLIENTS];
-    struct library *library;        /* NULL: none */
-    unsigned library_seed;          /* the node it was told of */
-    unsigned library_node;          /* the node it has last heard from */
-    unsigned targets;               /* the machines that plain clients ask, by bit */
-    bool faultless;                 /* no request may fail for want of nodes */
-    bool slow;                      /* clients pause longer than their style says */
-    bool drawing;                   /* clients go on by themselves */
+    struct library *library; /* NULL: none */
+    unsigned library_seed;   /* the node it was told of */
+    unsigned library_node;   /* the node it has last heard from */
+    unsigned targets;        /* the machines that plain clients ask, by bit */
+    unsigned lonely; /* a machine that is cut off, by bit: it gets many writes with `w: 1` */
+    bool faultless;  /* no request may fail for want of nodes */
+    bool slow;       /* clients pause longer than their style says */
+    bool drawing;    /* clients go on by themselves */
     uint64_t done, failed, unknown; /* requests */
     uint64_t slowest_us;
 };

@@ -183,4 +183,12 @@ void workload_draw(struct workload *workload, struct workload_client *client,
     options->timeout_ms = MIN(options->timeout_ms, workload->style.timeout_ms_max);
     options->set |= RPC_OPTION_TIMEOUT_MS;
     region_clients_draw(workload, client, ret_order);
+    if (workload->lonely && ret_order->request.method != RPC_SCAN && prng_chance(prng, 300000)) {
+        const bool reads = ret_order->request.method == RPC_GET;
+
+        ret_order->node = driver_pick(prng, workload->lonely);
+        *(reads ? &options->r : &options->w) = 1;
+        *(reads ? &options->pr : &options->pw) = 0;
+        options->set |= reads ? RPC_OPTION_R : RPC_OPTION_W;
+    }
 }
