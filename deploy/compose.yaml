@@ -17,6 +17,7 @@
 #   SHOAL_PORT_WEST1 to SHOAL_PORT_WEST3         those of the profile `regions`, instead of 7411 to 7413
 #   SHOAL_PORT_HTTP, SHOAL_PORT_REDIS            those of the profile `gateway`, instead of 7480 and 7479
 #   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (manual/operate/security.md)
+#   SHOAL_GIVE_UP_AFTER, SHOAL_PURGE_DELAY       these settings, instead of 1 h and 1 min
 #   SHOAL_TLS=required                           clients use TLS, with the profile `tls` (manual/operate/tls.md)
 #
 # With tokens, give `shoal repair` in a container `--token-file /etc/shoal/compose-keys.token`. If you
@@ -46,6 +47,8 @@ x-settings: &settings
   SHOAL_CLUSTER_KEY_FILE: /etc/shoal/cluster.key
   SHOAL_EXPECT: node1,node2,node3,node4,node5,node6
   SHOAL_JOIN: "true"
+  SHOAL_GIVE_UP_AFTER:   # from your environment, if it is set there
+  SHOAL_PURGE_DELAY:
   SHOAL_SEED: node1:7501,node2:7501,node3:7501
   SHOAL_LISTEN_NODE: 0.0.0.0:7501
   SHOAL_CLIENT_OPEN: "true"   # to the containers; the ports below are only published on localhost

@@ -30,6 +30,7 @@ from faults.test_memory import MEMORY_MAX, bear_crowds, load
 from harness.cluster import (Client, Node, free_port, is_free, patiently, refused, shoal, wait_delivered,
                              wait_until, wait_whole)
 from harness.engine import ROOT, Engine, Missing, compose_command, run
+from harness.soak_absences import given_up, wait_given_up
 
 PROJECT = 'shoal-test'
 LABEL = f'label=com.docker.compose.project={PROJECT}'
@@ -267,11 +268,28 @@ def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port
     Container.token = re.search(r'app\.[0-9a-f]{64}', made)[0]
     composed.nodes[0].client_port = free_port()
     os.environ.update(SHOAL_CLIENT_AUTH_FILE='/etc/shoal/clients',
+                      SHOAL_GIVE_UP_AFTER='5 s', SHOAL_PURGE_DELAY='2 s',  # for the next test
                       SHOAL_PORT_1=str(composed.nodes[0].client_port))
     composed.compose('up', '-d')
     took = composed.wait_healthy()
     assert composed.read_key('node1')[1] == composed.key
     print(f'# {composed.check_nothing_lost()} acknowledged writes; healthy in {took:.1f} s')
+
+
+def test_a_stopped_container_is_given_up_and_comes_back_with_nobody_acting(composed):
+    victim, others = composed.nodes[3], composed.nodes[:3] + composed.nodes[4:]
+    container, = composed.ids_of([victim.name])
+    composed.start_writers()
+    run('docker', 'stop', container)
+    wait_given_up(victim, others)
+    composed.wait_acks('writes go on without it')
+    run('docker', 'start', container)
+    wait_until('it has returned', lambda: not any(map(given_up, others)) and victim.serves(), 90)
+    wait_whole(composed.nodes)
+    composed.stop_writers()
+    assert 'old-store-deleted' in run('docker', 'logs', container).stdout
+    assert composed.inspect(victim.name)[0]['RestartCount'] == 0
+    print(f'# {composed.check_nothing_lost()} acknowledged writes')
 
 
 def test_the_profile_backup_saves_what_the_service_restore_brings_back(composed):

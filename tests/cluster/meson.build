@@ -43,6 +43,7 @@ cluster_tests = {
   'founding': 'nodes find their cluster, and form no second one',
   'full_link': 'a link that was full recovers',
   'grow': 'members change under load',
+  'give_up': 'a lost member is given up and taken back',
   'guards': 'mistakes do not widen access',
   'gateway': 'the gateway keeps to tokens and limits',
   'gateway_memory': 'the gateway stays within its memory budget',

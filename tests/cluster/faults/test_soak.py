@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What takes a while to show: a node that stands still for 30 s under load, clients that send a byte
 a second, nodes that are killed again and again before they have formed a cluster, and one short
-round of `tests/cluster/soak`."""
+round of each kind of `tests/cluster/soak`."""
 import random
 import threading
 import time
@@ -9,6 +9,7 @@ import time
 import msgpack
 
 from faults.test_hostile import MIB, Watch, dialled
+from harness import soak_absences
 from harness.cluster import Refused, run, wait_delivered, wait_until, wait_whole
 from harness.soak_faults import soak
 
@@ -122,6 +123,10 @@ def test_nodes_that_are_killed_while_they_form_form_all_the_same(cluster):
 
 def test_faults_lose_nothing_and_replicas_become_identical(cluster):
     soak(cluster, seconds=5, key_count=500)
+
+
+def test_a_member_is_given_up_and_returns_under_load(cluster):
+    soak_absences.soak(cluster, seconds=1, key_count=200)
 
 
 if __name__ == '__main__':

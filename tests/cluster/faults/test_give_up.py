@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The cluster gives up a member that stays away, says so beforehand, and takes it back."""
+import contextlib
+import os
+
+from harness.changes import command, newcomers
+from harness.cluster import Refused, patiently, refused, run, shoal, slow, wait_until, wait_whole
+from harness.faults import Faults
+from harness.soak_absences import ALONE, FAST, cut_off, given_up, wait_given_up, wait_returned
+from harness.soak_faults import wait_recovered
+from operations.test_admin import metrics, started, with_admin
+from operations.test_room import VALUE, disk, failures
+
+ALL = {'w': 'all', 'pw': 'all', 'timeout_ms': 20000}
+READ_ALL = {'r': 'all', 'pr': 'all', 'timeout_ms': 20000}
+READ_ALONE = {'r': 1, 'pr': 0, 'timeout_ms': 20000}
+
+
+def wait_advice(node, words):
+    wait_until(f'{node.name} says "{words}"',
+               lambda: any(words in each['text'] for each in node.status()['advice']))
+
+
+def reload_all(nodes, **settings):
+    for node in nodes:
+        node.settings.update(settings)
+        node.write_config()
+        patiently(node.call, 'reload')
+
+
+def owned_by(node, prefix):
+    """A key of which the node has a replica."""
+    return next(key for key in (f'{prefix}{number}' for number in range(1000))
+                if node.name in [each['name'] for each in node.call('locate', 'b', key)['owners']])
+
+
+def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_deleted(cluster):
+    *others, victim = nodes = with_admin(cluster, 'abcd', **{**FAST, 'give_up_after': '1 h'})
+    victim.faults, first = Faults(victim), nodes[0]
+    for node in nodes:
+        node.start()
+    wait_recovered(nodes)
+    command(first, 'weight d=150 --wait')
+    names = 'untouched', 'sibling', 'replaced', 'deleted', 'counter', 'set', 'map'
+    key = {name: owned_by(victim, name) for name in names}
+    for name in names[:4]:
+        patiently(first.call, 'put', 'b', key[name], b'old', ALL)
+    patiently(first.call, 'change', 'b', key['counter'], 'counter', {'add': 100}, ALL)
+    patiently(first.call, 'change', 'b', key['set'], 'set', {'add': [b'old']}, ALL)
+
+    cut_off(victim)
+    for name, method, *value in ('replaced', 'put', b'new'), ('deleted', 'delete'):
+        context = patiently(victim.call, 'get', 'b', key[name], READ_ALONE)['context']
+        patiently(victim.call, method, 'b', key[name], *value, {**ALONE, 'context': context})
+    patiently(victim.call, 'put', 'b', key['sibling'], b'new', ALONE)
+    victim.kill()  # it must remember which of its writes nobody else has
+    victim.start()
+    wait_until('it serves again', victim.serves)
+    patiently(victim.call, 'change', 'b', key['counter'], 'counter', {'add': 5}, ALONE)
+    patiently(victim.call, 'change', 'b', key['set'], 'set', {'add': [b'new']}, ALONE)
+    patiently(victim.call, 'change', 'b', key['map'], 'map', {'set': {b'field': b'new'}}, ALONE)
+    assert not refused('unavailable', '', victim.call, 'put', 'b', 'refused', b'v').details['may_apply']
+
+    wait_advice(first, 'd does not answer, and will be given up in 60 min')
+    assert 'will be given up in 60 min' in shoal('status', '--node', first.address).stdout
+    assert 'give-up-planned name=d' in first.log()
+    assert metrics(first)['shoal_give_up_state'] == 1 and metrics(first)['shoal_give_up_in_seconds'] > 3000
+    reload_all(others, give_up_after='1 s')
+    wait_given_up(victim, others)
+    wait_advice(first, 'd was given up')
+    assert 'member-given-up name=d' in first.log() and metrics(first)['shoal_members_given_up'] == 1
+    command(first, 'status --wait')
+    for name in 'untouched', 'sibling', 'counter', 'set':
+        context = patiently(first.call, 'get', 'b', key[name], {**READ_ALL, 'typed': True})['context']
+        patiently(first.call, 'delete', 'b', key[name], {**ALL, 'context': context})
+    wait_until('the tombstones are purged', lambda: all(
+        node.status()['purge']['purged'] >= 4 and not node.status()['purge']['waiting'] for node in others))
+
+    victim.faults.only_port = 0
+    wait_returned(victim, nodes)
+    read = {name: patiently(victim.call, 'get', 'b', key[name], {**READ_ALL, 'typed': True})
+            for name in names}
+    assert [read[name]['values'] for name in names[:4]] == [[], [b'new'], [b'new'], []], read
+    assert (read['counter']['value'], read['set']['elements']) == (5, [b'new']), read
+    assert read['map']['fields'] == [[b'field', b'new']], read
+    assert patiently(victim.call, 'get', 'b', 'refused', READ_ALL)['values'] == []
+    member = next(each for each in first.call('layout')['members'] if each['name'] == 'd')
+    assert (member['zone'], member['weight']) == ('zone-d', 150), member
+    assert 'member-returned name=d' in first.log()
+    wait_until('no warning is left', lambda: not any(node.status()['advice'] for node in nodes))
+
+
+def test_the_status_says_why_a_member_is_not_given_up(cluster):
+    *others, second, victim = nodes = started(cluster, 'abcde', **{**FAST, 'give_up_after': 'never'})
+    first = nodes[0]
+    wait_recovered(nodes)
+    victim.stop()
+    wait_advice(first, 'e does not answer, and cannot be given up automatically: give_up_after is never')
+    assert 'give-up-blocked name=e' in first.log() and metrics(first)['shoal_give_up_state'] == 3
+    second.stop()
+    reload_all(others[1:], give_up_after='1 s')
+    wait_advice(others[1], 'd is away too')
+    reload_all([first], give_up_after='1 h')
+    second.settings['give_up_after'] = '1 s'
+    second.start()
+    wait_advice(others[1], 'has a longer give_up_after')
+    assert not given_up(first)
+    reload_all([first], give_up_after='1 s')
+    wait_given_up(victim, [*others, second])
+
+
+def test_a_member_stays_out_if_an_operator_has_removed_or_replaced_it_since(cluster):
+    *others, victim = nodes = cluster.start('abcd', **FAST)
+    first = nodes[0]
+    wait_recovered(nodes)
+    victim.stop()
+    wait_given_up(victim, others)
+    new, = newcomers(cluster, first, 'd', zone='elsewhere', **FAST)
+    command(first, 'replace d d --wait')
+    assert not given_up(first)
+    assert [each['zone'] for each in first.call('layout')['members'] if each['name'] == 'd'] == ['zone-d']
+    wait_recovered([*others, new])
+    new.stop()
+    wait_given_up(new, others)
+    command(first, 'remove d --lost --wait')
+    for node in victim, new:
+        node.start()
+    for node in victim, new:
+        wait_until(f'{node.name} stays out', lambda node=node: node.status()['state'] == 'removed')
+    assert not given_up(first) and len(first.call('layout')['members']) == 3
+
+
+def test_a_disk_that_holds_only_one_store_is_enough_for_the_return(cluster):
+    *others, victim = nodes = cluster.add_group('abcd', **FAST, partitions=64)
+    with contextlib.ExitStack() as stack:
+        victim.settings['data_dir'] = disk(stack, cluster, victim.name, 24)
+        for node in nodes:
+            node.start()
+        wait_recovered(nodes)
+        assert failures(others[0], 'data', 1040, VALUE, 'all') == 0  # 15 MiB a node
+        keys = victim.status()['keys']
+        victim.stop()
+        wait_given_up(victim, others)
+        victim.start()
+        wait_returned(victim, nodes)
+        assert victim.status()['keys'] > 0.9 * keys
+        victim.stop()
+
+
+@slow
+def test_three_members_become_two_only_before_tombstones_fill_them_and_never_one(cluster):
+    first, second, victim = nodes = cluster.start('abc', **FAST, memory_max='8 MiB')
+    wait_recovered(nodes)
+    victim.stop()
+    wait_advice(first, 'Too few members are left to restore its copies')
+
+    def add_sessions():
+        puts = [('put', 'sessions', os.urandom(16), b'ann', {'ttl_ms': 200}) for _ in range(100)]
+        for answer in client.pipeline(puts):
+            assert not isinstance(answer, Refused) or answer.code != 'memory_full', answer
+        return given_up(first)
+    with first.connect() as client:
+        wait_until('it is given up', add_sessions, 90)
+    wait_until('the tombstones are purged', lambda: first.status()['purge']['purged'] > 0)
+    command(first, 'status --wait')
+    second.stop()
+    wait_advice(first, 'b does not answer, and cannot be given up automatically')
+    second.start()
+    wait_whole([first, second])
+    victim.start()
+    wait_returned(victim, nodes)
+
+
+if __name__ == '__main__':
+    run(globals())
