@@ -11,7 +11,7 @@ from harness.soak_faults import in_bursts
 
 SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB'}
 VALUE = b'v' * 20000
-PURGING = {'epoch_ms': 200, 'purge_delay': '500 ms'}
+PURGING = {'epoch_ms': 200, 'purge_delay': '500 ms', 'give_up_after': 'never'}
 
 
 def disk(stack, cluster, name, mib):
