@@ -164,11 +164,12 @@ int main(int argc, char **argv)
         load.driver = find_driver(argv[1]);
         load.records = strtoull(argv[2], NULL, 10);
     }
-    if (!load.driver || load.records < CLIENTS || load.records > UINT32_MAX)
+    if (!load.driver || load.records < CLIENTS || load.records > UINT32_MAX) {
         errx(EXIT_FAILURE,
              "usage: compare_load shoal|shoal-r1|redis|etcd RECORDS PORT..., "
              "with at least %d records",
              CLIENTS);
+    }
     load.versions = mem_alloc(load.records * sizeof(*load.versions));
     for (size_t i = 0; i < sizeof(load.pool); i++)
         load.pool[i] = (uint8_t)letters[prng_next(&load.prng) % (sizeof(letters) - 1)];
