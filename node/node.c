@@ -220,7 +220,7 @@ void node_close_store(struct node *node)
 }
 
 /* Modules never call upward: they leave what they want done, and it is taken from them here. */
-static inline void settle(struct node *node, bool turn_ends)
+static inline void settle_once(struct node *node, bool turn_ends)
 {
     if (node->peers.arrival_count > 0)
         receive_peer(node);
@@ -236,6 +236,14 @@ static inline void settle(struct node *node, bool turn_ends)
         tell_facts(node);
 }
 
+/* A write may close links (replica_go_solo), whose calls then end with further arrivals. */
+static inline void settle(struct node *node, bool turn_ends)
+{
+    do
+        settle_once(node, turn_ends);
+    while (node->peers.arrival_count > 0);
+}
+
 /* Operations on records in memory finish in this turn, and their writes leave with it. */
 static void end_turn(struct node *node, bool again)
 {
@@ -244,7 +252,7 @@ static void end_turn(struct node *node, bool again)
     do {
         settle(node, true);
         requests_written(&node->requests);
-    } while (node->replica.starting.count > 0);
+    } while (node->replica.starting.count > 0 || node->peers.arrival_count > 0);
     if (node->replica.subscriptions.changed.size > 0)
         subscriptions_notify(&node->replica);
     if (node->replica.store)
