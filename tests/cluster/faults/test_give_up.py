@@ -90,6 +90,20 @@ def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_delet
     wait_until('no warning is left', lambda: not any(node.status()['advice'] for node in nodes))
 
 
+def test_a_member_that_is_back_in_time_passes_its_own_writes_on_and_takes_all_writes_again(cluster):
+    first, _, victim = nodes = cluster.add_group('abc', io_uring=False)
+    victim.faults = Faults(victim)
+    for node in nodes:
+        node.start()
+    wait_recovered(nodes)
+    cut_off(victim)
+    patiently(victim.call, 'put', 'b', 'alone', b'v', ALONE)
+    victim.faults.only_port = 0
+    wait_whole(nodes)
+    patiently(victim.call, 'put', 'b', 'together', b'v', ALL)
+    assert patiently(first.call, 'get', 'b', 'alone', READ_ALL)['values'] == [b'v']
+
+
 def test_the_status_says_why_a_member_is_not_given_up(cluster):
     *others, second, victim = nodes = started(cluster, 'abcde', **{**FAST, 'give_up_after': 'never'})
     first = nodes[0]

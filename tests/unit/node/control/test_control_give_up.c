@@ -84,9 +84,11 @@ static void test_nobody_is_given_up_while_two_are_away(void **state)
     struct control_rig *rig = form_watchful(state, 6);
 
     lose(rig, F);
-    lose(rig, E);
-    assert_blocked(rig, F, "n4 is away too");
-    start(rig, E); /* after a network partition, the other one may be about to follow */
+    for (unsigned i = A; i <= E; i++)
+        rig->machines[i].deaf_to = i == E ? ABCD : AT(E);
+    assert_blocked(rig, F, "n4 is away too, and the two may have");
+    for (unsigned i = A; i <= E; i++) /* the other one may be about to follow */
+        rig->machines[i].deaf_to = 0;
     run_threatened(rig, 2 * DELAY_MS - 1000);
     assert_true(is_member(rig, F));
     run_threatened(rig, AFTER_MS);
@@ -111,7 +113,7 @@ static void test_nobody_is_given_up_during_a_hold(void **state)
 
     ask(rig, RPC_HOLD, "3600000", 0);
     control_rig_kill(rig, D);
-    assert_blocked(rig, D, "hold");
+    assert_blocked(rig, D, "`shoal hold` is in force");
 }
 
 static void test_nobody_is_given_up_during_another_change(void **state)
@@ -160,8 +162,10 @@ static void test_the_starts_of_a_return_count_as_no_crash_loop(void **state)
     assert_true(is_settled(rig, ABCD));
     control_rig_kill(rig, D);
     start(rig, D);
-    control_rig_run(rig, DEAD_MS);
-    assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
+    for (unsigned passed = 0; passed < DEAD_MS; passed += 100) {
+        control_rig_run(rig, 100);
+        assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
+    }
 }
 
 static void test_a_member_that_an_operator_has_removed_stays_out(void **state)
