@@ -56,10 +56,11 @@ static bool has_arrived(const struct sim_cluster *cluster, const struct op *put,
 {
     const struct checker *checker = &cluster->checker;
 
-    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         if (i != victim &&
             ledger_dots_covered(&checker->ledger, &checker->held[put->key][i], put->value) > 0)
             return true;
+    }
     return false;
 }
 
