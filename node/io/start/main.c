@@ -25,9 +25,28 @@ void mem_refused(size_t size)
     abort();
 }
 
+/* With --make-token, standard error goes into the token's file, where nobody looks for an error. */
+static bool errors_are_hidden;
+
+/* It reads the arguments by itself, so that it also works if they are refused. */
+static bool hides_errors(int count, char **values)
+{
+    for (int i = 1; i < count; i++) {
+        if (strncmp(values[i], "--make-t", strlen("--make-t")) == 0)
+            return !isatty(STDERR_FILENO);
+    }
+    return false;
+}
+
 static int fail(const char *error)
 {
+    const int terminal = errors_are_hidden ? open("/dev/tty", O_WRONLY | O_NOCTTY | O_CLOEXEC) : -1;
+
     (void)fprintf(stderr, "shoald: %s\n", error);
+    if (terminal >= 0) {
+        (void)dprintf(terminal, "shoald: %s\n", error);
+        (void)close(terminal);
+    }
     return EXIT_FAILURE;
 }
 
@@ -77,7 +96,7 @@ static int make_token(const struct auth_file_order *order)
     (void)fprintf(stderr, "# the token of %s, which is not shown again:\n%.*s\n", order->name,
                   (int)token.size, (const char *)token.data);
     explicit_bzero(token.data, token.size);
-    return ferror(stderr) ? EXIT_FAILURE : print_text(&line);
+    return ferror(stderr) ? fail("cannot write the token") : print_text(&line);
 }
 
 static int run_node(struct setup_settings *settings)
@@ -179,6 +198,7 @@ int main(int count, char **values)
     if (!occupy_standard_descriptors())
         return fail("a standard stream is closed, and /dev/null cannot be opened in its place");
     (void)signal(SIGXFSZ, SIG_IGN); /* the write fails with EFBIG instead */
+    errors_are_hidden = hides_errors(count, values);
     if (config_read_arguments(&arguments, count, values, error) != 0)
         return fail(error);
     if (hash_start() < 0)
