@@ -93,7 +93,7 @@ const struct flag help_flags[] = {
     {"return-body", FLAG_ON, OPTION(return_body), SHOAL_OPTION_RETURN_BODY, 0, 0, NULL,
      "print the values that are there afterwards"},
     {"overwrite", FLAG_ON, OPTION(overwrite), SHOAL_OPTION_OVERWRITE, 0, 0, NULL,
-     "replace the values that are there (default of put and load)"},
+     "replace the values that are there (the default)"},
     {"sibling", FLAG_ON, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
     {"ttl-ms", FLAG_NUMBER, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0, UINT64_C(3155760000000), "MS",
@@ -150,8 +150,7 @@ const struct flag help_flags[] = {
 
     {"value", FLAG_TEXT, ARGUMENT(value), 0, 0, 0, "TEXT",
      "the value, taken literally even if it is '-' or like a flag"},
-    {"file", FLAG_TEXT, ARGUMENT(file), 0, 0, 0, "FILE",
-     "take the value from a file; get-many: the keys"},
+    {"file", FLAG_TEXT, ARGUMENT(file), 0, 0, 0, "FILE", "take the value from a file"},
     {"delimiter", FLAG_TEXT, ARGUMENT(delimiter), 0, 0, 0, "C",
      "the character between fields; '\\t' is a tab"},
     {"format", FLAG_TEXT, ARGUMENT(format), 0, 0, 0, "FORMAT", "csv, tsv, jsonl, lines or keys"},
@@ -195,11 +194,11 @@ const struct flag help_flags[] = {
     {"connections", FLAG_NUMBER, ARGUMENT(connections), 0, 1, SHOAL_CONNECTIONS_MAX, "NUMBER",
      "connections to each node (1)"},
     {"depth", FLAG_NUMBER, ARGUMENT(depth), 0, 1, 512, "NUMBER",
-     "requests under way on each connection (bench: 16; load: 256)"},
+     "requests under way on each connection (16)"},
     {"batch", FLAG_NUMBER, ARGUMENT(batch), 0, 1, 1000, "NUMBER",
      "send so many gets or puts together, in batches"},
     {"seconds", FLAG_NUMBER, ARGUMENT(seconds), 0, 1, 86400, "NUMBER",
-     "bench: how long (10); others: wait or watch at most so long"},
+     "wait until it is done, but at most so long"},
     {"wait", FLAG_ON, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress until it is done"},
     {"pace", FLAG_TEXT, ARGUMENT(pace), 0, 0, 0, "PACE",
      "gentle, normal or fast: the share of time for background work"},
@@ -224,12 +223,37 @@ const struct flag help_flags[] = {
     {"mode", FLAG_TEXT, ARGUMENT(mode), 0, 0, 0, "MODE", "one of the modes below (mixed)"},
     {"runs", FLAG_ON, ARGUMENT(runs), 0, 0, 0, NULL,
      "a run for each line of standard input, which has the run's flags"},
-    {"bucket", FLAG_TEXT, ARGUMENT(bucket), 0, 0, 0, "BUCKET",
-     "bench: where the keys are (bench); restore: only this bucket"},
+    {"bucket", FLAG_TEXT, ARGUMENT(bucket), 0, 0, 0, "BUCKET", "where the keys are (bench)"},
 };
 const unsigned help_flag_count = ARRAY_SIZE(help_flags);
 
 static_assert(ARRAY_SIZE(help_flags) <= 128, "flags that were seen are bits of one number");
+
+/* What a flag means for some commands, if that differs from its text above. */
+static const struct {
+    const char *flag, *commands, *help;
+} meanings[] = {
+    {"at", "get list export", "with --backup: a time, an age or a backup's number (the newest)"},
+    {"bucket", "restore", "restore only this bucket"},
+    {"context", "get", "from an earlier get or put: the answer is no older than that"},
+    {"context", "put", "from a get: replace only the values that it has read"},
+    {"context", "del", "from a get: delete only the values that it has read"},
+    {"depth", "load", "requests under way on each connection (256)"},
+    {"file", "get-many", "take the keys from a file, one on each line"},
+    {"force", "backup", "accept that the cluster has far fewer keys than before"},
+    {"force", "restore import", "also store keys that exceed the cluster's limits"},
+    {"lww", "get get-many watch", "read the key as one whose last write wins"},
+    {"overwrite", "restore", "also replace changed keys, but keep new ones"},
+    {"overwrite", "import", "replace the values that are there"},
+    {"overwrite", "bench", "puts replace the values that are there (default in mode mixed)"},
+    {"plan", "backups", "only show what --keep or --delete would remove"},
+    {"plan", "restore", "change nothing, and only count what would change"},
+    {"seconds", "bench", "how long to run (10, unless --requests is given)"},
+    {"seconds", "status", "wait or watch at most so long"},
+    {"seconds", "health", "wait at most so long for the nodes to become healthy"},
+    {"ttl-ms", "lock", "the lock expires so long after its last renewal (10000)"},
+    {"wait-ms", "watch", "end when nothing has changed for so long (no limit)"},
+};
 
 static bool has_word(const char *words, const char *word)
 {
@@ -249,21 +273,30 @@ bool help_takes(enum command command, const struct flag *flag)
            has_word(help_commands[command].flags, flag->name);
 }
 
-static void print_flag(const struct flag *flag)
+static const char *meaning_of(const struct flag *flag, const char *command)
+{
+    for (unsigned i = 0; i < ARRAY_SIZE(meanings); i++) {
+        if (strcmp(meanings[i].flag, flag->name) == 0 && has_word(meanings[i].commands, command))
+            return meanings[i].help;
+    }
+    return flag->help;
+}
+
+static void print_flag(const struct flag *flag, const char *command)
 {
     char text[40];
 
     (void)snprintf(text, sizeof(text), "--%s%s%s", flag->name, flag->value ? " " : "",
                    flag->value ? flag->value : "");
-    printf("  %-24s %s\n", text, flag->help);
+    printf("  %-24s %s\n", text, meaning_of(flag, command));
 }
 
 /* `names` has spaces between them. The flags are printed in the order of their table. */
-static void print_flags(const char *names)
+static void print_flags(const char *names, const char *command)
 {
     for (unsigned i = 0; i < help_flag_count; i++) {
         if (has_word(names, help_flags[i].name))
-            print_flag(&help_flags[i]);
+            print_flag(&help_flags[i], command);
     }
 }
 
@@ -273,9 +306,9 @@ static void print_command(const struct command_text *text)
            *text->arguments ? " " : "");
     printf("%c%s.\n\n", (toupper)(text->help[0]), text->help + 1); /* the function, not the macro */
     printf("Example:\n  shoal %s\n\nFlags:\n", text->example);
-    print_flags(text->flags);
-    print_flags(text->traits & NO_JSON ? "" : "json");
-    print_flags(text->traits & VERBOSE ? "verbose" : "");
+    print_flags(text->flags, text->name);
+    print_flags(text->traits & NO_JSON ? "" : "json", text->name);
+    print_flags(text->traits & VERBOSE ? "verbose" : "", text->name);
     if (has_word(text->flags, "r"))
         puts("\nA QUORUM is a number, or one, quorum or all. With several regions, --r and --w\n"
              "also take local_one, local_quorum, global_quorum and each_quorum.");
@@ -294,9 +327,9 @@ static void print_overview(void)
         printf("  %-10s %s\n", help_commands[i].name, help_commands[i].help);
     }
     puts("\nConnection flags (the variable and the default are in parentheses):");
-    print_flags(connection_flags);
+    print_flags(connection_flags, "");
     puts("\nGeneral flags:");
-    print_flags(general_flags);
+    print_flags(general_flags, "");
     puts("\nSHOAL_NODES has the form [shoals://]HOST:PORT,HOST:PORT,...\n"
          "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
          "4 conflict (register). A command's help names any others that it has.");

@@ -87,6 +87,28 @@ def test_help_is_grouped_and_lists_only_the_flags_that_a_command_uses(_):
     assert 'connection flags' not in backups
 
 
+def test_help_describes_a_shared_flag_only_for_its_command(_):
+    restore, bench, load = (shoal(name, '--help').stdout for name in ('restore', 'bench', 'load'))
+    assert 'restore only this bucket' in restore and 'but keep new ones' in restore
+    assert 'bench' not in restore + load and 'restore' not in bench and 'load' not in bench
+    assert 'connection (16)' in bench and 'connection (256)' in load
+
+
+def test_a_token_that_is_not_made_is_reported_at_the_terminal(cluster):
+    for flags, words in ('--allow admn', 'read, write or admin'), ('--alow admin', 'alow'), ('', ''):
+        screen, terminal = pty.openpty()
+        # The leader of a new session gets the first terminal that it opens as its own.
+        line = f'exec 3<>"$1"; "$0" --make-token ops {flags} >>clients 2>ops.token; echo end >&3'
+        subprocess.run(['sh', '-c', line, os.path.abspath(SHOALD), os.ttyname(terminal)], check=True,
+                       cwd=cluster.directory, env=environment(), start_new_session=True, timeout=SLOW_S)
+        shown = ''
+        while not shown.endswith('end\r\n'):
+            shown += os.read(screen, 4096).decode()
+        os.close(screen)
+        os.close(terminal)
+        assert words in shown if words else shown == 'end\r\n', shown
+
+
 def test_help_and_version_have_their_usual_spellings(_):
     for program, short, long in ((shoal, '-h', '--help'), (shoal, 'help', '--help'),
                                  (shoal, 'help load', 'load --help'), (shoal, '-V', '--version'),
