@@ -360,6 +360,23 @@ static bool named_nothing(const struct run *run)
     return run->manifest.info.keys == 0 && run->tool->arguments.positional_count > 1;
 }
 
+/* Says what the command line does not show. In "shoal backup carts", carts is the directory. */
+static void report_scope(const struct run *run)
+{
+    const struct arguments *arguments = &run->tool->arguments;
+    const char *path = run->dir->path;
+
+    if (run->dir->count == 0 && !strchr(path, '/') && path[0] != '.')
+        tool_complain("this is the first backup in the directory ./%s", path);
+    if (run->limited && arguments->positional_count == 1) {
+        (void)fputs(
+            "shoal: warning: this is NOT a backup of everything, because the token is only for ",
+            stderr);
+        backup_print_scope(&run->manifest.info.scope);
+        (void)fputc('\n', stderr);
+    }
+}
+
 static void report_success(struct run *run)
 {
     const struct backup_info *info = &run->manifest.info;
@@ -384,6 +401,7 @@ static void report_success(struct run *run)
                info->number, info->keys, info->keys == 1 ? "" : "s", changed,
                size_text(added, size), seconds);
     }
+    report_scope(run);
     if (info->damaged > 0) {
         tool_complain("this backup lacks %" PRIu64 " damaged key%s; earlier backups may have them",
                       info->damaged, info->damaged == 1 ? "" : "s");

@@ -5,6 +5,7 @@
 #include "deploy/tool/backup/copy.h"
 #include "deploy/tool/backup/dates.h"
 #include "deploy/tool/backup/report.h"
+#include "deploy/tool/backup/sizes.h"
 #include "deploy/tool/backup/upkeep.h"
 #include "deploy/tool/io/utc.h"
 #include "deploy/tool/io/wait.h"
@@ -60,7 +61,7 @@ static void print_names(const struct backup_name *names, unsigned count, const c
     }
 }
 
-static void print_row(const struct manifest *manifest, uint64_t date_ms, bool removed)
+static void print_row(const struct manifest *manifest, uint64_t date_ms, bool shrunk, bool removed)
 {
     const struct backup_info *info = &manifest->info;
     char time[UTC_TEXT_SIZE], size[SIZE_TEXT_SIZE];
@@ -73,7 +74,7 @@ static void print_row(const struct manifest *manifest, uint64_t date_ms, bool re
         printf(" *");
     if (info->damaged > 0)
         printf("  (lacks %" PRIu64 " damaged key%s)", info->damaged, info->damaged == 1 ? "" : "s");
-    if (info->generation & GENERATION_SHRUNK)
+    if (shrunk)
         printf("  (shrunk)");
     if (date_ms != info->ended_ms)
         printf("  (wrong date)");
@@ -85,6 +86,7 @@ static bool list(struct survey *survey)
 {
     const bool json = survey->arguments->json;
     CLEANUP(mem_freep) uint64_t *dates_ms = dates_of_backups(survey->dir, host_now_ms());
+    CLEANUP(mem_freep) struct size_verdict *sizes = sizes_of_backups(survey->dir);
     size_t printed = 0;
 
     if (json)
@@ -102,6 +104,7 @@ static bool list(struct survey *survey)
         }
         if (json) {
             row = backup_json(&survey->manifest);
+            (void)json_object_set_new(row, "shrunk", json_boolean(sizes[i].shrunk));
             (void)json_object_set_new(row, "wrong_date",
                                       json_boolean(dates_ms[i] != survey->manifest.info.ended_ms));
             if (survey->kept)
@@ -109,7 +112,7 @@ static bool list(struct survey *survey)
             printf("%s", printed > 0 ? "," : "");
             (void)json_dumpf(row, stdout, JSON_COMPACT);
         } else {
-            print_row(&survey->manifest, dates_ms[i], removed);
+            print_row(&survey->manifest, dates_ms[i], sizes[i].shrunk, removed);
         }
         printed++;
     }

@@ -172,6 +172,9 @@ bool copy_backups(const struct arguments *arguments)
     }
     if (!good)
         tool_complain("the copy is not up to date: %s", copy.dir ? copy.dir->error : error);
+    else if (!arguments->json) /* a target with options, as rclone allows, may have a password */
+        printf("the copy at %s is up to date\n",
+               strchr(copy.target, '=') ? "the other site" : copy.target);
     backup_dir_close(copy.dir);
     return good;
 }

@@ -2,6 +2,7 @@
 #include "deploy/tool/backup/report.h"
 
 #include "deploy/tool/backup/files/generation.h"
+#include "deploy/tool/backup/import/jobs.h"
 #include "deploy/tool/io/terminal.h"
 #include "proto/base/memory.h"
 
@@ -34,6 +35,22 @@ const char *age_text(uint64_t ms, char text[static SIZE_TEXT_SIZE])
     (void)snprintf(text, SIZE_TEXT_SIZE, "%" PRIu64 " %s%s", count, units[unit].name,
                    count == 1 ? "" : "s");
     return text;
+}
+
+static void print_names(const char *title, const struct backup_name *names, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        (void)fputs(i == 0 ? title : ", ", stderr);
+        import_print_name(stderr, shoal_view(names[i].data, names[i].size));
+    }
+}
+
+void backup_print_scope(const struct backup_scope *scope)
+{
+    print_names("the buckets ", scope->buckets, scope->bucket_count);
+    print_names("the buckets that begin with ", scope->prefixes, scope->prefix_count);
+    if (scope->bucket_count + scope->prefix_count == 0)
+        (void)fputs("all buckets", stderr);
 }
 
 static json_t *json_of_names(const struct backup_name *names, unsigned count)

@@ -4,6 +4,7 @@
 #include "deploy/tool/backup/dates.h"
 #include "deploy/tool/backup/files/damage.h"
 #include "deploy/tool/backup/files/layer.h"
+#include "deploy/tool/backup/sizes.h"
 #include "deploy/tool/backup/verify.h"
 #include "proto/base/map.h"
 #include "proto/base/memory.h"
@@ -26,18 +27,13 @@ struct thinning {
 
 /* --- choosing --- */
 
-static uint64_t scope_key(const struct backup_scope *scope)
-{
-    return digest64(bytes_of(scope->buckets, scope->bucket_count * sizeof(*scope->buckets))) ^
-           digest64(bytes_of(scope->prefixes, scope->prefix_count * sizeof(*scope->prefixes))) * 3;
-}
-
 struct choice {
     struct backup_dir *dir;
     struct manifest manifest, heir;
     struct map intact; /* by layer_key: the layer was read */
     struct map found;  /* for manifest_has_files */
     const struct keep_rules *rules;
+    struct size_verdict *sizes;
 };
 
 struct line {
@@ -45,8 +41,8 @@ struct line {
     size_t newest, next_kept; /* indexes of backups */
 };
 
-/* The backups of one set of buckets. Those that have shrunk or have a wrong date are thinned among
- * themselves, so that they neither displace good ones nor fill the disk. */
+/* One cluster's backups of one set of buckets. Those that have shrunk or have a wrong date are
+ * thinned among themselves, so that they neither displace good ones nor fill the disk. */
 struct scope_lines {
     struct line good, suspect;
 };
@@ -108,7 +104,7 @@ static bool decide(struct choice *choice, struct scope_lines *lines, size_t inde
                    bool *ret_kept)
 {
     const struct backup_info *info = &choice->manifest.info;
-    const bool counts = date_ms == info->ended_ms && !(info->generation & GENERATION_SHRUNK);
+    const bool counts = date_ms == info->ended_ms && !choice->sizes[index].shrunk;
     struct line *line = counts ? &lines->good : &lines->suspect;
     const bool had_whole = line->state.has_whole;
     struct keep_state trial = lines->good.state;
@@ -127,7 +123,7 @@ static bool decide(struct choice *choice, struct scope_lines *lines, size_t inde
 }
 
 /* Each set of buckets is thinned by itself, so backups of one bucket never displace those of all.
- */
+ * Likewise a new cluster, perhaps only half restored, never displaces the backups of a lost one. */
 static bool choose(struct choice *choice, uint64_t now_ms, bool *ret_kept)
 {
     struct backup_dir *dir = choice->dir;
@@ -144,7 +140,8 @@ static bool choose(struct choice *choice, uint64_t now_ms, bool *ret_kept)
                 continue; /* a newer backup takes its place */
             return false;
         }
-        scope = scope_key(&choice->manifest.info.scope);
+        scope =
+            scope_key(&choice->manifest.info.scope) + backup_cluster_key(&choice->manifest.info);
         if (!map_get_number(&scopes, scope))
             map_set_number(&scopes, scope, (uint32_t)scopes.count + 1);
         if (!decide(choice, &all[map_get_number(&scopes, scope) - 1], i, dates_ms[i], &ret_kept[i]))
@@ -162,7 +159,9 @@ bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, uint64_
     assert(dir->count > 0);
     choice->dir = dir;
     choice->rules = rules;
+    choice->sizes = sizes_of_backups(dir);
     good = choose(choice, now_ms, ret_kept);
+    mem_free(choice->sizes);
     map_fini(&choice->intact);
     map_fini(&choice->found);
     return good;

@@ -145,6 +145,9 @@ def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
     a.call('delete', twin, 'k1')
     assert backups.take_exact()['changed'] == 1
     assert backups.run('backups').stdout.splitlines()[1].endswith(' carts.* sessions.*')
+    assert ('NOT a backup of everything, because the token is only for the buckets that begin with '
+            '"carts.", "sessions."\n') in backups.run('backup').stderr
+    assert 'some buckets only' in backups.run('restore', '--plan').stderr
     backups.refuses('is not for this bucket', 'backup', 'carts.a', twin)
     assert backups.take('carts.a')['keys'] == 499
     assert Backups(cluster, a, '--token-file', tokens.file('reader')).take_exact()['keys'] == 1499

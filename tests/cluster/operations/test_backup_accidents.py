@@ -187,6 +187,59 @@ def test_backups_that_have_shrunk_raise_the_alert_and_displace_nothing(cluster):
     assert backups.numbers() == [6]
 
 
+def copied_together(cluster, node, *sources, key=None):
+    copy = Backups(cluster, node, name='copy', key=key)
+    for backups in sources:
+        for folder in 'data', 'manifests':
+            shutil.copytree(backups.path / folder, copy.path / folder, dirs_exist_ok=True)
+    return copy
+
+
+def test_a_new_directory_or_cluster_displaces_nothing_in_a_copy(cluster):
+    def listed(*flags):
+        return [(each['keys'], each['shrunk']) for each in copy.json('backups', *flags)['backups']]
+
+    node, old = started(cluster, 50)
+    ended_ms = old.take()['ended_ms']
+    call_all(node, [('delete', 'bucket', f'key{i}') for i in range(45)])
+    new_disk = Backups(cluster, node, name='new disk')
+    small = new_disk.take()
+    copy = copied_together(cluster, node, old, new_disk)
+    copy.refuses('has only 5 keys, and backup 1 had 50; choose an earlier backup with --at 2', 'restore')
+    assert listed('--keep', 1) == [(50, False), (5, True)]
+    for at, keys in (ended_ms, 50), (small['ended_ms'], 5):  # both have the number 1
+        assert len(export(copy, '--at', at)[0]) == keys
+
+    node.stop()
+    node, = cluster.start('b', partitions=16, n_max=1)
+    new_cluster = Backups(cluster, node, name='new cluster')
+    new_cluster.take()
+    copy = copied_together(cluster, node, new_cluster)
+    copy.refuses('has only 0 keys, and backup 1 of another cluster had 50', 'restore', '--plan')
+    assert listed('--keep', 1) == [(50, False), (5, True), (0, True)]
+    overwrite(node, range(30))
+    new_cluster.take()
+    copied_together(cluster, node, new_cluster)
+    assert listed('--keep', 1, '--verify') == [(50, False), (5, True), (30, False)]
+
+
+def test_a_copy_with_plain_and_encrypted_backups_restores_both(cluster):
+    node, plain = started(cluster, 5)
+    key = key_file(cluster, 'key', base64.b64encode(os.urandom(32)))
+    encrypted = Backups(cluster, node, name='encrypted', key=key)
+    plain.take()
+    overwrite(node, range(8))
+    encrypted.take()
+    for source, keys in (plain, 5), (encrypted, 8):
+        copy = copied_together(cluster, node, plain, encrypted, key=source.key)
+        assert copy.numbers('--verify') == [1] and 'also has backups' in copy.run('backups').stderr
+        assert copy.json('restore', '--bucket', 'bucket', '--as', f'as{keys}')['added'] == keys
+        copy.refuses('may not be the newest', 'restore', '--exact')
+        copy.refuses('nothing can be removed', 'backups', '--keep', 1)
+    copy.key = key_file(cluster, 'third', base64.b64encode(os.urandom(32)))
+    copy.refuses('key', 'backups')
+
+
 def test_a_full_disk_is_thinned_and_then_takes_the_backup(cluster):
     node, backups = started(cluster, 0)
     with mounted(cluster.directory / 'small', '-t', 'tmpfs', '-o', 'size=1m', 'none') as backups.path:

@@ -9,7 +9,7 @@ import shutil
 import subprocess
 
 from harness.backups import Backups, call_all, exported
-from harness.cluster import SHOAL, environment, mounted, run
+from harness.cluster import SHOAL, SLOW_S, environment, mounted, run
 from operations.test_purge import FAST
 
 
@@ -143,7 +143,10 @@ def test_mistyped_commands_are_noticed(cluster):
     backups.refuses('one --bucket', 'restore', '--bucket', 'other', '--bucket', 'bucket')
     assert backups.numbers() == [1, 2]
     assert 'choose one with --at' in backups.run('restore', '--bucket', 'bucket').stderr
-    assert 'no key with the prefix' in backups.run('restore', '--bucket', 'bucket', '--prefix', 'x').stderr
+    backups.refuses('no key with the prefix', 'restore', '--bucket', 'bucket', '--prefix', 'x')
+    forgot = subprocess.run([os.path.abspath(SHOAL), 'backup', 'bucket', '--node', node.address], text=True,
+                            cwd=cluster.directory, env=environment(), capture_output=True, timeout=SLOW_S)
+    assert forgot.stderr == 'shoal: this is the first backup in the directory ./bucket\n', forgot
 
 
 def test_a_backup_goes_on_after_a_full_disk(cluster):

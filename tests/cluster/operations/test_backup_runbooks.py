@@ -241,7 +241,7 @@ def test_each_step_of_a_copy_leaves_all_its_backups_intact(cluster):
     operator = Operator(cluster)
     line = 'shoal backup /var/lib/shoal-backup --keep 1 --copy rsync:/var/tmp/copy'
     overwrite(operator.node, range(50))
-    operator.type([line])
+    assert operator.type([line])[0].endswith(f'the copy at {cluster.directory}/copy is up to date\n')
     checking = cluster.directory / 'rsync'
     checking.write_text(f'#!/bin/sh\n{shutil.which("rsync")} "$@" && echo >>"$0.steps" &&\n'
                         f'shoal backups {cluster.directory}/copy --verify\n')

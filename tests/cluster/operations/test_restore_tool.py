@@ -119,7 +119,8 @@ def test_overwrite_puts_changed_keys_back_and_keeps_new_ones(cluster):
     for flags in [], ['--registers']:
         tool(node, 'drop', 'b', '--prefix', 'b-', *flags)
     changed = content(node)
-    lines = shoal('--node', node.address, 'restore', directory, '--diff').stdout.splitlines()[:-1]
+    *lines, summary = shoal('--node', node.address, 'restore', directory, '--diff').stdout.splitlines()
+    assert f': {KINDS} absent, {KINDS} changed, {KINDS + 1} new, {KINDS} unchanged, ' in summary, summary
     words = {'a-': 'changed', 'b-': 'absent', 'ne': 'new', 'fr': 'new'}
     assert sorted(lines) == sorted(f'{words[key[:2]]:7} "b" "{key}"' + ' (register)' * is_register
                                    for _, key, is_register in before | changed if key[:2] in words)

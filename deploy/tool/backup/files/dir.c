@@ -31,7 +31,7 @@ static const char *const suffixes[] = {
 static void clear_causes(struct backup_dir *dir)
 {
     dir->error_is_damage = dir->error_is_content = false;
-    dir->error_is_unreadable = dir->error_is_full = false;
+    dir->error_is_unreadable = dir->error_is_key = dir->error_is_full = false;
 }
 
 bool dir_fail(struct backup_dir *dir, const char *format, ...)
@@ -54,6 +54,8 @@ bool dir_fail_reading(struct backup_dir *dir, const struct path *path, int outco
     dir->error_is_damage = outcome == STREAM_E_DAMAGED || outcome == -ENOENT || outcome == -EIO;
     dir->error_is_content = outcome == STREAM_E_DAMAGED;
     dir->error_is_unreadable = has_cause;
+    dir->error_is_key = outcome == STREAM_E_NEEDS_KEY || outcome == STREAM_E_NOT_ENCRYPTED ||
+                        outcome == STREAM_E_WRONG_KEY;
     return false;
 }
 
@@ -442,7 +444,48 @@ static void note_manifest(void *context, const char *name)
         buffer_append(files, &file, sizeof(file));
 }
 
-static bool list_manifests(struct backup_dir *dir)
+/* Directories with different encryption keys, or one with and one without, may have been copied to
+ * the same place. If the given key fits some manifests, this leaves out those that it does not fit.
+ * If it fits none, they all stay, and the first use of one says what is wrong. */
+static void leave_out_other_keys(struct backup_dir *dir, size_t found)
+{
+    CLEANUP(mem_freep) struct manifest *manifest = mem_alloc(sizeof(*manifest));
+    size_t kept = 0;
+    bool fits_some = false;
+
+    for (size_t i = 0; i < found; i++) {
+        const struct backup_file file = dir->files[i];
+
+        fits_some |= dir_load_file(dir, file, manifest);
+        if (!dir->error_is_key) {
+            dir->files[i] = dir->files[kept];
+            dir->files[kept++] = file;
+        }
+    }
+    dir->of_other_keys = fits_some ? found - kept : 0;
+}
+
+/* A thinning cannot know which files the backups of other keys need. */
+static bool check_other_keys(struct backup_dir *dir, enum backup_access access)
+{
+    if (dir->of_other_keys > 0 && access == BACKUP_THIN) {
+        return dir_fail(dir,
+                        "%.800s also has backups that need another encryption key or none, so "
+                        "nothing can be removed from it",
+                        dir->path);
+    }
+    if (dir->of_other_keys > 0) {
+        (void)fprintf(
+            stderr,
+            "shoal: warning: %s also has backups that are left out here, and may be newer; %s\n",
+            dir->path,
+            dir->codec.key_id ? "they need another --encryption-key-file, or none"
+                              : "they need --encryption-key-file");
+    }
+    return true;
+}
+
+static bool list_manifests(struct backup_dir *dir, enum backup_access access)
 {
     struct buffer files = {0};
     struct path path;
@@ -454,8 +497,10 @@ static bool list_manifests(struct backup_dir *dir)
         return dir_fail(dir, "%.800s is no directory of backups", dir->path);
     if (found > (size_t)2 * BACKUPS_MAX)
         return dir_fail(dir, "%.800s has more than %d backups", dir->path, BACKUPS_MAX);
-    catalog_arrange(dir, found);
-    return succeeded(dir, r, "list", path.text);
+    if (access == BACKUP_READ || access == BACKUP_THIN)
+        leave_out_other_keys(dir, found);
+    catalog_arrange(dir, found - dir->of_other_keys);
+    return succeeded(dir, r, "list", path.text) && check_other_keys(dir, access);
 }
 
 static bool load_key(struct backup_dir *dir, const char *key_file)
@@ -564,7 +609,8 @@ static bool open_dir(struct backup_dir *dir, const char *key_file, enum backup_a
                         dir->path[0] ? "too long" : "empty");
     if (hash_start() < 0)
         return dir_fail(dir, "libsodium does not start");
-    if ((key_file && !load_key(dir, key_file)) || !lock(dir, access) || !list_manifests(dir))
+    if ((key_file && !load_key(dir, key_file)) || !lock(dir, access) ||
+        !list_manifests(dir, access))
         return false;
     if (access != BACKUP_READ &&
         !run_sweep((struct sweep){.dir = dir, .folder = UNFINISHED}, sweep_by_id))

@@ -31,11 +31,13 @@ struct backup_dir {
     int writer_lock, reader_lock;
     struct backup_file *files; /* one for each backup, the oldest first (catalog.h) */
     size_t count;
+    size_t of_other_keys; /* manifests that are left out, because they are encrypted otherwise */
     uint64_t bytes_added, bytes_removed;
     char error[BACKUP_ERROR_SIZE];
     bool error_is_damage;  /* of a file that was read: it is damaged, missing, or the disk fails */
     bool error_is_content; /* of these, it was read, and its content is wrong */
     bool error_is_unreadable; /* the system does not let it be read, so it may be intact */
+    bool error_is_key;        /* the file needs another encryption key, or none */
     bool error_is_full;       /* a write has failed for lack of space */
     FILE *removed;            /* DIR_REMOVED, during a thinning; NULL: there is none */
 };

@@ -25,6 +25,18 @@ bool backup_is_of_cluster(const struct backup_info *info, const char *cluster_id
            memcmp(info->ring_seed, ring_seed, sizeof(info->ring_seed)) == 0;
 }
 
+uint64_t scope_key(const struct backup_scope *scope)
+{
+    return digest64(bytes_of(scope->buckets, scope->bucket_count * sizeof(*scope->buckets))) ^
+           digest64(bytes_of(scope->prefixes, scope->prefix_count * sizeof(*scope->prefixes))) * 3;
+}
+
+uint64_t backup_cluster_key(const struct backup_info *info)
+{
+    return digest64(bytes_of_string(info->cluster_id)) ^
+           digest64(bytes_of(info->ring_seed, sizeof(info->ring_seed)));
+}
+
 bool backup_has_shrunk(uint64_t keys_before, uint64_t keys)
 {
     enum { LOST_MIN = 20 }; /* a handful of keys can halve by chance */

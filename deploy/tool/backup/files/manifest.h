@@ -47,6 +47,9 @@ void backup_name_set(struct backup_name *name, struct bytes bytes);
 bool scope_equal(const struct backup_scope *a, const struct backup_scope *b);
 bool backup_is_of_cluster(const struct backup_info *info, const char *cluster_id,
                           const uint8_t ring_seed[static HASH_KEY_SIZE]);
+/* Digests that tell sets of buckets apart, and clusters. */
+uint64_t scope_key(const struct backup_scope *scope);
+uint64_t backup_cluster_key(const struct backup_info *info);
 /* Whether a backup is suddenly empty, or has lost more than half of the keys of the one before. */
 bool backup_has_shrunk(uint64_t keys_before, uint64_t keys);
 /* Puts one layer in place of `count` from `first` on. A layer without weight is left out. */

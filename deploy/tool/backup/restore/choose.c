@@ -3,8 +3,8 @@
 
 #include "deploy/tool/backup/dates.h"
 #include "deploy/tool/backup/files/layer.h"
-#include "deploy/tool/backup/import/jobs.h"
 #include "deploy/tool/backup/report.h"
+#include "deploy/tool/backup/sizes.h"
 #include "deploy/tool/io/moment.h"
 #include "deploy/tool/io/utc.h"
 #include "deploy/tool/io/wait.h"
@@ -133,28 +133,49 @@ static bool check_age(const struct search *search, const struct backup_info *inf
         search->at_ms == UINT64_MAX ? "the newest backup" : "--at asks for", info->number);
 }
 
+static bool has_own_number(struct backup_dir *dir, const struct backup_info *info)
+{
+    size_t index;
+
+    return backup_find(dir, info->number, &index);
+}
+
+/* What --at takes for this backup. In a copy of several directories a number may occur twice. */
+static const char *name_of(struct backup_dir *dir, const struct backup_info *info,
+                           char text[static UTC_TEXT_SIZE])
+{
+    if (!has_own_number(dir, info))
+        return utc_text(info->ended_ms, text);
+    (void)snprintf(text, UTC_TEXT_SIZE, "%" PRIu64, info->number);
+    return text;
+}
+
 /* Backups of 0.4 have no mark, so they are compared with the one before. */
 static bool check_size(struct search *search, const struct backup_info *info)
 {
+    struct backup_dir *dir = search->dir;
+    CLEANUP(mem_freep) struct size_verdict *sizes = sizes_of_backups(dir);
+    const struct size_verdict verdict = sizes[search->index];
     const struct backup_info *earlier = &search->manifest.info;
-    const bool marked = info->generation & GENERATION_SHRUNK;
+    const bool is_named =
+        search->at_ms / 1000 == info->ended_ms / 1000 && !has_own_number(dir, info);
+    char earlier_name[UTC_TEXT_SIZE], name[UTC_TEXT_SIZE];
 
-    if (!marked && !generation_is_of_0_4(info->generation))
+    if (is_named || (!verdict.shrunk && !generation_is_of_0_4(info->generation)))
         return true;
-    for (size_t i = search->index; i-- > 0;) {
-        if (!dir_load(search->dir, i, &search->manifest) ||
-            !scope_equal(&earlier->scope, &info->scope) || earlier->generation & GENERATION_SHRUNK)
-            continue;
-        if (!backup_has_shrunk(earlier->keys, info->keys + info->damaged))
-            return true;
-        return dir_fail(search->dir,
-                        "backup %" PRIu64 " has only %" PRIu64 " keys, and backup %" PRIu64
-                        " had %" PRIu64 "; choose an earlier backup with --at %" PRIu64
-                        ", or take this one with --at %" PRIu64,
-                        info->number, info->keys, earlier->number, earlier->keys, earlier->number,
-                        info->number);
-    }
-    return true;
+    if (!verdict.baseline || !dir_load(dir, verdict.baseline - 1, &search->manifest) ||
+        !backup_has_shrunk(earlier->keys, info->keys + info->damaged))
+        return true;
+    (void)name_of(dir, earlier, earlier_name);
+    (void)name_of(dir, info, name);
+    return dir_fail(dir,
+                    "backup %" PRIu64 " has only %" PRIu64 " keys, and backup %" PRIu64
+                    "%s had %" PRIu64 "; choose an earlier backup with --at %s, or take this one "
+                    "with --at %s",
+                    info->number, info->keys, earlier->number,
+                    backup_cluster_key(earlier) == backup_cluster_key(info) ? ""
+                                                                            : " of another cluster",
+                    earlier->keys, earlier_name, name);
 }
 
 static bool choose_by_time(struct search *search, struct chosen *ret_chosen)
@@ -190,6 +211,7 @@ bool backup_choose(struct backup_dir *dir, const char *at, struct shoal_bytes bu
     search->at_ms = UINT64_MAX;
     search->now_ms = unix_now_ms();
     ret_chosen->passed_over = 0;
+    ret_chosen->beside_other_keys = dir->of_other_keys > 0;
     if (digits > 0 && digits <= NUMBER_DIGITS_MAX && at[digits] == '\0') {
         good = backup_find(dir, strtoull(at, NULL, 10), &search->index) &&
                backup_info(dir, search->index, &ret_chosen->info);
@@ -209,14 +231,6 @@ bool backup_choose(struct backup_dir *dir, const char *at, struct shoal_bytes bu
     return good;
 }
 
-static void print_names(const char *title, const struct backup_name *names, unsigned count)
-{
-    for (unsigned i = 0; i < count; i++) {
-        (void)fputs(i == 0 ? title : ", ", stderr);
-        import_print_name(stderr, shoal_view(names[i].data, names[i].size));
-    }
-}
-
 void backup_describe(const char *doing, const struct backup_info *info)
 {
     const uint64_t now_ms = unix_now_ms();
@@ -229,7 +243,6 @@ void backup_describe(const char *doing, const struct backup_info *info)
                   age_text(MAX(now_ms, info->ended_ms) - MIN(now_ms, info->ended_ms), age),
                   info->ended_ms > now_ms + 1000 ? "in the future" : "old", info->cluster_id,
                   info->keys, info->keys == 1 ? "" : "s");
-    print_names("the buckets ", info->scope.buckets, info->scope.bucket_count);
-    print_names("the buckets that begin with ", info->scope.prefixes, info->scope.prefix_count);
-    (void)fputs(is_of_everything(info) ? "all buckets\n" : "\n", stderr);
+    backup_print_scope(&info->scope);
+    (void)fputc('\n', stderr);
 }

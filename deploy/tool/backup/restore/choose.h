@@ -12,6 +12,7 @@ struct chosen {
     /* A newer backup would have been taken, but lacks files or has a damaged manifest. A warning
      * was printed. 0: there is none. */
     uint64_t passed_over;
+    bool beside_other_keys; /* backups with another encryption were left out, and may be newer */
 };
 
 /* `bucket` is empty for all. False: the cause was printed. */

@@ -99,6 +99,11 @@ static bool may_change_keys(const struct restore *restore)
                       chosen->info.number, chosen->passed_over);
         return false;
     }
+    if (chosen->beside_other_keys && !restore->tool->arguments.at) {
+        tool_complain(
+            "nothing was changed, because this may not be the newest backup; choose with --at");
+        return false;
+    }
     if (restore->tool->arguments.yes || !terminal_has_person())
         return true;
     (void)fputs("shoal: --diff lists the keys that would change. Go on? [y/N] ", stderr);
@@ -244,8 +249,8 @@ static bool run(struct restore *restore)
     }
     if (arguments->prefix && restore->existed == 0) {
         tool_complain("this backup has no key with the prefix '%s'%s", arguments->prefix,
-                      exact ? ", so nothing is deleted" : "");
-        return !exact;
+                      arguments->exact ? ", so nothing is deleted" : "");
+        return false;
     }
     return !exact || sweep_run(&restore->sweep, &restore->import);
 }
@@ -280,6 +285,13 @@ static void print_notes(const struct restore *restore, bool complete)
     print_note(counts->fates[FATE_UNCERTAIN], "keys that failed, but may be stored");
 }
 
+/* Whether --diff prints this count. With --overwrite it does not look for new keys. */
+static bool is_difference(const struct restore *restore, const char *count)
+{
+    return strcmp(count, "kept") != 0 &&
+           (strcmp(count, "new") != 0 || restore->import.mode == IMPORT_EXACT);
+}
+
 static void report(const struct restore *restore, bool complete)
 {
     const struct import_counts *counts = &restore->import.counts;
@@ -289,9 +301,9 @@ static void report(const struct restore *restore, bool complete)
     const struct {
         const char *name;
         uint64_t count;
-    } rows[] = {{"added", fates[FATE_STORED] - counts->replaced},
-                {"replaced", counts->replaced},
-                {"deleted", counts->deleted},
+    } rows[] = {{arguments->diff ? "absent" : "added", fates[FATE_STORED] - counts->replaced},
+                {arguments->diff ? "changed" : "replaced", counts->replaced},
+                {arguments->diff ? "new" : "deleted", counts->deleted},
                 {"unchanged", fates[FATE_PRESENT]},
                 {"kept", fates[FATE_KEPT]},
                 {"expired", fates[FATE_EXPIRED] - counts->deleted},
@@ -316,10 +328,15 @@ static void report(const struct restore *restore, bool complete)
         return;
     }
     print_notes(restore, complete);
-    printf("%sbackup %" PRIu64 " of %s:", plans ? "plan for " : "", restore->chosen.info.number,
-           utc_text(restore->chosen.info.ended_ms, time));
-    for (unsigned i = 0; strcmp(rows[i].name, "refused") != 0; i++)
-        printf("%s %" PRIu64 " %s", i > 0 ? "," : "", rows[i].count, rows[i].name);
+    printf("%sbackup %" PRIu64 " of %s:",
+           arguments->diff ? "differences from "
+           : plans         ? "plan for "
+                           : "",
+           restore->chosen.info.number, utc_text(restore->chosen.info.ended_ms, time));
+    for (unsigned i = 0; strcmp(rows[i].name, "refused") != 0; i++) {
+        if (!arguments->diff || is_difference(restore, rows[i].name))
+            printf("%s %" PRIu64 " %s", i > 0 ? "," : "", rows[i].count, rows[i].name);
+    }
     printf("%s%s\n",
            complete                      ? ""
            : restore->records.met_damage ? "; incomplete"

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "deploy/tool/backup/sizes.h"
+
+#include "deploy/tool/backup/files/dir.h"
+#include "proto/base/map.h"
+#include "proto/base/memory.h"
+
+struct size {
+    uint64_t keys, cluster;
+    uint32_t series;
+};
+
+/* Within one directory the mark is believed, because --force may have accepted the loss. */
+static bool has_shrunk_unnoticed(const struct size *before, const struct size *size,
+                                 uint64_t damaged)
+{
+    const bool is_stranger = before->series != size->series || before->cluster != size->cluster;
+
+    return is_stranger && backup_has_shrunk(before->keys, size->keys + damaged);
+}
+
+/* The baseline is the last backup of the same buckets that has not shrunk. The first backup of
+ * everything has none of those, but must not be far smaller than one of some buckets either. */
+struct size_verdict *sizes_of_backups(struct backup_dir *dir)
+{
+    struct size_verdict *verdicts = mem_alloc((dir->count + 1) * sizeof(*verdicts));
+    CLEANUP(mem_freep) struct size *sizes = mem_alloc((dir->count + 1) * sizeof(*sizes));
+    CLEANUP(mem_freep) struct backup_info *info = mem_alloc(sizeof(*info));
+    CLEANUP(map_fini) struct map baselines = {0}; /* by scope_key */
+    size_t last = 0;                              /* the baseline of any buckets */
+
+    for (size_t i = 0; i < dir->count; i++) {
+        size_t baseline;
+
+        if (!backup_info(dir, i, info))
+            continue;
+        sizes[i] = (struct size){info->keys, backup_cluster_key(info),
+                                 generation_series(info->generation)};
+        baseline = map_get_number(&baselines, scope_key(&info->scope));
+        if (!baseline && info->scope.bucket_count + info->scope.prefix_count == 0)
+            baseline = last;
+        verdicts[i].baseline = baseline;
+        verdicts[i].shrunk =
+            (info->generation & GENERATION_SHRUNK) ||
+            (baseline && has_shrunk_unnoticed(&sizes[baseline - 1], &sizes[i], info->damaged));
+        if (!verdicts[i].shrunk) {
+            last = i + 1;
+            map_set_number(&baselines, scope_key(&info->scope), (uint32_t)last);
+        }
+    }
+    return verdicts;
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the backups that have shrunk. A backup is marked when it is taken, but that compares it
+ * only with its own directory. In a copy it may follow the backups of another directory or cluster,
+ * so it is compared with those when the copy is read. */
+#pragma once
+
+#include "deploy/tool/backup/reader.h"
+
+struct size_verdict {
+    bool shrunk;
+    size_t baseline; /* 1 + the index of the earlier backup that it is compared with; 0: none */
+};
+
+/* One verdict for each backup. The caller frees them. */
+struct size_verdict *sizes_of_backups(struct backup_dir *dir);
