@@ -390,7 +390,7 @@ static uint64_t longest_queue_ms(const struct node_rig *rig)
 /* The keys are written again after the region has left, so it must send all its records. */
 static void test_a_region_that_leaves_hands_over_within_the_window(void **state)
 {
-    enum { KEYS = 400, SIZE = 4000, BYTES_PER_MS = 100 };
+    enum { KEYS = 400, BYTES_PER_MS = 100 };
     struct fixture *f = adding_b(state);
     static unsigned offers;
     uint64_t queue_ms = 0;
@@ -398,7 +398,7 @@ static void test_a_region_that_leaves_hands_over_within_the_window(void **state)
     f->rig.no_exchange = false;
     f->rig.filter = count_offers;
     f->rig.filter_context = &offers;
-    put_many(f, KEYS, SIZE);
+    put_many(f, KEYS, BIG);
     assert_accepted(f, node_rig_ask(&f->rig, 0, RPC_CANCEL, NULL));
     RUN_UNTIL(f, offers > 0)
     put_many(f, KEYS, 1);
