@@ -100,7 +100,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-      args: [SOURCE_COMMIT]
+      args: [SOURCE_COMMIT, BUILD_PGO]   # BUILD_PGO=no builds sooner, and gives slower programs
     network_mode: none
     volumes: ["key:/etc/shoal", "gateway:/var/lib/shoal"]
     environment: *certify

@@ -433,6 +433,7 @@ def main():
     # Variables of whoever runs this would change what compose.yaml says.
     for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'COMPOSE_'))]:
         del os.environ[variable]
+    os.environ.setdefault('BUILD_PGO', 'no')  # it takes minutes, and the suite `demo` builds with it
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
     tests = [test for name, test in globals().items() if name.startswith('test_')]
     install = os.environ.get('TESTS_ENGINE') == 'install'
