@@ -79,16 +79,34 @@ static enum exit_code print_identity(const char *name, uint64_t id)
     return TOOL_OK;
 }
 
+static enum exit_code complain_of_no_member(const json_t *status, const char *name)
+{
+    JSON_EACH (member, json_object_get(json_object_get(status, "epoch"), "given_up")) {
+        if (json_has_string(member, "name", name)) {
+            return tool_complain("%s was given up, so a new machine does not need its identity: "
+                                 "start a node with the same name and an empty data_dir, and run "
+                                 "`shoal replace %s %s`",
+                                 name, name, name);
+        }
+    }
+    return tool_complain("no member is called '%s': `shoal status` lists the members", name);
+}
+
 enum exit_code tool_identity(struct tool *tool)
 {
     const char *name = tool->arguments.positional[0];
-    json_auto_t *status = tool_ask(tool, SHOAL_STATUS);
-    const json_t *members = json_object_get(status, "members"), *lost = member_named(members, name);
+    json_auto_t *status = NULL;
+    const json_t *members, *lost;
 
+    /* Here --force is meant for the tool. A node would refuse it as an option of `status`. */
+    tool->arguments.options.set &= ~(uint64_t)SHOAL_OPTION_FORCE;
+    status = tool_ask(tool, SHOAL_STATUS);
     if (!status)
         return TOOL_ERROR;
+    members = json_object_get(status, "members");
+    lost = member_named(members, name);
     if (!lost)
-        return tool_complain("no member is called '%s': `shoal status` lists the members", name);
+        return complain_of_no_member(status, name);
     if (check(tool, members, lost) != TOOL_OK)
         return TOOL_ERROR;
     return print_identity(name, strtoull(json_get_string(lost, "id"), NULL, 16));

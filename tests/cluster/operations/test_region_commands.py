@@ -152,6 +152,7 @@ def test_a_lost_machine_is_replaced_while_a_region_is_away(cluster):
         node.stop()
         wait_away(first, node.name)
     assert 'u1 may only be cut off' in command(first, 'identity u1', code=2)
+    assert 'name, zone and region of u1' in command(first, 'identity u1 --force')
 
     new = cluster.add('e3', region='eu', n_max=2, seed=first.settings['seed'])
     new.data.mkdir(mode=0o700, parents=True)
