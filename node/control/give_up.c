@@ -135,7 +135,7 @@ static void count_votes(const struct control *control, struct survey *survey)
 /* --- obstacles ------------------------------------------------------------------------------- */
 
 /* A hold that was asked for while the member was away is still among the wanted changes. */
-static bool is_held(const struct control *control)
+static uint64_t held_until_ms(const struct control *control)
 {
     const struct changes *wanted = &control->agreement.wanted;
     uint64_t until_ms = control->epoch->held_until_ms;
@@ -143,7 +143,12 @@ static bool is_held(const struct control *control)
     for (unsigned i = 0; i < wanted->count; i++)
         if (wanted->at[i].kind == CHANGE_HOLD)
             until_ms = wanted->at[i].value;
-    return MAX(until_ms, control->epoch->held_until_ms) > control->wall_ms;
+    return MAX(until_ms, control->epoch->held_until_ms);
+}
+
+static bool is_held(const struct control *control)
+{
+    return held_until_ms(control) > control->wall_ms;
 }
 
 /* The absent member's own return does not count. Otherwise a machine that fails again while it
@@ -204,6 +209,24 @@ __attribute__((format(printf, 2, 3))) static bool block(struct give_up_outlook *
     return true;
 }
 
+/* A hold that has begun ends early only with a new epoch, which needs the absent member. */
+static bool block_for_hold(const struct control *control, struct give_up_outlook *outlook)
+{
+    const uint64_t until_ms = held_until_ms(control);
+    const uint64_t minutes = (until_ms - control->wall_ms + 59999) / 60000;
+
+    if (until_ms > control->epoch->held_until_ms) {
+        return block(outlook,
+                     "a hold that could not begin is still requested for another %" PRIu64
+                     " min. `shoal hold 0` takes the request back",
+                     minutes);
+    }
+    return block(outlook,
+                 "`shoal hold` is in force for another %" PRIu64 " min, and cannot end sooner "
+                 "without this member. Start it, or give it up by hand",
+                 minutes);
+}
+
 static bool is_blocked(struct control *control, const struct survey *survey,
                        struct give_up_outlook *outlook)
 {
@@ -218,7 +241,7 @@ static bool is_blocked(struct control *control, const struct survey *survey,
                      control->layout->members[survey->other].name);
     }
     if (is_held(control))
-        return block(outlook, "`shoal hold` is in force");
+        return block_for_hold(control, outlook);
     if (members_change(control, (unsigned)survey->absent))
         return block(outlook, "another change of members is under way");
     if (control->now_ms >= control->give_up.replan_ms)
@@ -284,7 +307,9 @@ static void decide(struct control *control, const struct survey *survey,
         ask_planner(control, (unsigned)survey->absent, true);
     } else if (control->now_ms >= outlook->due_ms + floor_ms(control) + control_grace_ms(control)) {
         if (survey->doubter >= 0) {
-            (void)block(outlook, "%s does not confirm that it is the only member that is away",
+            (void)block(outlook,
+                        "%s does not confirm that it is the only member that is away. That node "
+                        "may have give_up_after = never; `shoal status` there shows its reason",
                         control->layout->members[survey->doubter].name);
         } else if (!helps) {
             (void)block(outlook,

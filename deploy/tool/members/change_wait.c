@@ -6,6 +6,7 @@
 #include "deploy/tool/cli/tool.h"
 #include "deploy/tool/io/terminal.h"
 #include "deploy/tool/members/change_view.h"
+#include "proto/msgpack/write.h"
 
 enum { POLL_MS = 200, SILENCE_S = 60 };
 
@@ -49,8 +50,21 @@ static bool all_have_entered(const json_t *epoch)
     return true;
 }
 
+static bool waits_for_absent_member(const json_t *epoch)
+{
+    JSON_EACH (waiting, json_object_get(epoch, "waits_for")) {
+        if (json_has_string(waiting, "reason", "away"))
+            return true;
+    }
+    return false;
+}
+
 static bool is_done(const struct wait *wait, const json_t *epoch)
 {
+    /* A hold that has not begun is void once it is taken back, even before the next epoch. */
+    if (wait->goal == CHANGE_RELEASED && json_get_number(epoch, "held_ms") == 0 &&
+        json_get_number(epoch, "number") + 1 >= wait->first_epoch && waits_for_absent_member(epoch))
+        return true;
     if (json_get_number(epoch, "number") < wait->first_epoch || json_get_number(epoch, "wanted"))
         return false;
     if (wait->goal != CHANGE_COMPLETE)
@@ -263,6 +277,32 @@ static bool was_cancelled(const struct wait *wait)
     return wait->saw_cancel && json_array_size(wait->goals) == 0;
 }
 
+static bool release_hold(const struct wait *wait)
+{
+    CLEANUP(buffer_fini) struct buffer zero = {0};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    struct shoal_request request = {.method = SHOAL_HOLD};
+
+    pack_uint(&zero, 0);
+    request.value = shoal_view(zero.data, zero.size);
+    return shoal_call(wait->tool->shoal, &request, &reply) == 0 && !reply.failed;
+}
+
+/* A request for a hold keeps the cluster from giving up an absent member, so a command that fails
+ * takes it back. A hold that is in force stays, because somebody else may rely on it. */
+static void abandon_hold(const struct wait *wait)
+{
+    const json_t *epoch = json_object_get(wait->status, "epoch");
+
+    if (epoch && json_get_number(epoch, "held_ms") == 0 && release_hold(wait)) {
+        tool_complain("the hold could not begin, because not all members have agreed in time, so "
+                      "the request was taken back");
+    } else {
+        tool_complain("not all members have agreed to the hold, but the request stays, and keeps "
+                      "the cluster from giving up an absent member; `shoal hold 0` takes it back");
+    }
+}
+
 static void print_result(const struct wait *wait)
 {
     const json_t *epoch = json_object_get(wait->status, "epoch");
@@ -309,6 +349,8 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
                json_get_number(json_object_get(wait.status, "epoch"), "held_ms") == 0) {
         tool_complain("the hold ended before all members had agreed to it");
         wait.done = false;
+    } else if (!wait.done && goal == CHANGE_HELD) {
+        abandon_hold(&wait);
     } else if (!tool->arguments.json) {
         print_result(&wait);
     }

@@ -119,6 +119,12 @@ def test_the_status_says_why_a_member_is_not_given_up(cluster):
     second.start()
     wait_advice(others[1], 'has a longer give_up_after')
     assert not given_up(first)
+
+    assert 'the request was taken back' in command(first, 'hold 4h --seconds 1', code=2)
+    wait_advice(first, 'e does not answer, and will be given up in')
+    first.call('hold', 4 * 3600 * 1000)  # as if the tool had been interrupted
+    wait_advice(first, 'still requested for another 240 min. `shoal hold 0` takes the request back')
+    assert 'not held' in command(first, 'hold 0')
     reload_all([first], give_up_after='1 s')
     wait_given_up(victim, [*others, second])
 
@@ -129,6 +135,7 @@ def test_a_member_stays_out_if_an_operator_has_removed_or_replaced_it_since(clus
     wait_recovered(nodes)
     victim.stop()
     wait_given_up(victim, others)
+    assert 'run `shoal replace d d`' in command(first, 'identity d', code=2)
     new, = newcomers(cluster, first, 'd', zone='elsewhere', **FAST)
     command(first, 'replace d d --wait')
     assert not given_up(first)

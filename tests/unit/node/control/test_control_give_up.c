@@ -104,6 +104,7 @@ static void test_every_member_that_stays_must_confirm_it(void **state)
     start(rig, C);
     control_rig_kill(rig, D);
     assert_blocked(rig, D, "n2 does not confirm");
+    assert_non_null(strstr(rig->machines[A].progress.give_up.obstacle, "give_up_after = never"));
     assert_int_equal(rig->machines[C].progress.give_up.state, GIVE_UP_BLOCKED);
 }
 
@@ -113,7 +114,7 @@ static void test_nobody_is_given_up_during_a_hold(void **state)
 
     ask(rig, RPC_HOLD, "3600000", 0);
     control_rig_kill(rig, D);
-    assert_blocked(rig, D, "`shoal hold` is in force");
+    assert_blocked(rig, D, "`shoal hold` is in force for another ");
 }
 
 static void test_nobody_is_given_up_during_another_change(void **state)
