@@ -6,6 +6,7 @@
 #include "node/io/config/value.h"
 #include "node/io/net/net.h"
 #include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -409,6 +410,42 @@ static void warn_ignored(struct config *config)
         config_warn(config, "loop_port_step", "loops is 1");
 }
 
+/* Only a warning, because a region can be given more copies than n_max. */
+static void warn_of_large_quorums(struct config *config, const struct node_bucket *bucket)
+{
+    for (uint64_t left = bucket->options.set; left; left &= left - 1) {
+        const struct rpc_option_row *option = rpc_option_first(left);
+        const int64_t number = rpc_option_number(option, &bucket->options);
+        char what[CONFIG_ORIGIN_SIZE], why[CONFIG_ORIGIN_SIZE];
+
+        if ((option->type != OPTION_QUORUM && option->type != OPTION_COPIES) ||
+            number <= (int64_t)config->node.n_max)
+            continue;
+        (void)snprintf(what, sizeof(what), "[bucket %.48s] %s = %" PRId64, bucket->name,
+                       option->name, number);
+        (void)snprintf(why, sizeof(why),
+                       "n_max is %u, and requests lower this default to the key's number of copies",
+                       config->node.n_max);
+        config_warn(config, what, why);
+    }
+}
+
+/* The loops share the connections equally. `shoal reload` alone needs up to three at one loop, and
+ * without it a limit that is too low could not be corrected from afar. */
+static void check_connections(const struct config *config, char *errors)
+{
+    enum { LEAST_PER_LOOP = 4 };
+    const unsigned least = LEAST_PER_LOOP * config->node.loops;
+
+    if (config->node.connections_max < least) {
+        config_invalid(errors,
+                       "%s: connections_max = %u would lock out even the tool: it must be at least "
+                       "%u, which is %d for each loop",
+                       config->origins[index_of(setting_find("connections_max"))].text,
+                       config->node.connections_max, least, LEAST_PER_LOOP);
+    }
+}
+
 /* For these sizes, 0 means automatic or unlimited, so the table cannot have their minimum. A value
  * below it nearly always lacks its unit. */
 static void check_least_sizes(const struct config *config, char *errors)
@@ -475,10 +512,13 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
         }
     }
     check_least_sizes(config, ret_error);
+    check_connections(config, ret_error);
     check_ports(&config->node, ret_error);
     check_key(&config->node, ret_error);
     check_tls(config, ret_error);
     warn_ignored(config);
+    for (unsigned i = 0; i < config->node.bucket_count; i++)
+        warn_of_large_quorums(config, &config->node.buckets[i]);
     return ret_error[0] ? CONFIG_E_INVALID : 0;
 }
 

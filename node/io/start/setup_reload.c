@@ -5,6 +5,7 @@
 #include "node/io/start/setup.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,9 +21,34 @@ static int read_config_file(const char *path, struct config *config, char *ret_e
     return CONFIG_E_INVALID;
 }
 
-/* A file that could be read only once, or none, leaves the settings as they are. */
-static int read_settings(struct setup_settings *settings, char *ret_error)
+/* A start takes any directory, and makes a new node in an empty one. Only the running node can tell
+ * that the path is mistyped. */
+static int check_data_dir(const struct setup *setup, const struct node_config *fresh,
+                          char *ret_error)
 {
+    struct identity identity = {0};
+    struct data_dir data;
+    int r;
+
+    if (strcmp(fresh->data_dir, setup->config->node.data_dir) == 0)
+        return 0;
+    r = data_dir_inspect(&data, fresh->data_dir, fresh->name, &identity, ret_error);
+    data_dir_close(&data);
+    if (r == 0 && identity.node_id != setup->identity.node_id) {
+        r = node_refuse(ret_error,
+                        "data_dir = %.150s does not hold this node's store, so the next start "
+                        "would begin without its data. The store is in %.150s; to move it, stop "
+                        "the node first",
+                        fresh->data_dir, setup->config->node.data_dir);
+    }
+    explicit_bzero(&identity, sizeof(identity));
+    return r;
+}
+
+/* A file that could be read only once, or none, leaves the settings as they are. */
+static int read_settings(const struct setup *setup, char *ret_error)
+{
+    struct setup_settings *settings = setup->settings;
     CLEANUP(config_fini) struct config file = {0}, all = {0};
 
     settings->report.applied = 0;
@@ -34,7 +60,7 @@ static int read_settings(struct setup_settings *settings, char *ret_error)
         read_config_file(settings->file, &all, ret_error) != 0 ||
         config_read_variables(&all, environ, ret_error) != 0 ||
         config_read_flags(&all, settings->count, settings->arguments, ret_error) != 0 ||
-        config_check(&all, ret_error) != 0)
+        config_check(&all, ret_error) != 0 || check_data_dir(setup, &all.node, ret_error) != 0)
         return CONFIG_E_INVALID;
     if (config_needs_restart(&settings->config, &all) && setup_check_restart(&all, ret_error) != 0)
         return CONFIG_E_INVALID;
@@ -159,7 +185,7 @@ int setup_reload(struct settings_reloader *reloader, struct control_loop *loop, 
     struct reload_report *report = &setup->settings->report;
     const enum log_level former = (enum log_level)setup->node.log_level;
     char errors[CONFIG_ERROR_SIZE];
-    const int r = read_settings(setup->settings, errors);
+    const int r = read_settings(setup, errors);
 
     report->error[0] = '\0';
     if (r == 0) {

@@ -85,7 +85,9 @@ def test_string_errors_apply_to_one_connection_from_its_hello_on(cluster):
         assert error_of(client, 'nothing').startswith('unknown_method: ')
         client.call('hello', {'string_errors': False})
         assert error_of(client, 'nothing')[0] == 'unknown_method'
-    full, = cluster.start('b', connections_max=1)
+    full, = cluster.start('b', connections_max=4)
+    held = [full.connect() for _ in range(3)]  # and one that asked for the status
+    assert [client.call('ping') for client in held] == [{}] * 3
     with full.connect() as surplus:
         error = error_of(surplus, 'hello', {'string_errors': True})
         assert re.fullmatch(r'overloaded: .* \[may_apply=false retry_after_ms=\d+]', error), error

@@ -93,6 +93,8 @@ def test_a_bad_file_changes_nothing(cluster):
                         (good + 'memory_max = 512\n', 'cannot work with less than 1024 KiB'),
                         (good + 'value_bytes_max = 2 MiB\nunsynced_bytes_max = 1 MiB\n', 'large values'),
                         (good + 'wan_rate = 100\n', 'give a unit'),
+                        (good + 'connections_max = 1\n', 'would lock out even the tool'),
+                        (re.sub('(?m)^data_dir = .*', r'\g<0>-typo', good), "not hold this node's store"),
                         (good.replace('name = a\n', 'name = b\n'), "belongs to the node named 'a'"),
                         (good + 'client_auth_file = missing\n', 'missing'),
                         ('', 'data_dir is not set'), (None, 'No such file'), (os.mkfifo, 'is no file')):
@@ -110,6 +112,18 @@ def test_a_bad_file_changes_nothing(cluster):
     node.process.send_signal(signal.SIGHUP)
     wait_until('SIGHUP applies the file', lambda: node.status()['limits']['siblings'] == 6)
     wait_until('the alarm ends', lambda: node.status()['settings_error'] is None)
+
+
+def test_doubtful_settings_that_can_work_are_taken(cluster):
+    node, = cluster.start('a')
+    (node.directory / 'link').symlink_to(node.data)
+    done = reload(node, '[bucket b]\nr = 3\nw = 7\n', connections_max=4, data_dir=node.directory / 'link')
+    assert (done['applied'], done['needs_restart']) == (['connections_max', 'bucket'], ['data_dir'])
+    wait_until('it warns', lambda: '[bucket b] w = 7 has no effect: n_max is 3' in node.log())
+    assert 'r = 3' not in node.log()
+    node.call('put', 'b', 'k', 'v')
+    write(node, connections_max=None, data_dir=node.data)
+    assert shoal('reload', '--node', node.address).returncode == 0
 
 
 def test_a_corrected_seed_is_used_without_a_restart(cluster):

@@ -54,11 +54,13 @@ def test_the_trouble_of_one_node_shows_on_the_others(cluster):
     refused('refused', 'siblings_max', b.call, 'reload')
     says('b cannot use its configuration file')
 
-    reload(b, siblings_max=None, connections_max=1)  # the connection that asks is the one
+    reload(b, siblings_max=None, connections_max=4)
+    held = [b.connect() for _ in range(3)]  # the connection that asks is the fourth
+    assert [client.call('ping') for client in held] == [{}] * 3
     full = 503, 'it has reached connections_max, and refuses new clients\n'
     wait_until('it is not ready', lambda: ask(b, '/readyz') == full)
     with b.connect() as surplus:
-        refused('overloaded', 'connections_max of 1', surplus.call, 'ping')
+        refused('overloaded', 'connections_max of 4', surplus.call, 'ping')
     says('b is not ready: it has reached connections_max')
 
     reload(b, connections_max=None)
