@@ -150,8 +150,9 @@ static bool hides_expired(const struct page_entry *entry, uint64_t wall_ms)
 
     if (entry->is_register)
         return entry->state.has_value && entry->shown_count == 0;
-    for (const struct version *at = object->versions; at < object->versions + object->version_count;
-         at++) {
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *at = &object->versions[i];
+
         if (!(at->flags & VERSION_DELETED) && at->expires_ms != 0 && at->expires_ms <= wall_ms)
             return true;
     }
