@@ -76,7 +76,9 @@ static struct share without_resets(const struct counter *counter, struct share s
     for (unsigned i = 0; i < counter->reset_count; i++) {
         const struct counter_tally *seen = &counter->resets[i].seen;
 
-        for (const struct share *each = seen->shares; each < seen->shares + seen->count; each++) {
+        for (unsigned k = 0; k < seen->count; k++) {
+            const struct share *each = &seen->shares[k];
+
             if (each->epoch == share.epoch && each->actor == share.actor &&
                 each->count > deleted.count)
                 deleted = *each;

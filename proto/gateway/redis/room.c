@@ -93,8 +93,9 @@ void redis_postpone(struct redis_step *step, size_t size)
 
 static void requeue_steps(struct redis_command *command)
 {
-    for (struct redis_step *step = command->steps; step < command->steps + command->step_count;
-         step++) {
+    for (size_t i = 0; i < command->step_count; i++) {
+        struct redis_step *step = &command->steps[i];
+
         if (!step->postponed)
             continue;
         step->postponed = false;

@@ -70,7 +70,9 @@ void absences_check_arrived(struct sim_cluster *cluster, unsigned victim, uint64
 {
     const struct ledger *ledger = &cluster->checker.ledger;
 
-    for (const struct op *op = ledger->ops; op < ledger->ops + ledger->op_count; op++) {
+    for (size_t i = 0; i < ledger->op_count; i++) {
+        const struct op *op = &ledger->ops[i];
+
         if (op->kind == OP_PUT && op->state == OP_DONE && op->begin_us > since_us &&
             op->end_us < until_us && ledger->values[op->value].mint_count > 0 &&
             !has_arrived(cluster, op, victim)) {

@@ -76,7 +76,9 @@ static void sort_by_date(struct catalog *catalog)
 {
     struct backup_dir *dir = catalog->dir;
 
-    for (struct backup_file *at = dir->files; at < dir->files + dir->count; at++) {
+    for (size_t i = 0; i < dir->count; i++) {
+        struct backup_file *at = &dir->files[i];
+
         if (dir_load_file(dir, *at, &catalog->manifest))
             at->ended_ms = catalog->manifest.info.ended_ms;
         else if (at > dir->files &&
