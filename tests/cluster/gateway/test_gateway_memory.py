@@ -15,6 +15,7 @@ from harness.gateway import Gateway
 from harness.redis_port import Connection, wait_voting
 
 BUDGET_MIB = 128
+SANITIZED = os.environ.get('SANITIZE', 'none') != 'none'
 PAGE = os.urandom(1_000_000)
 
 
@@ -31,7 +32,7 @@ def check_end(gateway, context=None):
     assert not re.search(r'evicted_total\S* [1-9]', http(200, 'GET', '/metrics').body.decode())
     status = pathlib.Path(f'/proc/{gateway.pid}/status').read_text()
     peak_mib = int(re.search(r'VmHWM:\s*(\d+)', status)[1]) >> 10
-    if os.environ.get('SANITIZE', 'none') == 'none':  # a sanitizer keeps freed memory
+    if not SANITIZED:  # a sanitizer keeps freed memory
         assert peak_mib <= 1.25 * BUDGET_MIB, peak_mib
 
 
@@ -105,7 +106,8 @@ def test_a_crowd_of_large_requests_stays_within_the_budget(cluster):
         batch = {'put': [{'key': name, 'value': 'v' * 900_000} for name in names[:4]]}
         gateway.http(None, context)(200, 'POST', '/v1/batch/other?lww=true&timeout_ms=60000', batch)
 
-    work = [get_many, get_many, set_many, get_batch, put_batch] * 5
+    # A sanitizer makes the gateway too slow for the whole crowd, which the suite `memory` sends.
+    work = [get_many, get_many, set_many, get_batch, put_batch] * (1 if SANITIZED else 5)
     with concurrent.futures.ThreadPoolExecutor(len(work)) as pool:
         for each in [pool.submit(job) for job in work]:
             each.result()

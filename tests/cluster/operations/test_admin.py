@@ -249,6 +249,7 @@ def test_what_deploy_shows_and_alerts_on_exists(cluster):
     names = {'up'}  # Prometheus's own
     nodes = started(cluster, tls='optional', **Authority(cluster.directory).issue().settings)
     nodes[0].call('ping', {'backup_done': True})
+    nodes[0].call('ping', {'backup_failed': True})
     names |= exported(nodes) | exported_by_a_gateway(cluster, nodes)
     board = json.loads((ROOT / 'deploy/grafana-dashboard.json').read_text())
     queries = [target['expr'] for panel in board['panels'] for target in panel.get('targets', [])]
