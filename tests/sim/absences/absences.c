@@ -282,6 +282,35 @@ static bool take_back(struct sim_cluster *cluster, unsigned victim)
     return !cluster->checker.failed;
 }
 
+static bool is_doubted(const struct machine *machine)
+{
+    for (unsigned loop = 0; machine->running && loop < machine->loops; loop++) {
+        const struct repair *repair =
+            machine->parts[MACHINE_LOOP + loop].node->replica.votes.repair;
+
+        if (repair && repair_doubted(repair) > 0)
+            return true;
+    }
+    return false;
+}
+
+/* A node that has just started may still have to compare its data with all other owners. If one of
+ * those went away first, the planner would rightly refuse to give it up without `--force`. */
+static bool await_comparisons(struct sim_cluster *cluster)
+{
+    const uint64_t until_us = now_us(cluster) + 60 * SECOND_US;
+
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        while (cluster->driver.members >> i & 1 && is_doubted(&cluster->driver.machines[i])) {
+            if (now_us(cluster) > until_us)
+                checker_broken(&cluster->checker, 23, -1, "node %u does not compare its data", i);
+            if (cluster->checker.failed || !cluster_run(cluster, now_us(cluster) + STEP_US))
+                return false;
+        }
+    }
+    return true;
+}
+
 static bool first_absence(struct sim_cluster *cluster)
 {
     const unsigned victim = driver_pick(&cluster->absences.prng, cluster->driver.members);
@@ -311,7 +340,7 @@ bool absences_begin(struct sim_cluster *cluster)
         return true;
     absences->threatens = chance(cluster, 70);
     cluster->options.bursts = true; /* an absence lasts long, and slow clients are enough */
-    kept = cluster_quiet(cluster) && first_absence(cluster);
+    kept = cluster_quiet(cluster) && await_comparisons(cluster) && first_absence(cluster);
     cluster->options.bursts = bursts;
     if (kept && absences->victim < 0)
         draw_illness(cluster, driver_pick(&absences->prng, cluster->driver.members));
