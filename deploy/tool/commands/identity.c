@@ -99,7 +99,7 @@ enum exit_code tool_identity(struct tool *tool)
     const json_t *members, *lost;
 
     /* Here --force is meant for the tool. A node would refuse it as an option of `status`. */
-    tool->arguments.options.set &= ~(uint64_t)SHOAL_OPTION_FORCE;
+    tool->arguments.options.set &= ~(uint32_t)SHOAL_OPTION_FORCE;
     status = tool_ask(tool, SHOAL_STATUS);
     if (!status)
         return TOOL_ERROR;
