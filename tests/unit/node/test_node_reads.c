@@ -474,7 +474,7 @@ static void test_reads_that_wait_for_a_link_end_with_their_time_or_the_link(void
 
 static void test_a_fallback_that_has_fallen_silent_meanwhile_is_not_awaited(void **state)
 {
-    static const unsigned with_fallback[] = {0, 1, 3}, owners[] = {0, 1, 2};
+    static const unsigned with_fallback[] = {0, 1, 3}, all_owners[] = {0, 1, 2};
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
     uint32_t put, get;
@@ -485,7 +485,7 @@ static void test_a_fallback_that_has_fallen_silent_meanwhile_is_not_awaited(void
     (void)node_rig_put(&f->rig, 0, key, text("v"), NULL);
     node_rig_run(&f->rig, 500); /* in half a second more, the fallback counts as silent */
     f->rig.cut[1][0] = f->rig.cut[2][0] = true;
-    node_rig_key(&f->rig, owners, 3, 0, key);
+    node_rig_key(&f->rig, all_owners, 3, 0, key);
     put = node_rig_put(&f->rig, 0, key, text("v"), NULL);
     get = node_rig_get(&f->rig, 0, key, NULL);
     node_rig_run(&f->rig, 1300);
