@@ -15,7 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness.certificates import Authority, connect, replace, use_tls
 from harness.client_rules import CLIENTS
-from harness.cluster import SHOAL, SLOW_S, environment, free_port, refused, run, wait_until, wait_whole
+from harness.cluster import (SHOAL, SLOW_S, environment, free_port, patiently, refused, run, wait_until,
+                             wait_whole)
 
 sys.path.insert(0, str(CLIENTS / 'python'))
 shoal = importlib.import_module('shoal')
@@ -173,7 +174,7 @@ def test_a_renewal_must_not_lose_its_intermediate_authority(cluster):
         assert shown(node) == in_use
     for issuer, *chain in ((sibling, sibling), (root,), (upper, upper), (other_root, other_root), (root,)):
         in_use = install(issuer, *chain)
-        node.call('reload')
+        patiently(node.call, 'reload')
         assert shown(node) == in_use
 
 
@@ -184,7 +185,7 @@ def test_an_address_that_is_given_as_a_name_gets_a_warning(cluster):
     wait_until('it serves', node.serves)
     for names in 'IP:127.0.0.1,DNS:127.0.0.1', 'IP:127.0.0.1,DNS:192.0.2.7':
         replace(live, root.issue(names).joined())
-        node.call('reload')
+        patiently(node.call, 'reload')
     warned = re.findall(r'certificate-lacks-name name=(\S+) .*subjectAltName=IP:', node.log())
     assert warned[0] == '127.0.0.1' and set(warned[1:]) == {'192.0.2.7'}, node.log()
 
