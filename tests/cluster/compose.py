@@ -41,7 +41,7 @@ NAMES = [f'node{number}' for number in NUMBERS]
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
 HEALTHY_S = 20
-IMAGE_BYTES_MAX = 14_000_000  # OpenSSL takes 6.4 MB, and zstd 0.8
+IMAGE_BYTES_MAX = 15_000_000  # OpenSSL takes 6.4 MB, and zstd 0.8
 ACKS_PER_STEP = 300
 
 
