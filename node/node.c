@@ -259,6 +259,31 @@ static void end_turn(struct node *node, bool again)
         store_turn_end(node->replica.store, again, node->env.effects);
 }
 
+static void take_link_bytes(struct node *node, const struct event *event)
+{
+    peers_link_bytes(&node->peers, event->from, event->bytes);
+    if (replica_is_solo(&node->replica) && peers_reach_member(&node->peers))
+        replica_end_solo(&node->replica);
+}
+
+static void take_tls_figures(struct node *node, const struct event *event)
+{
+    assert(event->bytes.size == sizeof(node->env.tls));
+    memcpy(&node->env.tls, event->bytes.data, event->bytes.size);
+}
+
+/* A client that has only finished sending still reads its answers. */
+static void end_client(struct node *node, const struct event *event)
+{
+    if (event->kind == EVENT_CLIENT_FINISHED) {
+        waiting_hurry(&node->waiting, event->from);
+        clients_half_closed(&node->clients, event);
+    } else {
+        waiting_forget(&node->waiting, event->from);
+        clients_closed(&node->clients, event);
+    }
+}
+
 static void dispatch(struct node *node, const struct event *event)
 {
     switch (event->kind) {
@@ -278,20 +303,14 @@ static void dispatch(struct node *node, const struct event *event)
         receive_client_garbage(node, &event->address, event->bytes);
         break;
     case EVENT_CLIENT_FINISHED:
-        waiting_hurry(&node->waiting, event->from);
-        clients_half_closed(&node->clients, event);
-        break;
     case EVENT_CLIENT_CLOSED:
-        waiting_forget(&node->waiting, event->from);
-        clients_closed(&node->clients, event);
+        end_client(node, event);
         break;
     case EVENT_LINK_UP:
         peers_link_up(&node->peers, event);
         break;
     case EVENT_LINK_BYTES:
-        peers_link_bytes(&node->peers, event->from, event->bytes);
-        if (replica_is_solo(&node->replica) && peers_reach_member(&node->peers))
-            replica_end_solo(&node->replica);
+        take_link_bytes(node, event);
         break;
     case EVENT_LINK_DOWN:
         peers_link_down(&node->peers, event);
@@ -315,8 +334,7 @@ static void dispatch(struct node *node, const struct event *event)
         room_report(node);
         break;
     case EVENT_TLS:
-        assert(event->bytes.size == sizeof(node->env.tls));
-        memcpy(&node->env.tls, event->bytes.data, event->bytes.size);
+        take_tls_figures(node, event);
         break;
     case EVENT_KEYS:
     case EVENT_TOKENS:

@@ -47,6 +47,12 @@ static void forget_member(struct node *node, uint64_t id)
     peers_forget(&node->peers, id);
 }
 
+static void take_member(struct node *node, const struct note *note, struct bytes bytes)
+{
+    peers_member(&node->peers, cluster_update(&node->cluster, note, bytes));
+    peers_follow_layout(&node->peers);
+}
+
 void receive_control(struct node *node, const struct event *event)
 {
     struct bytes bytes;
@@ -63,8 +69,7 @@ void receive_control(struct node *node, const struct event *event)
         forget_member(node, note.id);
         break;
     case NOTE_MEMBER:
-        peers_member(&node->peers, cluster_update(&node->cluster, &note, bytes));
-        peers_follow_layout(&node->peers);
+        take_member(node, &note, bytes);
         break;
     case NOTE_EPOCH:
         take_epoch(node, bytes);

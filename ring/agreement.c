@@ -368,10 +368,11 @@ static bool is_confirmed(const struct agreement *agreement, const struct member_
         &epoch->from->members[layout_find(epoch->from, agreement->self)];
 
     /* A new member: too few established members remain to agree on a rival epoch. */
-    if (self->rev == epoch->number && epoch->number > 1)
+    if (self->rev == epoch->number && epoch->number > 1) {
         return counts->established_here > 0 &&
                (2 * counts->established_here >= counts->established ||
                 !counts->established_missing);
+    }
     if (counts->rival)
         return false;
     /* An earlier run may have been one epoch further. If a member wants no change, then that epoch

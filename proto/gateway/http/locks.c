@@ -198,8 +198,7 @@ void http_lock(struct http_request *request)
     else if (options->lease.size > 0)
         memcpy(lease, options->lease.data, options->lease.size);
     if (strspn(lease, "0123456789abcdef") != LEASE_SIZE)
-        HTTP_BAD(request,
-                 "this request needs ?lease= with the lease that the POST of this lock returned");
+        HTTP_BAD(request, "this request needs ?lease=, as the POST of this lock returned it");
     else if (!acquires &&
              (http_has_option(request, "wait_ms") || http_has_option(request, "holder")))
         HTTP_BAD(request, "a POST with a lease renews the lock, and takes no wait_ms or holder");

@@ -166,10 +166,11 @@ static void test_a_walk_that_removes_entries_misses_none(void **state)
     struct prng prng = {.state = 6};
 
     (void)state;
-    for (uint32_t i = 0; i < MODEL; i++)
+    for (uint32_t i = 0; i < MODEL; i++) {
         store_index_add(
             index,
             &(struct entry){.position = prng_next(&prng) >> 8, .fingerprint = i, .sizes = 8});
+    }
     for (struct entry *entry; (entry = store_index_next(index, &cursor));) {
         if (entry->fingerprint % 2) {
             store_index_remove(index, entry);
