@@ -185,13 +185,33 @@ static void test_a_missed_record_crosses_once_for_all_owners(void **state)
     assert_in_range(fetched_bytes(f), KEYS * BIG, KEYS * BIG * 11 / 10);
 }
 
+/* Whether the machine has finished a comparison with any owner in the first region. */
+static bool has_compared_far(struct fixture *f, unsigned machine, uint64_t since_ms)
+{
+    const struct node *node = node_of(f, machine);
+
+    for (unsigned i = 0; i < copies; i++) {
+        const int member = layout_find(node->cluster.layout, node_rig_id(i));
+        const struct tree_owner owner = {(unsigned)member, 0, 1};
+
+        if (repair_compared_ms(node->replica.votes.repair, owner) >= since_ms)
+            return true;
+    }
+    return false;
+}
+
 static void test_the_lag_ends_only_when_an_absent_owners_share_is_fetched_too(void **state)
 {
     enum { KEYS = 150 };
     struct fixture *f = form_regions(state, 2, 3, set_region);
+    uint64_t healed_ms;
 
     node_rig_kill(&f->rig, 5);
     miss_writes(f, KEYS);
+    healed_ms = f->rig.now_ms;
+    for (unsigned i = 0; i < 60000 && !has_compared_far(f, 3, healed_ms); i++)
+        node_rig_run(&f->rig, 1);
+    assert_int_equal(root_of(f, 3).count, KEYS);
     run_until_no_lag(f);
     assert_int_equal(root_of(f, 3).count, KEYS);
     assert_int_equal(root_of(f, 4).count, KEYS);
