@@ -60,7 +60,8 @@ class Authority(Certificate):
     def __init__(self, directory, parent=None, seconds=365 * DAY_S):
         super().__init__(directory)
         self.directory, self.parent = directory, parent
-        self.file.write_bytes(sign(self, parent, 'basicConstraints=critical,CA:TRUE', seconds))
+        extensions = 'basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign'
+        self.file.write_bytes(sign(self, parent, extensions, seconds))
 
     def issue(self, names='IP:127.0.0.1,DNS:localhost', days=90, seconds=None, purpose=None):
         made = Certificate(self.directory)
