@@ -78,7 +78,9 @@ def check_tidy(build, path, entry):
     stamp = build / 'lint' / seen.hexdigest()
     if stamp.exists():
         return True, ''
-    result = run(['clang-tidy-14', '--quiet', '-p', str(build), path])
+    # The static analyser takes more time than all other checks, and sanitizers watch each path of a test.
+    fewer = ['--checks=-clang-analyzer-*'] if path.startswith('tests/') else []
+    result = run(['clang-tidy-14', '--quiet', *fewer, '-p', str(build), path])
     if result.returncode == 0:
         stamp.touch()
     return result.returncode == 0, result.stdout or result.stderr
