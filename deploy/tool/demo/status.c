@@ -115,6 +115,21 @@ bool demo_wait_zone(struct demo *demo, unsigned zone)
     return ready;
 }
 
+/* The wiped node can be refilled before the others have dialled it again. Until they have, they
+ * refuse a write that needs all owners. */
+static bool wait_linked_to_wiped(struct demo *demo, uint64_t begun_us)
+{
+    for (unsigned node = 0; node < DEMO_NODES;) {
+        json_auto_t *status = ask_status(demo, node);
+
+        if (report_of(demo, status, DEMO_WIPED))
+            node++;
+        else if (!wait_a_moment(demo, begun_us, "a node does not reach the wiped node"))
+            return false;
+    }
+    return true;
+}
+
 bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
 {
     char line[DEMO_TEXT_SIZE] = "", shown[DEMO_TEXT_SIZE] = "";
@@ -136,7 +151,7 @@ bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
             demo->refilled_us = shoal_now_us() - begun_us;
         demo->refilled_keys = (uint64_t)keys;
     } while (!demo->refilled_us && wait_a_moment(demo, begun_us, "the wiped node stays behind"));
-    return demo->refilled_us > 0;
+    return demo->refilled_us > 0 && wait_linked_to_wiped(demo, begun_us);
 }
 
 /* How many partitions each member owns, from the packed table. */
