@@ -199,13 +199,16 @@ static void aim_at_goals(struct epoch *next, struct table *table, const struct e
     next->to = TAKE(to);
 }
 
-/* An entry ends when its member's return is complete, or when another node has taken its name. */
+/* An entry ends when its member's return is complete, when another node has taken its name, or when
+ * its region is gone. The member could never be admitted then, and would wait for ever. */
 static void keep_given_up(struct epoch *next, const struct table *table)
 {
     for (unsigned i = 0; i < table->given_up.count; i++) {
         const struct given_up_member *member = &table->given_up.at[i];
         const int row = table_find_name(table, member->name);
 
+        if (table_find_region(table, member->region) < 0)
+            continue;
         if (row < 0 || (table->rows[row].member.id == member->id && next->stage != EPOCH_STABLE))
             given_up_add(&next->given_up, member);
     }

@@ -46,6 +46,7 @@ void given_up_encode(const struct given_up *list, struct buffer *buffer)
         buffer_append_u32(buffer, list->at[i].weight);
         buffer_append_text(buffer, list->at[i].name);
         buffer_append_text(buffer, list->at[i].zone);
+        buffer_append_text(buffer, list->at[i].region);
     }
 }
 
@@ -65,6 +66,7 @@ void given_up_read(struct reader *reader, struct given_up *list)
         member.weight = reader_u32(reader);
         reader_text(reader, member.name, NODE_NAME_SIZE_MAX);
         reader_text(reader, member.zone, ZONE_SIZE_MAX);
+        reader_text(reader, member.region, REGION_NAME_SIZE_MAX);
         reader->failed |= member.id == 0 || given_up_find(list, member.id);
         list->at[list->count++] = member;
     }

@@ -15,9 +15,11 @@ struct given_up_member {
     uint32_t weight;
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
+    char region[REGION_NAME_SIZE_MAX + 1];
 };
 
-/* All zeroes is the empty list. An entry stays until its member's return is complete. */
+/* All zeroes is the empty list. An entry stays until its member's return is complete, or until an
+ * operator has removed the member or its region. */
 struct given_up {
     unsigned count;
     struct given_up_member at[GIVEN_UP_MAX]; /* the oldest first */

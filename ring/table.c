@@ -109,6 +109,7 @@ static void await_return(struct table *table, const struct table_row *row, uint6
 
     memcpy(member.name, row->member.name, sizeof(member.name));
     memcpy(member.zone, row->goal.zone, sizeof(member.zone));
+    memcpy(member.region, table->regions[row->member.region].name, sizeof(member.region));
     given_up_add(&table->given_up, &member);
 }
 

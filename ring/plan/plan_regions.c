@@ -222,6 +222,23 @@ static void set_copies(struct planner *planner, unsigned region)
     want_copies(planner, command->region, command->copies);
 }
 
+/* A member that was given up goes with its region, and so do the writes that only it has. */
+static void check_none_awaited(struct planner *planner, const char *region)
+{
+    const struct given_up *list = &planner->table->given_up;
+
+    for (unsigned i = 0; i < list->count; i++) {
+        const char *name = list->at[i].name;
+
+        if (strcmp(list->at[i].region, region) == 0 && planner_awaited(planner, name)) {
+            planner_refuse(planner,
+                           "%s was given up, and may have writes that no other node has: start it "
+                           "and wait for its return, or first run `shoal remove --lost %s`",
+                           name, name);
+        }
+    }
+}
+
 static void remove_region(struct planner *planner, unsigned region)
 {
     const struct plan_command *command = planner->command;
@@ -231,6 +248,8 @@ static void remove_region(struct planner *planner, unsigned region)
         planner_refuse(planner, "no other region has the data and is to keep it: add one first, "
                                 "and wait until it serves");
     }
+    if (!command->lost)
+        check_none_awaited(planner, planner->table->regions[region].name);
     for (unsigned i = 0; i < planner->table->count; i++) {
         const struct table_row *row = &planner->table->rows[i];
         const uint64_t id = row->member.id;

@@ -370,6 +370,45 @@ static void test_a_node_is_not_added_to_a_region_that_is_being_removed(void **st
     assert_int_equal(f.epoch->to->region_count, 1);
 }
 
+static void give_up_automatically(struct fixture *f, unsigned node)
+{
+    f->dead |= 1U << node;
+    changes_add(&f->wanted,
+                &(struct change){.rev = 1, .kind = CHANGE_REMOVE, .id = node + 1, .value = 1});
+}
+
+static void test_removing_a_region_waits_for_its_member_that_was_given_up(void **state)
+{
+    FIXTURE;
+
+    (void)state;
+    add_region(&f, "us", 3, "efgh");
+    add_region(&f, "ap", 1, "j");
+    give_up_automatically(&f, F);
+    complete(&f);
+    assert_accepted(ask(&f, REMOVE("ap"), "", 0));
+    complete(&f);
+    assert_true(epoch_awaits_return(f.epoch, F + 1));
+    assert_says(ask(&f, REMOVE("us"), "", FORCE), "first run `shoal remove --lost f`");
+    assert_accepted(ask(&f, MEMBERS(PLAN_REMOVE), "f", LOST));
+    assert_accepted(ask(&f, REMOVE("us"), "", 0));
+}
+
+static void test_a_member_that_was_given_up_stays_out_when_its_region_is_gone(void **state)
+{
+    FIXTURE;
+
+    (void)state;
+    add_region(&f, "us", 3, "efgh");
+    add_region(&f, "ap", 2, "jkl");
+    give_up_automatically(&f, F);
+    complete(&f);
+    f.dead |= bits_of("egh");
+    assert_accepted(ask(&f, REMOVE("us"), "", LOST | FORCE));
+    complete(&f);
+    assert_int_equal(f.epoch->given_up.count, 0);
+}
+
 static void test_forced_drains_keep_an_owner_where_the_data_is(void **state)
 {
     FIXTURE;
@@ -503,6 +542,8 @@ int main(void)
         TEST(test_any_set_of_changes_gives_a_valid_epoch),
         TEST(test_a_full_member_passes_its_partitions_only_to_its_region),
         TEST(test_cut_or_changed_bytes_of_a_layout_are_refused),
+        TEST(test_removing_a_region_waits_for_its_member_that_was_given_up),
+        TEST(test_a_member_that_was_given_up_stays_out_when_its_region_is_gone),
         TEST(test_forced_drains_keep_an_owner_where_the_data_is),
         TEST(test_each_member_has_a_region_and_each_region_a_member),
     };
