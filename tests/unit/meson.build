@@ -16,9 +16,9 @@ unit_tests += {
 foreach name : [
   'empty_context', 'item_hashes', 'lanes', 'last_copy', 'listing', 'loops', 'node', 'node_auth',
   'node_damage', 'node_disk', 'node_expiry', 'node_forming', 'node_keys', 'node_memory',
-  'node_moves', 'node_reads', 'node_repair', 'node_retry', 'node_room', 'register_records',
-  'register_requests', 'repair_status', 'split_retry', 'store_files', 'trust', 'data_types',
-  'type_limits']
+  'node_moves', 'node_reads', 'node_repair', 'node_retry', 'node_return', 'node_room',
+  'register_records', 'register_requests', 'repair_status', 'split_retry', 'store_files', 'trust',
+  'data_types', 'type_limits']
   unit_tests += {'node/' + name: node_rig_dep}
 endforeach
 foreach name : ['region_requests', 'region_repair', 'region_moves', 'region_memory',
