@@ -7,10 +7,12 @@ import itertools
 import os
 import re
 import sys
+import time
 
 import msgpack
 from clients import test_libshoal, test_node_client
 from clients.test_python_client import shoal
+from faults.test_give_up import wait_advice
 from harness import last_release, register_history, soak_faults
 from harness.backups import Backups
 from harness.changes import command, filled, repeating
@@ -18,6 +20,7 @@ from harness.cluster import SHOALD, Skipped, patiently, refused, run, wait_until
 from harness.cluster import shoal as tool
 from harness.gateway import uuid7
 from harness.regions import found, lag_ms
+from harness.soak_absences import FAST, given_up, wait_given_up, wait_returned
 from operations.test_admin import with_admin
 from operations.test_reload import differing, reload
 from operations.test_verdict import answer_of
@@ -275,6 +278,27 @@ def test_a_wiped_node_catches_up_from_the_other_version(cluster):
         assert (answer['value'], answer['version']) == (b'v', version)
         others[1].stop()
         check_reads(wiped, reads, r=1)
+
+
+def test_a_member_is_given_up_only_when_the_last_old_one_is_upgraded(cluster):
+    first, second, old, victim = nodes = cluster.add_group('abcd', **FAST, partitions=16, loops=1)
+    old.program = old_tree() / 'build' / last_release.SHOALD
+    del old.settings['give_up_after']
+    soak_faults.wait_recovered([node.start() for node in nodes])
+    victim.stop()
+    overdue = time.monotonic() + 2.5  # twice the time after which new members would give it up
+    for node in first, second:
+        wait_advice(node, 'd does not answer, and cannot be given up automatically: '
+                          'c is not known to run 0.5 or later')
+    assert 'c is not known to run 0.5 or later' in command(first, 'status')
+    wait_until('its removal is overdue', lambda: given_up(first) or time.monotonic() > overdue)
+    assert 'give-up-blocked name=d' in first.log() and not given_up(first)
+    old.stop()
+    old.program = SHOALD
+    old.settings.update(FAST)
+    old.start()
+    wait_given_up(victim, [first, second, old])
+    wait_returned(victim.start(), nodes)
 
 
 def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluster):
