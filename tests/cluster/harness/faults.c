@@ -39,6 +39,7 @@ static struct controls {
     int64_t lookups_stale; /* so many of the next lookups of pod.test give 127.0.0.2 */
     int64_t only_port;   /* not 0: sockets with another local port cannot send, without io_uring */
     int64_t writes_fail; /* not 0: each pwrite is EIO */
+    int64_t fsyncs_fail; /* not 0: each fsync is EIO, so no small file can be replaced */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -84,6 +85,10 @@ int fdatasync(int fd)
 int fsync(int fd)
 {
     wait_for_disk(false);
+    if (controls && __atomic_load_n(&controls->fsyncs_fail, __ATOMIC_RELAXED)) {
+        errno = EIO;
+        return -1;
+    }
     return (int)syscall(SYS_fsync, fd);
 }
 

@@ -99,8 +99,31 @@ class Absence:
         yield from self.last()
         self.victim.faults.only_port = 0
 
+    def bad_log(self):
+        """The node cannot write its log, and stays up."""
+        faults = self.victim.faults
+        faults.writes_fail, faults.syncs_fail = 1, sys.maxsize
+        yield from self.last()
+        faults.writes_fail = faults.syncs_fail = 0
 
-AILMENTS = ['cut', 'kill', 'crash', 'pause']
+    def bad_disk(self):
+        """The node cannot replace its small files either. That ends the process, and a supervisor
+        starts it again."""
+        self.victim.faults.fsyncs_fail = 1
+        for _ in self.bad_log():
+            self.supervise()
+            yield
+        self.victim.faults.fsyncs_fail = 0
+        wait_until(f'{self.victim.name} serves', lambda: self.supervise() or self.victim.serves(), PATIENCE_S)
+
+    def supervise(self):
+        if not self.victim.running():
+            assert self.victim.wait_ended() == 1, self.victim.log_end()
+            self.victim.drop_client()
+            self.victim.start()
+
+
+AILMENTS = ['cut', 'kill', 'crash', 'pause', 'bad_log', 'bad_disk']
 
 
 def count_purged(others):
