@@ -191,7 +191,7 @@ static void on_last_signal(int number)
 }
 
 /* From now on any thread may hang in a system call, this one too. A second signal or a timeout
- * still ends the process. */
+ * still ends the process. With 0 seconds there is no timeout. */
 static void end_by_force(struct control_loop *loop, unsigned seconds)
 {
     ev_signal_stop(loop->ev, &loop->terminate);
@@ -310,7 +310,8 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     ev_signal_start(loop->ev, &loop->hangup);
     control_loop_hold_hangup(false);
     (void)ev_run(loop->ev, 0);
-    end_by_force(loop, LEAVE_S);
+    /* A restart waits for a disk that hangs, because the node may have no supervisor. */
+    end_by_force(loop, loop->exit_code == CONTROL_LOOP_RESTART ? 0 : LEAVE_S);
     if (loop->ended)
         control_loop_tell(loop, &(struct mail){.kind = MAIL_END});
     return loop->exit_code;

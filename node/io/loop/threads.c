@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum { HANG_CHECK_S = 5, HUNG_CHECKS = DISK_HUNG_MS / 1000 / HANG_CHECK_S };
 
@@ -60,6 +61,11 @@ static int start_all(struct threads *threads, char *ret_error)
     return 0;
 }
 
+static void log_hung_loop(unsigned loop)
+{
+    log_write(LOG_ERROR, "loop-hangs loop=%u hint=\"it probably waits for the disk\"", loop);
+}
+
 /* A loop that hangs in a write cannot say so, and gossip would call its node well for ever. This
  * counts checks instead of seconds, so that a pause of the whole process is no hang. */
 static void on_hang_check(struct ev_loop *ev, ev_timer *timer, int events)
@@ -76,7 +82,7 @@ static void on_hang_check(struct ev_loop *ev, ev_timer *timer, int events)
         thread->still_checks = turned_us == thread->seen_turned_us ? thread->still_checks + 1 : 0;
         thread->seen_turned_us = turned_us;
         if (thread->still_checks == HUNG_CHECKS)
-            log_write(LOG_ERROR, "loop-hangs loop=%u hint=\"it probably waits for the disk\"", i);
+            log_hung_loop(i);
         hangs |= thread->still_checks >= HUNG_CHECKS;
     }
     control_note_hung_loop(threads->control, hangs);
@@ -93,12 +99,23 @@ static int run_control(struct threads *threads)
     return r;
 }
 
+/* The control has ended, so on_hang_check no longer reports a loop that hangs. */
+static void join_loop(const struct thread *thread, unsigned loop)
+{
+    const struct timespec until = {.tv_sec = time(NULL) + HANG_CHECK_S};
+
+    if (pthread_timedjoin_np(thread->id, NULL, &until) != ETIMEDOUT)
+        return;
+    log_hung_loop(loop);
+    (void)pthread_join(thread->id, NULL);
+}
+
 static int join_all(struct threads *threads)
 {
     int exit_code = 0;
 
     for (unsigned i = 0; i < threads->count; i++) {
-        (void)pthread_join(threads->all[i]->id, NULL);
+        join_loop(threads->all[i], i);
         exit_code = threads->all[i]->exit_code ? threads->all[i]->exit_code : exit_code;
     }
     return exit_code;

@@ -23,6 +23,7 @@ FAST = {'segment_bytes': '1 MiB', 'epoch_ms': 200, 'purge_delay': '500 ms', 'giv
         'io_uring': False}  # faults.c cannot cut a node off that uses io_uring
 ALONE = {'w': 1, 'pw': 0, 'timeout_ms': 20000}
 PATIENCE_S = 90.
+HANG_MS = 35000
 
 
 def given_up(node):
@@ -116,6 +117,12 @@ class Absence:
         self.victim.faults.fsyncs_fail = 0
         wait_until(f'{self.victim.name} serves', lambda: self.supervise() or self.victim.serves(), PATIENCE_S)
 
+    def hang(self):
+        """The event loop is stuck in a write for longer than a node may take to stop."""
+        self.victim.faults.write_ms = HANG_MS
+        yield from self.last()
+        self.victim.faults.write_ms = 0
+
     def supervise(self):
         if not self.victim.running():
             assert self.victim.wait_ended() == 1, self.victim.log_end()
@@ -124,6 +131,7 @@ class Absence:
 
 
 AILMENTS = ['cut', 'kill', 'crash', 'pause', 'bad_log', 'bad_disk']
+LONG_AILMENTS = ['hang']  # only for a soak of a minute or more
 
 
 def count_purged(others):
@@ -194,7 +202,8 @@ def soak(cluster, seconds, key_count):
         patiently(nodes[0].call, 'put', BUCKET, key.name, *key.must, {'w': 'all', 'pw': 'all'})
     shared, registers = list(keys), register_history.Registers(nodes[0])
     end, counts = time.monotonic() + seconds, collections.Counter()
-    for ailment in itertools.chain.from_iterable(iter(lambda: random.sample(AILMENTS, len(AILMENTS)), None)):
+    ailments = AILMENTS + (LONG_AILMENTS if seconds >= 60 else [])
+    for ailment in itertools.chain.from_iterable(iter(lambda: random.sample(ailments, len(ailments)), None)):
         counts['writes'] += one_round(nodes, keys, shared, registers, ailment)
         counts[ailment] += 1
         if time.monotonic() > end:
