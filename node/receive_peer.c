@@ -263,6 +263,10 @@ static void on_request(struct node *node, const struct arrival *arrival, uint64_
     const struct message *request = arrival->message;
     struct message foreign;
 
+    /* A late hello or refusal is ignored. Above all it is no contact with a member, which would end
+     * the solo writes: a member that has given this node up may dial it, and then refuse it. */
+    if (!handlers[request->kind].serve)
+        return;
     if (replica_is_solo(&node->replica) && arrival->from_member && !(arrival->link & LOCAL_LINK))
         replica_end_solo(&node->replica);
     if (request->epoch && hold_for_epoch(node, arrival->link, request, since_ms))
@@ -272,8 +276,7 @@ static void on_request(struct node *node, const struct arrival *arrival, uint64_
         foreign.cluster_id = 0;
         request = &foreign;
     }
-    if (handlers[request->kind].serve) /* a late hello or refusal is ignored */
-        handlers[request->kind].serve(node, arrival->link, request);
+    handlers[request->kind].serve(node, arrival->link, request);
 }
 
 void receive_peer_held(struct node *node)
