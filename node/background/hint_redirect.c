@@ -25,20 +25,28 @@ static bool is_misdirected(const struct background *background, const struct sto
     return false;
 }
 
-/* The new owners are enough. If the change is cancelled, they hand over what they got. */
+/* The new owners are enough. If the change is cancelled, they hand over what they got.
+ *
+ * A node that is rescuing its writes leaves itself out. It takes no records until its old store is
+ * gone, and that waits for the hints. It then fetches the record with its partitions. */
 void hint_direct_to_owners(const struct background *background, struct store_record *hint)
 {
     const struct layout *layout = background->cluster->epoch->to;
     struct preflist list;
-    const uint16_t *owners = list.member;
+    const bool rescues = background->rescue.stage != RESCUE_DONE;
 
     static_assert((int)LAYOUT_OWNERS_MAX <= (int)STORE_TARGETS_MAX, "a hint can name all owners");
     cluster_home_owners(background->cluster, background->cluster->epoch, hint->key.partition,
                         &list);
     hint->target_count = 0;
-    for (unsigned i = 0; i < list.owner_count; i++)
-        if (!layout->members[owners[i]].removed)
-            hint->targets[hint->target_count++] = layout->members[owners[i]].id;
+    for (unsigned i = 0; i < list.owner_count; i++) {
+        const struct layout_member *owner = &layout->members[list.member[i]];
+        const bool is_left_out =
+            rescues && owner->id == background->env->config.node_id && list.owner_count > 1;
+
+        if (!owner->removed && !is_left_out)
+            hint->targets[hint->target_count++] = owner->id;
+    }
 }
 
 /* If the write is refused, the next pass tries again. */

@@ -62,6 +62,14 @@ static bool is_returning(const struct background *background)
            self_in_epoch(background)->rev == cluster->epoch->number;
 }
 
+/* A hint names this node only if its key has no other owner, and then waits for the old store. */
+static bool is_delivered(const struct background *background)
+{
+    const struct store *store = background->replica->store;
+
+    return store_hints_count(store, 0) == store_hints_count(store, background->env->config.node_id);
+}
+
 enum old_store_work rescue_work(const struct background *background)
 {
     const struct rescue *rescue = &background->rescue;
@@ -77,20 +85,7 @@ enum old_store_work rescue_work(const struct background *background)
     if (rescue->stage == RESCUE_READING)
         return store.hints < HINTS_MAX && store.hint_bytes < HINT_BYTES_MAX ? OLD_STORE_READ
                                                                             : OLD_STORE_WAIT;
-    return rescue->count == 0 || store.hints == 0 ? OLD_STORE_DELETE : OLD_STORE_WAIT;
-}
-
-/* This node is left out. It may have no room until the old store is gone, and then fetches the
- * record with its partitions. */
-static void direct_to_others(const struct background *background, struct store_record *hint)
-{
-    unsigned kept = 0;
-
-    hint_direct_to_owners(background, hint);
-    for (unsigned i = 0; i < hint->target_count; i++)
-        if (hint->targets[i] != background->env->config.node_id)
-            hint->targets[kept++] = hint->targets[i];
-    hint->target_count = MAX(kept, MIN(hint->target_count, 1U));
+    return rescue->count == 0 || is_delivered(background) ? OLD_STORE_DELETE : OLD_STORE_WAIT;
 }
 
 static bool store_hint(struct background *background, const struct rescued_record *record,
@@ -107,7 +102,7 @@ static bool store_hint(struct background *background, const struct rescued_recor
         object_join(&object, &present);
         hint.mint = found->mint;
     }
-    direct_to_others(background, &hint);
+    hint_direct_to_owners(background, &hint);
     if (hint.target_count == 0 || !object_fits(&object))
         return false;
     if (object.typed)
