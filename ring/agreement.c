@@ -361,6 +361,24 @@ static void follow(struct agreement *agreement, const struct announcement *ahead
         advance(agreement, &(struct changes){0});
 }
 
+/* While this node was given up, operators may have replaced all members that it knows. It then
+ * takes the word of a newer member. A cluster of fewer than three gives nobody up, so such a node
+ * belongs to a part that was split off by force, and keeps its data. Returns the epoch's number, or
+ * 0. */
+static uint64_t recalled_in(const struct agreement *agreement, const struct member_counts *counts)
+{
+    const struct epoch *epoch = agreement->epoch;
+
+    for (unsigned i = 0; counts->members >= 2 && i < agreement->heard_count; i++) {
+        const struct heard *peer = &agreement->heard[i];
+
+        if (peer->said.flags & ANNOUNCES_RETURN && peer->said.cluster == epoch->cluster &&
+            peer->said.number > epoch->number + 1 && layout_find(epoch->from, peer->id) < 0)
+            return peer->said.number;
+    }
+    return 0;
+}
+
 static bool is_confirmed(const struct agreement *agreement, const struct member_counts *counts)
 {
     const struct epoch *epoch = agreement->epoch;
@@ -401,6 +419,9 @@ void agreement_step(struct agreement *agreement)
     if (!agreement->epoch || agreement->removed_in)
         return;
     counts = count_members(agreement);
+    agreement->removed_in = recalled_in(agreement, &counts);
+    if (agreement->removed_in)
+        return;
     if (!agreement->certain) {
         agreement->certain = !ahead && is_confirmed(agreement, &counts);
         return;

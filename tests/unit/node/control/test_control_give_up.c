@@ -186,6 +186,26 @@ static void test_a_member_that_an_operator_has_removed_stays_out(void **state)
     assert_true(rig->machines[D].stays_out && rig->machines[E].stays_out);
 }
 
+static void test_a_member_returns_although_all_that_it_knows_were_replaced(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 3);
+
+    lose(rig, C);
+    run_threatened(rig, LONG_MS);
+    assert_false(is_member(rig, C));
+    start(rig, D);
+    start(rig, E);
+    ask(rig, RPC_ADD, "n3 n4", 0);
+    ask(rig, RPC_REMOVE, "n0 n1", RPC_OPTION_FORCE);
+    control_rig_run(rig, DEAD_MS);
+    lose(rig, A);
+    lose(rig, B);
+    assert_true(is_settled(rig, AT(D) | AT(E)));
+    control_rig_start(rig, C, AT(D));
+    control_rig_run(rig, LONG_MS);
+    assert_true(is_settled(rig, AT(C) | AT(D) | AT(E)));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -200,6 +220,7 @@ int main(void)
         TEST(test_a_member_that_keeps_crashing_is_out_until_it_runs_steadily),
         TEST(test_the_starts_of_a_return_count_as_no_crash_loop),
         TEST(test_a_member_that_an_operator_has_removed_stays_out),
+        TEST(test_a_member_returns_although_all_that_it_knows_were_replaced),
     };
 
     if (hash_start() < 0)
