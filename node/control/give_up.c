@@ -107,10 +107,15 @@ static struct absence own_absence(struct control *control, const struct survey *
 static struct absence absence_at(const struct control *control, uint64_t id)
 {
     const struct announcement *said = agreement_heard(&control->agreement, id);
+    struct absence absence = said ? said->absence : (struct absence){0};
 
     if (id == control->config.node_id)
         return control->give_up.absence;
-    return said && said->digest == control->epoch->digest ? said->absence : (struct absence){0};
+    /* A word from another epoch confirms nothing. Its urgency still counts, or the outlook would
+     * change twice whenever an epoch ends. */
+    if (said && said->digest != control->epoch->digest)
+        absence.flags &= ABSENCE_URGENT;
+    return absence;
 }
 
 static void count_votes(const struct control *control, struct survey *survey)
