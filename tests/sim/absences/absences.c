@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/control/machine.h"
 #include "node/machine.h"
 #include "tests/sim/world/cluster.h"
 
@@ -295,31 +294,16 @@ static bool is_doubted(const struct machine *machine)
     return false;
 }
 
-static bool sees_crash_loop(const struct machine *machine)
-{
-    const struct control *control = machine->parts[MACHINE_CONTROL].control;
-
-    for (unsigned i = 0; machine->running && i < control->give_up.watch_count; i++)
-        if (member_keeps_crashing(&control->give_up.watches[i]))
-            return true;
-    return false;
-}
-
-/* The outcome of the first absence is certain only if the troubles of the cluster's start are over.
- * A node that has just started may still have to compare its data with all other owners. If one of
- * those went away first, the planner would rightly refuse to give it up without `--force`. And a
- * node that has started three times counts as away already, until it has run steadily. */
-static bool await_health(struct sim_cluster *cluster)
+/* A node that has just started may still have to compare its data with all other owners. If one of
+ * those went away first, the planner would rightly refuse to give it up without `--force`. */
+static bool await_comparisons(struct sim_cluster *cluster)
 {
     const uint64_t until_us = now_us(cluster) + 60 * SECOND_US;
 
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        const struct machine *machine = &cluster->driver.machines[i];
-
-        while (cluster->driver.members >> i & 1 &&
-               (is_doubted(machine) || sees_crash_loop(machine))) {
+        while (cluster->driver.members >> i & 1 && is_doubted(&cluster->driver.machines[i])) {
             if (now_us(cluster) > until_us)
-                checker_broken(&cluster->checker, 23, -1, "node %u does not become healthy", i);
+                checker_broken(&cluster->checker, 23, -1, "node %u does not compare its data", i);
             if (cluster->checker.failed || !cluster_run(cluster, now_us(cluster) + STEP_US))
                 return false;
         }
@@ -356,7 +340,7 @@ bool absences_begin(struct sim_cluster *cluster)
         return true;
     absences->threatens = chance(cluster, 70);
     cluster->options.bursts = true; /* an absence lasts long, and slow clients are enough */
-    kept = cluster_quiet(cluster) && await_health(cluster) && first_absence(cluster);
+    kept = cluster_quiet(cluster) && await_comparisons(cluster) && first_absence(cluster);
     cluster->options.bursts = bursts;
     if (kept && absences->victim < 0)
         draw_illness(cluster, driver_pick(&absences->prng, cluster->driver.members));

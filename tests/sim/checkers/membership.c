@@ -380,6 +380,8 @@ static const char *unfinished_on(const struct machine *machine, const struct epo
         return "a change is still wanted";
     if (epoch->goals[layout_find(epoch->from, machine->id)].leaving)
         return "a drained member has not left";
+    if (machine->parts[MACHINE_CONTROL].control->give_up.outlook.state != GIVE_UP_NOBODY)
+        return "a member still counts as away";
     for (unsigned loop = 0; loop < machine->loops; loop++) {
         const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
 
