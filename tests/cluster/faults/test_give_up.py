@@ -90,6 +90,45 @@ def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_delet
     wait_until('no warning is left', lambda: not any(node.status()['advice'] for node in nodes))
 
 
+def test_a_rescued_write_escapes_a_later_one_only_as_the_guarantees_say(cluster):
+    """A client reads at the member that is cut off, and writes with that context at another one."""
+    *others, victim = nodes = cluster.add_group('abcd', **FAST)
+    victim.faults, first = Faults(victim), nodes[0]
+    for node in nodes:
+        node.start()
+    wait_recovered(nodes)
+    plain, lww, counter, elements = (owned_by(victim, name) for name in ('plain', 'lww', 'counter', 'set'))
+    cut_off(victim)
+    patiently(victim.call, 'put', 'b', plain, b'alone', ALONE)
+    patiently(victim.call, 'put', 'b', lww, b'alone', {**ALONE, 'lww': True})
+    patiently(victim.call, 'change', 'b', counter, 'counter', {'add': 5}, ALONE)
+    patiently(victim.call, 'change', 'b', elements, 'set', {'add': [b'alone']}, ALONE)
+
+    def read(node, key, options):
+        return patiently(node.call, 'get', 'b', key, {**options, 'typed': True})
+
+    def delete(key, context):
+        patiently(first.call, 'delete', 'b', key, {**ALL, 'context': context})
+    contexts = {key: read(victim, key, READ_ALONE)['context'] for key in (plain, counter, elements)}
+    wait_given_up(victim, others)
+    command(first, 'status --wait')
+    delete(plain, contexts[plain])
+    delete(elements, contexts[elements])
+    patiently(first.call, 'put', 'b', lww, b'later', {**ALL, 'lww': True})
+    patiently(first.call, 'delete', 'b', lww, {**ALL, 'lww': True})
+    wait_until('the tombstones are purged', lambda: not any(node.status()['keys'] for node in others))
+
+    victim.faults.only_port = 0
+    wait_returned(victim, nodes)
+    delete(counter, contexts[counter])
+    assert read(first, plain, READ_ALL)['values'] == read(first, lww, READ_ALL)['values'] == [b'alone']
+    assert read(first, elements, READ_ALL)['elements'] == [b'alone']
+    assert read(first, counter, READ_ALL)['value'] == 5
+    for key in plain, counter, elements:  # a context from after the return covers them
+        delete(key, read(first, key, READ_ALL)['context'])
+        assert read(first, key, READ_ALL)['values'] == []
+
+
 def test_a_member_that_is_back_in_time_passes_its_own_writes_on_and_takes_all_writes_again(cluster):
     first, _, victim = nodes = cluster.add_group('abc', io_uring=False)
     victim.faults = Faults(victim)

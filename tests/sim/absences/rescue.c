@@ -10,8 +10,9 @@ static struct bytes read_sized(struct reader *reader)
     return reader_bytes(reader, reader_u32(reader));
 }
 
-/* The exception of the guarantees: a client has read the value at this node, and has replaced it
- * elsewhere. It holds only for `w: 1`, and only if no other owner has ever had the value. */
+/* The exception of the guarantees: a client has read the value at this node and has replaced it
+ * elsewhere, and a purge has erased that since. It holds only for `w: 1`, and only if no other
+ * owner has ever had the value. */
 static void note_value(struct sim_cluster *cluster, unsigned machine, unsigned key, struct dot dot)
 {
     struct ledger *ledger = &cluster->checker.ledger;
@@ -24,7 +25,7 @@ static void note_value(struct sim_cluster *cluster, unsigned machine, unsigned k
         checker_broken(&cluster->checker, 23, (int)key, "a write with w > 1 is rescued");
     if (mint->owned & ~(1U << machine))
         return;
-    value->rescued = true;
+    value->rescued_past_us = ledger->key[key].purged_us;
     mint->purged = false;
 }
 

@@ -22,9 +22,9 @@ bool checker_shown(struct checker *checker, const struct op *op)
         for (unsigned j = 0; j < op->shown_count; j++) {
             const struct op *other = &ledger->ops[ledger->values[op->shown[j]].op];
 
-            if (i == j ||
-                (op->shown[j] != value && (ledger->values[value].rescued || !other->has_context ||
-                                           !ledger_covers(ledger, &other->context, value))))
+            if (i == j || (op->shown[j] != value &&
+                           (!other->has_context || ledger_outlives_purge(ledger, value, other) ||
+                            !ledger_covers(ledger, &other->context, value))))
                 continue;
             checker_broken(checker, 3, (int)op->key,
                            op->shown[j] == value ? "value %u is shown twice"
@@ -217,7 +217,8 @@ static void check_last_write(struct checker *checker, const struct op *read)
 
     if (!write || read->head || write->begin_us < clocks_us)
         return;
-    if (shown->rescued && write->kind != OP_PUT) /* the exception of the guarantees */
+    if (read->shown_count > 0 && ledger_emptied_since(ledger, read->key, write->begin_us) &&
+        ledger_outlives_purge(ledger, read->shown[0], write))
         return;
     since_us = write->begin_us - clocks_us;
     checker->overlaps_checked++;

@@ -89,7 +89,8 @@ static void check_replaced(struct checker *checker, const struct op *op,
     for (unsigned i = 0; i < joined->version_count; i++) {
         unsigned value = ledger_value_find(&checker->ledger, joined->versions[i].value);
 
-        if (value == 0 || value == op->value || checker->ledger.values[value].rescued ||
+        if (value == 0 || value == op->value ||
+            ledger_outlives_purge(&checker->ledger, value, op) ||
             !(ledger_covers(&checker->ledger, &op->context, value) ||
               covers_twin(checker, &op->context, value, &joined->versions[i].request_id)))
             continue;
@@ -112,8 +113,9 @@ static void check_siblings(struct checker *checker, unsigned key, const struct o
             unsigned b = ledger_value_find(ledger, joined->versions[j].value);
             const struct op *later = &ledger->ops[ledger->values[b].op];
 
-            if (a == 0 || b == 0 || a == b || !later->has_context || ledger->values[a].rescued ||
-                ledger->values[b].rescued || !ledger_covers(ledger, &later->context, a))
+            if (a == 0 || b == 0 || a == b || !later->has_context ||
+                ledger_outlives_purge(ledger, a, later) ||
+                !ledger_covers(ledger, &later->context, a))
                 continue;
             checker_broken(checker, 3, (int)key, "value %u lives beside %u, which replaces it", a,
                            b);

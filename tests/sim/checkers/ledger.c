@@ -197,6 +197,11 @@ bool ledger_emptied_since(const struct ledger *ledger, unsigned key, uint64_t si
     return ledger->key[key].emptying.open > 0 || ledger->key[key].emptying.latest_us >= since_us;
 }
 
+bool ledger_outlives_purge(const struct ledger *ledger, unsigned value, const struct op *write)
+{
+    return write->begin_us < ledger->values[value].rescued_past_us;
+}
+
 bool ledger_still_due(const struct op *write)
 {
     return !write->lost_silently && __builtin_popcount(write->wiped) < write->owners;

@@ -93,7 +93,9 @@ struct value {
     size_t size;
     unsigned mint_count;
     struct mint *mints; /* oldest first */
-    bool rescued;       /* only its coordinator had it, until that node was given up and returned */
+    /* Only its coordinator had it, and has rescued it after being given up. This is the time of the
+     * key's last purge before that rescue; 0: the value was not rescued, or nothing was purged. */
+    uint64_t rescued_past_us;
     uint16_t written, synced;     /* machines that ever had it on disk, by bit */
     uint16_t unsynced;            /* machines that have it, but not safely */
     uint16_t lost, lost_synced;   /* machines whose copy (synced copy) may have been destroyed */
@@ -173,6 +175,9 @@ unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_v
                              unsigned value);
 /* Whether a context covers each version of a value, by its dot or by its id. */
 bool ledger_covers(const struct ledger *ledger, const struct context *context, unsigned value);
+/* The exception of the guarantees: the value was rescued when a purge had erased what this write
+ * did. */
+bool ledger_outlives_purge(const struct ledger *ledger, unsigned value, const struct op *write);
 bool ledger_shows(const struct op *op, unsigned value); /* its answer does */
 /* Whether the value expires, or a write had the right to replace it: one whose context covers any
  * of its dots (a put that was done twice counts as one), or a blind one that had not ended when

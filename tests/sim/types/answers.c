@@ -101,10 +101,12 @@ unsigned types_checker_begin(struct sim_cluster *cluster, unsigned key, const st
     kept = &held->ops[held->op_count];
     *kept = *op;
     kept->begin_us = cluster->heap.now_us;
+    kept->begin_epoch = cluster->membership.epoch->number;
     kept->first_add = held->add_count;
     kept->blind = op->removes && context.size == 0;
     if (op->removes && !kept->blind)
         open_context(cluster, key, context, &sight);
+    kept->context_epoch = sight.context.epoch;
     kept->abridged = sight.context.abridged;
     version_vector_copy(&kept->clock, &sight.context.clock);
     for (unsigned add = 0; add < held->add_count && op->removes; add++) {
@@ -235,7 +237,7 @@ static void check_counter(struct sim_cluster *cluster, unsigned key, const struc
     }
     ADDS_FOR_EACH(add, &live)
     {
-        if (adds_have(&held->rescued, add) && adds_have(&sight->removed, add))
+        if (held->adds[add].rescue_epoch != 0 && adds_have(&sight->removed, add))
             return; /* the exception of the guarantees */
     }
     if (adds_next(&live, 0) < TYPES_ADDS) {

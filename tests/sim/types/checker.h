@@ -110,13 +110,16 @@ struct types_op {
     unsigned owners, fallbacks; /* that the answer counts */
     struct reach reach;         /* in a run with regions */
     uint64_t begin_us, end_us;
-    unsigned unsynced; /* machines that may have lost it with their power, by bit */
+    uint64_t context_epoch;
+    uint64_t begin_epoch; /* the latest one that any node was in */
+    unsigned unsynced;    /* machines that may have lost it with their power, by bit */
 };
 
 struct types_add {
     unsigned op, item;
     uint64_t amount;            /* of an increment */
     uint64_t epoch, expires_ms; /* of an increment that was applied */
+    uint64_t rescue_epoch; /* in which a node that had been given up delivered it; 0: none did */
     bool applied;
 };
 
@@ -146,7 +149,6 @@ struct types_key {
     struct add_set removable; /* a remove had the right to take them, or they expired */
     struct add_set replaced;  /* by some mint */
     struct add_set reset;     /* by some version of their counter */
-    struct add_set rescued;   /* they came late, from a node that had been given up */
     struct {
         unsigned open;
         uint64_t until_us;

@@ -234,10 +234,9 @@ static void move_shares(struct reading *reading, const struct counter *counter, 
             adds_join(&moved.increments, &part->increments);
     }
     adds_take(&moved.increments, &sets.reset);
-    adds_join(&reading->held->rescued, &moved.increments);
     ADDS_FOR_EACH(add, &moved.increments)
     {
-        reading->held->adds[add].epoch = epoch;
+        reading->held->adds[add].epoch = reading->held->adds[add].rescue_epoch = epoch;
         moved.count++;
     }
     moved.total = types_sum(reading->held, &moved.increments);
@@ -258,7 +257,7 @@ void types_note_rescue(struct sim_cluster *cluster, unsigned key, const struct o
 
         if (mint && (solo_runs_have(solo_runs, version->dot.actor.run) ||
                      is_solo_twin(version->dot.actor.run, solo_runs)))
-            adds_put(&reading.held->rescued, mint->add);
+            reading.held->adds[mint->add].rescue_epoch = epoch;
         if (!version_is_counter(version) || !counter_decode(&counter, item_payload(version)))
             continue;
         for (unsigned k = 0; k < counter.added.count; k++)

@@ -126,6 +126,17 @@ static bool is_promised(const struct sim_cluster *cluster, const struct types_op
                MIN(op->owners + op->fallbacks, cluster->n_max - cluster->checker.copies_lacking);
 }
 
+/* The exception of the guarantees: the owners did not have the add when it was removed. A rescue
+ * also moves increments into another epoch, so a context from before the rescue does not name them.
+ */
+static bool escapes_by_rescue(const struct types_key *held, const struct types_op *op, unsigned add)
+{
+    const uint64_t rescue_epoch = held->adds[add].rescue_epoch;
+
+    return adds_have(&held->minted, add) ? op->begin_epoch <= rescue_epoch
+                                         : op->context_epoch < rescue_epoch;
+}
+
 /* An add that was applied twice can outlive a remove under its other dot. */
 static void check_removed(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
                           const struct object *object, const struct remains *remains)
@@ -142,7 +153,7 @@ static void check_removed(struct sim_cluster *cluster, unsigned key, const struc
 
             is_back |= mint && mint->add == add && version_vector_covers(&op->clock, mint->dot);
         }
-        if (is_back && !adds_have(&held->rescued, add)) /* the exception of the guarantees */
+        if (is_back && !escapes_by_rescue(held, op, add))
             types_broken(cluster, key, "add %u is back, which the write at %.6f removed", add,
                          (double)op->begin_us / 1e6);
     }
