@@ -165,6 +165,7 @@ static void test_the_starts_of_a_return_count_as_no_crash_loop(void **state)
     start(rig, D);
     for (unsigned passed = 0; passed < DEAD_MS; passed += 100) {
         control_rig_run(rig, 100);
+        assert_true(is_member(rig, D));
         assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
     }
 }
