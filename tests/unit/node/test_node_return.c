@@ -163,6 +163,19 @@ static void test_delayed_bytes_do_not_make_it_forget_its_solo_writes(void **stat
     assert_true(saved_solo_runs(f).size > 0);
 }
 
+/* TCP heals first, so the node does not know yet why the members that dial it then refuse it. */
+static void test_a_refusal_does_not_make_it_forget_its_solo_writes(void **state)
+{
+    struct fixture *f = write_alone(state);
+
+    RUN_UNTIL(f, !is_member_at(f, A) && !is_member_at(f, B) && !is_member_at(f, C))
+    f->rig.udp_blocked = true;
+    set_cut(f, false);
+    node_rig_run(&f->rig, LONG_MS);
+    assert_true(f->rig.frames[MESSAGE_REFUSED] > 0);
+    assert_true(saved_solo_runs(f).size > 0);
+}
+
 /* Until an owner has synced the write, a power loss could leave the old store as its only copy. */
 static void test_the_old_store_stays_until_every_owner_has_the_rescued_write(void **state)
 {
@@ -180,6 +193,29 @@ static void test_the_old_store_stays_until_every_owner_has_the_rescued_write(voi
     f->rig.machines[owner].writes_stall = false;
     RUN_UNTIL(f, work(f) == OLD_STORE_DELETE)
     assert_int_equal(root_of(f, owner).count, 1);
+}
+
+/* The hint must then go to the key's new owners, and the node that returns is one of them. */
+static void test_the_rescue_ends_although_an_owner_is_lost_meanwhile(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer portion = {0};
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    const struct rpc_options lost = {
+        .set = RPC_OPTION_LOST | RPC_OPTION_FORCE, .lost = true, .force = true};
+    struct fixture *f = write_alone(state);
+    unsigned owner;
+
+    pack_record(f, &portion);
+    begin_return(f);
+    owner = other_owner(f);
+    pack_array(&names, 1);
+    pack_str(&names, node_of(f, owner)->env.config.name);
+    node_rig_kill(&f->rig, owner);
+    end_step(f, buffer_bytes(&portion));
+    assert_accepted(f, node_rig_command(&f->rig, C, RPC_REMOVE, buffer_bytes(&names), &lost));
+    RUN_UNTIL(f, work(f) == OLD_STORE_DELETE)
+    assert_int_equal(node_hint_count(node_of(f, AWAY)), 0);
+    assert_int_equal(root_of(f, C).count, 1);
 }
 
 /* As long as the old store exists, a restart delivers its writes again. If epochs went on, such a
@@ -223,7 +259,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_delayed_bytes_do_not_make_it_forget_its_solo_writes),
+        TEST(test_a_refusal_does_not_make_it_forget_its_solo_writes),
         TEST(test_the_old_store_stays_until_every_owner_has_the_rescued_write),
+        TEST(test_the_rescue_ends_although_an_owner_is_lost_meanwhile),
         TEST(test_the_epoch_lasts_until_the_old_store_is_deleted),
         TEST(test_the_epoch_lasts_as_long_if_no_partition_moves),
     };
