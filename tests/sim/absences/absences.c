@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/control/machine.h"
 #include "node/machine.h"
 #include "tests/sim/world/cluster.h"
 
@@ -311,6 +312,21 @@ static bool await_comparisons(struct sim_cluster *cluster)
     return true;
 }
 
+/* A crash loop counts from the first trouble that no steady run has followed. So the troubles of
+ * the cluster's start must be forgotten, or the first absence could rightly seem to end too soon.
+ */
+static bool await_steady_run(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        const struct control *control = cluster->driver.machines[i].parts[MACHINE_CONTROL].control;
+
+        for (unsigned k = 0; control && k < control->give_up.watch_count; k++)
+            if (control->give_up.watches[k].troubled_ms)
+                return cluster_run(cluster, now_us(cluster) + floor_us(cluster) + 6 * SECOND_US);
+    }
+    return true;
+}
+
 static bool first_absence(struct sim_cluster *cluster)
 {
     const unsigned victim = driver_pick(&cluster->absences.prng, cluster->driver.members);
@@ -340,7 +356,8 @@ bool absences_begin(struct sim_cluster *cluster)
         return true;
     absences->threatens = chance(cluster, 70);
     cluster->options.bursts = true; /* an absence lasts long, and slow clients are enough */
-    kept = cluster_quiet(cluster) && await_comparisons(cluster) && first_absence(cluster);
+    kept = cluster_quiet(cluster) && await_comparisons(cluster) && await_steady_run(cluster) &&
+           first_absence(cluster);
     cluster->options.bursts = bursts;
     if (kept && absences->victim < 0)
         draw_illness(cluster, driver_pick(&absences->prng, cluster->driver.members));
