@@ -5,8 +5,9 @@
  * solo writes (proto/model/solo.h), and stores the result as a hint for the key's owners. When all
  * hints are delivered, the driver deletes the old store, and the loop refills.
  *
- * A restart begins again with the first record. That is safe because the epoch cannot end
- * meanwhile: nothing is purged, so the owners recognise each value that they have had before. */
+ * A restart begins again with the first record. That is safe because only a change of members can
+ * end the epoch meanwhile: nothing is purged, so the owners recognise each value that they have had
+ * before. */
 #pragma once
 
 #include "node/store/store.h"

@@ -91,13 +91,15 @@ def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_delet
 
 
 def test_a_rescued_write_escapes_a_later_one_only_as_the_guarantees_say(cluster):
-    """A client reads at the member that is cut off, and writes with that context at another one."""
-    *others, victim = nodes = cluster.add_group('abcd', **FAST)
+    """Clients carry contexts between the member that is cut off and the others."""
+    *others, victim = nodes = cluster.add_group('abcd', **{**FAST, 'give_up_after': '1 h'})
     victim.faults, first = Faults(victim), nodes[0]
     for node in nodes:
         node.start()
     wait_recovered(nodes)
-    plain, lww, counter, elements = (owned_by(victim, name) for name in ('plain', 'lww', 'counter', 'set'))
+    names = 'plain', 'lww', 'counter', 'set', 'crossed'
+    plain, lww, counter, elements, crossed = (owned_by(victim, name) for name in names)
+    patiently(first.call, 'put', 'b', crossed, b'older', ALL)
     cut_off(victim)
     patiently(victim.call, 'put', 'b', plain, b'alone', ALONE)
     patiently(victim.call, 'put', 'b', lww, b'alone', {**ALONE, 'lww': True})
@@ -110,20 +112,26 @@ def test_a_rescued_write_escapes_a_later_one_only_as_the_guarantees_say(cluster)
     def delete(key, context):
         patiently(first.call, 'delete', 'b', key, {**ALL, 'context': context})
     contexts = {key: read(victim, key, READ_ALONE)['context'] for key in (plain, counter, elements)}
+    unseen = patiently(first.call, 'put', 'b', crossed, b'unseen')['context']
+    patiently(victim.call, 'put', 'b', crossed, b'alone', {**ALONE, 'context': unseen})
+    reload_all(others, give_up_after='1 s')
     wait_given_up(victim, others)
     command(first, 'status --wait')
     delete(plain, contexts[plain])
     delete(elements, contexts[elements])
     patiently(first.call, 'put', 'b', lww, b'later', {**ALL, 'lww': True})
     patiently(first.call, 'delete', 'b', lww, {**ALL, 'lww': True})
-    wait_until('the tombstones are purged', lambda: not any(node.status()['keys'] for node in others))
+    wait_until('the tombstones are purged', lambda: all(
+        node.status()['keys'] == 1 and not node.status()['purge']['waiting'] for node in others))
 
     victim.faults.only_port = 0
     wait_returned(victim, nodes)
     delete(counter, contexts[counter])
-    assert read(first, plain, READ_ALL)['values'] == read(first, lww, READ_ALL)['values'] == [b'alone']
+    assert read(first, plain, READ_ALL)['values'] == [b'alone']
+    assert read(first, lww, READ_ALL)['values'] == [b'alone']
     assert read(first, elements, READ_ALL)['elements'] == [b'alone']
     assert read(first, counter, READ_ALL)['value'] == 5
+    assert sorted(read(first, crossed, READ_ALL)['values']) == [b'alone', b'older', b'unseen']
     for key in plain, counter, elements:  # a context from after the return covers them
         delete(key, read(first, key, READ_ALL)['context'])
         assert read(first, key, READ_ALL)['values'] == []

@@ -29,6 +29,29 @@ static void note_value(struct sim_cluster *cluster, unsigned machine, unsigned k
     mint->purged = false;
 }
 
+/* If the record also has a value from before the solo writes, its version vector is not sent whole.
+ * A solo put then removes only the values that this node has had. */
+static void note_spared(struct ledger *ledger, unsigned machine, unsigned key, struct dot dot)
+{
+    const struct op *put = &ledger->ops[ledger->values[ledger_dot_find(ledger, key, dot)].op];
+
+    for (unsigned i = 1; put->has_context && i < ledger->value_count; i++) {
+        struct value *value = &ledger->values[i];
+
+        if (ledger->ops[value->op].key == key && !(value->written >> machine & 1) &&
+            ledger_covers(ledger, &put->context, i))
+            value->spared_by |= (uint16_t)(1U << machine);
+    }
+}
+
+static bool has_older_value(const struct object *object, struct bytes runs)
+{
+    for (unsigned i = 0; i < object->version_count; i++)
+        if (!solo_runs_have(runs, object->versions[i].dot.actor.run))
+            return true;
+    return false;
+}
+
 void absences_on_rescuing(void *context, const struct driver_part *part, struct bytes portion)
 {
     struct sim_cluster *cluster = context;
@@ -48,9 +71,15 @@ void absences_on_rescuing(void *context, const struct driver_part *part, struct 
                           view->epoch->from->members[view->self_member].rev);
     }
     key = ledger_key_find(at.bucket, at.key);
-    for (unsigned i = 0; key >= 0 && i < object.version_count; i++)
-        if (solo_runs_have(runs, object.versions[i].dot.actor.run))
-            note_value(cluster, part->machine->index, (unsigned)key, object.versions[i].dot);
+    for (unsigned i = 0; key >= 0 && i < object.version_count; i++) {
+        const struct dot dot = object.versions[i].dot;
+
+        if (!solo_runs_have(runs, dot.actor.run))
+            continue;
+        note_value(cluster, part->machine->index, (unsigned)key, dot);
+        if (has_older_value(&object, runs))
+            note_spared(&cluster->checker.ledger, part->machine->index, (unsigned)key, dot);
+    }
 }
 
 static bool has_arrived(const struct sim_cluster *cluster, const struct op *put, unsigned victim)

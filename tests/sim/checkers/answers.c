@@ -23,7 +23,7 @@ bool checker_shown(struct checker *checker, const struct op *op)
             const struct op *other = &ledger->ops[ledger->values[op->shown[j]].op];
 
             if (i == j || (op->shown[j] != value &&
-                           (!other->has_context || ledger_outlives_purge(ledger, value, other) ||
+                           (!other->has_context || ledger_escapes_by_rescue(ledger, value, other) ||
                             !ledger_covers(ledger, &other->context, value))))
                 continue;
             checker_broken(checker, 3, (int)op->key,
@@ -218,7 +218,7 @@ static void check_last_write(struct checker *checker, const struct op *read)
     if (!write || read->head || write->begin_us < clocks_us)
         return;
     if (read->shown_count > 0 && ledger_emptied_since(ledger, read->key, write->begin_us) &&
-        ledger_outlives_purge(ledger, read->shown[0], write))
+        ledger_escapes_by_rescue(ledger, read->shown[0], write))
         return;
     since_us = write->begin_us - clocks_us;
     checker->overlaps_checked++;

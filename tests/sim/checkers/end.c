@@ -90,7 +90,7 @@ static void check_replaced(struct checker *checker, const struct op *op,
         unsigned value = ledger_value_find(&checker->ledger, joined->versions[i].value);
 
         if (value == 0 || value == op->value ||
-            ledger_outlives_purge(&checker->ledger, value, op) ||
+            ledger_escapes_by_rescue(&checker->ledger, value, op) ||
             !(ledger_covers(&checker->ledger, &op->context, value) ||
               covers_twin(checker, &op->context, value, &joined->versions[i].request_id)))
             continue;
@@ -114,7 +114,7 @@ static void check_siblings(struct checker *checker, unsigned key, const struct o
             const struct op *later = &ledger->ops[ledger->values[b].op];
 
             if (a == 0 || b == 0 || a == b || !later->has_context ||
-                ledger_outlives_purge(ledger, a, later) ||
+                ledger_escapes_by_rescue(ledger, a, later) ||
                 !ledger_covers(ledger, &later->context, a))
                 continue;
             checker_broken(checker, 3, (int)key, "value %u lives beside %u, which replaces it", a,

@@ -197,9 +197,12 @@ bool ledger_emptied_since(const struct ledger *ledger, unsigned key, uint64_t si
     return ledger->key[key].emptying.open > 0 || ledger->key[key].emptying.latest_us >= since_us;
 }
 
-bool ledger_outlives_purge(const struct ledger *ledger, unsigned value, const struct op *write)
+bool ledger_escapes_by_rescue(const struct ledger *ledger, unsigned value, const struct op *write)
 {
-    return write->begin_us < ledger->values[value].rescued_past_us;
+    const struct value *put = &ledger->values[value];
+
+    return write->begin_us < put->rescued_past_us ||
+           (put->spared_by >> write->node & 1 && write->needed <= 1);
 }
 
 bool ledger_still_due(const struct op *write)

@@ -96,6 +96,7 @@ struct value {
     /* Only its coordinator had it, and has rescued it after being given up. This is the time of the
      * key's last purge before that rescue; 0: the value was not rescued, or nothing was purged. */
     uint64_t rescued_past_us;
+    uint16_t spared_by; /* machines that replaced it in a rescued write without having it, by bit */
     uint16_t written, synced;     /* machines that ever had it on disk, by bit */
     uint16_t unsynced;            /* machines that have it, but not safely */
     uint16_t lost, lost_synced;   /* machines whose copy (synced copy) may have been destroyed */
@@ -175,9 +176,9 @@ unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_v
                              unsigned value);
 /* Whether a context covers each version of a value, by its dot or by its id. */
 bool ledger_covers(const struct ledger *ledger, const struct context *context, unsigned value);
-/* The exception of the guarantees: the value was rescued when a purge had erased what this write
- * did. */
-bool ledger_outlives_purge(const struct ledger *ledger, unsigned value, const struct op *write);
+/* The exceptions of the guarantees. Either the value was rescued when a purge had erased what the
+ * write did, or the write was rescued, and could not name a value that its node never had. */
+bool ledger_escapes_by_rescue(const struct ledger *ledger, unsigned value, const struct op *write);
 bool ledger_shows(const struct op *op, unsigned value); /* its answer does */
 /* Whether the value expires, or a write had the right to replace it: one whose context covers any
  * of its dots (a put that was done twice counts as one), or a blind one that had not ended when
