@@ -94,9 +94,10 @@ static int sync_store(const struct setup_store *store, const struct node_config 
         (void)snprintf(part, sizeof(part), "loop%u/", node->loop);
     return node_refuse(
         ret_error,
-        "%s/store/%s%s cannot be opened and synced: %s: let this node's user read and write it; if "
-        "it is lost, move the store away, and the node starts as catching up",
-        store->data.path, part, name, strerror(-r));
+        "%s/store/%s%s cannot be opened and synced: %s: %s; if it is lost, move the store away, "
+        "and the node starts as catching up",
+        store->data.path, part, name, strerror(-r),
+        r == -EACCES || r == -EPERM ? "let this node's user read and write it" : "check the disk");
 }
 
 /* An empty `state` is how the operator says that the file is lost. Only the store's id can be
