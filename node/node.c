@@ -272,6 +272,18 @@ static void take_tls_figures(struct node *node, const struct event *event)
     memcpy(&node->env.tls, event->bytes.data, event->bytes.size);
 }
 
+static void take_disk_space(struct node *node, const struct event *event)
+{
+    replica_disk_space(&node->replica, event);
+    room_report(node);
+}
+
+static void take_old_store(struct node *node, const struct event *event)
+{
+    rescue_take(&node->background, event->bytes, event->again);
+    room_report(node);
+}
+
 /* A client that has only finished sending still reads its answers. */
 static void end_client(struct node *node, const struct event *event)
 {
@@ -326,12 +338,10 @@ static void dispatch(struct node *node, const struct event *event)
         step_store(node, event);
         break;
     case EVENT_DISK_SPACE:
-        replica_disk_space(&node->replica, event);
-        room_report(node);
+        take_disk_space(node, event);
         break;
     case EVENT_OLD_STORE:
-        rescue_take(&node->background, event->bytes, event->again);
-        room_report(node);
+        take_old_store(node, event);
         break;
     case EVENT_TLS:
         take_tls_figures(node, event);

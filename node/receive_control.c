@@ -53,44 +53,39 @@ static void take_member(struct node *node, const struct note *note, struct bytes
     peers_follow_layout(&node->peers);
 }
 
-void receive_control(struct node *node, const struct event *event)
+static void take_note(struct node *node, unsigned from, const struct note *note, struct bytes bytes)
 {
-    struct bytes bytes;
-    struct note note;
-
-    assert(event->from < MACHINES_MAX);
-    note_read(event->bytes, &note, &bytes);
-    switch (note.kind) {
+    switch (note->kind) {
     case NOTE_BEGIN:
         if (!node->replica.store && node->env.phase == NODE_OPENING)
-            node_open_store(node, &note);
+            node_open_store(node, note);
         break;
     case NOTE_FORGET:
-        forget_member(node, note.id);
+        forget_member(node, note->id);
         break;
     case NOTE_MEMBER:
-        take_member(node, &note, bytes);
+        take_member(node, note, bytes);
         break;
     case NOTE_EPOCH:
         take_epoch(node, bytes);
         break;
     case NOTE_ALL_ANNOUNCED:
-        cluster_note_announced(&node->cluster, note.epoch);
+        cluster_note_announced(&node->cluster, note->epoch);
         break;
     case NOTE_IGNORE:
-        epochs_ignore(node, note.serial, bytes);
+        epochs_ignore(node, note->serial, bytes);
         break;
     case NOTE_STATE:
-        take_state(node, &note, bytes);
+        take_state(node, note, bytes);
         break;
     case NOTE_REFUSED:
-        cluster_note_refusal(&node->cluster, &note, bytes);
+        cluster_note_refusal(&node->cluster, note, bytes);
         break;
     case NOTE_PROGRESS:
         take_progress(node, bytes);
         break;
     case NOTE_ANSWER:
-        receive_answer(node, &note, bytes);
+        receive_answer(node, note, bytes);
         break;
     case NOTE_DRAIN:
         node_drain(node);
@@ -99,10 +94,10 @@ void receive_control(struct node *node, const struct event *event)
         node_close_store(node);
         break;
     case NOTE_FRAME:
-        peers_link_bytes(&node->peers, LOCAL_LINK | (event->from - MACHINE_LOOP), bytes);
+        peers_link_bytes(&node->peers, LOCAL_LINK | (from - MACHINE_LOOP), bytes);
         break;
     case NOTE_LOOP_STATUS:
-        loops_take_status(node, (unsigned)event->from - MACHINE_LOOP, bytes);
+        loops_take_status(node, from - MACHINE_LOOP, bytes);
         break;
     case NOTE_TOKEN_USE:
         rates_take(&node->clients, bytes);
@@ -124,4 +119,14 @@ void receive_control(struct node *node, const struct event *event)
         assert(false);
         break;
     }
+}
+
+void receive_control(struct node *node, const struct event *event)
+{
+    struct bytes bytes;
+    struct note note;
+
+    assert(event->from < MACHINES_MAX);
+    note_read(event->bytes, &note, &bytes);
+    take_note(node, (unsigned)event->from, &note, bytes);
 }
