@@ -97,12 +97,22 @@ static int64_t spread_us(const struct clocks *clocks, unsigned needed)
     return clocks->least_us[needed - 1] - clocks->most_us[clocks->count - needed];
 }
 
-static int64_t told_offset_us(const struct peer *teller, int64_t offset_us)
+/* Another clock is known only within a round trip, which is long between regions. So a loop whose
+ * own time is wrong takes the earliest that the median clock may show, by which no value expires
+ * too soon. */
+static int64_t early_median_us(const struct clocks *clocks)
 {
+    return clocks->least_us[(clocks->count - 1) / 2];
+}
+
+static int64_t told_offset_us(const struct clocks *clocks, int64_t offset_us)
+{
+    const struct peer *teller = clocks->teller;
     const int64_t least = least_us(teller) + (teller->wall.time_ahead_ms - 1) * 1000,
                   most = most_us(teller) + (teller->wall.time_ahead_ms + 1) * 1000;
 
-    return offset_us >= least && offset_us <= most ? offset_us : least + (most - least) / 2;
+    return offset_us >= least && offset_us <= most ? offset_us
+                                                   : MIN(MAX(early_median_us(clocks), least), most);
 }
 
 /* Without a majority, a loop that has just started takes the median of the clocks that it has
@@ -132,7 +142,9 @@ static int64_t agree(struct peers *peers, const struct clocks *clocks, unsigned 
     time->known = time->agreed = true;
     peers->env->wall_doubt_ms = 0;
     peers->env->facts_changed = true;
-    return clocks->teller ? told_offset_us(clocks->teller, offset_us) : offset_us;
+    if (clocks->teller)
+        return told_offset_us(clocks, offset_us);
+    return offset_us > clocks->most_us[majority - 1] ? early_median_us(clocks) : offset_us;
 }
 
 static bool is_step(int64_t from_us, int64_t to_us)
