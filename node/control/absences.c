@@ -43,10 +43,14 @@ static bool lacks_link(const struct control *control, uint64_t id)
     return false;
 }
 
-static bool has_announced(const struct control *control, uint64_t id)
+/* An epoch ends only with the word of every member, so a new one shows that all follow. When epochs
+ * come in quick succession, the slowest member ends each one before the others hear its word. */
+static bool follows_epochs(const struct control *control, uint64_t id)
 {
     const struct announcement *said = agreement_heard(&control->agreement, id);
 
+    if (control->give_up.watched_epoch != control->epoch->number)
+        return true;
     if (id == control->config.node_id)
         return control->agreement.ended == control->epoch->number;
     return said && said->digest == control->epoch->digest && said->flags & ANNOUNCES_EPOCH;
@@ -67,7 +71,7 @@ static const char *ailment_of(const struct control *control, uint64_t id)
         return "does not serve";
     if (lacks_link(control, id))
         return "has no working TCP connection";
-    return has_announced(control, id) ? NULL : "does not follow the others";
+    return follows_epochs(control, id) ? NULL : "does not follow the others";
 }
 
 static void watch_one(const struct control *control, struct member_watch *watch)
@@ -127,4 +131,5 @@ void control_watch_members(struct control *control)
         follow_members(control);
     for (unsigned i = 0; i < state->watch_count; i++)
         watch_one(control, &state->watches[i]);
+    state->watched_epoch = control->epoch->number;
 }

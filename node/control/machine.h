@@ -50,6 +50,7 @@ struct give_up {
     struct member_watch *watches; /* by index in the layout, then those of the epoch's `given_up` */
     unsigned watch_count;
     uint64_t watched_change; /* `changed` of the epoch to which `watches` belong */
+    uint64_t watched_epoch;  /* the number of the epoch at the last look */
     uint64_t looked_ms;
     uint64_t crowded_ms;      /* when two members were last away, or this node was not watching */
     uint64_t urgent_until_ms; /* a forecast wavers, so its warning counts for a while */

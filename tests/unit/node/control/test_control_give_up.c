@@ -152,6 +152,27 @@ static void test_a_member_that_keeps_crashing_is_out_until_it_runs_steadily(void
     assert_true(is_settled(rig, ABCD));
 }
 
+/* Each epoch waits only for D, and ends as soon as D has confirmed it. */
+static void test_the_slowest_member_is_not_away_when_epochs_hurry(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+    const uint64_t first = number_at(rig, A);
+
+    for (unsigned i = A; i <= D; i++)
+        rig->machines[i].hurries = true;
+    for (unsigned passed = 0; passed < LONG_MS; passed += 2000) {
+        const uint64_t number = number_at(rig, D);
+
+        rig->machines[D].stalls = true;
+        control_rig_run(rig, 2000);
+        rig->machines[D].stalls = false;
+        for (unsigned ms = 0; ms < 2000 && number_at(rig, D) == number; ms++)
+            control_rig_run(rig, 1);
+        assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
+    }
+    assert_true(number_at(rig, A) > first + 10);
+}
+
 static void test_the_starts_of_a_return_count_as_no_crash_loop(void **state)
 {
     struct control_rig *rig = form_watchful(state, 4);
@@ -219,6 +240,7 @@ int main(void)
         TEST(test_nobody_is_given_up_during_another_change),
         TEST(test_nobody_is_given_up_while_a_member_runs_an_earlier_release),
         TEST(test_a_member_that_keeps_crashing_is_out_until_it_runs_steadily),
+        TEST(test_the_slowest_member_is_not_away_when_epochs_hurry),
         TEST(test_the_starts_of_a_return_count_as_no_crash_loop),
         TEST(test_a_member_that_an_operator_has_removed_stays_out),
         TEST(test_a_member_returns_although_all_that_it_knows_were_replaced),
