@@ -247,7 +247,8 @@ static bool has_region(struct control *control, const struct plan_node *node)
     return false;
 }
 
-/* A node whose name is taken is left to the operator: it is probably a replacement. */
+/* A node whose name is taken is left to the operator: it is probably a replacement. The name of a
+ * member that was given up is taken too, for its machine may have started without its disk. */
 static void list_joiners(struct control *control, struct plan_command *command)
 {
     unsigned count, room = LAYOUT_MEMBERS_MAX - control->layout->member_count;
@@ -257,7 +258,8 @@ static void list_joiners(struct control *control, struct plan_command *command)
     for (unsigned i = 0; i < count && command->count < room; i++) {
         bool fits = asks_to_join(control, nodes[i].id) && !nodes[i].differs && !nodes[i].too_old &&
                     control_is_stray(control, nodes[i].id) &&
-                    layout_find_name(control->layout, nodes[i].name) < 0;
+                    layout_find_name(control->layout, nodes[i].name) < 0 &&
+                    !given_up_find_name(&control->epoch->given_up, nodes[i].name);
 
         for (unsigned k = 0; k < count && fits; k++)
             fits = k == i || nodes[k].used || strcmp(nodes[k].name, nodes[i].name) != 0;

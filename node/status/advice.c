@@ -220,6 +220,17 @@ static unsigned count_weakened(const struct adviser *adviser, uint64_t id)
     return loss_with_doubts(adviser->node->cluster.epoch, &removals, &adviser->doubts).weakened;
 }
 
+/* A node that runs and waits to be added. A member that returns is none: it has a place of its own.
+ */
+static bool is_newcomer(const struct adviser *adviser, const struct cluster_member *node)
+{
+    const struct cluster *cluster = &adviser->node->cluster;
+
+    return node->has_meta && node->meta.layout_digest == 0 && cluster_is_stray(cluster, node->id) &&
+           !epoch_awaits_return(cluster->epoch, node->id) &&
+           strcmp(status_state_of(adviser->node, node->id), "alive") == 0;
+}
+
 /* The name of a new node that waits in the member's region, if there is no doubt which one is
  * meant. Otherwise the member's own, which a new node may have too. */
 static const char *successor_of(const struct adviser *adviser, const struct layout_member *member)
@@ -231,12 +242,10 @@ static const char *successor_of(const struct adviser *adviser, const struct layo
     for (unsigned i = 0; i < cluster->member_count; i++) {
         const struct cluster_member *each = &cluster->members[i];
 
-        if (!each->has_meta || each->meta.layout_digest != 0 ||
-            !cluster_is_stray(cluster, each->id) ||
-            strcmp(status_state_of(adviser->node, each->id), "alive") != 0 ||
-            strcmp(region_name(each->meta.region), region) != 0)
+        if (!is_newcomer(adviser, each) || strcmp(region_name(each->meta.region), region) != 0)
             continue;
-        if (layout_find_name(adviser->layout, each->meta.name) >= 0)
+        if (layout_find_name(adviser->layout, each->meta.name) >= 0 ||
+            given_up_find_name(&cluster->epoch->given_up, each->meta.name))
             return member->name;
         name = each->meta.name;
         count++;
@@ -364,26 +373,57 @@ static void advise_on_absence(struct adviser *adviser)
     }
 }
 
+static bool has_new_namesake(const struct adviser *adviser, const struct given_up_member *member)
+{
+    const struct cluster *cluster = &adviser->node->cluster;
+
+    for (unsigned i = 0; i < cluster->member_count; i++) {
+        if (is_newcomer(adviser, &cluster->members[i]) &&
+            strcmp(cluster->members[i].meta.name, member->name) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void advise_on_return(struct adviser *adviser, struct subject subject, const char *ago)
+{
+    for (unsigned i = 0; i < adviser->layout->member_count; i++) {
+        if (adviser->doubts.silent[i] && stays(adviser, i)) {
+            advise(
+                adviser, subject, "",
+                "%s was given up %s ago, and runs again. It cannot be taken back while %s is away",
+                subject.name, ago, adviser->layout->members[i].name);
+            return;
+        }
+    }
+    advise(adviser, subject, "",
+           "%s was given up %s ago, and runs again. It is taken back when it works steadily and no "
+           "other change is under way. If it stays out, one of the members logs join-refused",
+           subject.name, ago);
+}
+
 static void advise_on_given_up(struct adviser *adviser, const struct given_up_member *member)
 {
     const struct node *node = adviser->node;
     const struct subject subject = {"given_up", member->name, false};
     const struct rough_time ago = rough_time(MAX(node->env.wall_ms, member->at_ms) - member->at_ms);
+    const struct command replace = command_with("replace", member->name, "");
 
     if (epoch_has_member(node->cluster.epoch, member->id)) {
         advise(adviser, subject, "", "%s was given up %s ago, has returned, and is refilling",
                member->name, ago.text);
     } else if (strcmp(status_state_of(node, member->id), "alive") == 0) {
-        advise(adviser, subject, "",
-               "%s was given up %s ago, and runs again. It is taken back when it works steadily, "
-               "all members answer, and no other change is under way",
+        advise_on_return(adviser, subject, ago.text);
+    } else if (has_new_namesake(adviser, member)) {
+        advise(adviser, subject, command_with(replace.words, member->name, "").words,
+               "%s was given up %s ago, and a new node with its name runs without its data_dir. If "
+               "that disk is only not mounted, stop the node and mount it. If it is lost, run",
                member->name, ago.text);
     } else {
-        advise(
-            adviser, subject, command_with("remove", member->name, "--lost").words,
-            "%s was given up %s ago, and rejoins by itself when it is started. If it is lost, add "
-            "a new node; to keep it out for good, run",
-            member->name, ago.text);
+        advise(adviser, subject, command_with("remove", member->name, "--lost").words,
+               "%s was given up %s ago, and rejoins by itself when it is started. If it is lost, "
+               "start a new node and use `shoal replace`. To go on without it, run",
+               member->name, ago.text);
     }
 }
 

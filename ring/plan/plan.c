@@ -128,8 +128,13 @@ void planner_add(struct planner *planner, const char *name)
         return;
     if (planner->table->count + planner->plan->changes.count >= LAYOUT_MEMBERS_MAX)
         planner_refuse(planner, "a cluster has at most %d members", LAYOUT_MEMBERS_MAX);
+    if (former && former->id != node->id) {
+        planner_refuse(planner,
+                       "%s was given up, and this new node lacks its data_dir: mount that disk, or "
+                       "if it is lost, run `shoal replace %s %s`",
+                       name, name, name);
+    }
     change.id = node->id;
-    former = former && former->id == node->id ? former : NULL;
     change.weight = former ? former->weight : node->weight;
     (void)snprintf(change.name, sizeof(change.name), "%s", name);
     (void)snprintf(change.zone, sizeof(change.zone), "%s", former ? former->zone : node->zone);

@@ -198,6 +198,30 @@ def test_a_member_stays_out_if_an_operator_has_removed_or_replaced_it_since(clus
     assert not given_up(first) and len(first.call('layout')['members']) == 3
 
 
+def test_a_start_without_its_disk_does_not_shut_a_member_out(cluster):
+    *others, third, victim = nodes = cluster.start('abcde', **FAST)
+    first = nodes[0]
+    wait_recovered(nodes)
+    victim.stop()
+    wait_given_up(victim, [*others, third])
+    reload_all([*others, third], give_up_after='1 h')
+    empty, = newcomers(cluster, first, 'e', join=True, **FAST)
+    wait_advice(first, 'a new node with its name runs without its data_dir')
+    assert 'run `shoal replace e e`' in command(first, 'add e', code=2)
+    later, = newcomers(cluster, first, 'f', join=True, **FAST)
+    wait_until('a node with a new name has joined', later.serves)
+    command(first, 'status --wait')
+    assert 'e' not in [each['name'] for each in first.call('layout')['members']]
+    empty.stop()
+
+    third.stop()
+    victim.start()
+    wait_advice(first, 'It cannot be taken back while d is away')
+    wait_advice(first, 'If it is lost, start a new node with the same name and run')
+    third.start()
+    wait_returned(victim, [*nodes, later])
+
+
 def test_a_disk_that_holds_only_one_store_is_enough_for_the_return(cluster):
     *others, victim = nodes = cluster.add_group('abcd', **FAST, partitions=64)
     with contextlib.ExitStack() as stack:
