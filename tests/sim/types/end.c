@@ -291,10 +291,13 @@ static bool has_removed_counter(struct sim_cluster *cluster, unsigned key)
     return typed_usage(&object, driver_wall_ms(&cluster->driver)).removed > 0;
 }
 
-/* The key is empty. It never rests, and never shows more than one field. */
+/* The key is empty. It never rests, and never shows more than one field.
+ *
+ * Shedding waits for four moves of the horizon, and each needs a comparison with the other regions.
+ * A counter whose resets are spread over several versions is rewritten, and waits as long again. */
 static bool churn(struct sim_cluster *cluster, unsigned key)
 {
-    const uint64_t until_us = cluster->heap.now_us + 2 * PATIENCE_US + 6 * regions_far_us(cluster);
+    const uint64_t until_us = cluster->heap.now_us + 3 * PATIENCE_US + 8 * regions_far_us(cluster);
     const struct types_key *held = &cluster->types_checker.keys[key];
 
     while (has_removed_counter(cluster, key)) {
