@@ -362,9 +362,10 @@ static void follow(struct agreement *agreement, const struct announcement *ahead
 }
 
 /* While this node was given up, operators may have replaced all members that it knows. It then
- * takes the word of a newer member. A cluster of fewer than three gives nobody up, so such a node
- * belongs to a part that was split off by force, and keeps its data. Returns the epoch's number, or
- * 0. */
+ * takes the word of a newer member. Returns that member's epoch, or 0 if none calls this node back.
+ *
+ * A cluster of fewer than three members gives nobody up. If this node is in so small a cluster, an
+ * operator has split it off by force since, and it must keep its data. */
 static uint64_t recalled_in(const struct agreement *agreement, const struct member_counts *counts)
 {
     const struct epoch *epoch = agreement->epoch;

@@ -220,8 +220,7 @@ static unsigned count_weakened(const struct adviser *adviser, uint64_t id)
     return loss_with_doubts(adviser->node->cluster.epoch, &removals, &adviser->doubts).weakened;
 }
 
-/* A node that runs and waits to be added. A member that returns is none: it has a place of its own.
- */
+/* A node that runs and waits to be added, other than a member that returns to its own place. */
 static bool is_newcomer(const struct adviser *adviser, const struct cluster_member *node)
 {
     const struct cluster *cluster = &adviser->node->cluster;
