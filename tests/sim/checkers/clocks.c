@@ -23,9 +23,12 @@ void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part)
     int64_t error_ms;
 
     checker->wrong_clocks |= (unsigned)(part->machine->skew_ms != 0) << machine;
-    /* Requests wait while a loop that has just started asks for the time. */
+    /* Requests wait while a loop that has just started asks for the time. One that has reached
+     * nobody by then answers by its own clock, also while it asks again after a step of that clock.
+     */
     if (!checker->wrong_clocks ||
-        (!node->peers.time.known && cluster_time_is_awaited(&node->peers.time, &node->env)))
+        (!node->peers.time.known && cluster_time_is_awaited(&node->peers.time, &node->env) &&
+         node->env.now_ms < node->env.started_ms + TIME_ANSWERS_MS))
         return;
     error_ms = error_ms_of(cluster, &node->env);
     checker->time_behind_ms = MIN(checker->time_behind_ms, error_ms);
