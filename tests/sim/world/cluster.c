@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/world/cluster.h"
 
+#include "node/control/machine.h"
 #include "proto/base/memory.h"
 #include "tests/sim/checkers/scans.h"
 
@@ -497,6 +498,18 @@ static bool interrupt_formation(struct sim_cluster *cluster)
     return true;
 }
 
+/* An orderly stop takes a moment, during which the node's loops still serve. */
+static bool some_node_stops(const struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const struct control *control = cluster->driver.machines[i].parts[MACHINE_CONTROL].control;
+
+        if (control && control->phase >= STOPPING)
+            return true;
+    }
+    return false;
+}
+
 bool cluster_form(struct sim_cluster *cluster)
 {
     uint64_t until_us;
@@ -505,7 +518,7 @@ bool cluster_form(struct sim_cluster *cluster)
         cluster->faults.enabled & ~FAULT_MEMBERS && !interrupt_formation(cluster))
         return false;
     until_us = cluster->heap.now_us + FORM_S * (uint64_t)SECOND_US;
-    while (cluster_serving(cluster) < cluster->driver.nodes) {
+    while (cluster_serving(cluster) < cluster->driver.nodes || some_node_stops(cluster)) {
         for (unsigned i = 0; i < cluster->driver.nodes; i++)
             if (!driver_running(&cluster->driver, i)) /* not yet, or an orderly stop has ended */
                 driver_start(&cluster->driver, i);
