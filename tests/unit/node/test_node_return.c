@@ -169,6 +169,8 @@ static void test_a_refusal_does_not_make_it_forget_its_solo_writes(void **state)
     struct fixture *f = write_alone(state);
 
     RUN_UNTIL(f, !is_member_at(f, A) && !is_member_at(f, B) && !is_member_at(f, C))
+    /* As if gossip only suspected the node, so that A goes on dialling it. */
+    peer_of(&node_of(f, A)->peers, node_rig_id(AWAY))->gone = false;
     f->rig.udp_blocked = true;
     set_cut(f, false);
     node_rig_run(&f->rig, LONG_MS);
