@@ -29,8 +29,20 @@ static void note_value(struct sim_cluster *cluster, unsigned machine, unsigned k
     mint->purged = false;
 }
 
+static bool may_have_lacked(const struct ledger *ledger, unsigned machine, unsigned value,
+                            const struct op *put)
+{
+    for (const struct op *earlier = ledger->ops; earlier < put; earlier++) {
+        if (earlier->key == put->key && earlier->kind != OP_GET && earlier->state != OP_REFUSED &&
+            (earlier->blind ||
+             (earlier->has_context && ledger_covers(ledger, &earlier->context, value))))
+            return true;
+    }
+    return !(ledger->values[value].written >> machine & 1);
+}
+
 /* If the record also has a value from before the solo writes, its version vector is not sent whole.
- * A solo put then removes only the values that this node has had. */
+ * A solo put then removes only the values that this node had at that moment. */
 static void note_spared(struct ledger *ledger, unsigned machine, unsigned key, struct dot dot)
 {
     const struct op *put = &ledger->ops[ledger->values[ledger_dot_find(ledger, key, dot)].op];
@@ -38,8 +50,8 @@ static void note_spared(struct ledger *ledger, unsigned machine, unsigned key, s
     for (unsigned i = 1; put->has_context && i < ledger->value_count; i++) {
         struct value *value = &ledger->values[i];
 
-        if (ledger->ops[value->op].key == key && !(value->written >> machine & 1) &&
-            ledger_covers(ledger, &put->context, i))
+        if (ledger->ops[value->op].key == key && ledger_covers(ledger, &put->context, i) &&
+            may_have_lacked(ledger, machine, i, put))
             value->spared_by |= (uint16_t)(1U << machine);
     }
 }

@@ -177,7 +177,7 @@ unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_v
 /* Whether a context covers each version of a value, by its dot or by its id. */
 bool ledger_covers(const struct ledger *ledger, const struct context *context, unsigned value);
 /* The exceptions of the guarantees. Either the value was rescued when a purge had erased what the
- * write did, or the write was rescued, and could not name a value that its node never had. */
+ * write did, or the write was rescued, and could not name a value that its node lacked. */
 bool ledger_escapes_by_rescue(const struct ledger *ledger, unsigned value, const struct op *write);
 bool ledger_shows(const struct op *op, unsigned value); /* its answer does */
 /* Whether the value expires, or a write had the right to replace it: one whose context covers any
