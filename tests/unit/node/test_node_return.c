@@ -59,7 +59,8 @@ static struct fixture *write_alone(void **state)
 
     set_cut(f, true);
     (void)node_rig_get(&f->rig, AWAY, key, NULL);
-    (void)node_rig_get(&f->rig, A, key, NULL);
+    for (unsigned i = A; i <= C; i++)
+        (void)node_rig_get(&f->rig, i, key, NULL);
     RUN_UNTIL(f, !peers_reach_member(&node_of(f, AWAY)->peers))
     set_quorum(f, RPC_OPTION_W, 1);
     set_quorum(f, RPC_OPTION_PW, 0);
@@ -163,15 +164,14 @@ static void test_delayed_bytes_do_not_make_it_forget_its_solo_writes(void **stat
     assert_true(saved_solo_runs(f).size > 0);
 }
 
-/* TCP heals first, so the node does not know yet why the members that dial it then refuse it. */
+/* Members dial a node until gossip calls it dead, and refuse it if they have given it up by then.
+ */
 static void test_a_refusal_does_not_make_it_forget_its_solo_writes(void **state)
 {
     struct fixture *f = write_alone(state);
 
     RUN_UNTIL(f, !is_member_at(f, A) && !is_member_at(f, B) && !is_member_at(f, C))
-    /* As if gossip only suspected the node, so that A goes on dialling it. */
-    peer_of(&node_of(f, A)->peers, node_rig_id(AWAY))->gone = false;
-    f->rig.udp_blocked = true;
+    f->rig.gets_no_udp = 1U << AWAY;
     set_cut(f, false);
     node_rig_run(&f->rig, LONG_MS);
     assert_true(f->rig.frames[MESSAGE_REFUSED] > 0);

@@ -94,7 +94,7 @@ struct node_rig {
     uint32_t requests;
     unsigned frames[MESSAGE_KIND_END];     /* sent, by kind */
     struct message last[MESSAGE_KIND_END]; /* of each kind: numbers and flags, no bytes */
-    bool udp_blocked;                      /* all datagrams are lost */
+    unsigned gets_no_udp;                  /* machines, by bit: the datagrams to these are lost */
     bool no_exchange; /* questions about hash trees are lost: differences and lost votes stay */
     /* If set: false swallows the frame. */
     bool (*filter)(void *context, unsigned from, unsigned to, const struct message *message);

@@ -186,7 +186,7 @@ void rig_send_datagram(struct node_rig *rig, unsigned from, const struct effect 
     struct event datagram = {
         .kind = EVENT_DATAGRAM, .address = rig_address_of(from), .bytes = bytes};
 
-    if (!rig->cut[from][to] && !rig->udp_blocked && to != from)
+    if (!rig->cut[from][to] && !(rig->gets_no_udp >> to & 1) && to != from)
         node_rig_deliver(rig, to, &datagram);
 }
 
