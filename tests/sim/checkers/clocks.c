@@ -15,6 +15,24 @@ static int64_t error_ms_of(const struct sim_cluster *cluster, const struct env *
     return (error_us + (error_us < 0 ? -999 : 999)) / 1000;
 }
 
+static void note_error(struct checker *checker, int64_t error_ms)
+{
+    checker->time_behind_ms = MIN(checker->time_behind_ms, error_ms);
+    checker->time_ahead_ms = MAX(checker->time_ahead_ms, error_ms);
+}
+
+void clocks_answered_get(struct sim_cluster *cluster, unsigned index)
+{
+    const struct machine *machine = &cluster->driver.machines[index];
+
+    for (unsigned loop = 0; machine->running && loop < machine->loops; loop++) {
+        const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
+
+        if (cluster->checker.wrong_clocks && node && !node->peers.time.known)
+            note_error(&cluster->checker, error_ms_of(cluster, &node->env));
+    }
+}
+
 void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part)
 {
     struct checker *checker = &cluster->checker;
@@ -23,16 +41,12 @@ void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part)
     int64_t error_ms;
 
     checker->wrong_clocks |= (unsigned)(part->machine->skew_ms != 0) << machine;
-    /* Requests wait while a loop that has just started asks for the time. One that has reached
-     * nobody by then answers by its own clock, also while it asks again after a step of that clock.
-     */
+    /* Requests wait while a loop that has just started asks for the time. */
     if (!checker->wrong_clocks ||
-        (!node->peers.time.known && cluster_time_is_awaited(&node->peers.time, &node->env) &&
-         node->env.now_ms < node->env.started_ms + TIME_ANSWERS_MS))
+        (!node->peers.time.known && cluster_time_is_awaited(&node->peers.time, &node->env)))
         return;
     error_ms = error_ms_of(cluster, &node->env);
-    checker->time_behind_ms = MIN(checker->time_behind_ms, error_ms);
-    checker->time_ahead_ms = MAX(checker->time_ahead_ms, error_ms);
+    note_error(checker, error_ms);
     checker->ahead_ms[machine] =
         MAX(checker->ahead_ms[machine], MAX(error_ms, part->machine->skew_ms));
     cluster->ahead |= (unsigned)(error_ms > 0) << machine;

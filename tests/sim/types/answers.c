@@ -312,6 +312,8 @@ static void check_get(struct sim_cluster *cluster, unsigned key, const struct ty
     }
     if (cluster->checker.outsiders >> op->node & 1)
         return;
+    clocks_answered_get(cluster, op->node);
+    types_checker_stepped(cluster);
     open_context(cluster, key, token, &sight);
     for (const struct types_op *write = held->ops; write < held->ops + held->op_count; write++)
         if (write->removes && must_see(cluster, write, op))

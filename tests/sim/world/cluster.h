@@ -110,6 +110,9 @@ bool cluster_grow_when_full(struct sim_cluster *cluster);
 bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
                   struct log_record *ret_record);
 void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part); /* clocks.c */
+/* A get waits only briefly for the time. A node that has none yet then answers by its best guess.
+ */
+void clocks_answered_get(struct sim_cluster *cluster, unsigned index);
 void cluster_on_step(void *context, const struct driver_part *part);
 void cluster_on_appended(void *context, const struct driver_part *part,
                          const struct driver_write *write);
