@@ -42,7 +42,8 @@ def wait_given_up(victim, others):
 def wait_returned(victim, nodes):
     def is_back(node):
         status = node.status()
-        return status['state'] == 'serving' and not (status['epoch']['given_up'] or status['epoch']['changing'])
+        epoch = status['epoch']
+        return status['state'] == 'serving' and not epoch['given_up'] and not epoch['changing']
     wait_until(f'{victim.name} has returned', lambda: all(map(is_back, nodes)), PATIENCE_S)
     wait_recovered(nodes)
     data = pathlib.Path(victim.settings['data_dir'])
