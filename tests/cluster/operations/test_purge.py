@@ -5,6 +5,7 @@ import time
 
 from faults.test_disk import fill_up
 from harness.cluster import mounted, refused, run, shoal, wait_until, wait_whole
+from harness.soak_faults import wait_recovered
 from operations import test_released
 from operations.test_admin import metrics, started
 
@@ -100,8 +101,14 @@ def test_a_late_retry_fails_only_if_its_key_may_be_purged(cluster):
     assert retry(a, 'counted', (7).to_bytes(16, 'big'))['siblings'] == 1
     restart(nodes[:1], nodes)
     assert retry(a, 'cleared by peers', early)['siblings'] == 1
-    recent = new_id()
-    restart(nodes, nodes)
+
+    def epochs():
+        return [node.status()['epoch']['number'] for node in nodes]
+    before = None
+    while before != epochs():  # after a restart, a retry from before the present epoch is rightly refused
+        before, recent = epochs(), new_id()
+        restart(nodes, nodes)
+    wait_recovered(nodes)
     refused('unknown', 'too long ago', retry, a, 'purged', early)
     assert retry(a, 'sent before the outage', recent)['siblings'] == 1
 
