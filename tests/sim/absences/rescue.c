@@ -72,6 +72,7 @@ void absences_on_rescuing(void *context, const struct driver_part *part, struct 
     struct reader reader = {.rest = portion};
     const struct bytes runs = read_sized(&reader);
     struct store_key at = {.bucket = read_sized(&reader)};
+    bool spares;
     int key;
 
     at.key = read_sized(&reader);
@@ -83,13 +84,14 @@ void absences_on_rescuing(void *context, const struct driver_part *part, struct 
                           view->epoch->from->members[view->self_member].rev);
     }
     key = ledger_key_find(at.bucket, at.key);
+    spares = has_older_value(&object, runs);
     for (unsigned i = 0; key >= 0 && i < object.version_count; i++) {
         const struct dot dot = object.versions[i].dot;
 
         if (!solo_runs_have(runs, dot.actor.run))
             continue;
         note_value(cluster, part->machine->index, (unsigned)key, dot);
-        if (has_older_value(&object, runs))
+        if (spares)
             note_spared(&cluster->checker.ledger, part->machine->index, (unsigned)key, dot);
     }
 }
