@@ -9,7 +9,7 @@ enum { THREAT_MS = 250 };
 static void count_partitions(const struct node *node, struct room *room)
 {
     const struct layout *layout = node->cluster.layout;
-    const struct tree_source tree = store_tree_source(node->replica.store);
+    const struct merkle_source tree = store_merkle_source(node->replica.store);
     const bool moves = node->cluster.epoch->stage != EPOCH_STABLE ||
                        (node->cluster.epoch->changed > 1 && !node->background.handover.done);
 
@@ -18,7 +18,7 @@ static void count_partitions(const struct node *node, struct room *room)
         if (layout_owns(layout, p, (unsigned)node->cluster.self_member))
             room->partitions++;
         else if (moves)
-            room->moved_bytes += tree.sum(tree.context, tree_partition(layout, p)).bytes;
+            room->moved_bytes += tree.sum(tree.context, merkle_partition(layout, p)).bytes;
     }
 }
 

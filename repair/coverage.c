@@ -11,18 +11,18 @@ static uint64_t *row_of(const struct coverage *coverage, unsigned partition)
 
 static bool owns(const struct coverage *coverage, unsigned partition)
 {
-    return tree_place(coverage->layout, coverage->self, partition) >= 0;
+    return merkle_place(coverage->layout, coverage->self, partition) >= 0;
 }
 
 static uint64_t oldest_ms_of(const struct coverage *coverage, unsigned partition, bool far_too)
 {
-    const int self = tree_place(coverage->layout, coverage->self, partition);
+    const int self = merkle_place(coverage->layout, coverage->self, partition);
     const uint16_t *owners =
         &coverage->layout->owners[(size_t)partition * coverage->layout->owner_count];
     uint64_t oldest_ms = UINT64_MAX;
 
     for (int place = 0; self >= 0 && place < (int)coverage->layout->owner_count; place++) {
-        if (place != self && owners[place] != TREE_NO_OWNER &&
+        if (place != self && owners[place] != MERKLE_NO_OWNER &&
             (far_too || !coverage->far[owners[place]]))
             oldest_ms = MIN(oldest_ms, row_of(coverage, partition)[place]);
     }
@@ -42,7 +42,7 @@ static void set_flag(bool *flag, unsigned *count, bool value)
     *flag = value;
 }
 
-void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self)
+void coverage_init(struct coverage *coverage, const struct layout *layout, struct merkle_owner self)
 {
     const size_t count = layout->parameters.partitions;
 
@@ -129,7 +129,7 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former, 
 void coverage_expect(struct coverage *coverage, const struct layout *from)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        if ((!from || tree_place(from, coverage->self, p) < 0) &&
+        if ((!from || merkle_place(from, coverage->self, p) < 0) &&
             coverage_oldest_ms(coverage, p) == 0)
             set_flag(&coverage->partitions[p].uncopied, &coverage->uncopied, true);
     }
@@ -162,17 +162,17 @@ static bool has_recovered_in_region(const struct coverage *coverage, unsigned pa
            oldest_ms_of(coverage, partition, false) > 0;
 }
 
-void coverage_end(struct coverage *coverage, struct tree_owner other, struct tree_range range,
+void coverage_end(struct coverage *coverage, struct merkle_owner other, struct merkle_range range,
                   uint64_t begun_ms)
 {
-    const unsigned last = layout_partition(coverage->layout, tree_last(range));
+    const unsigned last = layout_partition(coverage->layout, merkle_last(range));
     const bool far = coverage->far[other.member];
 
     assert((int)range.bits <= __builtin_ctz(coverage->layout->parameters.partitions) &&
            begun_ms > 0);
     for (unsigned p = layout_partition(coverage->layout, range.first); p <= last; p++) {
         struct coverage_partition *partition = &coverage->partitions[p];
-        const int place = tree_place(coverage->layout, other, p);
+        const int place = merkle_place(coverage->layout, other, p);
 
         if (place < 0 || partition->spoiled[far])
             continue;
@@ -199,29 +199,29 @@ static uint64_t latest_ms_in(const struct coverage *coverage, unsigned partition
     uint64_t latest_ms = 0;
 
     for (unsigned place = 0; place < count; place++) {
-        if (owners[place] != TREE_NO_OWNER && coverage->region[owners[place]] == region)
+        if (owners[place] != MERKLE_NO_OWNER && coverage->region[owners[place]] == region)
             latest_ms = MAX(latest_ms, row_of(coverage, partition)[place]);
     }
     return latest_ms;
 }
 
-bool coverage_has_region(const struct coverage *coverage, struct tree_owner other,
+bool coverage_has_region(const struct coverage *coverage, struct merkle_owner other,
                          uint64_t since_ms)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        if (tree_place(coverage->layout, other, p) >= 0 && owns(coverage, p) &&
+        if (merkle_place(coverage->layout, other, p) >= 0 && owns(coverage, p) &&
             latest_ms_in(coverage, p, coverage->region[other.member]) < since_ms)
             return false;
     }
     return true;
 }
 
-uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct tree_owner other)
+uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct merkle_owner other)
 {
     uint64_t oldest_ms = UINT64_MAX;
 
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        const int place = tree_place(coverage->layout, other, p);
+        const int place = merkle_place(coverage->layout, other, p);
 
         if (place >= 0 && owns(coverage, p))
             oldest_ms = MIN(oldest_ms, row_of(coverage, p)[place]);

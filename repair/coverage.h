@@ -13,11 +13,11 @@
  */
 #pragma once
 
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 struct coverage {
     const struct layout *layout;
-    struct tree_owner self;
+    struct merkle_owner self;
     uint64_t *compared_ms; /* [partition][place]: when the last comparison began; 0: none counts */
     struct coverage_partition {
         uint64_t fetched; /* the store's last write when its doubt ended */
@@ -34,7 +34,8 @@ struct coverage {
     bool loss_is_shared;  /* another owner in this region has lost data, too */
 };
 
-void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self);
+void coverage_init(struct coverage *coverage, const struct layout *layout,
+                   struct merkle_owner self);
 void coverage_fini(struct coverage *coverage);
 
 /* The owners have changed. Partitions that were recovering, doubted or stale stay so. */
@@ -52,7 +53,7 @@ void coverage_spoil(struct coverage *coverage, unsigned partition); /* the compa
 /* A comparison begins; it ended, and this loop has all that `other` had in the range at `begun_ms`.
  */
 void coverage_begin(struct coverage *coverage, bool far);
-void coverage_end(struct coverage *coverage, struct tree_owner other, struct tree_range range,
+void coverage_end(struct coverage *coverage, struct merkle_owner other, struct merkle_range range,
                   uint64_t begun_ms);
 
 static inline bool coverage_lacks(const struct coverage *coverage, unsigned partition)
@@ -67,7 +68,7 @@ static inline bool coverage_lacks(const struct coverage *coverage, unsigned part
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition);
 /* Whether each partition that this loop shares with `other` has been compared with some owner in
  * the region of `other`, in a turn that began at `since_ms` or later. */
-bool coverage_has_region(const struct coverage *coverage, struct tree_owner other,
+bool coverage_has_region(const struct coverage *coverage, struct merkle_owner other,
                          uint64_t since_ms);
 /* Of the partitions that this loop shares with `other`, the oldest comparison with it. */
-uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct tree_owner other);
+uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct merkle_owner other);

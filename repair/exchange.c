@@ -4,7 +4,7 @@
 enum { DENSE_ITEMS_MAX = 64 }; /* where most children differ, ranges up to this size are listed */
 
 struct query {
-    struct tree_range range;
+    struct merkle_range range;
     enum exchange_detail detail;
 };
 
@@ -48,7 +48,7 @@ bool exchange_records_valid(struct bytes records)
     return true;
 }
 
-static void begin_question(const struct tree_view *view, enum exchange_question kind,
+static void begin_question(const struct merkle_view *view, enum exchange_question kind,
                            struct buffer *question)
 {
     assert(view->self.loop < view->self.loops);
@@ -59,14 +59,14 @@ static void begin_question(const struct tree_view *view, enum exchange_question 
     buffer_append_u8(question, (uint8_t)view->self.loops);
 }
 
-void exchange_ask_root(const struct tree_view *view, bool patient, struct buffer *question)
+void exchange_ask_root(const struct merkle_view *view, bool patient, struct buffer *question)
 {
     begin_question(view, EXCHANGE_ROOT, question);
     buffer_append_u8(question, patient);
-    buffer_append_u64(question, tree_sum(view, (struct tree_range){0}).hash);
+    buffer_append_u64(question, merkle_sum(view, (struct merkle_range){0}).hash);
 }
 
-bool exchange_take_root(const struct tree_view *view, struct bytes answer,
+bool exchange_take_root(const struct merkle_view *view, struct bytes answer,
                         struct exchange_root *ret_root)
 {
     struct reader reader = {.rest = answer};
@@ -75,9 +75,9 @@ bool exchange_take_root(const struct tree_view *view, struct bytes answer,
     if (answer.size == 0)
         return true;
     ret_root->bytes_more = reader_u64(&reader);
-    for (unsigned i = 0; i < TREE_FANOUT; i++) {
-        struct tree_sum mine =
-            tree_sum(view, tree_part((struct tree_range){0}, TREE_LEVEL_BITS, i));
+    for (unsigned i = 0; i < MERKLE_FANOUT; i++) {
+        struct merkle_sum mine =
+            merkle_sum(view, merkle_part((struct merkle_range){0}, MERKLE_LEVEL_BITS, i));
         uint64_t theirs = reader_u64(&reader);
 
         if (theirs != 0 && theirs != mine.hash)
@@ -96,12 +96,12 @@ void exchange_begin(struct exchange *exchange, uint32_t salt)
 }
 
 /* The tree has nodes only for prefixes of whole levels. */
-void exchange_add(struct exchange *exchange, struct tree_range range)
+void exchange_add(struct exchange *exchange, struct merkle_range range)
 {
-    const unsigned bits = -range.bits % TREE_LEVEL_BITS;
+    const unsigned bits = -range.bits % MERKLE_LEVEL_BITS;
 
     for (unsigned i = 1U << bits; i-- > 0;) {
-        const struct query query = {bits ? tree_part(range, bits, i) : range, EXCHANGE_ONE_LEVEL};
+        const struct query query = {bits ? merkle_part(range, bits, i) : range, EXCHANGE_ONE_LEVEL};
 
         buffer_append(&exchange->ranges.waiting, &query, sizeof(query));
     }
@@ -152,17 +152,17 @@ static void ask_ranges(struct exchange *exchange, struct exchange_asked *asked, 
     buffer_append_u32(question, exchange->salt);
     for (uint64_t work = 0; count < most && work < records; count++) {
         struct query *query = peek(&exchange->ranges.waiting, sizeof(*query), count);
-        const uint64_t mine = tree_sum(&exchange->view, query->range).count;
+        const uint64_t mine = merkle_sum(&exchange->view, query->range).count;
         uint8_t prefix[8];
 
         if (mine == 0)
             query->detail = EXCHANGE_LIST;
-        else if (query->range.bits == TREE_LEVEL_BITS && mine > EXCHANGE_LIST_MAX)
+        else if (query->range.bits == MERKLE_LEVEL_BITS && mine > EXCHANGE_LIST_MAX)
             query->detail = EXCHANGE_TWO_LEVELS; /* down to the stored sums in one round trip */
         bytes_store_big64(prefix, query->range.first);
         buffer_append_u8(question, (uint8_t)(query->range.bits | query->detail));
         buffer_append(question, prefix, (query->range.bits + 7) / 8);
-        work += 1 + exchange_scan_work(query->range.bits + query->detail * TREE_LEVEL_BITS, mine);
+        work += 1 + exchange_scan_work(query->range.bits + query->detail * MERKLE_LEVEL_BITS, mine);
     }
     take_top(asked, &exchange->ranges, count * sizeof(struct query));
 }
@@ -180,7 +180,7 @@ static void ask_records(struct exchange *exchange, struct exchange_asked *asked,
 
         buffer_append_u64(question, *position);
         buffer_append_u64(question,
-                          tree_sum(&exchange->view, (struct tree_range){*position, 64}).hash);
+                          merkle_sum(&exchange->view, (struct merkle_range){*position, 64}).hash);
     }
     take_top(asked, &exchange->wanted, count * sizeof(uint64_t));
 }
@@ -211,15 +211,16 @@ unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer
 }
 
 /* Whether a range that differs is left to another owner in this region. */
-static bool skips(struct exchange *exchange, struct tree_range range)
+static bool skips(struct exchange *exchange, struct merkle_range range)
 {
     const struct layout *layout = exchange->view.layout;
     const unsigned partition = layout_partition(layout, range.first);
     const uint16_t *owner = &layout->owners[(size_t)partition * layout->owner_count];
 
-    if (!exchange->far || partition != layout_partition(layout, tree_last(range)))
+    if (!exchange->far || partition != layout_partition(layout, merkle_last(range)))
         return false;
-    for (int left = tree_place(layout, exchange->view.self, partition); left > 0; left--, owner++) {
+    for (int left = merkle_place(layout, exchange->view.self, partition); left > 0;
+         left--, owner++) {
         if (!exchange->far[*owner]) {
             exchange->skipped = true;
             return true;
@@ -228,30 +229,30 @@ static bool skips(struct exchange *exchange, struct tree_range range)
     return false;
 }
 
-static void take_list(struct exchange *exchange, struct tree_range range, struct reader *reader,
+static void take_list(struct exchange *exchange, struct merkle_range range, struct reader *reader,
                       struct buffer *wanted)
 {
     for (unsigned left = reader_u16(reader); left > 0 && !reader->failed; left--) {
         const uint64_t position = reader_u64(reader);
         const uint64_t hash = reader_u64(reader);
 
-        reader->failed |= position < range.first || position > tree_last(range);
-        if (hash != tree_sum(&exchange->view, (struct tree_range){position, 64}).hash &&
-            !skips(exchange, (struct tree_range){position, 64}))
+        reader->failed |= position < range.first || position > merkle_last(range);
+        if (hash != merkle_sum(&exchange->view, (struct merkle_range){position, 64}).hash &&
+            !skips(exchange, (struct merkle_range){position, 64}))
             buffer_append(wanted, &position, sizeof(position));
     }
 }
 
-static void take_sums(struct exchange *exchange, struct tree_range range, unsigned bits,
+static void take_sums(struct exchange *exchange, struct merkle_range range, unsigned bits,
                       struct reader *reader, struct buffer *ranges)
 {
     unsigned differing = 0, skipped = 0;
     uint64_t items = 0;
 
-    assert(bits == TREE_LEVEL_BITS || bits == 2 * TREE_LEVEL_BITS);
+    assert(bits == MERKLE_LEVEL_BITS || bits == 2 * MERKLE_LEVEL_BITS);
     for (unsigned i = 0; i < 1U << bits; i++) {
-        const struct query part = {tree_part(range, bits, i), EXCHANGE_ONE_LEVEL};
-        const struct tree_sum mine = tree_sum(&exchange->view, part.range);
+        const struct query part = {merkle_part(range, bits, i), EXCHANGE_ONE_LEVEL};
+        const struct merkle_sum mine = merkle_sum(&exchange->view, part.range);
         const uint64_t theirs = exchange->salt ? reader_u16(reader) : reader_u64(reader);
 
         items += mine.count;
@@ -279,7 +280,7 @@ static bool take_ranges(struct exchange *exchange, const struct buffer *taken, u
 
     for (unsigned i = 0; i < answered && !reader->failed; i++) {
         const struct query *query = peek(taken, sizeof(*query), i);
-        const unsigned detail = reader_u8(reader), bits = detail * TREE_LEVEL_BITS;
+        const unsigned detail = reader_u8(reader), bits = detail * MERKLE_LEVEL_BITS;
 
         if (detail > EXCHANGE_TWO_LEVELS || query->range.bits + bits > 64)
             return false;

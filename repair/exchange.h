@@ -6,7 +6,7 @@
 #pragma once
 
 #include "proto/model/register.h"
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 enum exchange_question {
     EXCHANGE_ROOT = 1,
@@ -44,14 +44,14 @@ MUST_CHECK bool exchange_records_valid(struct bytes records);
  * the next pass has another salt. */
 static inline uint64_t exchange_digest(uint64_t hash, uint32_t salt)
 {
-    return salt && hash ? tree_mix(hash ^ salt, UINT64_C(0x9e3779b97f4a7c15)) % UINT16_MAX + 1
+    return salt && hash ? merkle_mix(hash ^ salt, UINT64_C(0x9e3779b97f4a7c15)) % UINT16_MAX + 1
                         : hash;
 }
 
 /* What summing `items` in ranges of `bits` costs, in records moved. The upper sums are stored. */
 static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 {
-    return bits <= TREE_STORED_BITS ? 0 : (unsigned)(items / 128);
+    return bits <= MERKLE_STORED_BITS ? 0 : (unsigned)(items / 128);
 }
 
 /* --- asking (exchange.c) --- */
@@ -63,7 +63,7 @@ struct exchange_queue {
 };
 
 struct exchange {
-    struct tree_view view;
+    struct merkle_view view;
     uint32_t salt;
     struct exchange_queue ranges, wanted;
     struct exchange_asked {
@@ -81,18 +81,18 @@ struct exchange {
 void exchange_fini(struct exchange *exchange);
 
 /* `patient`: the other owner may answer that it wants to catch up first. */
-void exchange_ask_root(const struct tree_view *view, bool patient, struct buffer *question);
+void exchange_ask_root(const struct merkle_view *view, bool patient, struct buffer *question);
 struct exchange_root {
     uint16_t differing;  /* children of the root, by bit */
     uint64_t bytes_more; /* that the other owner has */
 };
-MUST_CHECK bool exchange_take_root(const struct tree_view *view, struct bytes answer,
+MUST_CHECK bool exchange_take_root(const struct merkle_view *view, struct bytes answer,
                                    struct exchange_root *ret_root);
 
 /* No question may be under way. The ranges to compare are then added, from the last to the first.
  */
 void exchange_begin(struct exchange *exchange, uint32_t salt);
-void exchange_add(struct exchange *exchange, struct tree_range range);
+void exchange_add(struct exchange *exchange, struct merkle_range range);
 bool exchange_has_question(const struct exchange *exchange);
 /* Whether the next question is for records, and not for ranges. */
 bool exchange_asks_records(const struct exchange *exchange, unsigned records);
@@ -108,12 +108,12 @@ MUST_CHECK bool exchange_take(struct exchange *exchange, unsigned number, struct
 
 struct exchange_answer {
     struct buffer bytes;
-    struct buffer reads; /* struct tree_item: records to read and to append to `bytes` */
+    struct buffer reads; /* struct merkle_item: records to read and to append to `bytes` */
     struct exchange_portion work;
 };
 enum exchange_outcome { EXCHANGE_E_MALFORMED = 1, EXCHANGE_E_BUSY };
 
 /* The question sets view.other. `busy`: this owner is catching up; what it has is mostly older. */
-MUST_CHECK int exchange_answer(struct tree_view view, struct bytes question,
+MUST_CHECK int exchange_answer(struct merkle_view view, struct bytes question,
                                struct exchange_portion portion, bool busy,
                                struct exchange_answer *ret_answer);

@@ -31,12 +31,12 @@ void exchange_record_append(struct buffer *answer, const struct exchange_record 
     buffer_append(answer, record->object.data, record->object.size);
 }
 
-static void append_sums(const struct tree_view *view, struct tree_range range, unsigned bits,
+static void append_sums(const struct merkle_view *view, struct merkle_range range, unsigned bits,
                         uint32_t salt, struct buffer *answer)
 {
-    assert(bits <= 2 * TREE_LEVEL_BITS);
+    assert(bits <= 2 * MERKLE_LEVEL_BITS);
     for (unsigned i = 0; i < 1U << bits; i++) {
-        uint64_t digest = exchange_digest(tree_sum(view, tree_part(range, bits, i)).hash, salt);
+        uint64_t digest = exchange_digest(merkle_sum(view, merkle_part(range, bits, i)).hash, salt);
 
         if (salt)
             buffer_append_u16(answer, (uint16_t)digest);
@@ -45,10 +45,10 @@ static void append_sums(const struct tree_view *view, struct tree_range range, u
     }
 }
 
-static int answer_root(const struct tree_view *view, struct reader *reader, bool busy,
+static int answer_root(const struct merkle_view *view, struct reader *reader, bool busy,
                        struct buffer *answer)
 {
-    const struct tree_sum root = tree_sum(view, (struct tree_range){0});
+    const struct merkle_sum root = merkle_sum(view, (struct merkle_range){0});
     const bool patient = reader_u8(reader);
     const uint64_t theirs = reader_u64(reader);
 
@@ -60,15 +60,15 @@ static int answer_root(const struct tree_view *view, struct reader *reader, bool
     if (busy && patient)
         return EXCHANGE_E_BUSY;
     buffer_append_u64(answer, root.bytes);
-    append_sums(view, (struct tree_range){0}, TREE_LEVEL_BITS, 0, answer);
+    append_sums(view, (struct merkle_range){0}, MERKLE_LEVEL_BITS, 0, answer);
     return 0;
 }
 
-static void append_list(const struct tree_view *view, struct tree_range range,
+static void append_list(const struct merkle_view *view, struct merkle_range range,
                         struct exchange_answer *answer)
 {
-    struct tree_item items[EXCHANGE_LIST_MAX];
-    const unsigned count = tree_items(view, range, items, ARRAY_SIZE(items));
+    struct merkle_item items[EXCHANGE_LIST_MAX];
+    const unsigned count = merkle_items(view, range, items, ARRAY_SIZE(items));
 
     buffer_append_u16(&answer->bytes, (uint16_t)count);
     for (unsigned i = 0; i < count; i++) {
@@ -78,55 +78,55 @@ static void append_list(const struct tree_view *view, struct tree_range range,
     answer->work.records += count / LISTED_PER_RECORD;
 }
 
-static bool answer_range(const struct tree_view *view, struct reader *reader, uint32_t salt,
+static bool answer_range(const struct merkle_view *view, struct reader *reader, uint32_t salt,
                          struct exchange_answer *answer)
 {
     const unsigned head = reader_u8(reader);
-    unsigned detail = head % TREE_LEVEL_BITS;
-    struct tree_range range = {.bits = head - detail};
+    unsigned detail = head % MERKLE_LEVEL_BITS;
+    struct merkle_range range = {.bits = head - detail};
     uint64_t count;
 
     if (range.bits == 0 || range.bits > 64 || detail > EXCHANGE_TWO_LEVELS)
         return false;
     for (unsigned at = 0; at < range.bits; at += 8)
         range.first |= (uint64_t)reader_u8(reader) << (56 - at);
-    if (reader->failed || (range.first & tree_last((struct tree_range){0, range.bits})))
+    if (reader->failed || (range.first & merkle_last((struct merkle_range){0, range.bits})))
         return false;
-    count = tree_sum(view, range).count;
+    count = merkle_sum(view, range).count;
     if (detail == EXCHANGE_LIST && count > EXCHANGE_LIST_MAX)
         detail = EXCHANGE_ONE_LEVEL;
-    if (count <= FEW_ITEMS || range.bits + detail * TREE_LEVEL_BITS > 64)
+    if (count <= FEW_ITEMS || range.bits + detail * MERKLE_LEVEL_BITS > 64)
         detail = EXCHANGE_LIST;
     buffer_append_u8(&answer->bytes, (uint8_t)detail);
     if (detail == EXCHANGE_LIST)
         append_list(view, range, answer);
     else
-        append_sums(view, range, detail * TREE_LEVEL_BITS, salt, &answer->bytes);
-    answer->work.records += 1 + exchange_scan_work(range.bits + detail * TREE_LEVEL_BITS, count);
+        append_sums(view, range, detail * MERKLE_LEVEL_BITS, salt, &answer->bytes);
+    answer->work.records += 1 + exchange_scan_work(range.bits + detail * MERKLE_LEVEL_BITS, count);
     return true;
 }
 
 /* False: the record does not fit into the portion any more. */
-static bool plan_read(const struct tree_view *view, struct reader *reader, uint64_t bytes_max,
+static bool plan_read(const struct merkle_view *view, struct reader *reader, uint64_t bytes_max,
                       struct exchange_answer *answer)
 {
-    const struct tree_range range = {reader_u64(reader), 64};
+    const struct merkle_range range = {reader_u64(reader), 64};
     const uint64_t theirs = reader_u64(reader);
-    const struct tree_sum mine = tree_sum(view, range);
-    struct tree_item items[COLLISIONS_MAX];
+    const struct merkle_sum mine = merkle_sum(view, range);
+    struct merkle_item items[COLLISIONS_MAX];
 
     if (mine.hash != theirs) {
         if (answer->work.bytes > 0 && answer->work.bytes + mine.bytes > bytes_max)
             return false;
         buffer_append(&answer->reads, items,
-                      tree_items(view, range, items, ARRAY_SIZE(items)) * sizeof(*items));
+                      merkle_items(view, range, items, ARRAY_SIZE(items)) * sizeof(*items));
         answer->work.bytes += mine.bytes;
     }
     answer->work.records++;
     return true;
 }
 
-int exchange_answer(struct tree_view view, struct bytes question, struct exchange_portion portion,
+int exchange_answer(struct merkle_view view, struct bytes question, struct exchange_portion portion,
                     bool busy, struct exchange_answer *ret_answer)
 {
     struct reader reader = {.rest = question};

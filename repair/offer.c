@@ -5,7 +5,7 @@
 
 enum { PART_BITS = 6 };
 
-static unsigned partition_bits(const struct tree_view *view)
+static unsigned partition_bits(const struct merkle_view *view)
 {
     return (unsigned)__builtin_ctz(view->layout->parameters.partitions);
 }
@@ -18,12 +18,12 @@ static void reset_items(struct offer *offer)
     }
 }
 
-uint64_t offer_begin(struct offer *offer, const struct tree_view *view, uint64_t first,
+uint64_t offer_begin(struct offer *offer, const struct merkle_view *view, uint64_t first,
                      unsigned max)
 {
-    const struct tree_source *source = &view->source;
-    struct tree_range range = {first,
-                               MAX(partition_bits(view), first ? 64U - __builtin_ctzll(first) : 0)};
+    const struct merkle_source *source = &view->source;
+    struct merkle_range range = {
+        first, MAX(partition_bits(view), first ? 64U - __builtin_ctzll(first) : 0)};
 
     assert(max > 0 && max <= OFFER_ITEMS_MAX);
     while (range.bits < 64 && source->sum(source->context, range).count > max)
@@ -31,7 +31,7 @@ uint64_t offer_begin(struct offer *offer, const struct tree_view *view, uint64_t
     offer->count = source->items(source->context, range, offer->items, max);
     offer->bits = MIN(range.bits + PART_BITS, 64U);
     reset_items(offer);
-    return tree_last(range);
+    return merkle_last(range);
 }
 
 void offer_merged(struct offer *offer, unsigned index, uint64_t hash)
@@ -79,7 +79,7 @@ bool offer_take(struct offer *offer, struct bytes answer)
     return !reader.failed && reader.rest.size == 0;
 }
 
-unsigned offer_sort_out(struct offer *offer, struct tree_item ret_items[static OFFER_ITEMS_MAX])
+unsigned offer_sort_out(struct offer *offer, struct merkle_item ret_items[static OFFER_ITEMS_MAX])
 {
     unsigned moved = 0, left = 0;
 
@@ -96,7 +96,7 @@ unsigned offer_sort_out(struct offer *offer, struct tree_item ret_items[static O
     return moved;
 }
 
-bool offer_answer(const struct tree_view *view, struct bytes question, struct buffer *answer)
+bool offer_answer(const struct merkle_view *view, struct bytes question, struct buffer *answer)
 {
     struct reader reader = {.rest = question};
     const unsigned bits = reader_u8(&reader);
@@ -104,12 +104,12 @@ bool offer_answer(const struct tree_view *view, struct bytes question, struct bu
     if (bits < partition_bits(view) + PART_BITS || bits > 64)
         return false;
     while (reader.rest.size > 0) {
-        const struct tree_range part = {reader_u64(&reader), bits};
+        const struct merkle_range part = {reader_u64(&reader), bits};
         const uint64_t theirs = reader_u64(&reader);
 
         if (reader.failed || answer->size == OFFER_ITEMS_MAX ||
-            part.first & tree_last((struct tree_range){0, bits}) ||
-            tree_place(view->layout, view->self, layout_partition(view->layout, part.first)) < 0)
+            part.first & merkle_last((struct merkle_range){0, bits}) ||
+            merkle_place(view->layout, view->self, layout_partition(view->layout, part.first)) < 0)
             return false;
         buffer_append_u8(answer, view->source.sum(view->source.context, part).hash == theirs);
     }

@@ -5,21 +5,21 @@
  * deploy/manual/reference/node-protocol.md has the bytes. */
 #pragma once
 
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 enum { OFFER_ITEMS_MAX = 1024 };
 
 struct offer {
     unsigned bits; /* of the parts that are offered; 64: single items */
     unsigned count;
-    struct tree_item items[OFFER_ITEMS_MAX]; /* in ring order */
+    struct merkle_item items[OFFER_ITEMS_MAX]; /* in ring order */
     uint64_t hashes[OFFER_ITEMS_MAX]; /* to offer: of the item, or of an object that includes it */
     bool lacking[OFFER_ITEMS_MAX];    /* some owner may not have the item */
 };
 
 /* Takes the items of the largest range within one partition that begins at `first` and has at most
  * `max` of them. Returns the range's last position. */
-uint64_t offer_begin(struct offer *offer, const struct tree_view *view, uint64_t first,
+uint64_t offer_begin(struct offer *offer, const struct merkle_view *view, uint64_t first,
                      unsigned max);
 /* Merging the item into an owner's copy gave `hash`. So any owner with that hash has the item. */
 void offer_merged(struct offer *offer, unsigned index, uint64_t hash);
@@ -28,8 +28,8 @@ void offer_ask(const struct offer *offer, struct buffer *question);
 MUST_CHECK bool offer_take(struct offer *offer, struct bytes answer);
 /* Moves the items that no owner lacks to `ret_items`, and returns how many. The rest stays, to be
  * offered singly. */
-unsigned offer_sort_out(struct offer *offer, struct tree_item ret_items[static OFFER_ITEMS_MAX]);
+unsigned offer_sort_out(struct offer *offer, struct merkle_item ret_items[static OFFER_ITEMS_MAX]);
 
 /* The owner's side. False: the question is malformed, or not for this owner. */
-MUST_CHECK bool offer_answer(const struct tree_view *view, struct bytes question,
+MUST_CHECK bool offer_answer(const struct merkle_view *view, struct bytes question,
                              struct buffer *answer);

@@ -6,7 +6,7 @@
 
 static unsigned sixteenth_with(const struct repair *repair, unsigned partition)
 {
-    return partition * TREE_FANOUT / repair->owners.parameters.partitions;
+    return partition * MERKLE_FANOUT / repair->owners.parameters.partitions;
 }
 
 /* Whether the partition lacks data, and may have a turn of its own with this partner. */
@@ -17,7 +17,7 @@ static bool may_go_first(const struct repair *repair, const struct partner *part
 
     return coverage_lacks(&repair->coverage, partition) && partner->differing >> sixteenth & 1 &&
            repair->good_copies[partition] >= partner->copies_done[sixteenth] &&
-           tree_place(&repair->owners, partner->owner, partition) >= 0;
+           merkle_place(&repair->owners, partner->owner, partition) >= 0;
 }
 
 unsigned priority_find(struct repair *repair)
@@ -48,10 +48,10 @@ unsigned priority_find(struct repair *repair)
 void priority_add(struct repair *repair, unsigned copies)
 {
     struct partner *partner = &repair->near.partners[repair->near.turn];
-    const unsigned count = repair->owners.parameters.partitions / TREE_FANOUT;
+    const unsigned count = repair->owners.parameters.partitions / MERKLE_FANOUT;
 
     for (unsigned p = (repair->near.sixteenth + 1) * count; p-- > repair->near.sixteenth * count;) {
-        const struct tree_range range = tree_partition(&repair->owners, p);
+        const struct merkle_range range = merkle_partition(&repair->owners, p);
 
         if (repair->good_copies[p] != copies || !may_go_first(repair, partner, p))
             continue;

@@ -57,13 +57,13 @@ static uint64_t linger_ms(const struct purge *purge)
 
 static unsigned partner_count(const struct purge *purge)
 {
-    return (unsigned)(purge->partners.size / sizeof(struct tree_owner));
+    return (unsigned)(purge->partners.size / sizeof(struct merkle_owner));
 }
 
-static struct tree_owner partner_at(const struct purge *purge, unsigned number)
+static struct merkle_owner partner_at(const struct purge *purge, unsigned number)
 {
     assert(number < partner_count(purge));
-    return ((const struct tree_owner *)purge->partners.data)[number];
+    return ((const struct merkle_owner *)purge->partners.data)[number];
 }
 
 void purge_enter(struct purge *purge, struct epoch *epoch)
@@ -87,7 +87,7 @@ void purge_enter(struct purge *purge, struct epoch *epoch)
 static void add_partner(struct purge *purge, uint32_t *added, unsigned member, unsigned partition,
                         unsigned loops)
 {
-    const struct tree_owner partner = {member, partition % loops, loops};
+    const struct merkle_owner partner = {member, partition % loops, loops};
 
     assert(loops <= 32);
     if (!(added[member] >> partner.loop & 1))
@@ -119,7 +119,7 @@ static bool leads(const struct purge *purge, unsigned partition)
 {
     const struct layout *layout = purge->layout;
     const struct layout_region *region = &layout->regions[partition % layout->region_count];
-    const int place = tree_place(layout, purge_self(purge), partition);
+    const int place = merkle_place(layout, purge_self(purge), partition);
 
     if (purge->leads_all && purge->kind == PURGE_ERASE)
         return place >= 0;
@@ -129,7 +129,7 @@ static bool leads(const struct purge *purge, unsigned partition)
 static void begin_step(struct purge *purge, enum purge_step step)
 {
     const struct layout *layout = purge->layout;
-    const struct tree_owner self = purge_self(purge);
+    const struct merkle_owner self = purge_self(purge);
     uint32_t added[LAYOUT_MEMBERS_MAX] = {0};
 
     assert(purge->step == PURGE_IDLE && step != PURGE_IDLE);
@@ -157,12 +157,13 @@ static void begin_step(struct purge *purge, enum purge_step step)
         purge->step = PURGE_IDLE;
 }
 
-static bool partner_owns(const struct purge *purge, struct tree_owner partner, unsigned item)
+static bool partner_owns(const struct purge *purge, struct merkle_owner partner, unsigned item)
 {
     const struct layout *layout = purge->layout;
 
     assert(item < purge->count);
-    return tree_place(layout, partner, layout_partition(layout, purge->items[item].position)) >= 0;
+    return merkle_place(layout, partner, layout_partition(layout, purge->items[item].position)) >=
+           0;
 }
 
 static uint64_t question_epoch(const struct purge *purge)
@@ -175,7 +176,7 @@ static uint64_t question_epoch(const struct purge *purge)
 bool purge_ask(struct purge *purge, struct purge_question *ret_question)
 {
     struct buffer *question = &purge->question;
-    struct tree_owner partner;
+    struct merkle_owner partner;
 
     if (purge->asked == partner_count(purge))
         return false;
@@ -202,7 +203,7 @@ bool purge_ask(struct purge *purge, struct purge_question *ret_question)
 
 /* --- Answers --- */
 
-static void blame(struct purge *purge, struct tree_owner partner)
+static void blame(struct purge *purge, struct merkle_owner partner)
 {
     assert(partner.member < purge->layout->member_count);
     purge->blocker = purge->layout->members[partner.member].id;
@@ -222,7 +223,7 @@ static void take_held(struct purge *purge, struct reader *reader)
     }
 }
 
-static void take_verdicts(struct purge *purge, struct tree_owner partner, struct reader *reader)
+static void take_verdicts(struct purge *purge, struct merkle_owner partner, struct reader *reader)
 {
     assert(purge->step == PURGE_COMPARE || purge->step == PURGE_CONFIRM);
     for (unsigned i = 0; i < purge->count; i++) {
@@ -245,7 +246,7 @@ static unsigned gather(struct purge *purge, unsigned first, bool (*passes)(unsig
 
     assert(first <= purge->count);
     for (unsigned i = first; i < purge->count; i++) {
-        const struct tree_item item = purge->items[i];
+        const struct merkle_item item = purge->items[i];
 
         if (!passes(purge->verdicts[i]))
             continue;
@@ -302,7 +303,7 @@ static struct purge_findings end_step(struct purge *purge)
     return findings;
 }
 
-static void read_answer(struct purge *purge, struct tree_owner partner, struct bytes answer)
+static void read_answer(struct purge *purge, struct merkle_owner partner, struct bytes answer)
 {
     struct reader reader = {.rest = answer};
     uint64_t horizon;
@@ -358,7 +359,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
     for (purge->count = 0; round->running && search.work > 0 && purge->count < max;) {
         const unsigned partition = layout_partition(layout, search.next);
 
-        search.last = tree_last(tree_partition(layout, partition));
+        search.last = merkle_last(merkle_partition(layout, partition));
         search.done = purge->kind != PURGE_UNCONFIRMED && !leads(purge, partition);
         purge->count +=
             source->find(source->context, &search, purge->items + purge->count, max - purge->count);
@@ -495,7 +496,7 @@ static void advance_since(struct purge *purge)
 {
     const struct purge_source *source = &purge->config.source;
     struct purge_search *oldest = &purge->oldest;
-    struct tree_item item;
+    struct merkle_item item;
 
     assert(purge->since_ms != 0);
     purge->oldest_next_ms = purge->now_ms + period_ms(purge);

@@ -49,12 +49,12 @@ struct purge_answer {
     enum purge_kind kind;
     uint64_t wall_ms; /* siblings that had expired by then are removed, too */
     unsigned count;
-    struct tree_item items[PURGE_PORTION_MAX];
+    struct merkle_item items[PURGE_PORTION_MAX];
 };
 
 /* What the others have said about unconfirmed records, or about hints. */
 struct purge_findings {
-    const struct tree_item *items; /* first those to keep, then those to drop */
+    const struct merkle_item *items; /* first those to keep, then those to drop */
     unsigned kept, dropped;
     uint64_t hintless; /* every record from before this epoch is at an owner; 0: not known */
     uint64_t common;   /* the least horizon that a member had two epochs before that */

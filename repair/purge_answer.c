@@ -44,30 +44,30 @@ void purge_lead_all(struct purge *purge)
     purge->lead_all_k = purge->epoch->number + 1;
 }
 
-struct tree_owner purge_self(const struct purge *purge)
+struct merkle_owner purge_self(const struct purge *purge)
 {
     const int member = layout_find(purge->layout, purge->config.id);
 
     assert(member >= 0);
-    return (struct tree_owner){(unsigned)member, purge->config.loop, purge->config.loops};
+    return (struct merkle_owner){(unsigned)member, purge->config.loop, purge->config.loops};
 }
 
 static void append_held(const struct purge *purge, uint64_t mark, struct buffer *answer)
 {
     const struct purge_source *source = &purge->config.source;
     const struct layout *layout = purge->layout;
-    const struct tree_owner self = purge_self(purge);
+    const struct merkle_owner self = purge_self(purge);
 
     assert(mark != 0);
     source->held(source->context, mark, answer);
     /* Partitions that have moved away, and are not dropped yet. */
     for (unsigned p = self.loop; p < layout->parameters.partitions; p += self.loops) {
-        const struct tree_range range = tree_partition(layout, p);
+        const struct merkle_range range = merkle_partition(layout, p);
 
-        if (tree_place(layout, self, p) >= 0 ||
+        if (merkle_place(layout, self, p) >= 0 ||
             source->tree.sum(source->tree.context, range).count == 0)
             continue;
-        for (unsigned shard = purge_shard(range.first); shard <= purge_shard(tree_last(range));
+        for (unsigned shard = purge_shard(range.first); shard <= purge_shard(merkle_last(range));
              shard++)
             buffer_append_u16(answer, (uint16_t)shard);
     }
@@ -83,11 +83,11 @@ static bool hides_records(const struct purge *purge)
     return shards.size > 0 || source->waiting(source->context, PURGE_UNCONFIRMED) > 0;
 }
 
-static bool votes(const struct purge *purge, struct tree_owner self, uint64_t position)
+static bool votes(const struct purge *purge, struct merkle_owner self, uint64_t position)
 {
     const unsigned partition = layout_partition(purge->layout, position);
 
-    return tree_place(purge->layout, self, partition) >= 0 &&
+    return merkle_place(purge->layout, self, partition) >= 0 &&
            purge->config.votes(purge->config.context, partition);
 }
 
@@ -96,12 +96,12 @@ static bool votes(const struct purge *purge, struct tree_owner self, uint64_t po
 static uint64_t lasting_horizon(const struct purge *purge, uint64_t k)
 {
     const struct purge_config *config = &purge->config;
-    const struct tree_owner self = purge_self(purge);
+    const struct merkle_owner self = purge_self(purge);
 
     if (k <= PURGE_LAG || purge_mark_of(purge, k - PURGE_LAG) == 0)
         return 0;
     for (unsigned p = self.loop; p < purge->layout->parameters.partitions; p += self.loops) {
-        if (tree_place(purge->layout, self, p) >= 0 && !config->votes(config->context, p))
+        if (merkle_place(purge->layout, self, p) >= 0 && !config->votes(config->context, p))
             return 0;
     }
     return MIN(purge->horizons[(k - PURGE_LAG) % PURGE_EPOCHS], config->horizon(config->context));
@@ -111,14 +111,14 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
                          struct reader *reader, struct purge_answer *answer)
 {
     const struct purge_config *config = &purge->config;
-    const struct tree_owner self = purge_self(purge);
+    const struct merkle_owner self = purge_self(purge);
     unsigned partition = UINT32_MAX;
     bool voting = false;
 
     assert(step == PURGE_COMPARE || step == PURGE_COMMIT);
     assert(purge->epoch->stage == EPOCH_STABLE); /* nothing is purged while data moves */
     while (reader->rest.size >= PURGE_ITEM_SIZE) {
-        struct tree_item item = {.position = reader_u64(reader)};
+        struct merkle_item item = {.position = reader_u64(reader)};
         enum purge_verdict verdict = PURGE_NO;
         enum purge_match match = PURGE_DIFFERENT;
 
@@ -143,7 +143,7 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
 }
 
 /* The asker has had the record since before epoch k. */
-static enum purge_verdict judge_unconfirmed(const struct purge *purge, struct tree_item item,
+static enum purge_verdict judge_unconfirmed(const struct purge *purge, struct merkle_item item,
                                             uint64_t k, bool all_verdicts)
 {
     const struct purge_config *config = &purge->config;
@@ -179,7 +179,7 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
     if (step == PURGE_CONFIRM) {
         buffer_append_u8(&answer->bytes, PURGE_CONFIRM);
         while (reader.rest.size >= PURGE_ITEM_SIZE) {
-            struct tree_item item = {.position = reader_u64(&reader)};
+            struct merkle_item item = {.position = reader_u64(&reader)};
 
             item.hash = reader_u64(&reader);
             buffer_append_u8(&answer->bytes, (uint8_t)judge_unconfirmed(

@@ -65,11 +65,11 @@ struct purge {
 
     enum purge_step step;
     bool failed;
-    struct buffer partners; /* struct tree_owner: those of this step */
+    struct buffer partners; /* struct merkle_owner: those of this step */
     unsigned asked, answered;
     enum purge_kind kind;
     unsigned count;
-    struct tree_item items[PURGE_PORTION_MAX];
+    struct merkle_item items[PURGE_PORTION_MAX];
     uint8_t verdicts[PURGE_PORTION_MAX]; /* of each item: those that were given, by bit */
     struct buffer question;
 };
@@ -81,4 +81,4 @@ uint64_t purge_mark_of(const struct purge *purge, uint64_t k);
 struct purge_moment purge_delayed(const struct purge *purge);
 /* The Unix time. A jump forward counts only when it has lasted for the delay. */
 uint64_t purge_wall_ms(const struct purge *purge);
-struct tree_owner purge_self(const struct purge *purge);
+struct merkle_owner purge_self(const struct purge *purge);

@@ -3,7 +3,7 @@
  * What purging (purge.h) asks of a store. All of it is answered from memory. */
 #pragma once
 
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 enum { PURGE_SHARD_BITS = 12, PURGE_SHARDS = 1 << PURGE_SHARD_BITS };
 
@@ -42,12 +42,12 @@ struct purge_source {
     uint64_t (*mark)(void *context);
     uint64_t (*waiting)(void *context, enum purge_kind kind); /* keys, whatever their age */
     /* Continues a search in ring order. Returns how many items it found, `max` at most. */
-    unsigned (*find)(void *context, struct purge_search *search, struct tree_item *ret_items,
+    unsigned (*find)(void *context, struct purge_search *search, struct merkle_item *ret_items,
                      unsigned max);
     /* SAME: a record with the item's position and hash was written before `sequence`; the rest of
      * the item is filled in. */
-    enum purge_match (*match)(void *context, struct tree_item *item, uint64_t sequence);
+    enum purge_match (*match)(void *context, struct merkle_item *item, uint64_t sequence);
     /* Appends the shards (u16) that had a hint, or a range that was dropped, since the mark. */
     void (*held)(void *context, uint64_t sequence, struct buffer *shards);
-    struct tree_source tree;
+    struct merkle_source tree;
 };

@@ -25,7 +25,7 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
     const struct layout *next = config->next ? config->next : config->layout;
 
     assert(!config->copying || config->next);
-    tree_unite(config->layout, next, &repair->owners);
+    merkle_unite(config->layout, next, &repair->owners);
     coverage_init(&repair->coverage, &repair->owners, config->self);
     learn_regions(&repair->coverage, config->layout, next);
     repair->coverage.unsettled = config->unsettled;
@@ -35,8 +35,8 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
                          config->copying || next == config->layout);
     if (config->copying) /* where copies fall, the owners that stay may all lack a write */
         coverage_expect(&repair->coverage,
-                        tree_copies_fall(config->layout, next) ? NULL : config->layout);
-    repair->near.exchange.view = (struct tree_view){
+                        merkle_copies_fall(config->layout, next) ? NULL : config->layout);
+    repair->near.exchange.view = (struct merkle_view){
         .source = config->source, .layout = &repair->owners, .self = config->self};
     repair->far = (struct turns){.far = true,
                                  .exchange.view = repair->near.exchange.view,
@@ -77,12 +77,12 @@ void repair_free(struct repair *repair)
 
 /* --- partners --- */
 
-static struct turns *turns_of(struct repair *repair, struct tree_owner owner)
+static struct turns *turns_of(struct repair *repair, struct merkle_owner owner)
 {
     return repair->coverage.far[owner.member] ? &repair->far : &repair->near;
 }
 
-static struct partner *find_partner(const struct turns *turns, struct tree_owner owner)
+static struct partner *find_partner(const struct turns *turns, struct merkle_owner owner)
 {
     for (unsigned i = 0; i < turns->partner_count; i++) {
         struct partner *partner = &turns->partners[i];
@@ -93,13 +93,13 @@ static struct partner *find_partner(const struct turns *turns, struct tree_owner
     return NULL;
 }
 
-static bool shares_partitions(const struct repair *repair, struct tree_owner owner)
+static bool shares_partitions(const struct repair *repair, struct merkle_owner owner)
 {
-    struct tree_view view = repair->near.exchange.view;
+    struct merkle_view view = repair->near.exchange.view;
 
     view.other = owner;
     for (unsigned p = 0; p < view.layout->parameters.partitions; p++) {
-        if (tree_shared(&view, p))
+        if (merkle_shared(&view, p))
             return true;
     }
     return false;
@@ -140,7 +140,7 @@ static void doubt_all(struct repair *repair)
     hurry_all(repair);
 }
 
-static void partner_up(struct repair *repair, struct tree_owner owner)
+static void partner_up(struct repair *repair, struct merkle_owner owner)
 {
     struct turns *turns = turns_of(repair, owner);
     struct partner *partner = find_partner(turns, owner);
@@ -159,7 +159,7 @@ static void partner_up(struct repair *repair, struct tree_owner owner)
 }
 
 /* A node that reaches no partner may be the one that is cut off. */
-static void partner_down(struct repair *repair, struct tree_owner owner)
+static void partner_down(struct repair *repair, struct merkle_owner owner)
 {
     struct turns *turns = turns_of(repair, owner);
     struct partner *partner = find_partner(turns, owner);
@@ -178,7 +178,7 @@ static void partner_down(struct repair *repair, struct tree_owner owner)
     coverage_away(&repair->coverage);
 }
 
-static void partner_wants(struct repair *repair, struct tree_owner owner, uint64_t since_ms)
+static void partner_wants(struct repair *repair, struct merkle_owner owner, uint64_t since_ms)
 {
     const struct turns *turns = turns_of(repair, owner);
     struct partner *partner = find_partner(turns, owner);
@@ -375,7 +375,7 @@ unsigned repair_doubted(const struct repair *repair)
     return repair->coverage.doubted;
 }
 
-uint64_t repair_compared_ms(const struct repair *repair, struct tree_owner partner)
+uint64_t repair_compared_ms(const struct repair *repair, struct merkle_owner partner)
 {
     return coverage_oldest_with_ms(&repair->coverage, partner);
 }
@@ -414,7 +414,7 @@ bool repair_any_behind(const struct repair *repair)
     return repair->coverage.recovering > 0 || repair->coverage.stale > 0;
 }
 
-void repair_note_root(struct repair *repair, const struct tree_view *view, uint64_t bytes_more)
+void repair_note_root(struct repair *repair, const struct merkle_view *view, uint64_t bytes_more)
 {
     uint64_t shared = 0, bytes;
 
@@ -423,22 +423,22 @@ void repair_note_root(struct repair *repair, const struct tree_view *view, uint6
     if (repair->coverage.recovering + repair->coverage.uncopied == 0 || bytes_more == 0)
         return;
     for (unsigned p = 0; p < view->layout->parameters.partitions; p++)
-        shared += tree_shared(view, p);
-    bytes = tree_sum(view, (struct tree_range){0}).bytes + bytes_more;
+        shared += merkle_shared(view, p);
+    bytes = merkle_sum(view, (struct merkle_range){0}).bytes + bytes_more;
     repair->partition_bytes = MAX(repair->partition_bytes, bytes / MAX(shared, UINT64_C(1)));
 }
 
 /* Keys are spread evenly, so each partition is expected to grow to the same size. */
 static uint64_t bytes_to_fetch(const struct repair *repair)
 {
-    const struct tree_source *source = &repair->near.exchange.view.source;
+    const struct merkle_source *source = &repair->near.exchange.view.source;
     uint64_t expected = 0, held = 0;
 
     for (unsigned p = 0; p < repair->owners.parameters.partitions; p++) {
         if (!repair_must_fetch(repair, p))
             continue;
         expected += repair->partition_bytes;
-        held += source->sum(source->context, tree_partition(&repair->owners, p)).bytes;
+        held += source->sum(source->context, merkle_partition(&repair->owners, p)).bytes;
     }
     return expected - MIN(expected, held);
 }

@@ -29,8 +29,8 @@ struct repair_config {
     bool copying;                       /* what only `next` gives to this loop must be fetched */
     bool unsettled;        /* no comparison counts for a vote or a copy before REPAIR_SETTLED */
     struct repair *former; /* of the epoch before, or NULL: what was behind there stays so */
-    struct tree_owner self;
-    struct tree_source source; /* borrowed, like the budget */
+    struct merkle_owner self;
+    struct merkle_source source; /* borrowed, like the budget */
     struct budget *budget;
     const uint8_t *good_copies; /* of each partition, as far as is known; borrowed, too */
     const uint64_t *appended;   /* the number of the store's last write; borrowed, or NULL */
@@ -70,7 +70,7 @@ struct repair_event {
     enum repair_event_kind kind;
     uint64_t now_ms, since_ms;
     uint64_t window; /* ANSWER: the bytes that may be under way from the partner; 0: no limit */
-    struct tree_owner partner;
+    struct merkle_owner partner;
     unsigned number, partition, changed, pause_ms;
     bool recovering; /* the partner has lost data */
     struct bytes bytes;
@@ -80,7 +80,7 @@ struct repair_event {
 struct repair_effects {
     struct bytes question; /* send it to `partner`, then feed ANSWER or NO_ANSWER */
     struct bytes records;  /* merge them (exchange_record_next), then feed MERGED */
-    struct tree_owner partner;
+    struct merkle_owner partner;
     unsigned number;       /* of the question: below REPAIR_QUESTIONS_MAX, and not under way */
     uint32_t answer_bytes; /* the size to ask for; 0: the partner's budget decides */
 };
@@ -125,7 +125,7 @@ bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t syn
 bool repair_trusts_all(const struct repair *repair, uint64_t synced);
 unsigned repair_doubted(const struct repair *repair); /* partitions */
 /* This loop has all that the partner had at the time that is returned. 0: no time is known. */
-uint64_t repair_compared_ms(const struct repair *repair, struct tree_owner partner);
+uint64_t repair_compared_ms(const struct repair *repair, struct merkle_owner partner);
 enum repair_audit repair_audit(const struct repair *repair);
 /* Whether reads may switch to the new owners as far as this loop is concerned. */
 bool repair_copied(const struct repair *repair);

@@ -8,7 +8,7 @@
 #include "repair/repair.h"
 
 struct partner {
-    struct tree_owner owner;
+    struct merkle_owner owner;
     uint64_t due_ms;        /* of its next turn */
     uint64_t pass_ms;       /* when its last pass began */
     uint16_t differing;     /* sixteenths that the pass under way has still to compare */
@@ -24,7 +24,7 @@ struct partner {
     uint64_t round_trip_ms; /* the shortest in this pass */
     uint64_t window;        /* of its last answer */
     /* For each sixteenth: partitions with fewer good copies than this have had their turn. */
-    uint8_t copies_done[TREE_FANOUT];
+    uint8_t copies_done[MERKLE_FANOUT];
 };
 
 enum stage {
@@ -43,7 +43,8 @@ struct turns {
     /* The turn under way. */
     enum stage stage;
     unsigned turn, sixteenth, merging;
-    struct buffer first; /* struct tree_range: the ranges that it compares; empty: the sixteenth */
+    struct buffer
+        first; /* struct merkle_range: the ranges that it compares; empty: the sixteenth */
     uint64_t begun_ms, asked_ms[EXCHANGE_QUESTIONS_MAX];
     uint64_t answer_bytes; /* of a large recent answer with records; 0: none came yet */
     uint64_t resume_ms;
@@ -52,7 +53,7 @@ struct turns {
 };
 
 struct repair {
-    struct layout owners; /* of both layouts (tree_unite) */
+    struct layout owners; /* of both layouts (merkle_unite) */
     struct coverage coverage;
     struct budget *budget;
     struct prng prng;
@@ -85,7 +86,7 @@ static inline bool repair_lacks_data(const struct repair *repair)
 }
 
 /* A partner's root has this many bytes more than this loop's. */
-void repair_note_root(struct repair *repair, const struct tree_view *view, uint64_t bytes_more);
+void repair_note_root(struct repair *repair, const struct merkle_view *view, uint64_t bytes_more);
 
 /* turns.c. The numbers of questions in events and effects are those of the repair. */
 void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects);

@@ -18,9 +18,9 @@ enum {
     PASSING_ON_MS = 200, /* with three round trips: an owner that is silent for so long is done */
 };
 
-static struct tree_range sixteenth_of(unsigned index)
+static struct merkle_range sixteenth_of(unsigned index)
 {
-    return tree_part((struct tree_range){0}, TREE_LEVEL_BITS, index);
+    return merkle_part((struct merkle_range){0}, MERKLE_LEVEL_BITS, index);
 }
 
 static uint64_t interval_ms_of(const struct repair *repair, const struct turns *turns)
@@ -69,8 +69,8 @@ static void give_up_turn(struct repair *repair, struct turns *turns, unsigned nu
 static void add_all_sixteenths(struct repair *repair, struct turns *turns)
 {
     for (unsigned left = turns->partners[turns->turn].differing; left;) {
-        const unsigned index = (unsigned)(prng_next(&repair->prng) % TREE_FANOUT);
-        const struct tree_range range = sixteenth_of(index);
+        const unsigned index = (unsigned)(prng_next(&repair->prng) % MERKLE_FANOUT);
+        const struct merkle_range range = sixteenth_of(index);
 
         if (!(left >> index & 1))
             continue;
@@ -159,8 +159,8 @@ static uint64_t resume_ms_of(const struct repair *repair, const struct turns *tu
 
 static void end_comparing(struct repair *repair, struct turns *turns)
 {
-    const struct tree_range *first = (const struct tree_range *)turns->first.data;
-    const struct tree_owner other = turns->exchange.view.other;
+    const struct merkle_range *first = (const struct merkle_range *)turns->first.data;
+    const struct merkle_owner other = turns->exchange.view.other;
 
     for (size_t i = 0; i < turns->first.size / sizeof(*first); i++)
         coverage_end(&repair->coverage, other, first[i], turns->begun_ms);
@@ -313,7 +313,7 @@ static bool take_root(struct repair *repair, struct turns *turns, struct bytes a
     assert(partner->differing == 0);
     if (!exchange_take_root(&turns->exchange.view, answer, &root))
         return false;
-    for (unsigned i = 0; i < TREE_FANOUT; i++) {
+    for (unsigned i = 0; i < MERKLE_FANOUT; i++) {
         if (!(root.differing >> i & 1)) {
             coverage_end(&repair->coverage, turns->exchange.view.other, sixteenth_of(i),
                          turns->begun_ms);

@@ -145,7 +145,7 @@ static const struct peer *asker_on(const struct background *background, uint64_t
 static void begin_answer(struct background *background, uint64_t link,
                          const struct message *question, struct exchange_answer *answer)
 {
-    const struct tree_item *items = (const struct tree_item *)answer->reads.data;
+    const struct merkle_item *items = (const struct merkle_item *)answer->reads.data;
     const unsigned count = (unsigned)(answer->reads.size / sizeof(*items));
     struct repair_portion *portion = repair_portion_new(background, count, answer->work.bytes);
     const unsigned path_ms = path_note_served(background->peers, asker_on(background, link),
@@ -403,7 +403,7 @@ static uint64_t exchange_link(const struct peer *peer)
 
 static bool ask_partner(struct background *background, const struct repair_effects *effects)
 {
-    const struct tree_owner partner = effects->partner;
+    const struct merkle_owner partner = effects->partner;
     struct peer *peer = background->peers->by_member[partner.member].at[partner.loop];
     struct message message = {
         .kind = MESSAGE_EXCHANGE, .payload = effects->question, .credit = effects->answer_bytes};
@@ -474,7 +474,7 @@ void anti_entropy_answer(struct background *background, struct peer *peer, unsig
 
 /* --- time --- */
 
-static void follow_partner(struct background *background, struct tree_owner partner)
+static void follow_partner(struct background *background, struct merkle_owner partner)
 {
     uint64_t *links = background->partners[partner.member].links;
     struct peer *peer = background->peers->by_member[partner.member].at[partner.loop];
@@ -522,7 +522,7 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
         for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
             follow_partner(
                 background,
-                (struct tree_owner){member, loop, background->peers->by_member[member].loops});
+                (struct merkle_owner){member, loop, background->peers->by_member[member].loops});
         }
     }
     for (unsigned number = 0; number < REPAIR_QUESTIONS_MAX; number++)

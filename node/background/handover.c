@@ -37,13 +37,14 @@ struct handover_portion {
 
 static uint64_t keys_left_in(const struct background *background, unsigned partition)
 {
-    const struct tree_source source = store_tree_source(background->replica->store);
+    const struct merkle_source source = store_merkle_source(background->replica->store);
 
     assert(background->cluster->self_member >= 0);
     if (epoch_owns(background->cluster->epoch, partition,
                    (unsigned)background->cluster->self_member))
         return 0;
-    return source.sum(source.context, tree_partition(background->cluster->layout, partition)).count;
+    return source.sum(source.context, merkle_partition(background->cluster->layout, partition))
+        .count;
 }
 
 uint64_t handover_keys(const struct background *background)
@@ -151,7 +152,7 @@ static void continue_handover(struct background *background, struct handover_por
     struct handover *handover = &background->handover;
     const bool sending = portion->pass != HANDOVER_COMPARE;
     const bool singly = sending || portion->offer.bits == 64;
-    struct tree_item items[OFFER_ITEMS_MAX];
+    struct merkle_item items[OFFER_ITEMS_MAX];
 
     if (portion->waiting == 0 && portion->offer.count > 0 && !portion->offered &&
         portion->pass != HANDOVER_SEND_TO_ALL)
@@ -235,7 +236,7 @@ static uint64_t send_records(struct background *background, struct handover_port
     assert(portion->waiting == 0);
     while (portion->waiting < portion->offer.count &&
            bytes < budget_bytes(&background->env->budget)) {
-        const struct tree_item *item = &portion->offer.items[portion->waiting];
+        const struct merkle_item *item = &portion->offer.items[portion->waiting];
         struct replica_op *op = &portion->reads[portion->waiting++];
 
         *op = (struct replica_op){.key = {.partition = partition,
@@ -276,8 +277,8 @@ static unsigned free_number(const struct background *background)
 
 static void begin_handover_portion(struct background *background, unsigned partition)
 {
-    const struct tree_view view = {.source = store_tree_source(background->replica->store),
-                                   .layout = background->cluster->layout};
+    const struct merkle_view view = {.source = store_merkle_source(background->replica->store),
+                                     .layout = background->cluster->layout};
     struct handover *handover = &background->handover;
     struct env *env = background->env;
     const unsigned reads = handover->pass == HANDOVER_COMPARE ? 0 : budget_records(&env->budget);
@@ -334,7 +335,7 @@ void handover_wake(struct background *background)
             begin_handover_portion(background, partition);
             return;
         }
-        move_on(handover, tree_last(tree_partition(layout, partition)));
+        move_on(handover, merkle_last(merkle_partition(layout, partition)));
     }
     if (began_at != 0)
         return;

@@ -103,7 +103,7 @@ static void strip_portion_free(struct strip_portion *portion)
 
 static void begin_next_strip(struct background *background, struct strip_op *strip)
 {
-    const struct tree_item *item = &strip->portion->answer.items[strip->portion->begun++];
+    const struct merkle_item *item = &strip->portion->answer.items[strip->portion->begun++];
 
     assert(strip->portion->begun <= strip->portion->answer.count);
     strip->op.key.position = item->position;
@@ -124,7 +124,7 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
     assert(portion->ended < portion->begun);
     /* The key may have been written since the commit. */
     if (outcome == 0 && is_working(background) && found->sequence < answer->mark &&
-        tree_hash(op->key.position, found->object) == strip->hash) {
+        merkle_hash(op->key.position, found->object) == strip->hash) {
         background->env->counters.stripped +=
             replica_strip(background->replica, found, answer->wall_ms) == 0;
     }

@@ -96,9 +96,9 @@ const struct buffer *repair_status_bits(const struct background *background, uns
 
 static uint64_t keys_of(const struct background *background, unsigned partition)
 {
-    const struct tree_source tree = store_tree_source(background->replica->store);
+    const struct merkle_source tree = store_merkle_source(background->replica->store);
 
-    return tree.sum(tree.context, tree_partition(background->cluster->layout, partition)).count;
+    return tree.sum(tree.context, merkle_partition(background->cluster->layout, partition)).count;
 }
 
 /* Only the copies in this node's region count. */

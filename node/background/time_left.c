@@ -6,7 +6,7 @@
 enum { RATE_MS = 10000 }; /* the rate is an average over about this time */
 
 /* Of the partitions that this loop gets in a copying epoch. */
-static uint64_t copied_bytes(const struct background *background, const struct tree_source *tree)
+static uint64_t copied_bytes(const struct background *background, const struct merkle_source *tree)
 {
     const struct epoch *epoch = background->cluster->epoch;
     const struct node_config *config = &background->env->config;
@@ -16,7 +16,7 @@ static uint64_t copied_bytes(const struct background *background, const struct t
     for (unsigned p = config->loop; epoch->stage == EPOCH_COPYING && p < config->partitions;
          p += config->loops) {
         if (layout_owns(epoch->to, p, self) && !layout_owns(epoch->from, p, self))
-            bytes += tree->sum(tree->context, tree_partition(epoch->to, p)).bytes;
+            bytes += tree->sum(tree->context, merkle_partition(epoch->to, p)).bytes;
     }
     return bytes;
 }
@@ -39,7 +39,7 @@ static uint64_t follow_rate(struct fetch_rate *rate, uint64_t bytes, uint64_t no
  * bytes say more than partitions, where they are known. */
 void time_left_report(struct background *background)
 {
-    const struct tree_source tree = store_tree_source(background->replica->store);
+    const struct merkle_source tree = store_merkle_source(background->replica->store);
     const uint64_t now_ms = background->env->now_ms;
     struct reporting *reporting = &background->reporting;
     uint64_t *own = reporting->own.report.of;
@@ -49,7 +49,7 @@ void time_left_report(struct background *background)
     own[REPORT_COPIED_BYTES] = copied_bytes(background, &tree);
     if (own[REPORT_BEHIND_BYTES] > 0 && own[REPORT_UNCOPIED] + own[REPORT_RECOVERING] > 0) {
         own[REPORT_BYTES_PER_S] = follow_rate(
-            &reporting->rate, tree.sum(tree.context, (struct tree_range){0}).bytes, now_ms);
+            &reporting->rate, tree.sum(tree.context, (struct merkle_range){0}).bytes, now_ms);
     } else {
         reporting->rate = (struct fetch_rate){0};
     }

@@ -172,7 +172,7 @@ static struct changes_record record_of(const struct env *env, const struct chang
         (struct slice_record){copy->position, false, copy->bucket, copy->key, copy->object};
     entry->is_register = register_is_record(copy->object);
     if (entry->is_register && register_decode(copy->object, &state) && state.step == 0) {
-        record.hash = tree_hash(copy->position, copy->object); /* it has only a promise */
+        record.hash = merkle_hash(copy->position, copy->object); /* it has only a promise */
         return record;
     }
     if (copy->flags & CHANGES_DAMAGED || !entry_open(entry, env)) {
@@ -188,7 +188,7 @@ static struct changes_record record_of(const struct env *env, const struct chang
     record.hash =
         record.flags || hides_expired(entry, env->wall_ms) || hides_values(entry, env->wall_ms)
             ? digest64(record.entry)
-            : tree_hash(copy->position, copy->object);
+            : merkle_hash(copy->position, copy->object);
     return record;
 }
 

@@ -28,7 +28,7 @@ struct plan {
     uint64_t last; /* up to here the ranges are covered */
     unsigned count, count_max;
     bool stuck; /* the first position has too many records */
-    struct tree_item items[CHANGES_RECORDS_MAX + COMPARED_MAX + 1];
+    struct merkle_item items[CHANGES_RECORDS_MAX + COMPARED_MAX + 1];
 };
 
 /* --- choosing --- */
@@ -73,10 +73,10 @@ static void plan_comparison(struct listing *listing, struct changes_work *work, 
         struct changes_range range = asked;
         const unsigned found = select_items(listing, plan, &range, COMPARED_MAX + 1);
         uint64_t *difference = &work->differences[work->compared];
-        struct tree_sum sum = {0};
+        struct merkle_sum sum = {0};
 
-        for (const struct tree_item *at = plan->items + plan->count; sum.count < found; at++)
-            tree_sum_add(&sum, (struct tree_sum){at->hash, 1, at->size});
+        for (const struct merkle_item *at = plan->items + plan->count; sum.count < found; at++)
+            merkle_sum_add(&sum, (struct merkle_sum){at->hash, 1, at->size});
         *difference = sum.hash - known;
         if (found > COMPARED_MAX || range.last < asked.last) {
             *difference = 1;
@@ -94,7 +94,7 @@ static bool plan_range(struct listing *listing, struct plan *plan, struct change
     struct changes_range range = asked;
     const unsigned room = plan->count_max - plan->count;
     const unsigned found = select_items(listing, plan, &range, room + 1);
-    const struct tree_item *items = plan->items + plan->count;
+    const struct merkle_item *items = plan->items + plan->count;
     unsigned fitting = 0;
 
     for (uint64_t i = 0, bytes = plan->bytes; i < MIN(found, room); i++) {
@@ -161,7 +161,7 @@ static void add_copy(struct owner_read *read, struct changes_copy copy)
 
     if (work->query.sums.size > 0) {
         work->differences[changes_range_of(&work->query, copy.position)] +=
-            tree_hash(copy.position, copy.object);
+            merkle_hash(copy.position, copy.object);
         return;
     }
     if (read->slice.size + copy.object.size > SLICE_SIZE_MAX) {
@@ -232,7 +232,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     read->trouble = plan->stuck ? MESSAGE_OVERLOADED : MESSAGE_DONE;
     slice_shorten(&read->slice, plan->last);
     buffer_append_u32(&read->slice, spend(env, plan));
-    for (const struct tree_item *at = plan->items; at < plan->items + plan->count; at++) {
+    for (const struct merkle_item *at = plan->items; at < plan->items + plan->count; at++) {
         const struct store_key key = {
             .partition = partition, .position = at->position, .fingerprint = at->fingerprint};
 

@@ -56,7 +56,7 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
 }
 
 /* How many of the items fit into a slice. Those of one position stay together. */
-static unsigned count_fitting(const struct tree_item *items, unsigned count, unsigned max)
+static unsigned count_fitting(const struct merkle_item *items, unsigned count, unsigned max)
 {
     unsigned fitting = 0;
     uint64_t bytes = 0;
@@ -76,13 +76,13 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
                        const struct slice_query *query)
 {
     const struct layout *layout = listing->cluster->layout;
-    const struct tree_range rest = {query->first,
-                                    (unsigned)__builtin_ctz(layout->parameters.partitions)};
-    struct tree_item items[SLICE_RECORDS_MAX + 1];
+    const struct merkle_range rest = {query->first,
+                                      (unsigned)__builtin_ctz(layout->parameters.partitions)};
+    struct merkle_item items[SLICE_RECORDS_MAX + 1];
     struct store_selection selection = {.bucket = query->bucket,
                                         .registers = query->registers,
                                         .first = query->first,
-                                        .last = tree_last(rest)};
+                                        .last = merkle_last(rest)};
     const unsigned found =
         store_select(listing->replica->store, &selection, items, query->records_max + 1);
     const unsigned count = count_fitting(items, found, query->records_max);

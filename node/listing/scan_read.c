@@ -178,15 +178,15 @@ static void send_without_index(struct listing *listing, uint64_t link, struct me
 static bool is_empty(struct listing *listing, struct store_selection *selection, unsigned partition)
 {
     const unsigned bits = (unsigned)__builtin_ctz(listing->env->config.partitions);
-    const struct tree_range range = tree_part((struct tree_range){0}, bits, partition);
-    struct tree_item item;
+    const struct merkle_range range = merkle_part((struct merkle_range){0}, bits, partition);
+    struct merkle_item item;
 
     for (selection->first = range.first; selection->visited < PROBE_SLOTS;
          selection->first = selection->last + 1) {
-        selection->last = tree_last(range);
+        selection->last = merkle_last(range);
         if (store_select(listing->replica->store, selection, &item, 1) > 0)
             return false;
-        if (selection->last == tree_last(range))
+        if (selection->last == merkle_last(range))
             return true;
     }
     return false;

@@ -164,8 +164,8 @@ void lag_serve_compare(struct replica *replica, uint64_t link, const struct mess
         .kind = MESSAGE_COMPARED, .id = message->id, .outcome = MESSAGE_NOT_READY};
 
     if (member >= 0 && message->loop < replica->peers->by_member[member].loops) {
-        const struct tree_owner partner = {(unsigned)member, message->loop,
-                                           replica->peers->by_member[member].loops};
+        const struct merkle_owner partner = {(unsigned)member, message->loop,
+                                             replica->peers->by_member[member].loops};
         const uint64_t compared_ms =
             MIN(repair_compared_ms(replica->votes.repair, partner), now_ms);
 

@@ -51,7 +51,7 @@ int replica_mark(struct replica *replica, const struct store_key *key)
     return r;
 }
 
-int replica_erase(struct replica *replica, const struct tree_item *items, unsigned count)
+int replica_erase(struct replica *replica, const struct merkle_item *items, unsigned count)
 {
     uint64_t write = 0;
     int r = store_erase_items(replica->store, items, count, &write);

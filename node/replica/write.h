@@ -13,7 +13,7 @@ struct replica;
 MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);
 
 /* Removes the own records that still have the hashes of these items. */
-MUST_CHECK int replica_erase(struct replica *replica, const struct tree_item *items,
+MUST_CHECK int replica_erase(struct replica *replica, const struct merkle_item *items,
                              unsigned count);
 
 /* For purging: writes an own record again without old clock entries, ids and expired siblings. */

@@ -2,7 +2,7 @@
 #include "node/requests/read_quorum.h"
 
 #include "proto/wire/message.h"
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 struct answer_counts {
     unsigned owners;     /* caught-up owners whose state is known and merged */
@@ -298,7 +298,7 @@ static bool match_digest(const struct read_quorum *read, struct read_target *tar
     for (unsigned i = 0; i < read->reply_count; i++) {
         const uint64_t hash = i == 0 && read->first_hash
                                   ? read->first_hash
-                                  : tree_hash(read->options.position, read->replies[i]);
+                                  : merkle_hash(read->options.position, read->replies[i]);
 
         if (hash == target->digest.low) {
             target->reply = read->replies[i];

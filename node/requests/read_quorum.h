@@ -40,7 +40,7 @@ struct read_target {
     bool had_context;  /* it has received all that the context covers */
     bool damaged;      /* READ_REFUSED: its record is; READ_ABSENT: it has a damage marker */
     bool digest_asked; /* a digest would do */
-    bool is_item_hash; /* `digest.low` is the tree_hash of its object */
+    bool is_item_hash; /* `digest.low` is the merkle_hash of its object */
     uint8_t state;     /* enum read_state */
     uint8_t outcome;   /* READ_REFUSED: enum message_outcome */
     uint32_t cost;     /* owners are asked in this order */

@@ -95,7 +95,7 @@ int store_put_marker(struct store *store, const struct store_key *key, uint64_t 
 
     assert(key->space == STORE_OWN && !key->nameless);
     *ret_write = 0;
-    if (store_tree_next(store, &cursor, key->position))
+    if (store_merkle_next(store, &cursor, key->position))
         return 0;
     return store_put_unreadable(store, &marker, ret_write);
 }
@@ -107,15 +107,15 @@ static bool is_damaged(const struct entry *entry)
 }
 
 bool store_next_damaged(const struct store *store, uint64_t *position, unsigned work, bool named,
-                        struct tree_item *ret_item)
+                        struct merkle_item *ret_item)
 {
     const uint32_t nameless = store_state_fingerprint(store, &(struct store_key){0});
     struct index_cursor cursor = store_index_from(&store->index, *position);
 
-    for (const struct entry *entry; (entry = store_tree_next(store, &cursor, UINT64_MAX));) {
+    for (const struct entry *entry; (entry = store_merkle_next(store, &cursor, UINT64_MAX));) {
         if (is_damaged(entry) && !(named && entry->fingerprint == nameless)) {
             *position = entry->position + 1;
-            *ret_item = store_tree_item(entry);
+            *ret_item = store_merkle_item(entry);
             return true;
         }
         if (--work == 0) {
@@ -127,7 +127,7 @@ bool store_next_damaged(const struct store *store, uint64_t *position, unsigned 
     return false;
 }
 
-bool store_is_damaged(const struct store *store, const struct tree_item *item)
+bool store_is_damaged(const struct store *store, const struct merkle_item *item)
 {
     const struct entry *entry =
         store_index_find(&store->index, item->position, false, item->fingerprint);

@@ -64,7 +64,7 @@ int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_
     return 0;
 }
 
-int store_erase_items(struct store *store, const struct tree_item *items, unsigned count,
+int store_erase_items(struct store *store, const struct merkle_item *items, unsigned count,
                       uint64_t *ret_write)
 {
     CLEANUP(buffer_fini) struct buffer list = {0};
@@ -76,7 +76,7 @@ int store_erase_items(struct store *store, const struct tree_item *items, unsign
         struct entry *entry =
             store_index_find(&store->index, items[i].position, false, items[i].fingerprint);
 
-        if (!entry || store_tree_item(entry).hash != items[i].hash)
+        if (!entry || store_merkle_item(entry).hash != items[i].hash)
             continue;
         buffer_append_u64(&list, entry->position);
         buffer_append_u32(&list, entry->fingerprint);

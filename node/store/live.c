@@ -24,7 +24,7 @@ static void count(struct store *store, const struct entry *entry, bool added)
         return;
     if (!(entry->flags & ENTRY_HINT))
         store->own += one;
-    store_tree_count(&store->tree, entry, added);
+    store_merkle_count(&store->tree, entry, added);
     if (entry->flags & ENTRY_UNREADABLE)
         store->unreadable += one;
     store_candidates_count(store, entry, added);
@@ -46,7 +46,7 @@ bool store_state_recount(struct store *store)
     assert(store->recovery);
     assert(store->segments.live == 0);
     store->own = store->unreadable = 0;
-    store_tree_reset(&store->tree, store->options.partitions);
+    store_merkle_reset(&store->tree, store->options.partitions);
     while ((entry = store_index_next(&store->index, &cursor)) != NULL) {
         if (!store_segments_find(&store->segments, entry->segment))
             return false;
@@ -79,7 +79,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
         store_index_find(&store->index, key->position, key->space == STORE_HINT, fingerprint);
     struct entry set = {
         .position = key->position,
-        .hash = tree_hash(key->position, record->record.object),
+        .hash = merkle_hash(key->position, record->record.object),
         .sequence = record->sequence & INDEX_SEQUENCE_MAX,
         .flags = flags_of(record),
         .fingerprint = fingerprint,
@@ -133,7 +133,7 @@ void store_state_readable(struct store *store, struct entry *entry, struct bytes
         return;
     count(store, entry, false);
     entry->flags &= (uint8_t)~ENTRY_UNREADABLE;
-    entry->hash = tree_hash(entry->position, object);
+    entry->hash = merkle_hash(entry->position, object);
     store_candidates_describe(entry, object);
     count(store, entry, true);
     store_segments_find(&store->segments, entry->segment)->stuck = false;
@@ -143,8 +143,8 @@ void store_state_rehash(struct store *store, struct entry *entry, struct bytes o
 {
     assert(!store->recovery);
     store_state_readable(store, entry, object);
-    entry->hash = tree_hash(entry->position, object);
-    store_tree_recount(store, entry->position);
+    entry->hash = merkle_hash(entry->position, object);
+    store_merkle_recount(store, entry->position);
 }
 
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,

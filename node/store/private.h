@@ -10,8 +10,8 @@
 #include "node/store/index/buckets.h"
 #include "node/store/index/hints.h"
 #include "node/store/index/index.h"
+#include "node/store/index/merkle_sums.h"
 #include "node/store/index/purge_candidates.h"
-#include "node/store/index/tree.h"
 #include "node/store/log/segments.h"
 #include "node/store/log/writer.h"
 #include "node/store/recovery/checkpoint.h"
@@ -41,7 +41,7 @@ struct pending {
 struct store {
     struct store_options options;
     struct store_index index;
-    struct store_tree tree;
+    struct store_merkle tree;
     struct store_candidates candidates;
     struct store_segments segments;
     struct store_writer writer;

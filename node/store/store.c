@@ -47,7 +47,7 @@ struct store *store_new(const struct store_options *options, const struct store_
         .announced = true,
     };
     store->sorted.sets = options->sorted ? options->sorted : &store->sorted.none;
-    store_tree_reset(&store->tree, options->partitions);
+    store_merkle_reset(&store->tree, options->partitions);
     store_candidates_reset(&store->candidates);
     store_recovery_start(store, segments, segment_count, effects);
     return store;
@@ -384,7 +384,7 @@ uint64_t store_record_hash(const struct store *store, const struct store_record 
 
     return entry && entry->sequence == record->sequence && !(entry->flags & ENTRY_UNREADABLE)
                ? entry->hash
-               : tree_hash(record->key.position, record->object);
+               : merkle_hash(record->key.position, record->object);
 }
 
 uint64_t store_size(const struct store *store, const struct store_key *key)

@@ -44,7 +44,7 @@ struct store_key {
     uint64_t position; /* ring_position of (bucket, key) */
     struct bytes bucket, key;
     uint32_t fingerprint; /* by store_expect, valid while the store lives; 0: not known */
-    bool nameless;        /* a read of a struct tree_item: position and fingerprint alone find it */
+    bool nameless; /* a read of a struct merkle_item: position and fingerprint alone find it */
 };
 
 /* The key is then the register's name. With an empty key, too, damage has destroyed the name. */
@@ -214,12 +214,12 @@ MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint
                           struct effects *effects, struct store_record *ret_record);
 
 /* The own records as a hash tree, which follows every change; for as long as the store lives. */
-struct tree_source store_tree_source(const struct store *store);
+struct merkle_source store_merkle_source(const struct store *store);
 
 /* What waits to be purged; for as long as the store lives. */
 struct purge_source store_purge_source(struct store *store);
 /* Makes an unconfirmed record readable: the other owners have shown that it was not purged. */
-void store_confirm_record(struct store *store, const struct tree_item *item);
+void store_confirm_record(struct store *store, const struct merkle_item *item);
 /* The Unix time, now and then: the store notes which values have expired, some in each call. */
 void store_expire(struct store *store, uint64_t wall_ms);
 /* Continues the search for records and hints with a value that had expired by the cut. It visits
@@ -247,10 +247,10 @@ void store_forgive(struct store *store);
 void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
                      void *context);
 
-/* The tree_hash of an own record's object, from the index. 0: only store_read can say what is
+/* The merkle_hash of an own record's object, from the index. 0: only store_read can say what is
  * there. */
 uint64_t store_item_hash(const struct store *store, const struct store_key *key);
-/* The tree_hash of a record that was read. For a large one it comes from the index, if it can. */
+/* The merkle_hash of a record that was read. For a large one it comes from the index, if it can. */
 uint64_t store_record_hash(const struct store *store, const struct store_record *record);
 
 /* Whether store_read would find neither a record nor damage nor a marker. */
@@ -280,16 +280,16 @@ MUST_CHECK int store_put_marker(struct store *store, const struct store_key *key
 /* Finds the next own unreadable record or marker from *position on, among `work` entries at most.
  * Moves *position on; to 0 at the end of the ring. `named`: skips markers without a name. */
 bool store_next_damaged(const struct store *store, uint64_t *position, unsigned work, bool named,
-                        struct tree_item *ret_item);
-bool store_is_damaged(const struct store *store, const struct tree_item *item);
+                        struct merkle_item *ret_item);
+bool store_is_damaged(const struct store *store, const struct merkle_item *item);
 
 /* Appends a logged removal. Erasing what is not there appends nothing. *ret_write 0: there is
  * nothing to wait for. */
 MUST_CHECK int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_write);
 /* The same for the own records that still have these items' hashes. It reads nothing, and appends
  * 12 bytes a key. */
-MUST_CHECK int store_erase_items(struct store *store, const struct tree_item *items, unsigned count,
-                                 uint64_t *ret_write);
+MUST_CHECK int store_erase_items(struct store *store, const struct merkle_item *items,
+                                 unsigned count, uint64_t *ret_write);
 /* A record at this position goes to other owners: for purging it counts like a hint. */
 void store_note_held(struct store *store, uint64_t position);
 

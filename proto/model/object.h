@@ -175,8 +175,9 @@ struct object_outlook {
  * versions. False: it is no object. */
 MUST_CHECK bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook);
 
-/* The digest of a read that cannot use the index's tree_hash: keyed, over the clock, the live dots,
- * the dead ids and a checksum of each value. Nothing in it is local or depends on the time. */
+/* The digest of a read that cannot use the index's merkle_hash: keyed, over the clock, the live
+ * dots, the dead ids and a checksum of each value. Nothing in it is local or depends on the time.
+ */
 struct hash128 object_digest(const struct object *object,
                              const uint8_t tree_key[static HASH_KEY_SIZE], struct bytes bucket,
                              struct bytes key);

@@ -22,7 +22,7 @@ static void add_name(void *owner, struct replica_op *op, int outcome,
     if (outcome != STORE_E_UNREADABLE)
         return;
     name->item =
-        (struct tree_item){.position = op->key.position, .fingerprint = op->key.fingerprint};
+        (struct merkle_item){.position = op->key.position, .fingerprint = op->key.fingerprint};
     name->bucket_size = replica->damage.unreadable_bucket.size;
     buffer_clear(&name->names);
     buffer_append(&name->names, replica->damage.unreadable_bucket.data, name->bucket_size);
@@ -45,7 +45,7 @@ static void drop_repaired(struct replica *replica)
     }
 }
 
-static bool is_listed(const struct damaged_names *names, const struct tree_item *item)
+static bool is_listed(const struct damaged_names *names, const struct merkle_item *item)
 {
     for (unsigned i = 0; i < names->count; i++)
         if (names->at[i].item.position == item->position)
@@ -57,7 +57,7 @@ void damaged_names_tick(struct replica *replica)
 {
     struct damaged_names *names = &replica->damage.names;
     struct store_status status;
-    struct tree_item item;
+    struct merkle_item item;
     bool found;
 
     if (replica->env->phase != NODE_SERVING)

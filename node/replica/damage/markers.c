@@ -146,7 +146,7 @@ void replica_note_recovering_peer(struct replica *replica, uint64_t id)
 }
 
 /* Another owner may have a whole copy, so the partitions are compared before they vote again. */
-static unsigned give_up_items(struct replica *replica, const struct tree_item *items,
+static unsigned give_up_items(struct replica *replica, const struct merkle_item *items,
                               unsigned count)
 {
     for (unsigned i = 0; i < count && replica->cluster->layout->owner_count > 1; i++)
@@ -156,7 +156,7 @@ static unsigned give_up_items(struct replica *replica, const struct tree_item *i
 
 void replica_give_up_damaged(struct replica *replica)
 {
-    struct tree_item items[ERASED_TOGETHER];
+    struct merkle_item items[ERASED_TOGETHER];
     uint64_t position = 0;
     unsigned count = 0, total = 0;
 

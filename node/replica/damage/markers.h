@@ -20,7 +20,7 @@ enum { DAMAGED_NAMES_MAX = 32 };
 /* Some of the loop's own damaged records and markers, for `status`. */
 struct damaged_names {
     struct damaged_name {
-        struct tree_item item;
+        struct merkle_item item;
         struct buffer names; /* bucket, then key; empty: they are destroyed */
         size_t bucket_size;  /* 0 for a register */
     } at[DAMAGED_NAMES_MAX];

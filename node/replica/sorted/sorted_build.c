@@ -155,7 +155,7 @@ static void take_name(void *owner, struct replica_op *op, int outcome,
 
 /* Reads the first of the items. Those of one position stay together. */
 static void begin_portion(struct replica *replica, struct sorted_index *index,
-                          const struct tree_item *items, unsigned found, uint64_t last)
+                          const struct merkle_item *items, unsigned found, uint64_t last)
 {
     struct sorted_portion *portion;
     const struct budget *budget = &replica->env->budget;
@@ -202,7 +202,7 @@ static bool prefers_log(const struct replica *replica, const struct sorted_index
 
 static void step_ring(struct replica *replica, struct sorted_index *index)
 {
-    struct tree_item items[PORTION_RECORDS + 1];
+    struct merkle_item items[PORTION_RECORDS + 1];
     struct store_selection selection = {
         .bucket = index->set.bucket,
         .known = index->set.pass == SORTED_PASS_DONE ? &index->set.known : NULL};

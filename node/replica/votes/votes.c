@@ -82,7 +82,7 @@ bool votes_copied(const struct replica *replica)
     if (repair_copied(replica->votes.repair))
         return true;
     if (store_may_repair(replica->store) || !cluster_settled(replica->cluster) ||
-        tree_copies_fall(epoch->from, epoch->to))
+        merkle_copies_fall(epoch->from, epoch->to))
         return false;
     for (unsigned p = 0; p < epoch->from->parameters.partitions; p++) {
         if (!repair_votes(replica->votes.repair, p) &&
@@ -93,11 +93,11 @@ bool votes_copied(const struct replica *replica)
     return status.uncopied == 0;
 }
 
-struct tree_owner replica_tree_owner(const struct replica *replica)
+struct merkle_owner replica_merkle_owner(const struct replica *replica)
 {
     assert(replica->cluster->self_member >= 0);
-    return (struct tree_owner){(unsigned)replica->cluster->self_member, replica->env->config.loop,
-                               replica->env->config.loops};
+    return (struct merkle_owner){(unsigned)replica->cluster->self_member, replica->env->config.loop,
+                                 replica->env->config.loops};
 }
 
 void votes_note(struct replica *replica, struct repair_event event)
@@ -119,8 +119,8 @@ void votes_start(struct replica *replica)
                                          .copying = replica->cluster->epoch->stage == EPOCH_COPYING,
                                          .unsettled = !cluster_settled(replica->cluster),
                                          .former = forgiven ? NULL : former,
-                                         .self = replica_tree_owner(replica),
-                                         .source = store_tree_source(replica->store),
+                                         .self = replica_merkle_owner(replica),
+                                         .source = store_merkle_source(replica->store),
                                          .budget = &replica->env->budget,
                                          .good_copies = replica->votes.good_copies,
                                          .appended = &replica->appended,

@@ -25,7 +25,7 @@ struct votes {
 
 bool replica_votes(const struct replica *replica, const struct store_key *key);
 bool replica_votes_on_registers(const struct replica *replica, const struct store_key *key);
-struct tree_owner replica_tree_owner(const struct replica *replica);
+struct merkle_owner replica_merkle_owner(const struct replica *replica);
 void votes_check(struct replica *replica); /* sets `catching_up`, and why */
 void votes_start(
     struct replica *replica); /* makes replica->votes.repair, also when owners change */

@@ -4,7 +4,7 @@
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 #include "proto/wire/rpc_change.h"
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 static enum request_next change_start(struct requests *requests, struct request *request)
 {
@@ -54,7 +54,7 @@ static bool change_mints(const struct request *request)
 
 static uint64_t change_hash_content(const struct request *request)
 {
-    return tree_hash(request->change.type, request->value);
+    return merkle_hash(request->change.type, request->value);
 }
 
 static bool change_after_read(struct requests *requests, struct request *request)

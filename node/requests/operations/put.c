@@ -4,7 +4,7 @@
  * and replaces what it has found. */
 #include "node/requests/writing.h"
 #include "proto/model/context_token.h"
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 /* A node that forwards an overwrite does the read itself: see put_prepare_forward. */
 static enum request_next put_start(struct requests *requests, struct request *request)
@@ -43,7 +43,7 @@ static void put_prepare_forward(const struct requests *requests, const struct re
 /* Not a CRC: all values that end in their own CRC would be equal. */
 static uint64_t put_hash_content(const struct request *request)
 {
-    return tree_hash(0, request->value);
+    return merkle_hash(0, request->value);
 }
 
 static bool put_after_read(struct requests *requests, struct request *request)

@@ -8,7 +8,7 @@
 #include "node/requests/writing.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_whole.h"
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 #include <inttypes.h>
 
@@ -29,7 +29,7 @@ static void whole_plan_read(struct requests *requests, struct request *request,
 
 static uint64_t whole_hash_content(const struct request *request)
 {
-    return tree_hash(DATA_PLAIN, request->value);
+    return merkle_hash(DATA_PLAIN, request->value);
 }
 
 static bool whole_after_read(struct requests *requests, struct request *request)

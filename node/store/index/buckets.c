@@ -44,7 +44,7 @@ struct search {
     unsigned tag_min, tag_max;
     const struct sorted_known *known;
     uint64_t last;
-    struct tree_item *items;
+    struct merkle_item *items;
     unsigned count, max;
     uint64_t visited;
     bool passed_last; /* in this slot: */
@@ -90,14 +90,14 @@ static void search_shard(struct search *search, struct index_shard *shard, uint3
         tags |= entry_tag_bits(entry);
         if ((tag == 0 || is_searched(search, tag)) && !(entry->flags & ENTRY_HINT) &&
             !is_known(search->known, entry))
-            search->items[search->count++] = store_tree_item(entry);
+            search->items[search->count++] = store_merkle_item(entry);
     }
     if (first_slot == 0)
         shard->tags = tags;
 }
 
 unsigned store_select(struct store *store, struct store_selection *selection,
-                      struct tree_item *ret_items, unsigned max)
+                      struct merkle_item *ret_items, unsigned max)
 {
     const unsigned shift = 64 - INDEX_SHARD_BITS;
     struct search search = {.tags = selection->tags,

@@ -8,7 +8,7 @@
  * node before 0.3 and the scrub has not reached its record yet. Every selection includes those. */
 #pragma once
 
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 struct sorted_known;
 struct store;
@@ -42,4 +42,4 @@ struct store_selection {
 /* The first `max` own records in the range of positions that may be of the bucket, in ring order.
  * Returns how many. In a large index one call cannot visit the whole range, and lowers `last`. */
 unsigned store_select(struct store *store, struct store_selection *selection,
-                      struct tree_item *ret_items, unsigned max);
+                      struct merkle_item *ret_items, unsigned max);

@@ -50,7 +50,7 @@ enum {
 
 struct entry {
     uint64_t position;
-    uint64_t hash; /* tree_hash of the object */
+    uint64_t hash; /* merkle_hash of the object */
     uint64_t sequence : INDEX_SEQUENCE_BITS;
     uint64_t tag_low : INDEX_TAG_LOW_BITS;
     uint64_t flags : 8; /* enum entry_flag */

@@ -185,22 +185,22 @@ void store_candidates_review(struct store *store, struct entry *entry, struct by
 
 /* --- Time --- */
 
-static struct tree_range candidates_range_of(const struct store_candidates *candidates,
-                                             uint64_t number)
+static struct merkle_range candidates_range_of(const struct store_candidates *candidates,
+                                               uint64_t number)
 {
-    return tree_part((struct tree_range){0}, candidates->bits, number);
+    return merkle_part((struct merkle_range){0}, candidates->bits, number);
 }
 
 static void judge_range(struct store *store, uint64_t number)
 {
     struct store_candidates *candidates = &store->candidates;
-    const struct tree_range range = candidates_range_of(candidates, number);
+    const struct merkle_range range = candidates_range_of(candidates, number);
     struct index_cursor cursor = store_index_from(&store->index, range.first);
     uint32_t due_s = NEVER;
 
     assert(candidates->ranges[number].due_s <= candidates->wall_s);
     for (struct entry *entry; (entry = store_index_next(&store->index, &cursor)) &&
-                              entry->position <= tree_last(range);) {
+                              entry->position <= merkle_last(range);) {
         const bool due = entry->due_s <= candidates->wall_s;
 
         candidates->visited++;
@@ -278,11 +278,11 @@ static bool is_ripe(const struct entry *entry, const struct purge_search *search
 
 /* Searches the rest of one range. */
 static unsigned find_in_range(struct store *store, struct purge_search *search,
-                              struct tree_item *ret_items, unsigned max)
+                              struct merkle_item *ret_items, unsigned max)
 {
     const uint64_t number = search->next >> (64 - store->candidates.bits);
-    const struct tree_range range = candidates_range_of(&store->candidates, number);
-    const uint64_t last = MIN(tree_last(range), search->last);
+    const struct merkle_range range = candidates_range_of(&store->candidates, number);
+    const uint64_t last = MIN(merkle_last(range), search->last);
     bool *promised = &store->candidates.ranges[number].waiting[search->kind];
     unsigned count = 0;
 
@@ -290,8 +290,8 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
     if (*promised) {
         struct index_cursor cursor = store_index_from(&store->index, search->next);
 
-        *promised = search->next > range.first || last < tree_last(range);
-        for (const struct entry *entry; (entry = store_tree_next(store, &cursor, last));) {
+        *promised = search->next > range.first || last < merkle_last(range);
+        for (const struct entry *entry; (entry = store_merkle_next(store, &cursor, last));) {
             search->work -= search->work > 0;
             if (kind_of(entry) != search->kind)
                 continue;
@@ -300,7 +300,7 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
             if (count == max)
                 return count;
             if (is_ripe(entry, search))
-                ret_items[count++] = store_tree_item(entry);
+                ret_items[count++] = store_merkle_item(entry);
         }
     }
     search->done = last == search->last;
@@ -308,7 +308,7 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
     return count;
 }
 
-static unsigned find_ripe(void *context, struct purge_search *search, struct tree_item *ret_items,
+static unsigned find_ripe(void *context, struct purge_search *search, struct merkle_item *ret_items,
                           unsigned max)
 {
     unsigned count = 0;
@@ -319,15 +319,15 @@ static unsigned find_ripe(void *context, struct purge_search *search, struct tre
     return count;
 }
 
-static enum purge_match match(void *context, struct tree_item *item, uint64_t sequence)
+static enum purge_match match(void *context, struct merkle_item *item, uint64_t sequence)
 {
     const struct store *store = context;
     struct index_cursor cursor = store_index_from(&store->index, item->position);
     enum purge_match found = PURGE_ABSENT;
 
-    for (const struct entry *entry; (entry = store_tree_next(store, &cursor, item->position));) {
-        if (store_tree_item(entry).hash == item->hash && entry->sequence < sequence) {
-            *item = store_tree_item(entry);
+    for (const struct entry *entry; (entry = store_merkle_next(store, &cursor, item->position));) {
+        if (store_merkle_item(entry).hash == item->hash && entry->sequence < sequence) {
+            *item = store_merkle_item(entry);
             return entry->flags & ENTRY_UNCONFIRMED ? PURGE_SAME_UNCONFIRMED : PURGE_SAME;
         }
         found = PURGE_DIFFERENT;
@@ -346,8 +346,8 @@ static void held(void *context, uint64_t sequence, struct buffer *list)
 
 struct purge_source store_purge_source(struct store *store)
 {
-    return (struct purge_source){store, mark, count_waiting,           find_ripe,
-                                 match, held, store_tree_source(store)};
+    return (struct purge_source){
+        store, mark, count_waiting, find_ripe, match, held, store_merkle_source(store)};
 }
 
 bool candidates_is_dead(const struct entry *entry)

@@ -30,7 +30,7 @@ void store_load_reject(struct store *store, struct store_load *load)
 {
     assert(store->recovery);
     store_index_fini(&store->index);
-    store_tree_reset(&store->tree, store->options.partitions);
+    store_merkle_reset(&store->tree, store->options.partitions);
     store_candidates_reset(&store->candidates);
     store_hints_fini(&store->hints);
     store_sorted_reset(store, false);

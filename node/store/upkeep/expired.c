@@ -98,8 +98,8 @@ static const struct entry *next_in_range(struct store *store, struct purge_cut c
 {
     struct candidates_expired *search = &store->candidates.expired;
     const uint64_t number = search->next >> (64 - store->candidates.bits);
-    const struct tree_range range =
-        tree_part((struct tree_range){0}, store->candidates.bits, number);
+    const struct merkle_range range =
+        merkle_part((struct merkle_range){0}, store->candidates.bits, number);
     bool *promised = &store->candidates.ranges[number].expired;
     const struct entry *entry = NULL;
 
@@ -107,9 +107,9 @@ static const struct entry *next_in_range(struct store *store, struct purge_cut c
     search->visited++;
     if (*promised) {
         *promised = search->next > range.first;
-        entry = next_up_to(store, tree_last(range), cut, promised);
+        entry = next_up_to(store, merkle_last(range), cut, promised);
     }
-    move_behind(store, entry ? entry->position : tree_last(range));
+    move_behind(store, entry ? entry->position : merkle_last(range));
     return entry;
 }
 

@@ -44,7 +44,7 @@ void store_mend_unconfirmed(struct store *store)
     store->unconfirmed_hints_below = below;
 }
 
-void store_confirm_record(struct store *store, const struct tree_item *item)
+void store_confirm_record(struct store *store, const struct merkle_item *item)
 {
     struct entry *entry = store_index_find(&store->index, item->position, false, item->fingerprint);
 
@@ -113,7 +113,7 @@ void store_mend_mark_lost(struct store *store)
  * purged the key by then. */
 static void erase_lost(struct store *store, struct entry *entry)
 {
-    const struct tree_item item = store_tree_item(entry);
+    const struct merkle_item item = store_merkle_item(entry);
     uint64_t write;
     int r;
 

@@ -100,7 +100,7 @@ static void check_record(struct store *store, struct segment *segment, struct sc
     }
     if (item->object_damaged) {
         store_state_unreadable(store, entry);
-    } else if (entry->hash != tree_hash(entry->position, record->object) ||
+    } else if (entry->hash != merkle_hash(entry->position, record->object) ||
                (entry->flags & ENTRY_UNREADABLE)) {
         store_state_rehash(store, entry, record->object);
     } else if (entry->due_s == UINT32_MAX && register_is_record(record->object)) {

@@ -49,17 +49,17 @@ static unsigned first_owner(const struct sim_cluster *cluster, unsigned key)
                              : register_owner(cluster, key - LEDGER_KEYS, 0);
 }
 
-static struct tree_sum partition_sum(const struct sim_cluster *cluster, const struct store *store,
-                                     unsigned partition)
+static struct merkle_sum partition_sum(const struct sim_cluster *cluster, const struct store *store,
+                                       unsigned partition)
 {
-    const struct tree_source source = store_tree_source(store);
+    const struct merkle_source source = store_merkle_source(store);
     const unsigned bits = (unsigned)__builtin_ctz(cluster->partitions);
 
-    return source.sum(source.context, tree_part((struct tree_range){0}, bits, partition));
+    return source.sum(source.context, merkle_part((struct merkle_range){0}, bits, partition));
 }
 
-static struct tree_sum running_sum(const struct sim_cluster *cluster, unsigned node,
-                                   unsigned partition)
+static struct merkle_sum running_sum(const struct sim_cluster *cluster, unsigned node,
+                                     unsigned partition)
 {
     return partition_sum(
         cluster, driver_part_of(&cluster->driver.machines[node], partition)->node->replica.store,
@@ -73,15 +73,15 @@ static uint64_t key_hash(const struct sim_cluster *cluster, unsigned node, unsig
 {
     const struct store_key at = store_key_of(cluster, key);
     const struct driver_part *part = driver_part_of(&cluster->driver.machines[node], at.partition);
-    const struct tree_source source = store_tree_source(part->node->replica.store);
+    const struct merkle_source source = store_merkle_source(part->node->replica.store);
 
-    return source.sum(source.context, (struct tree_range){at.position, 64}).hash;
+    return source.sum(source.context, (struct merkle_range){at.position, 64}).hash;
 }
 
 /* Whether FAULT_DAMAGE hit the key's last copy. Then all its owners must know of that. */
 static bool is_lost(const struct sim_cluster *cluster, unsigned key)
 {
-    const uint64_t damaged = tree_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
+    const uint64_t damaged = merkle_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
 
     return (cluster->faults.enabled & FAULT_DAMAGE) &&
            key_hash(cluster, first_owner(cluster, key), key) == damaged;
@@ -232,19 +232,19 @@ void cluster_find_survivors(struct sim_cluster *cluster, unsigned node, const st
 static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned partition,
                        struct inspection *reopened, const struct holdings *holdings)
 {
-    const struct tree_sum trees[] = {running_sum(cluster, node, partition),
-                                     partition_sum(cluster, reopened->store, partition)};
-    struct tree_sum sum = overload_read_disk(cluster, node, partition, reopened);
+    const struct merkle_sum trees[] = {running_sum(cluster, node, partition),
+                                       partition_sum(cluster, reopened->store, partition)};
+    struct merkle_sum sum = overload_read_disk(cluster, node, partition, reopened);
 
-    tree_sum_add(&sum, backups_read_disk(cluster, partition, reopened));
+    merkle_sum_add(&sum, backups_read_disk(cluster, partition, reopened));
     for (unsigned key = 0; key < ALL_KEYS; key++) {
         const struct store_key at = store_key_of(cluster, key);
         const struct bytes object = buffer_bytes(&holdings->at[key][node]);
         const bool lost = owners_of(cluster, key) >> node & 1 && is_lost(cluster, key);
 
         if (at.partition == partition && (object.size > 0 || lost))
-            tree_sum_add(&sum,
-                         (struct tree_sum){.hash = tree_hash(at.position, object), .count = 1});
+            merkle_sum_add(
+                &sum, (struct merkle_sum){.hash = merkle_hash(at.position, object), .count = 1});
     }
     for (unsigned i = 0; i < ARRAY_SIZE(trees); i++) {
         if (trees[i].hash != sum.hash || trees[i].count != sum.count) {
@@ -367,10 +367,10 @@ static bool has_marked_partition(const struct sim_cluster *cluster, unsigned nod
     const unsigned shift = 64 - (unsigned)__builtin_ctz(cluster->partitions);
 
     for (unsigned p = 0; driver_is_member(&cluster->driver, node) && p < cluster->partitions; p++) {
-        const struct tree_source source = store_tree_source(
+        const struct merkle_source source = store_merkle_source(
             driver_part_of(&cluster->driver.machines[node], p)->node->replica.store);
 
-        if (source.sum(source.context, (struct tree_range){(uint64_t)p << shift, 64}).count > 0)
+        if (source.sum(source.context, (struct merkle_range){(uint64_t)p << shift, 64}).count > 0)
             return true;
     }
     return false;

@@ -10,7 +10,7 @@
 
 enum { POLL_US = 100000, PATIENCE_US = 30000000 };
 
-bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
+bool cluster_peek(const struct driver_part *part, const struct merkle_item *item,
                   struct log_record *ret_record)
 {
     static struct codec codec; /* the store may be using its own */
@@ -124,7 +124,7 @@ static bool has_waiting(const struct machine *machine, enum purge_kind kind, uin
         struct store *store = machine->parts[MACHINE_LOOP + loop].node->replica.store;
         struct purge_search search = {
             .kind = kind, .cut = {UINT64_MAX, wall_ms}, .last = UINT64_MAX, .work = UINT32_MAX};
-        struct tree_item item;
+        struct merkle_item item;
 
         if (store_purge_source(store).find(store, &search, &item, 1) > 0)
             return true;

@@ -316,7 +316,7 @@ void membership_on_step(void *context, const struct machine *machine)
 
 /* Such a record is not handed over. The owners confirm or reject it
  * (deploy/manual/operate/recovery.md). */
-static bool is_unconfirmed(const struct driver_part *part, const struct tree_item *item)
+static bool is_unconfirmed(const struct driver_part *part, const struct merkle_item *item)
 {
     const struct entry *entry = store_index_find(&part->node->replica.store->index, item->position,
                                                  false, item->fingerprint);
@@ -345,7 +345,7 @@ static unsigned recipients_of(const struct sim_cluster *cluster, const struct dr
 }
 
 void membership_on_erasing(void *context, const struct driver_part *part,
-                           const struct tree_item *items, unsigned count)
+                           const struct merkle_item *items, unsigned count)
 {
     struct sim_cluster *cluster = context;
     const struct epoch *epoch = part->node->cluster.epoch;

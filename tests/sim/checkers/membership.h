@@ -38,4 +38,4 @@ const char *membership_unfinished(const struct sim_cluster *cluster);
 /* See struct driver_hooks. */
 void membership_on_step(void *context, const struct machine *machine);
 void membership_on_erasing(void *context, const struct driver_part *part,
-                           const struct tree_item *items, unsigned count);
+                           const struct merkle_item *items, unsigned count);

@@ -68,13 +68,13 @@ static uint64_t rank_of(const struct register_key *held, const struct register_v
 
 static uint64_t stamp_of(const struct register_record *record)
 {
-    return tree_hash(record->step, bytes_of(&record->ballot, sizeof(record->ballot))) | 1;
+    return merkle_hash(record->step, bytes_of(&record->ballot, sizeof(record->ballot))) | 1;
 }
 
 /* When the value expired that an owner has taken out of this record. 0: none has. */
 static uint64_t emptied_ms(const struct register_key *held, const struct register_record *record)
 {
-    return (uintptr_t)map_get(&held->emptied, tree_hash(stamp_of(record), record->state) | 1);
+    return (uintptr_t)map_get(&held->emptied, merkle_hash(stamp_of(record), record->state) | 1);
 }
 
 static bool is_running(const struct sim_cluster *cluster, const struct register_key *held,
@@ -338,7 +338,7 @@ static void check_stamp(struct sim_cluster *cluster, unsigned machine, unsigned 
     struct register_key *held = &cluster->register_checker.keys[key];
     const uint64_t stamp = stamp_of(record), expired_ms = emptied_ms(held, record);
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map holds a number */
-    void *state = (void *)(uintptr_t)(tree_hash(0, record->state) | 1);
+    void *state = (void *)(uintptr_t)(merkle_hash(0, record->state) | 1);
     const void *known = map_get(&held->stamps, stamp);
     struct register_view emptied = *view;
 
@@ -355,7 +355,7 @@ static void check_stamp(struct sim_cluster *cluster, unsigned machine, unsigned 
     emptied.has_value = false;
     emptied.expires_ms = emptied.value.size = 0;
     register_view_encode(&emptied, &bytes);
-    map_set(&held->emptied, tree_hash(stamp, buffer_bytes(&bytes)) | 1,
+    map_set(&held->emptied, merkle_hash(stamp, buffer_bytes(&bytes)) | 1,
             (void *)(uintptr_t)view->expires_ms); /* NOLINT(performance-no-int-to-ptr) */
 }
 
@@ -405,8 +405,8 @@ static void read_copy(struct register_copy *copy, const struct entry *entry)
     copy->hash = entry ? entry->hash : 0;
     copy->readable = !entry;
     if (entry && cluster_peek(copy->part,
-                              &(struct tree_item){.position = entry->position,
-                                                  .fingerprint = entry->fingerprint},
+                              &(struct merkle_item){.position = entry->position,
+                                                    .fingerprint = entry->fingerprint},
                               &found)) {
         buffer_append(&copy->bytes, found.record.object.data, found.record.object.size);
         copy->readable = decode(buffer_bytes(&copy->bytes), &copy->record, &copy->view);

@@ -281,12 +281,12 @@ int watched_store_put(struct store *store, const struct store_record *record, ui
     return r;
 }
 
-int real_erase_items(struct store *store, const struct tree_item *items, unsigned count,
+int real_erase_items(struct store *store, const struct merkle_item *items, unsigned count,
                      uint64_t *ret_write) __asm__("__real_store_erase_items");
-int watched_erase_items(struct store *store, const struct tree_item *items, unsigned count,
+int watched_erase_items(struct store *store, const struct merkle_item *items, unsigned count,
                         uint64_t *ret_write) __asm__("__wrap_store_erase_items");
 
-int watched_erase_items(struct store *store, const struct tree_item *items, unsigned count,
+int watched_erase_items(struct store *store, const struct merkle_item *items, unsigned count,
                         uint64_t *ret_write)
 {
     if (stepping.hooks)

@@ -159,7 +159,7 @@ struct driver_hooks {
     /* a loop's answer to a question of purging, before it is carried out */
     void (*purge)(void *context, const struct driver_part *part, const struct purge_answer *answer);
     /* records that a loop is about to erase */
-    void (*erasing)(void *context, const struct driver_part *part, const struct tree_item *items,
+    void (*erasing)(void *context, const struct driver_part *part, const struct merkle_item *items,
                     unsigned count);
     /* a whole write that has reached a loop's disk */
     void (*appended)(void *context, const struct driver_part *part,

@@ -150,12 +150,12 @@ static uint64_t missing_bytes(const struct sim_cluster *cluster, unsigned count)
     return bytes;
 }
 
-struct tree_sum overload_read_disk(struct sim_cluster *cluster, unsigned machine,
-                                   unsigned partition, struct inspection *inspection)
+struct merkle_sum overload_read_disk(struct sim_cluster *cluster, unsigned machine,
+                                     unsigned partition, struct inspection *inspection)
 {
     const struct layout *layout = cluster->membership.epoch->from;
     const struct sim_overload *overload = &cluster->regions.overload;
-    struct tree_sum sum = {0};
+    struct merkle_sum sum = {0};
 
     for (unsigned i = 0; i < count_writes(overload); i++) {
         CLEANUP(buffer_fini) struct buffer object = {0};
@@ -170,9 +170,9 @@ struct tree_sum overload_read_disk(struct sim_cluster *cluster, unsigned machine
         if (layout_partition(layout, at.position) != partition)
             continue;
         if (inspection_read(inspection, &at, &object) == 0) {
-            tree_sum_add(&sum,
-                         (struct tree_sum){.hash = tree_hash(at.position, buffer_bytes(&object)),
-                                           .count = 1});
+            merkle_sum_add(
+                &sum, (struct merkle_sum){.hash = merkle_hash(at.position, buffer_bytes(&object)),
+                                          .count = 1});
         } else if (write_at(overload, i)->is_done &&
                    membership_owners(cluster, layout, at.position) >> machine & 1) {
             checker_broken(&cluster->checker, 1, -1, "node %u lacks write %u of the overload",

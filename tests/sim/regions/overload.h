@@ -49,6 +49,6 @@ void overload_network(struct sim_cluster *cluster, const struct network_event *e
 bool overload_has_key(const struct store_key *at); /* the other checkers ignore these keys */
 void overload_on_stored(struct sim_cluster *cluster, unsigned machine, const struct store_key *at);
 /* Checks the writes of one partition on a node's disk, and returns the sum of their tree items. */
-struct tree_sum overload_read_disk(struct sim_cluster *cluster, unsigned machine,
-                                   unsigned partition, struct inspection *inspection);
+struct merkle_sum overload_read_disk(struct sim_cluster *cluster, unsigned machine,
+                                     unsigned partition, struct inspection *inspection);
 void overload_fini(struct sim_overload *overload);

@@ -12,10 +12,10 @@ enum { SECOND_US = 1000000, TRIES_MAX = 8, PATIENCE_US = 30 * SECOND_US };
 static uint64_t hash_on(const struct sim_cluster *cluster, unsigned node, unsigned key)
 {
     const struct store_key *at = &cluster->types_checker.keys[key].at;
-    const struct tree_source source = store_tree_source(
+    const struct merkle_source source = store_merkle_source(
         driver_part_of(&cluster->driver.machines[node], at->partition)->node->replica.store);
 
-    return source.sum(source.context, (struct tree_range){at->position, 64}).hash;
+    return source.sum(source.context, (struct merkle_range){at->position, 64}).hash;
 }
 
 bool types_peek(struct sim_cluster *cluster, unsigned key, struct object *ret_object)

@@ -3,7 +3,7 @@
  * Each new record of a typed key: learns the dots of its elements and values, and checks that it
  * lacks none of them without a reason. counters.c does the same for its counters. */
 #include "proto/base/memory.h"
-#include "repair/tree.h"
+#include "repair/merkle.h"
 #include "tests/sim/world/cluster.h"
 
 #include <stdio.h>
@@ -193,7 +193,7 @@ bool types_checker_stored(struct sim_cluster *cluster, unsigned machine, unsigne
                           struct bytes record)
 {
     struct types_key *held = &cluster->types_checker.keys[key];
-    const uint64_t hash = tree_hash(held->at.position, record);
+    const uint64_t hash = merkle_hash(held->at.position, record);
     struct object *object = &cluster->checker.decoded;
     struct types_record *copy;
     unsigned types, increments;

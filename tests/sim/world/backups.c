@@ -397,10 +397,10 @@ bool backups_end(struct sim_cluster *cluster)
     return !cluster->checker.failed;
 }
 
-struct tree_sum backups_read_disk(const struct sim_cluster *cluster, unsigned partition,
-                                  struct inspection *inspection)
+struct merkle_sum backups_read_disk(const struct sim_cluster *cluster, unsigned partition,
+                                    struct inspection *inspection)
 {
-    struct tree_sum sum = {0};
+    struct merkle_sum sum = {0};
 
     for (unsigned key = 0; key < WHOLE_KEYS && cluster->backups.attempts[key] > 0; key++) {
         struct store_key at = {
@@ -412,9 +412,9 @@ struct tree_sum backups_read_disk(const struct sim_cluster *cluster, unsigned pa
         at.key = bytes_of_string(name);
         at.position = ring_position(cluster->ring_seed, at.bucket, at.key);
         if (at.position >> 60 == partition && inspection_read(inspection, &at, &object) == 0) {
-            tree_sum_add(&sum,
-                         (struct tree_sum){.hash = tree_hash(at.position, buffer_bytes(&object)),
-                                           .count = 1});
+            merkle_sum_add(
+                &sum, (struct merkle_sum){.hash = merkle_hash(at.position, buffer_bytes(&object)),
+                                          .count = 1});
         }
     }
     return sum;

@@ -43,6 +43,6 @@ void backups_event(struct sim_cluster *cluster, const struct heap_event *event);
 void backups_network(struct sim_cluster *cluster, const struct network_event *event);
 bool backups_end(struct sim_cluster *cluster); /* in a quiet cluster */
 /* The records of whole keys on one disk, to be held against its tree. */
-struct tree_sum backups_read_disk(const struct sim_cluster *cluster, unsigned partition,
-                                  struct inspection *inspection);
+struct merkle_sum backups_read_disk(const struct sim_cluster *cluster, unsigned partition,
+                                    struct inspection *inspection);
 void backups_fini(struct sim_backups *backups);

@@ -107,7 +107,7 @@ bool cluster_keys_wait(const struct sim_cluster *cluster); /* at some member, to
 /* Fills all disks of a quiet cluster, and adds a node (cluster_room.c). */
 bool cluster_grow_when_full(struct sim_cluster *cluster);
 /* Reads without the store's help, so that the run goes on as if nobody had looked. */
-bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
+bool cluster_peek(const struct driver_part *part, const struct merkle_item *item,
                   struct log_record *ret_record);
 void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part); /* clocks.c */
 /* A get waits only briefly for the time. A node that has none yet then answers by its best guess.

@@ -11,9 +11,9 @@ static inline struct node *node_of(struct fixture *f, unsigned machine)
     return f->rig.machines[machine].node;
 }
 
-static inline struct tree_sum root_of(struct fixture *f, unsigned machine)
+static inline struct merkle_sum root_of(struct fixture *f, unsigned machine)
 {
-    const struct tree_source source = store_tree_source(node_of(f, machine)->replica.store);
+    const struct merkle_source source = store_merkle_source(node_of(f, machine)->replica.store);
 
-    return source.sum(source.context, (struct tree_range){0});
+    return source.sum(source.context, (struct merkle_range){0});
 }

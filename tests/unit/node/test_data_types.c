@@ -337,7 +337,8 @@ static void test_a_mere_copy_keeps_its_idle_twins(void **state)
     cluster_stamp(replica(f, 0)->cluster->epoch, &copy);
     for (unsigned i = 0; i < 2; i++) { /* the second finds an equal record */
         say(f, 1, 0, &copy);
-        assert_int_equal(f->rig.last[MESSAGE_APPLIED].digest.low, tree_hash(position, copy.object));
+        assert_int_equal(f->rig.last[MESSAGE_APPLIED].digest.low,
+                         merkle_hash(position, copy.object));
     }
 }
 

@@ -76,7 +76,7 @@ static void test_keys_with_one_good_copy_are_fetched_first(void **state)
     const unsigned away = (unsigned)layout_find(layout, node_rig_id(AWAY));
     const uint64_t keys = root_of(f, WIPED).count;
     uint64_t in_danger = 0, others = 0;
-    struct tree_source tree;
+    struct merkle_source tree;
 
     kill_node(f, AWAY);
     kill_node(f, WIPED);
@@ -86,10 +86,10 @@ static void test_keys_with_one_good_copy_are_fetched_first(void **state)
     node_of(f, WIPED)->env.budget.bytes_per_s = 200;
     while (node_of(f, WIPED)->env.counters.repair_records < keys / 2)
         node_rig_run(&f->rig, 100);
-    tree = store_tree_source(node_of(f, WIPED)->replica.store);
+    tree = store_merkle_source(node_of(f, WIPED)->replica.store);
     for (unsigned p = 0; p < layout->parameters.partitions; p++)
         *(layout_owns(layout, p, away) ? &in_danger : &others) +=
-            tree.sum(tree.context, tree_partition(layout, p)).count;
+            tree.sum(tree.context, merkle_partition(layout, p)).count;
     assert_in_range(others, 0, in_danger / 8);
 }
 
@@ -126,7 +126,7 @@ static void test_a_returning_node_votes_and_is_asked_last(void **state)
 static void test_a_wiped_node_gets_its_own_partitions_and_stays_whole(void **state)
 {
     struct fixture *f = filled(state, 4);
-    const struct tree_sum before = root_of(f, 2);
+    const struct merkle_sum before = root_of(f, 2);
     uint64_t tree_bytes;
 
     wipe_node(f, 2);

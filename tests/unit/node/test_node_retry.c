@@ -469,10 +469,10 @@ static void test_a_restarted_coordinator_does_not_repeat_a_purged_put(void **sta
     put_and_delete(f, "k");
     for (unsigned i = 0; i < 3; i++) {
         struct replica *replica = &f->rig.machines[i].node->replica;
-        const struct tree_source source = store_tree_source(replica->store);
-        struct tree_item tombstone;
+        const struct merkle_source source = store_merkle_source(replica->store);
+        struct merkle_item tombstone;
 
-        assert_int_equal(source.items(source.context, (struct tree_range){0}, &tombstone, 1), 1);
+        assert_int_equal(source.items(source.context, (struct merkle_range){0}, &tombstone, 1), 1);
         assert_int_equal(replica_erase(replica, &tombstone, 1), 0);
         forget_recent_puts(f, i);
     }

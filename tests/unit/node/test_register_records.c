@@ -125,7 +125,8 @@ static bool holds(struct fixture *f, unsigned machine, struct planted planted)
     CLEANUP(buffer_fini) struct buffer record = {0};
 
     encode(planted, &record);
-    return root_of(f, machine).hash == tree_hash(place_of_name(f).position, buffer_bytes(&record));
+    return root_of(f, machine).hash ==
+           merkle_hash(place_of_name(f).position, buffer_bytes(&record));
 }
 
 static bool all_hold(struct fixture *f, struct planted planted)

@@ -6,7 +6,7 @@
 
 enum { OWNERS = 3, PARTITIONS = 64 };
 
-static const struct tree_owner self = {0, 0, 1};
+static const struct merkle_owner self = {0, 0, 1};
 
 static struct layout *layout_with(uint32_t own_weight)
 {
@@ -23,7 +23,7 @@ static struct layout *layout_with(uint32_t own_weight)
 static void compare(struct coverage *coverage, unsigned member)
 {
     coverage_begin(coverage, coverage->far[member]);
-    coverage_end(coverage, (struct tree_owner){member, 0, 1}, (struct tree_range){0}, 1);
+    coverage_end(coverage, (struct merkle_owner){member, 0, 1}, (struct merkle_range){0}, 1);
 }
 
 static void test_a_doubt_ends_with_new_comparisons_with_all_owners(void **state)

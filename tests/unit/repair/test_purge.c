@@ -39,7 +39,7 @@ static uint64_t waiting(void *context, enum purge_kind kind)
     return (member->hash && member->kind == kind) || (member->unripe && kind == PURGE_ERASE);
 }
 
-static unsigned find(void *context, struct purge_search *search, struct tree_item *ret_items,
+static unsigned find(void *context, struct purge_search *search, struct merkle_item *ret_items,
                      unsigned max)
 {
     const struct member *member = context;
@@ -48,12 +48,12 @@ static unsigned find(void *context, struct purge_search *search, struct tree_ite
 
     assert_true(max > 0);
     search->done = true;
-    *ret_items = (struct tree_item){.hash = member->hash};
+    *ret_items = (struct merkle_item){.hash = member->hash};
     return here && (search->kind == PURGE_UNCONFIRMED ||
                     (member->written < search->cut.sequence && due_ms <= search->cut.wall_ms));
 }
 
-static enum purge_match match(void *context, struct tree_item *item, uint64_t sequence)
+static enum purge_match match(void *context, struct merkle_item *item, uint64_t sequence)
 {
     const struct member *member = context;
 
@@ -70,9 +70,9 @@ static void held(void *context, uint64_t sequence, struct buffer *shards)
         buffer_append_u16(shards, 0);
 }
 
-static struct tree_sum sum(const void *context, struct tree_range range)
+static struct merkle_sum sum(const void *context, struct merkle_range range)
 {
-    return (struct tree_sum){.count = range.first == 0 && ((const struct member *)context)->hash};
+    return (struct merkle_sum){.count = range.first == 0 && ((const struct member *)context)->hash};
 }
 
 static bool votes(const void *context, unsigned partition)

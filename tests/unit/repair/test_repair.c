@@ -38,14 +38,14 @@ static uint64_t position_of(uint64_t key)
 static void set(struct owner *owner, uint32_t key, uint32_t value)
 {
     owner->values[key] = value;
-    owner->hashes[key] = tree_hash(position_of(key), bytes_of(&value, sizeof(value)));
+    owner->hashes[key] = merkle_hash(position_of(key), bytes_of(&value, sizeof(value)));
 }
 
-static struct tree_sum visit(const struct owner *owner, struct tree_range range,
-                             struct tree_item *items, uint64_t max)
+static struct merkle_sum visit(const struct owner *owner, struct merkle_range range,
+                               struct merkle_item *items, uint64_t max)
 {
-    const uint64_t last = tree_last(range);
-    struct tree_sum sum = {0};
+    const uint64_t last = merkle_last(range);
+    struct merkle_sum sum = {0};
 
     for (uint64_t key = range.first >> 49; key <= last >> 49 && sum.count < max; key++) {
         const uint64_t position = position_of(key);
@@ -53,7 +53,7 @@ static struct tree_sum visit(const struct owner *owner, struct tree_range range,
         if (!owner->values[key] || position < range.first || position > last)
             continue;
         if (items)
-            items[sum.count] = (struct tree_item){position, owner->hashes[key], RECORD_SIZE, 0};
+            items[sum.count] = (struct merkle_item){position, owner->hashes[key], RECORD_SIZE, 0};
         sum.hash += owner->hashes[key];
         sum.count++;
     }
@@ -61,12 +61,12 @@ static struct tree_sum visit(const struct owner *owner, struct tree_range range,
     return sum;
 }
 
-static struct tree_sum sum_of(const void *owner, struct tree_range range)
+static struct merkle_sum sum_of(const void *owner, struct merkle_range range)
 {
     return visit(owner, range, NULL, KEYS);
 }
 
-static unsigned items_of(const void *owner, struct tree_range range, struct tree_item *items,
+static unsigned items_of(const void *owner, struct merkle_range range, struct merkle_item *items,
                          unsigned max)
 {
     return (unsigned)visit(owner, range, items, max).count;
@@ -139,8 +139,8 @@ static bool answer(struct fixture *f, const struct repair_effects *effects,
     garble(f, &question);
     if (repair_answer(asked->repair, buffer_bytes(&question), 0, made) != 0)
         return false;
-    for (size_t i = 0; i < made->reads.size / sizeof(struct tree_item); i++) {
-        const uint32_t key = (uint32_t)((struct tree_item *)made->reads.data)[i].position;
+    for (size_t i = 0; i < made->reads.size / sizeof(struct merkle_item); i++) {
+        const uint32_t key = (uint32_t)((struct merkle_item *)made->reads.data)[i].position;
 
         exchange_record_append(&made->bytes,
                                &(struct exchange_record){0, bytes_of_string("b"), bytes_of(&key, 4),
@@ -210,7 +210,7 @@ static void step(struct fixture *f, unsigned index, struct repair_event event,
     event.now_ms = f->now_ms;
     repair_step(owner->repair, &event, &effects);
     if (f->votes_need_all_keys && repair_all_vote(owner->repair))
-        assert_int_equal(sum_of(owner, (struct tree_range){0}).count, KEYS);
+        assert_int_equal(sum_of(owner, (struct merkle_range){0}).count, KEYS);
     owner->tree_bytes -= effects.records.size;
     if (effects.records.size > 0) {
         event.kind = REPAIR_MERGED;
@@ -288,26 +288,26 @@ static void test_item_hashes_of_all_sizes_are_those_of_earlier_releases(void **s
 
     (void)state;
     for (size_t size = 0; size <= 33; size++)
-        hash = tree_hash(hash, bytes_of("stored in checkpoints, of any size", size));
+        hash = merkle_hash(hash, bytes_of("stored in checkpoints, of any size", size));
     assert_int_equal(hash, UINT64_C(0x585919febab67206));
 }
 
 static void test_every_bit_of_an_item_changes_about_half_of_its_hash(void **state)
 {
     uint8_t object[53] = {0};
-    const uint64_t hash = tree_hash(0, bytes_of(object, sizeof(object)));
+    const uint64_t hash = merkle_hash(0, bytes_of(object, sizeof(object)));
 
     (void)state;
-    assert_int_equal(tree_hash(7, bytes_of_string("stored in checkpoints")),
+    assert_int_equal(merkle_hash(7, bytes_of_string("stored in checkpoints")),
                      UINT64_C(0xeacde7ae270d14));
     for (unsigned bit = 0; bit < 8 * sizeof(object); bit++) {
-        assert_in_range(__builtin_popcountll(hash ^ tree_hash(UINT64_C(1) << bit % 64,
-                                                              bytes_of(object, sizeof(object)))),
+        assert_in_range(__builtin_popcountll(hash ^ merkle_hash(UINT64_C(1) << bit % 64,
+                                                                bytes_of(object, sizeof(object)))),
                         16, 48);
-        assert_int_not_equal(hash, tree_hash(0, bytes_of(object, bit / 8)));
+        assert_int_not_equal(hash, merkle_hash(0, bytes_of(object, bit / 8)));
         object[bit / 8] ^= (uint8_t)(1U << bit % 8);
-        assert_in_range(__builtin_popcountll(hash ^ tree_hash(0, bytes_of(object, sizeof(object)))),
-                        16, 48);
+        assert_in_range(
+            __builtin_popcountll(hash ^ merkle_hash(0, bytes_of(object, sizeof(object)))), 16, 48);
         object[bit / 8] = 0;
     }
 }
@@ -387,7 +387,7 @@ static void test_a_recovering_owner_does_not_rely_on_short_digests(void **state)
     set(&f->owners[1], 0, 2);
     note(f, 0, REPAIR_LOST, 0);
     meet(f, 0, 1);
-    assert_true(f->owners[0].tree_bytes > sizeof(uint64_t) * TREE_FANOUT * TREE_FANOUT);
+    assert_true(f->owners[0].tree_bytes > sizeof(uint64_t) * MERKLE_FANOUT * MERKLE_FANOUT);
 }
 
 static void test_a_record_that_was_not_stored_keeps_only_its_partition_from_voting(void **state)
@@ -540,7 +540,7 @@ static void test_partitions_with_the_fewest_good_copies_go_first(void **state)
     wipe(f);
     while (!repair_votes(owner->repair, NO_COPY))
         run(f, 0, 10);
-    assert_int_equal(sum_of(owner, tree_partition(f->layout, NO_COPY)).count, EACH);
+    assert_int_equal(sum_of(owner, merkle_partition(f->layout, NO_COPY)).count, EACH);
     assert_false(repair_votes(owner->repair, LAST_COPY));
     while (!repair_votes(owner->repair, LAST_COPY))
         run(f, 0, 10);

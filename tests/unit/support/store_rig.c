@@ -189,17 +189,18 @@ static uint64_t position_of(const struct rig *rig, unsigned key)
 /* The stored sums against the index, wherever a key of the rig can lie. */
 static bool tree_adds_up(const struct rig *rig)
 {
-    const struct tree_source tree = store_tree_source(rig->store);
-    struct tree_item items[RIG_KEYS];
+    const struct merkle_source tree = store_merkle_source(rig->store);
+    struct merkle_item items[RIG_KEYS];
 
     for (unsigned key = 0; key < rig->key_count; key++) {
-        const struct tree_range leaf = tree_part((struct tree_range){0}, TREE_STORED_BITS,
-                                                 position_of(rig, key) >> (64 - TREE_STORED_BITS));
+        const struct merkle_range leaf =
+            merkle_part((struct merkle_range){0}, MERKLE_STORED_BITS,
+                        position_of(rig, key) >> (64 - MERKLE_STORED_BITS));
         const unsigned count = tree.items(tree.context, leaf, items, RIG_KEYS);
-        struct tree_sum stored = tree.sum(tree.context, leaf), added = {0};
+        struct merkle_sum stored = tree.sum(tree.context, leaf), added = {0};
 
         for (unsigned i = 0; i < count; i++)
-            tree_sum_add(&added, (struct tree_sum){items[i].hash, 1, items[i].size});
+            merkle_sum_add(&added, (struct merkle_sum){items[i].hash, 1, items[i].size});
         if (count < RIG_KEYS && memcmp(&stored, &added, sizeof(added)) != 0)
             return false;
     }
@@ -507,18 +508,18 @@ static bool may_show(const struct rig_key *history, uint32_t version, bool opene
 /* The key's item against what a read of it has just given. */
 static bool tree_shows(const struct rig *rig, unsigned number, int outcome)
 {
-    const struct tree_source tree = store_tree_source(rig->store);
-    struct tree_item items[RIG_KEYS];
+    const struct merkle_source tree = store_merkle_source(rig->store);
+    struct merkle_item items[RIG_KEYS];
     char name[16];
     struct store_key key = rig_key(rig, STORE_OWN, number, name);
     const struct bytes object = outcome == 0 ? buffer_bytes(&rig->read) : bytes_of(NULL, 0);
     unsigned count =
-        tree.items(tree.context, (struct tree_range){key.position, 64}, items, RIG_KEYS);
+        tree.items(tree.context, (struct merkle_range){key.position, 64}, items, RIG_KEYS);
 
     store_expect(rig->store, &key);
     for (unsigned i = 0; i < count; i++) {
         if (items[i].fingerprint == key.fingerprint)
-            return outcome != STORE_E_ABSENT && items[i].hash == tree_hash(key.position, object);
+            return outcome != STORE_E_ABSENT && items[i].hash == merkle_hash(key.position, object);
     }
     return outcome == STORE_E_ABSENT;
 }

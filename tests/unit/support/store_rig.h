@@ -135,10 +135,10 @@ static inline void rig_flip_two(struct rig *rig, uint64_t file, uint64_t offset)
 /* For rig_erase: half of the own keys are erased as items. */
 static inline int rig_remove(struct rig *rig, struct store_key *key, uint64_t *ret_write)
 {
-    struct tree_item items[RIG_KEYS];
+    struct merkle_item items[RIG_KEYS];
     unsigned count =
-        store_tree_source(rig->store)
-            .items(rig->store, (struct tree_range){key->position, 64}, items, RIG_KEYS);
+        store_merkle_source(rig->store)
+            .items(rig->store, (struct merkle_range){key->position, 64}, items, RIG_KEYS);
 
     if (key->space == STORE_HINT || key->partition % 2 == 0)
         return store_erase(rig->store, key, ret_write);

@@ -218,7 +218,7 @@ static void test_a_damaged_record_is_not_taken_for_absent(void **state)
 static void test_a_marker_without_a_name_takes_the_vote_until_it_is_gone(void **state)
 {
     struct fixture *f = filled(state, 3);
-    struct tree_item marker;
+    struct merkle_item marker;
     uint64_t position = 0;
 
     kill_node(f, 2);
@@ -294,11 +294,11 @@ static void test_purged_keys_leave_the_index_without_a_scan(void **state)
 {
     struct fixture *f = filled(state, 3);
     struct replica *replica = replica_of(f, 0);
-    struct tree_item items[6];
+    struct merkle_item items[6];
 
     assert_string_equal(scan(f, 0), "abcdefgh");
-    assert_int_equal(store_tree_source(replica->store)
-                         .items(replica->store, (struct tree_range){0}, items, ARRAY_SIZE(items)),
+    assert_int_equal(store_merkle_source(replica->store)
+                         .items(replica->store, (struct merkle_range){0}, items, ARRAY_SIZE(items)),
                      ARRAY_SIZE(items));
     assert_int_equal(replica_erase(replica, items, ARRAY_SIZE(items)), 0);
     node_rig_run(&f->rig, 1000);

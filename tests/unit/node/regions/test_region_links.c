@@ -192,7 +192,7 @@ static bool has_compared_far(struct fixture *f, unsigned machine, uint64_t since
 
     for (unsigned i = 0; i < copies; i++) {
         const int member = layout_find(node->cluster.layout, node_rig_id(i));
-        const struct tree_owner owner = {(unsigned)member, 0, 1};
+        const struct merkle_owner owner = {(unsigned)member, 0, 1};
 
         if (repair_compared_ms(node->replica.votes.repair, owner) >= since_ms)
             return true;

@@ -291,7 +291,7 @@ static void test_only_the_newest_whole_checkpoint_counts(void **state)
 static unsigned selected(struct rig *rig, const char *bucket)
 {
     struct store_selection selection = {.bucket = bytes_of_string(bucket), .last = UINT64_MAX};
-    struct tree_item items[KEYS];
+    struct merkle_item items[KEYS];
 
     return store_select(rig->store, &selection, items, KEYS);
 }

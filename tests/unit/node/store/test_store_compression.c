@@ -115,7 +115,7 @@ static void stop(bool with_checkpoint)
 
 static void test_old_segments_shrink_and_peers_see_the_same_sizes(void **state)
 {
-    struct tree_sum before, after;
+    struct merkle_sum before, after;
     uint64_t plain, own;
 
     (void)state;
@@ -125,7 +125,7 @@ static void test_old_segments_shrink_and_peers_see_the_same_sizes(void **state)
     assert_int_equal(list_dictionaries(), 0);
     plain = rig_status(&rig).live_bytes;
     own = store_own_bytes(rig.store);
-    before = store_tree_source(rig.store).sum(rig.store, (struct tree_range){0});
+    before = store_merkle_source(rig.store).sum(rig.store, (struct merkle_range){0});
     set_compression(true);
     wait_s(10);
     for (unsigned round = 0; round < 3; round++) {
@@ -133,7 +133,7 @@ static void test_old_segments_shrink_and_peers_see_the_same_sizes(void **state)
         assert_true(rig_status(&rig).log_bytes < plain / 3);
         assert_int_equal(rig_status(&rig).live_bytes + rig_status(&rig).saved_bytes, plain);
         assert_int_equal(store_own_bytes(rig.store), own);
-        after = store_tree_source(rig.store).sum(rig.store, (struct tree_range){0});
+        after = store_merkle_source(rig.store).sum(rig.store, (struct merkle_range){0});
         assert_memory_equal(&before, &after, sizeof(before));
         assert_fine(rig_check(&rig));
         stop(round == 0);
@@ -402,7 +402,7 @@ static unsigned check_copy_of(const struct store_segment *segment)
             continue;
         }
         assert_true(readable);
-        assert_int_equal(tree_hash(record.key.position, record.object),
+        assert_int_equal(merkle_hash(record.key.position, record.object),
                          store_item_hash(rig.store, &record.key));
         count++;
     }

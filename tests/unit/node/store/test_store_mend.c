@@ -306,7 +306,7 @@ static void test_the_scrub_corrects_a_hash(void **state)
         init(true);
         entry_of(HIT)->hash ^= 4;
         if (in_sum)
-            store_tree_recount(rig.store, entry_of(HIT)->position);
+            store_merkle_recount(rig.store, entry_of(HIT)->position);
         assert_non_null(rig_check(&rig));
         rig_scrub(&rig, SEGMENT);
         assert_whole();

@@ -36,7 +36,7 @@ static uint64_t mark(void)
 static unsigned search(enum purge_kind kind, struct purge_cut cut, bool erase)
 {
     struct purge_search all = {.kind = kind, .cut = cut, .last = UINT64_MAX};
-    struct tree_item items[CHUNK];
+    struct merkle_item items[CHUNK];
     unsigned total = 0;
     uint64_t write;
 

@@ -98,7 +98,7 @@ static unsigned check_set(struct world *world, const struct sorted_known *known)
         struct store_selection selection = {
             .bucket = key.bucket, .known = known, .first = key.position, .last = key.position};
         struct names_cursor cursor = names_seek(&world->set.names, key.key);
-        struct tree_item item;
+        struct merkle_item item;
         struct bytes found;
 
         if (!entry || (known && store_select(world->rig.store, &selection, &item, 1) > 0))

@@ -2,11 +2,11 @@
 #include "node/store/private.h"
 #include "proto/base/memory.h"
 
-void store_tree_reset(struct store_tree *tree, unsigned partitions)
+void store_merkle_reset(struct store_merkle *tree, unsigned partitions)
 {
     assert(partitions > 0);
     mem_free(tree->leaves);
-    tree->bits = (unsigned)MAX(__builtin_ctz(partitions), (int)TREE_STORED_BITS);
+    tree->bits = (unsigned)MAX(__builtin_ctz(partitions), (int)MERKLE_STORED_BITS);
     tree->leaves = mem_alloc(sizeof(*tree->leaves) << tree->bits);
 }
 
@@ -18,28 +18,29 @@ static bool is_item(const struct entry *entry)
 /* A damaged record differs from every whole one, so the next comparison fetches a copy. */
 static uint64_t hash_of(const struct entry *entry)
 {
-    return entry->flags & ENTRY_UNREADABLE ? tree_hash(entry->position, bytes_of(NULL, 0))
+    return entry->flags & ENTRY_UNREADABLE ? merkle_hash(entry->position, bytes_of(NULL, 0))
                                            : entry->hash;
 }
 
-void store_tree_count(struct store_tree *tree, const struct entry *entry, bool added)
+void store_merkle_count(struct store_merkle *tree, const struct entry *entry, bool added)
 {
     const uint64_t sign = added ? 1 : -UINT64_C(1);
 
     if (is_item(entry)) {
-        tree_sum_add(
+        merkle_sum_add(
             &tree->leaves[entry->position >> (64 - tree->bits)],
-            (struct tree_sum){sign * hash_of(entry), sign, sign * entry_plain_size(entry)});
+            (struct merkle_sum){sign * hash_of(entry), sign, sign * entry_plain_size(entry)});
     }
 }
 
-struct tree_item store_tree_item(const struct entry *entry)
+struct merkle_item store_merkle_item(const struct entry *entry)
 {
-    return (struct tree_item){entry->position, hash_of(entry), entry_plain_size(entry),
-                              entry->fingerprint};
+    return (struct merkle_item){entry->position, hash_of(entry), entry_plain_size(entry),
+                                entry->fingerprint};
 }
 
-struct entry *store_tree_next(const struct store *store, struct index_cursor *cursor, uint64_t last)
+struct entry *store_merkle_next(const struct store *store, struct index_cursor *cursor,
+                                uint64_t last)
 {
     for (; cursor->shard <= last >> (64 - INDEX_SHARD_BITS); cursor->shard++, cursor->slot = 0) {
         const struct index_shard *shard = &store->index.shards[cursor->shard];
@@ -56,54 +57,55 @@ struct entry *store_tree_next(const struct store *store, struct index_cursor *cu
     return NULL;
 }
 
-static struct tree_sum sum_items(const struct store *store, struct tree_range range)
+static struct merkle_sum sum_items(const struct store *store, struct merkle_range range)
 {
     struct index_cursor cursor = store_index_from(&store->index, range.first);
-    struct tree_sum sum = {0};
+    struct merkle_sum sum = {0};
 
-    for (const struct entry *entry; (entry = store_tree_next(store, &cursor, tree_last(range)));)
-        tree_sum_add(&sum, (struct tree_sum){hash_of(entry), 1, entry_plain_size(entry)});
+    for (const struct entry *entry;
+         (entry = store_merkle_next(store, &cursor, merkle_last(range)));)
+        merkle_sum_add(&sum, (struct merkle_sum){hash_of(entry), 1, entry_plain_size(entry)});
     return sum;
 }
 
-void store_tree_recount(struct store *store, uint64_t position)
+void store_merkle_recount(struct store *store, uint64_t position)
 {
     const uint64_t leaf = position >> (64 - store->tree.bits);
 
     store->tree.leaves[leaf] =
-        sum_items(store, tree_part((struct tree_range){0}, store->tree.bits, leaf));
+        sum_items(store, merkle_part((struct merkle_range){0}, store->tree.bits, leaf));
 }
 
-static struct tree_sum sum_range(const void *context, struct tree_range range)
+static struct merkle_sum sum_range(const void *context, struct merkle_range range)
 {
     const struct store *store = context;
     const unsigned shift = 64 - store->tree.bits;
-    const uint64_t last = tree_last(range);
-    struct tree_sum sum = {0};
+    const uint64_t last = merkle_last(range);
+    struct merkle_sum sum = {0};
 
     assert(range.bits <= 64);
     if (range.bits <= store->tree.bits) {
         for (uint64_t leaf = range.first >> shift; leaf <= last >> shift; leaf++)
-            tree_sum_add(&sum, store->tree.leaves[leaf]);
+            merkle_sum_add(&sum, store->tree.leaves[leaf]);
         return sum;
     }
     return sum_items(store, range);
 }
 
-static unsigned list_range(const void *context, struct tree_range range,
-                           struct tree_item *ret_items, unsigned max)
+static unsigned list_range(const void *context, struct merkle_range range,
+                           struct merkle_item *ret_items, unsigned max)
 {
     const struct store *store = context;
     struct index_cursor cursor = store_index_from(&store->index, range.first);
     unsigned count = 0;
 
     for (const struct entry *entry;
-         count < max && (entry = store_tree_next(store, &cursor, tree_last(range)));)
-        ret_items[count++] = store_tree_item(entry);
+         count < max && (entry = store_merkle_next(store, &cursor, merkle_last(range)));)
+        ret_items[count++] = store_merkle_item(entry);
     return count;
 }
 
-struct tree_source store_tree_source(const struct store *store)
+struct merkle_source store_merkle_source(const struct store *store)
 {
-    return (struct tree_source){store, sum_range, list_range};
+    return (struct merkle_source){store, sum_range, list_range};
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 #include "proto/base/memory.h"
 
-void tree_unite(const struct layout *from, const struct layout *to, struct layout *ret_both)
+void merkle_unite(const struct layout *from, const struct layout *to, struct layout *ret_both)
 {
     const unsigned width = from->owner_count + (to == from ? 0 : to->owner_count);
 
@@ -20,14 +20,14 @@ void tree_unite(const struct layout *from, const struct layout *to, struct layou
             const uint16_t member = old ? from->owners[p * from->owner_count + i]
                                         : to->owners[p * to->owner_count + i - from->owner_count];
 
-            row[i] = TREE_NO_OWNER;
+            row[i] = MERKLE_NO_OWNER;
             if (!from->members[member].removed && (old || !layout_owns(from, p, member)))
                 row[count++] = member;
         }
     }
 }
 
-bool tree_copies_fall(const struct layout *from, const struct layout *to)
+bool merkle_copies_fall(const struct layout *from, const struct layout *to)
 {
     for (unsigned i = 0; i < from->region_count; i++) {
         if (to->regions[i].owner_count < from->regions[i].owner_count)
@@ -36,7 +36,7 @@ bool tree_copies_fall(const struct layout *from, const struct layout *to)
     return false;
 }
 
-int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition)
+int merkle_place(const struct layout *layout, struct merkle_owner owner, unsigned partition)
 {
     const uint16_t *owners = &layout->owners[(size_t)partition * layout->owner_count];
 
@@ -50,43 +50,43 @@ int tree_place(const struct layout *layout, struct tree_owner owner, unsigned pa
     return -1;
 }
 
-bool tree_shared(const struct tree_view *view, unsigned partition)
+bool merkle_shared(const struct merkle_view *view, unsigned partition)
 {
-    return tree_place(view->layout, view->self, partition) >= 0 &&
-           tree_place(view->layout, view->other, partition) >= 0;
+    return merkle_place(view->layout, view->self, partition) >= 0 &&
+           merkle_place(view->layout, view->other, partition) >= 0;
 }
 
 /* The part of the range that lies in one of its partitions. */
-static struct tree_range clip(const struct layout *layout, struct tree_range range,
-                              unsigned partition)
+static struct merkle_range clip(const struct layout *layout, struct merkle_range range,
+                                unsigned partition)
 {
     const unsigned bits = (unsigned)__builtin_ctz(layout->parameters.partitions);
 
-    return range.bits >= bits ? range : tree_partition(layout, partition);
+    return range.bits >= bits ? range : merkle_partition(layout, partition);
 }
 
-struct tree_sum tree_sum(const struct tree_view *view, struct tree_range range)
+struct merkle_sum merkle_sum(const struct merkle_view *view, struct merkle_range range)
 {
-    const unsigned last = layout_partition(view->layout, tree_last(range));
-    struct tree_sum sum = {0};
+    const unsigned last = layout_partition(view->layout, merkle_last(range));
+    struct merkle_sum sum = {0};
 
     for (unsigned p = layout_partition(view->layout, range.first); p <= last; p++) {
-        if (tree_shared(view, p)) {
-            tree_sum_add(&sum,
-                         view->source.sum(view->source.context, clip(view->layout, range, p)));
+        if (merkle_shared(view, p)) {
+            merkle_sum_add(&sum,
+                           view->source.sum(view->source.context, clip(view->layout, range, p)));
         }
     }
     return sum;
 }
 
-unsigned tree_items(const struct tree_view *view, struct tree_range range,
-                    struct tree_item *ret_items, unsigned max)
+unsigned merkle_items(const struct merkle_view *view, struct merkle_range range,
+                      struct merkle_item *ret_items, unsigned max)
 {
-    const unsigned last = layout_partition(view->layout, tree_last(range));
+    const unsigned last = layout_partition(view->layout, merkle_last(range));
     unsigned count = 0;
 
     for (unsigned p = layout_partition(view->layout, range.first); p <= last; p++) {
-        if (tree_shared(view, p)) {
+        if (merkle_shared(view, p)) {
             count += view->source.items(view->source.context, clip(view->layout, range, p),
                                         ret_items + count, max - count);
         }

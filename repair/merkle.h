@@ -11,18 +11,18 @@
 
 #include "ring/layout.h"
 
-enum { TREE_LEVEL_BITS = 4, TREE_FANOUT = 1 << TREE_LEVEL_BITS, TREE_STORED_BITS = 12 };
+enum { MERKLE_LEVEL_BITS = 4, MERKLE_FANOUT = 1 << MERKLE_LEVEL_BITS, MERKLE_STORED_BITS = 12 };
 
-struct tree_range {
+struct merkle_range {
     uint64_t first; /* its bits below the prefix are 0 */
     unsigned bits;  /* of the prefix; 0: the whole ring */
 };
 
-struct tree_sum {
+struct merkle_sum {
     uint64_t hash, count, bytes;
 };
 
-struct tree_item {
+struct merkle_item {
     uint64_t position, hash;
     uint32_t size;        /* of the record */
     uint32_t fingerprint; /* tells the store's records of one position apart */
@@ -30,45 +30,47 @@ struct tree_item {
 
 /* Reads memory only, and changes nothing. As effects, the hundreds of lookups for one message would
  * each need a state to wait in. */
-struct tree_source {
+struct merkle_source {
     const void *context;
-    struct tree_sum (*sum)(const void *context, struct tree_range range);
+    struct merkle_sum (*sum)(const void *context, struct merkle_range range);
     /* The range's first `max` items in ring order; returns how many. Here `range.first` may
      * have bits below the prefix: the items before it are left out. */
-    unsigned (*items)(const void *context, struct tree_range range, struct tree_item *ret_items,
+    unsigned (*items)(const void *context, struct merkle_range range, struct merkle_item *ret_items,
                       unsigned max);
 };
 
 /* One loop of a member. */
-struct tree_owner {
+struct merkle_owner {
     unsigned member, loop, loops;
 };
 
-struct tree_view {
-    struct tree_source source;
+struct merkle_view {
+    struct merkle_source source;
     const struct layout *layout;
-    struct tree_owner self, other;
+    struct merkle_owner self, other;
 };
 
-static inline uint64_t tree_last(struct tree_range range)
+static inline uint64_t merkle_last(struct merkle_range range)
 {
     return range.bits == 64 ? range.first : range.first | UINT64_MAX >> range.bits;
 }
 
 /* One of the 2^bits equal parts of the range. */
-static inline struct tree_range tree_part(struct tree_range range, unsigned bits, uint64_t index)
+static inline struct merkle_range merkle_part(struct merkle_range range, unsigned bits,
+                                              uint64_t index)
 {
     assert(bits > 0 && range.bits + bits <= 64 && index >> bits == 0);
-    return (struct tree_range){range.first | index << (64 - range.bits - bits), range.bits + bits};
+    return (struct merkle_range){range.first | index << (64 - range.bits - bits),
+                                 range.bits + bits};
 }
 
-static inline struct tree_range tree_partition(const struct layout *layout, unsigned partition)
+static inline struct merkle_range merkle_partition(const struct layout *layout, unsigned partition)
 {
-    return tree_part((struct tree_range){0}, (unsigned)__builtin_ctz(layout->parameters.partitions),
-                     partition);
+    return merkle_part((struct merkle_range){0},
+                       (unsigned)__builtin_ctz(layout->parameters.partitions), partition);
 }
 
-static inline void tree_sum_add(struct tree_sum *sum, struct tree_sum more)
+static inline void merkle_sum_add(struct merkle_sum *sum, struct merkle_sum more)
 {
     sum->hash += more.hash;
     sum->count += more.count;
@@ -76,7 +78,7 @@ static inline void tree_sum_add(struct tree_sum *sum, struct tree_sum more)
 }
 
 /* Folds the product of two numbers; if one is 0 the other is not lost. */
-static inline uint64_t tree_mix(uint64_t a, uint64_t b)
+static inline uint64_t merkle_mix(uint64_t a, uint64_t b)
 {
     unsigned __int128 product = (unsigned __int128)a * b;
 
@@ -85,38 +87,38 @@ static inline uint64_t tree_mix(uint64_t a, uint64_t b)
 
 /* The hash of an item; a damaged record has that of no bytes. It is stored and sent: never change
  * it. Each replica computes it for each write, where SipHash would cost five times as much. */
-static inline uint64_t tree_hash(uint64_t position, struct bytes object)
+static inline uint64_t merkle_hash(uint64_t position, struct bytes object)
 {
-    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15), seed = tree_mix(~position, odd);
-    uint64_t hash = tree_mix(seed + object.size, odd);
+    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15), seed = merkle_mix(~position, odd);
+    uint64_t hash = merkle_mix(seed + object.size, odd);
     uint64_t low = 0, high = 0;
     size_t at = 0;
 
     for (; at + 16 <= object.size; at += 16)
-        hash = tree_mix(bytes_load64(object.data + at) ^ seed,
-                        bytes_load64(object.data + at + 8) ^ hash);
+        hash = merkle_mix(bytes_load64(object.data + at) ^ seed,
+                          bytes_load64(object.data + at + 8) ^ hash);
     if (at + 8 <= object.size) {
         low = bytes_load64(object.data + at);
         high = bytes_load_some(object.data + at + 8, object.size % 8);
     } else if (at < object.size) {
         low = bytes_load_some(object.data + at, object.size % 8);
     }
-    return tree_mix(tree_mix(low ^ seed, high ^ hash), odd);
+    return merkle_mix(merkle_mix(low ^ seed, high ^ hash), odd);
 }
 
-enum { TREE_NO_OWNER = UINT16_MAX };
+enum { MERKLE_NO_OWNER = UINT16_MAX };
 
 /* Fills in the parameters and `owners`, which the caller frees: for each partition its owners in
- * either layout that were not removed, then TREE_NO_OWNER. */
-void tree_unite(const struct layout *from, const struct layout *to, struct layout *ret_both);
+ * either layout that were not removed, then MERKLE_NO_OWNER. */
+void merkle_unite(const struct layout *from, const struct layout *to, struct layout *ret_both);
 
 /* Whether some region has fewer owners in `to`. */
-bool tree_copies_fall(const struct layout *from, const struct layout *to);
+bool merkle_copies_fall(const struct layout *from, const struct layout *to);
 
 /* Its place among the partition's owners; -1: the partition is not this loop's. */
-int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition);
-bool tree_shared(const struct tree_view *view, unsigned partition);
+int merkle_place(const struct layout *layout, struct merkle_owner owner, unsigned partition);
+bool merkle_shared(const struct merkle_view *view, unsigned partition);
 /* As those of the source, over the shared partitions. */
-struct tree_sum tree_sum(const struct tree_view *view, struct tree_range range);
-unsigned tree_items(const struct tree_view *view, struct tree_range range,
-                    struct tree_item *ret_items, unsigned max);
+struct merkle_sum merkle_sum(const struct merkle_view *view, struct merkle_range range);
+unsigned merkle_items(const struct merkle_view *view, struct merkle_range range,
+                      struct merkle_item *ret_items, unsigned max);

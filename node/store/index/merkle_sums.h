@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store's part of the hash tree (repair/tree.h). One level is stored: a sum for each shard of
+ * The store's part of the hash tree (repair/merkle.h). One level is stored: a sum for each shard of
  * the index, or for each partition if these are smaller. Higher levels are added up from it, lower
  * ones from the index, which is in ring order.
  *
@@ -12,22 +12,22 @@
 #pragma once
 
 #include "node/store/index/index.h"
-#include "repair/tree.h"
+#include "repair/merkle.h"
 
 struct store;
 
-struct store_tree {
+struct store_merkle {
     unsigned bits;
-    struct tree_sum *leaves; /* 2^bits */
+    struct merkle_sum *leaves; /* 2^bits */
 };
 
-void store_tree_reset(struct store_tree *tree, unsigned partitions);
+void store_merkle_reset(struct store_merkle *tree, unsigned partitions);
 /* The entry came into the index, or leaves it. */
-void store_tree_count(struct store_tree *tree, const struct entry *entry, bool added);
+void store_merkle_count(struct store_merkle *tree, const struct entry *entry, bool added);
 /* The next own entry up to position `last`, or NULL. Unlike store_index_next it visits no shard
  * beyond. */
-struct entry *store_tree_next(const struct store *store, struct index_cursor *cursor,
-                              uint64_t last);
-struct tree_item store_tree_item(const struct entry *entry);
+struct entry *store_merkle_next(const struct store *store, struct index_cursor *cursor,
+                                uint64_t last);
+struct merkle_item store_merkle_item(const struct entry *entry);
 /* Adds up the stored sum around this position anew: it may or may not contain a wrong hash. */
-void store_tree_recount(struct store *store, uint64_t position);
+void store_merkle_recount(struct store *store, uint64_t position);
