@@ -169,13 +169,13 @@ bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_fil
 {
     CLEANUP(layout_freep) struct layout *layout = NULL;
     struct cluster_file file;
-    struct store_file state;
+    struct state_file state;
     uint64_t number;
 
     if (!read_cluster(cluster_file, &file) || !state_file.data ||
-        store_file_decode(state_file, &state) != 0 || state.layout.size == 0)
+        state_file_decode(state_file, &state) != 0 || state.layout.size == 0)
         return false;
-    number = store_file_epoch_number(&state);
+    number = state_file_epoch_number(&state);
     if (MAX(number, file.store_accepted_in) + OUTDATED_EPOCHS > epoch_encoded_number(file.epoch))
         return false;
     /* With one copy of each key, no other node could refill it. */
@@ -185,10 +185,10 @@ bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_fil
 bool control_store_was_given_up(struct bytes cluster_file, struct bytes state_file)
 {
     struct cluster_file file;
-    struct store_file state;
+    struct state_file state;
 
     return read_cluster(cluster_file, &file) && file.epoch.size == 0 && file.removed_in != 0 &&
-           state_file.data && store_file_decode(state_file, &state) == 0 && state.layout.size > 0;
+           state_file.data && state_file_decode(state_file, &state) == 0 && state.layout.size > 0;
 }
 
 /* Versions without epochs wrote only the first layout. NULL: there is none, or it is malformed. */
@@ -277,9 +277,9 @@ static int load_served(struct control *control, struct bytes state_file, char *r
 {
     CLEANUP(epoch_freep) struct epoch *served = NULL;
     const struct epoch *known = control->epoch;
-    struct store_file state;
+    struct state_file state;
 
-    if (state_file.data && store_file_decode(state_file, &state) == 0)
+    if (state_file.data && state_file_decode(state_file, &state) == 0)
         served = read_epoch(state.epoch, state.layout, known);
     if (!served)
         return 0; /* a loop says what is wrong with its state */

@@ -94,8 +94,8 @@ void horizon_tick(struct replica *replica);
 void lag_start(struct replica *replica);
 
 /* trust.c */
-struct store_file;
-void trust_load(struct replica *replica, const struct store_file *file);
+struct state_file;
+void trust_load(struct replica *replica, const struct state_file *file);
 void trust_begin(struct replica *replica);
 void trust_tick(struct replica *replica);
 

@@ -16,7 +16,7 @@ void replica_save_state(struct replica *replica, bool clean)
     CLEANUP(buffer_fini) struct buffer peer_starts = {0};
     CLEANUP(buffer_fini) struct buffer sorted = {0};
     struct store_status status = {.log_end = replica->files.log_end};
-    struct store_file file = {.store_id = replica->env->store_id,
+    struct state_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
                               .loops = replica->env->config.loops,
                               .clean = clean && !replica->files.crash_unnoted,
@@ -48,7 +48,7 @@ void replica_save_state(struct replica *replica, bool clean)
     file.layout = buffer_bytes(&layout);
     if (!replica->files.crash_unnoted) /* without a boot id the next start sees the crash too */
         (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);
-    store_file_encode(&file, &buffer);
+    state_file_encode(&file, &buffer);
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
 }
 
@@ -139,7 +139,7 @@ static int load_format(struct replica *replica, char *ret_error)
 static int load_state(struct replica *replica, char *ret_error)
 {
     struct bytes state = replica->env->config.state_file;
-    struct store_file file;
+    struct state_file file;
     char part[16] = "";
     int r;
 
@@ -149,7 +149,7 @@ static int load_state(struct replica *replica, char *ret_error)
         sorted_load(replica, bytes_of(NULL, 0));
         return 0;
     }
-    r = store_file_decode(state, &file);
+    r = state_file_decode(state, &file);
     if (r != 0) {
         if (replica->env->config.loops > 1)
             (void)snprintf(part, sizeof(part), "loop%u/", replica->env->config.loop);
@@ -160,7 +160,7 @@ static int load_state(struct replica *replica, char *ret_error)
             "copies, as catching up",
             part,
             !state.data             ? "missing"
-            : r == STORE_FILE_E_CUT ? "cut short"
+            : r == STATE_FILE_E_CUT ? "cut short"
                                     : "damaged");
     }
     replica->env->store_id = file.store_id;
@@ -169,7 +169,7 @@ static int load_state(struct replica *replica, char *ret_error)
     replica->files.recovered = file.recovered;
     replica->files.purged_below = file.purged_below;
     replica->files.outdated_below = file.outdated_below;
-    replica->files.stored_epoch = store_file_epoch_number(&file);
+    replica->files.stored_epoch = state_file_epoch_number(&file);
     replica->horizon.epoch = file.horizon;
     replica->purge_times.entered_wall_ms = file.entered_wall_ms;
     replica->files.log_end = file.log_end;

@@ -65,7 +65,7 @@ void store_format_append_features(struct buffer *format, uint32_t features)
     buffer_append_u8(format, '\n');
 }
 
-void store_file_encode(const struct store_file *file, struct buffer *buffer)
+void state_file_encode(const struct state_file *file, struct buffer *buffer)
 {
     size_t boot_size = strnlen(file->boot_id, STORE_BOOT_SIZE - 1);
 
@@ -104,15 +104,15 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     }
 }
 
-int store_file_decode(struct bytes bytes, struct store_file *ret_file)
+int state_file_decode(struct bytes bytes, struct state_file *ret_file)
 {
-    struct store_file file = {0};
+    struct state_file file = {0};
     struct reader reader = {0};
     struct bytes boot;
 
     if (!small_file_open(bytes, STORE_STATE_MAGIC, &reader) &&
         !small_file_open(bytes, STORE_STATE_MAGIC_PURGED, &reader))
-        return STORE_FILE_E_DAMAGED;
+        return STATE_FILE_E_DAMAGED;
     file.store_id = reader_u64(&reader);
     file.incarnation = reader_u64(&reader);
     (void)reader_u64(&reader);
@@ -149,7 +149,7 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
     if (reader.rest.size > 0)
         file.solo_runs = reader_bytes(&reader, reader_u32(&reader));
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
-        return STORE_FILE_E_CUT;
+        return STATE_FILE_E_CUT;
     if (boot.size > 0)
         memcpy(file.boot_id, boot.data, boot.size);
     *ret_file = file;

@@ -13,7 +13,7 @@ enum { STORE_BOOT_SIZE = 64 };
 /* Keeps versions without purging away from a log with its removals. */
 #define STORE_STATE_MAGIC_PURGED UINT64_C(0x3265746174737331)
 
-struct store_file {
+struct state_file {
     uint64_t store_id, incarnation;
     uint64_t purged_below;    /* as in struct store_options */
     uint64_t outdated_below;  /* likewise */
@@ -34,7 +34,7 @@ struct store_file {
 };
 
 /* Versions without epochs stored none. They served in the first one. */
-static inline uint64_t store_file_epoch_number(const struct store_file *file)
+static inline uint64_t state_file_epoch_number(const struct state_file *file)
 {
     return file->epoch.size > 0 ? epoch_encoded_number(file->epoch) : 1;
 }
@@ -49,6 +49,6 @@ MUST_CHECK bool store_format_take_features(struct bytes *format, uint32_t *featu
 void store_format_append_features(struct buffer *format, uint32_t features);
 
 /* Appends everything but the digest at the end (small_file_end). */
-void store_file_encode(const struct store_file *file, struct buffer *buffer);
-enum store_file_outcome { STORE_FILE_E_DAMAGED = 1, STORE_FILE_E_CUT };
-MUST_CHECK int store_file_decode(struct bytes bytes, struct store_file *ret_file);
+void state_file_encode(const struct state_file *file, struct buffer *buffer);
+enum state_file_outcome { STATE_FILE_E_DAMAGED = 1, STATE_FILE_E_CUT };
+MUST_CHECK int state_file_decode(struct bytes bytes, struct state_file *ret_file);

@@ -76,14 +76,14 @@ static void delete_whole(int parent, const char *name)
 
 /* False: the directory has no readable file `state`. */
 static bool read_state(const char *path, int directory, struct buffer *bytes,
-                       struct store_file *ret_file)
+                       struct state_file *ret_file)
 {
     struct data_dir part = {.path = path, .store = directory};
     char error[NODE_ERROR_SIZE];
     bool exists;
 
     return directory >= 0 && data_dir_read(&part, NODE_FILE_STATE, bytes, &exists, error) == 0 &&
-           store_file_decode(buffer_bytes(bytes), ret_file) == 0;
+           state_file_decode(buffer_bytes(bytes), ret_file) == 0;
 }
 
 /* --- at the start ---------------------------------------------------------------------------- */
@@ -95,7 +95,7 @@ static int set_aside(const struct data_dir *data, int directory, const struct no
 {
     CLEANUP(buffer_fini) struct buffer state = {0};
     char name[NAME_SIZE], earlier[NAME_SIZE];
-    struct store_file file;
+    struct state_file file;
     int r;
 
     if (!read_state(data->path, directory, &state, &file) ||
@@ -130,7 +130,7 @@ static int check_loops(const struct data_dir *data, int parent, unsigned loops, 
     CLEANUP(store_place_close) int directory = -1;
     CLEANUP(buffer_fini) struct buffer state = {0};
     char name[NAME_SIZE];
-    struct store_file file;
+    struct state_file file;
 
     if (!find_entry(parent, PREFIX, "", name))
         return 0;
@@ -180,7 +180,7 @@ void old_store_open(struct old_store *old, const struct data_dir *data, struct n
     CLEANUP(buffer_fini) struct buffer state = {0};
     struct store_options options = {.segment_bytes = config->store.segment_bytes,
                                     .partitions = config->partitions};
-    struct store_file file;
+    struct state_file file;
 
     if (!find_entry(data->store, PREFIX, "", old->name))
         return;

@@ -34,7 +34,7 @@ struct resharding {
     struct data_dir *data;
     struct data_dir fresh; /* whose `store` is the copy */
     struct target targets[LOOPS_MAX];
-    struct store_file state;
+    struct state_file state;
     uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
@@ -203,7 +203,7 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
                        char *ret_error)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
-    struct store_file *sum = &resharding->state, file;
+    struct state_file *sum = &resharding->state, file;
     struct bytes format;
     char boot_id[BOOT_ID_SIZE];
     bool exists = false;
@@ -212,7 +212,7 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
     if (data_dir_read(part, NODE_FILE_STATE, &bytes, &exists, ret_error) != 0 ||
         data_dir_read(part, NODE_FILE_FORMAT, &resharding->format, &exists, ret_error) != 0)
         return RESHARD_E_FAILED;
-    if (!exists || store_file_decode(buffer_bytes(&bytes), &file) != 0) {
+    if (!exists || state_file_decode(buffer_bytes(&bytes), &file) != 0) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "part %u of the store in %s lacks FORMAT or state, or they are damaged: set "
                        "loops back to %u, and the next start says what helps",
@@ -260,7 +260,7 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
 static int write_files(const struct resharding *resharding, struct target *target)
 {
     CLEANUP(buffer_fini) struct buffer state = {0};
-    struct store_file file = resharding->state;
+    struct state_file file = resharding->state;
     struct store_status status;
     int r = data_dir_replace(&target->data, NODE_FILE_FORMAT, buffer_bytes(&resharding->format));
 
@@ -273,7 +273,7 @@ static int write_files(const struct resharding *resharding, struct target *targe
     file.epoch = buffer_bytes(&resharding->epoch);
     file.sorted = buffer_bytes(&resharding->sorted);
     file.solo_runs = buffer_bytes(&resharding->solo_runs);
-    store_file_encode(&file, &state);
+    state_file_encode(&file, &state);
     small_file_end(&state);
     if (r == 0)
         r = data_dir_replace(&target->data, NODE_FILE_STATE, buffer_bytes(&state));

@@ -30,11 +30,11 @@ static unsigned stated_count(const struct data_dir *data, int directory)
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     struct data_dir part = {.path = data->path, .store = directory};
     char error[NODE_ERROR_SIZE];
-    struct store_file file;
+    struct state_file file;
     bool exists;
 
     if (data_dir_read(&part, NODE_FILE_STATE, &bytes, &exists, error) != 0 ||
-        store_file_decode(buffer_bytes(&bytes), &file) != 0)
+        state_file_decode(buffer_bytes(&bytes), &file) != 0)
         return 0;
     return file.loops;
 }

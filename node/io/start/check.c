@@ -73,11 +73,11 @@ static int read_state(struct check *check)
     bool exists = false;
     int r = data_dir_read(&check->data, NODE_FILE_STATE, &bytes, &exists, check->error);
     char boot_id[BOOT_ID_SIZE];
-    struct store_file file;
+    struct state_file file;
 
     if (r != 0)
         return r;
-    if (!exists || store_file_decode(buffer_bytes(&bytes), &file) != 0) {
+    if (!exists || state_file_decode(buffer_bytes(&bytes), &file) != 0) {
         return refuse_check(check,
                             "the next start says what helps: store/state is missing or damaged");
     }

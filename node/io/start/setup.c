@@ -104,7 +104,7 @@ static int sync_store(const struct setup_store *store, const struct node_config 
  * recovered, so the history counts as lost too: the node catches up before its answers count. */
 static int remake_state(struct setup_store *store, struct node_config *node, char *ret_error)
 {
-    struct store_file file = {.store_id = control_kept_store_id(node->cluster_file, node->node_id),
+    struct state_file file = {.store_id = control_kept_store_id(node->cluster_file, node->node_id),
                               .lost_history = true};
 
     if (!store_reader_knows(store->data.store, store->segments, node->segment_count,
@@ -116,7 +116,7 @@ static int remake_state(struct setup_store *store, struct node_config *node, cha
     }
     /* As if the machine had not crashed: then damage is never excused. */
     (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", node->boot_id);
-    store_file_encode(&file, &store->state);
+    state_file_encode(&file, &store->state);
     small_file_end(&store->state);
     node->state_file = buffer_bytes(&store->state);
     log_write(LOG_WARNING,

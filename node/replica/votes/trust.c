@@ -2,7 +2,7 @@
 #include "node/replica/private.h"
 #include "node/store/state_file.h"
 
-static enum doubt doubt_at_start(const struct node_config *config, const struct store_file *file)
+static enum doubt doubt_at_start(const struct node_config *config, const struct state_file *file)
 {
     if (!file->trusted)
         return DOUBT_EARLIER;
@@ -15,7 +15,7 @@ static enum doubt doubt_at_start(const struct node_config *config, const struct 
     return DOUBT_NONE;
 }
 
-void trust_load(struct replica *replica, const struct store_file *file)
+void trust_load(struct replica *replica, const struct state_file *file)
 {
     assert(!replica->votes.repair);
     replica->trust.starts = file->starts;

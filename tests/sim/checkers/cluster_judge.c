@@ -203,8 +203,8 @@ static bool open_store(struct sim_cluster *cluster, const struct disk *disk,
 {
     struct store_options options = {.segment_bytes = cluster->driver.config.segment_bytes,
                                     .partitions = cluster->partitions};
-    struct store_file state = {0};
-    int r = store_file_decode(disk_small(disk, NODE_FILE_STATE), &state);
+    struct state_file state = {0};
+    int r = state_file_decode(disk_small(disk, NODE_FILE_STATE), &state);
 
     options.store_id = state.store_id;
     options.log_end = state.log_end;

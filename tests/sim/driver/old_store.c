@@ -50,9 +50,9 @@ static void read_store(const struct driver *driver, struct driver_part *part)
                                     .read_only = true};
     struct store_segment segments[DISK_FILES_MAX];
     const unsigned count = disk_segments(&part->disk, segments);
-    struct store_file file;
+    struct state_file file;
 
-    if (store_file_decode(disk_small(&part->disk, NODE_FILE_STATE), &file) != 0 ||
+    if (state_file_decode(disk_small(&part->disk, NODE_FILE_STATE), &file) != 0 ||
         file.solo_runs.size == 0 || part->state_copied)
         return;
     options.store_id = file.store_id;

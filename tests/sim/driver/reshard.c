@@ -24,7 +24,7 @@ struct resharding {
     struct machine *machine;
     bool unconfirmed; /* the copy would hide them */
     unsigned to;      /* loops */
-    struct store_file state;
+    struct state_file state;
     struct target targets[DRIVER_LOOPS_MAX];
     uint64_t records, unreadable; /* copied */
     struct buffer solo_runs;
@@ -149,9 +149,9 @@ static bool merge_state(struct resharding *resharding, unsigned loop)
 {
     struct bytes bytes =
         disk_small(&resharding->machine->parts[MACHINE_LOOP + loop].disk, NODE_FILE_STATE);
-    struct store_file *sum = &resharding->state, file;
+    struct state_file *sum = &resharding->state, file;
 
-    if (!bytes.data || store_file_decode(bytes, &file) != 0)
+    if (!bytes.data || state_file_decode(bytes, &file) != 0)
         return false;
     if (!resharding->machine->parts[MACHINE_LOOP + loop].state_copied)
         buffer_append(&resharding->solo_runs, file.solo_runs.data, file.solo_runs.size);
@@ -189,7 +189,7 @@ static void write_format(const struct resharding *resharding, struct disk *disk)
 static void write_files(struct resharding *resharding, struct target *target)
 {
     CLEANUP(buffer_fini) struct buffer state = {0};
-    struct store_file file = resharding->state;
+    struct state_file file = resharding->state;
     struct disk *disk = &target->disk;
     struct store_status status;
 
@@ -200,7 +200,7 @@ static void write_files(struct resharding *resharding, struct target *target)
     file.solo_runs = buffer_bytes(&resharding->solo_runs);
     file.log_end = status.log_end;
     write_format(resharding, disk);
-    store_file_encode(&file, &state);
+    state_file_encode(&file, &state);
     small_file_end(&state);
     disk_replace(disk, NODE_FILE_STATE, buffer_bytes(&state));
 }
@@ -224,8 +224,8 @@ static void copy_all(struct resharding *resharding)
     options.read_only = true;
     for (unsigned i = 0; i < resharding->machine->loops; i++) {
         const struct disk *disk = &resharding->machine->parts[MACHINE_LOOP + i].disk;
-        struct store_file file = {0};
-        int r = store_file_decode(disk_small(disk, NODE_FILE_STATE), &file);
+        struct state_file file = {0};
+        int r = state_file_decode(disk_small(disk, NODE_FILE_STATE), &file);
 
         assert(r == 0);
         options.store_id = file.store_id;

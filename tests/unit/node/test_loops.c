@@ -176,7 +176,7 @@ static int setup(void **state)
 
 /* Loop i begins with states[i], unless its store_id is 0; NULL: none has a state. Nothing is done
  * yet. */
-static void make(struct fixture *f, const struct store_file *states)
+static void make(struct fixture *f, const struct state_file *states)
 {
     struct node_config config = {.node_id = 7,
                                  .name = "alpha",
@@ -198,7 +198,7 @@ static void make(struct fixture *f, const struct store_file *states)
     for (unsigned i = 0; i < LOOPS && states; i++) {
         if (states[i].store_id == 0)
             continue;
-        store_file_encode(&states[i], &files[i]);
+        state_file_encode(&states[i], &files[i]);
         small_file_end(&files[i]);
         bytes[i] = buffer_bytes(&files[i]);
     }
@@ -424,7 +424,7 @@ static void test_every_loop_tells_the_sum_of_all(void **state)
 
 static void test_no_link_before_the_incarnation_is_known(void **state)
 {
-    static const struct store_file states[LOOPS] = {
+    static const struct state_file states[LOOPS] = {
         {.store_id = 77, .incarnation = UINT64_C(5) << 20, .boot_id = "boot"},
         {.store_id = 77, .incarnation = UINT64_C(9) << 20, .boot_id = "boot"},
         {.store_id = 77, .incarnation = UINT64_C(5) << 20, .boot_id = "boot"}};
@@ -454,7 +454,7 @@ static void test_the_layout_is_that_of_any_part_that_served(void **state)
     const struct layout_member self = {.id = 7, .store_id = 77, .weight = 1, .name = "alpha"};
     CLEANUP(layout_freep) struct layout *served = NULL;
     CLEANUP(buffer_fini) struct buffer encoded = {0};
-    struct store_file states[LOOPS] = {[1] = {.store_id = 77, .boot_id = "boot"}};
+    struct state_file states[LOOPS] = {[1] = {.store_id = 77, .boot_id = "boot"}};
     struct fixture *f = *state;
 
     assert_int_equal(layout_new(&parameters, 1, &self, 1, &served), 0);

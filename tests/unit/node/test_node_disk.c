@@ -324,11 +324,11 @@ static void test_a_node_that_lost_its_log_does_not_count_at_the_next_start(void 
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, &f->options)), "");
 }
 
-static struct store_file kept_state(const struct disk *disk)
+static struct state_file kept_state(const struct disk *disk)
 {
-    struct store_file file;
+    struct state_file file;
 
-    assert_int_equal(store_file_decode(disk_small(disk, NODE_FILE_STATE), &file), 0);
+    assert_int_equal(state_file_decode(disk_small(disk, NODE_FILE_STATE), &file), 0);
     return file;
 }
 
@@ -338,7 +338,7 @@ static void test_what_the_only_owner_has_is_shown_whatever_else_it_lost(void **s
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     struct fixture *f = *state;
     struct disk *disk = &f->rig.machines[0].disk;
-    struct store_file lost;
+    struct state_file lost;
 
     form(f, 1, 1);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
@@ -346,7 +346,7 @@ static void test_what_the_only_owner_has_is_shown_whatever_else_it_lost(void **s
     node_rig_kill(&f->rig, 0);
     lost = kept_state(disk);
     lost.lost_history = true;
-    store_file_encode(&lost, &bytes);
+    state_file_encode(&lost, &bytes);
     small_file_end(&bytes);
     disk_replace(disk, NODE_FILE_STATE, buffer_bytes(&bytes));
     node_rig_start(&f->rig, 0);
@@ -361,7 +361,7 @@ static void test_no_boot_is_noted_before_the_log_says_what_a_machine_crash_took(
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     struct fixture *f = *state;
     struct node_rig_machine *machine = &f->rig.machines[0];
-    struct store_file former;
+    struct state_file former;
 
     form(f, 1, 1);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
@@ -369,7 +369,7 @@ static void test_no_boot_is_noted_before_the_log_says_what_a_machine_crash_took(
     former = kept_state(&machine->disk);
     assert_true(former.log_end.segment > 0); /* without a clean stop */
     (void)snprintf(former.boot_id, sizeof(former.boot_id), "former");
-    store_file_encode(&former, &bytes);
+    state_file_encode(&former, &bytes);
     small_file_end(&bytes);
     disk_replace(&machine->disk, NODE_FILE_STATE, buffer_bytes(&bytes));
     machine->writes_stall = true;

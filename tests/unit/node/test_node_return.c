@@ -79,9 +79,9 @@ static void heal_too_late(struct fixture *f)
 static struct bytes saved_solo_runs(struct fixture *f)
 {
     const struct bytes saved = disk_small(&f->rig.machines[AWAY].disk, NODE_FILE_STATE);
-    struct store_file file;
+    struct state_file file;
 
-    assert_int_equal(store_file_decode(saved, &file), 0);
+    assert_int_equal(state_file_decode(saved, &file), 0);
     return file.solo_runs;
 }
 

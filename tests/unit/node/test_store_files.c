@@ -303,17 +303,17 @@ static void test_a_loop_that_stops_before_it_begins_does_not_say_that_it_has(voi
 static void test_a_state_that_does_not_say_how_far_the_log_is_synced_is_read(void **state)
 {
     const size_t news = sizeof(struct store_log_end) + 3 * sizeof(uint32_t) + 43; /* and the rest */
-    const struct store_file file = {.incarnation = 7, .log_end = {.segment = 3, .offset = 4096}};
-    struct store_file read;
+    const struct state_file file = {.incarnation = 7, .log_end = {.segment = 3, .offset = 4096}};
+    struct state_file read;
 
     (void)state;
     for (unsigned older = 0; older < 2; older++) {
         CLEANUP(buffer_fini) struct buffer bytes = {0};
 
-        store_file_encode(&file, &bytes);
+        state_file_encode(&file, &bytes);
         bytes.size -= older * news;
         small_file_end(&bytes);
-        assert_int_equal(store_file_decode(buffer_bytes(&bytes), &read), 0);
+        assert_int_equal(state_file_decode(buffer_bytes(&bytes), &read), 0);
         assert_int_equal(read.incarnation, 7);
         assert_int_equal(read.log_end.segment, older ? 0 : 3);
         assert_int_equal(read.log_end.offset, older ? 0 : 4096);

@@ -25,8 +25,8 @@ static bool sets_aside(const struct control_rig *rig, unsigned index, const stru
     layout_encode(of_store->from, &layout);
     if (of_store->number > 1) /* else as a version without epochs */
         epoch_encode(of_store, &epoch);
-    store_file_encode(
-        &(struct store_file){.layout = buffer_bytes(&layout), .epoch = buffer_bytes(&epoch)},
+    state_file_encode(
+        &(struct state_file){.layout = buffer_bytes(&layout), .epoch = buffer_bytes(&epoch)},
         &file);
     small_file_end(&file);
     return control_store_is_outdated(buffer_bytes(&rig->machines[index].file), buffer_bytes(&file));

@@ -154,26 +154,26 @@ static void write_store(struct fixture *fixture, int directory, uint64_t store_i
     segments_fini(&writer.segments);
 }
 
-static void write_files(struct data_dir *data, struct store_file state)
+static void write_files(struct data_dir *data, struct state_file state)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
 
     state.layout = bytes_of_string("layout");
-    store_file_encode(&state, &bytes);
+    state_file_encode(&state, &bytes);
     small_file_end(&bytes);
     assert_int_equal(data_dir_replace(data, NODE_FILE_STATE, buffer_bytes(&bytes)), 0);
     assert_int_equal(
         data_dir_replace(data, NODE_FILE_FORMAT, bytes_of_string("x\npartitions 8\ny\n")), 0);
 }
 
-static const struct store_file plain = {
+static const struct state_file plain = {
     .store_id = STORE_ID, .incarnation = INCARNATION, .boot_id = "boot"};
 
 /* Makes a store of so many parts; the state of the last one is `state`. */
-static void write_parts(struct fixture *fixture, unsigned loops, const struct store_file *state)
+static void write_parts(struct fixture *fixture, unsigned loops, const struct state_file *state)
 {
     for (unsigned i = 0; i < loops; i++) {
-        const struct store_file *its = i + 1 == loops ? state : &plain;
+        const struct state_file *its = i + 1 == loops ? state : &plain;
         struct data_dir part;
 
         assert_int_equal(data_dir_open_loop(&fixture->data, i, loops, &part, fixture->error), 0);
@@ -250,7 +250,7 @@ static void check_part(struct data_dir *part, uint64_t store_id, unsigned loops,
     assert_false(status.lost_keys);
 }
 
-static void state_of(struct data_dir *part, struct store_file *ret_file)
+static void state_of(struct data_dir *part, struct state_file *ret_file)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     char error[NODE_ERROR_SIZE];
@@ -258,12 +258,12 @@ static void state_of(struct data_dir *part, struct store_file *ret_file)
 
     assert_int_equal(data_dir_read(part, NODE_FILE_STATE, &bytes, &exists, error), 0);
     assert_true(exists);
-    assert_int_equal(store_file_decode(buffer_bytes(&bytes), ret_file), 0);
+    assert_int_equal(state_file_decode(buffer_bytes(&bytes), ret_file), 0);
     assert_true(bytes_equal(ret_file->layout, bytes_of_string("layout")));
 }
 
 /* Every record once, in its loop's part; all states alike. */
-static void check(struct fixture *fixture, unsigned loops, struct store_file *ret_state)
+static void check(struct fixture *fixture, unsigned loops, struct state_file *ret_state)
 {
     unsigned found = 0;
 

@@ -7,7 +7,7 @@
 static void test_everything_is_dealt_out(void **state)
 {
     struct fixture *fixture = *state;
-    struct store_file file;
+    struct state_file file;
 
     write_parts(fixture, 1, &plain);
     check(fixture, 1, &file);
@@ -25,7 +25,7 @@ static void test_death_at_any_step_loses_nothing_and_brings_nothing_back(void **
 {
     struct fixture *fixture = *state;
     unsigned survived = 0, at;
-    struct store_file file;
+    struct state_file file;
 
     write_parts(fixture, 1, &plain);
     for (at = 1; survived < 2; at++) {
@@ -45,7 +45,7 @@ static void test_death_at_any_step_loses_nothing_and_brings_nothing_back(void **
 static void test_going_back_after_a_death_finds_all(void **state)
 {
     struct fixture *fixture = *state;
-    struct store_file file;
+    struct state_file file;
     bool died = true;
 
     write_parts(fixture, 2, &plain);
@@ -57,8 +57,8 @@ static void test_going_back_after_a_death_finds_all(void **state)
     }
 }
 
-static void deal_and_check(struct fixture *fixture, const struct store_file *last,
-                           struct store_file *ret_file)
+static void deal_and_check(struct fixture *fixture, const struct state_file *last,
+                           struct state_file *ret_file)
 {
     write_parts(fixture, 2, last);
     assert_int_equal(deal(fixture, 1), 0);
@@ -67,7 +67,7 @@ static void deal_and_check(struct fixture *fixture, const struct store_file *las
 
 static void test_a_part_with_an_id_of_its_own_is_copied_and_does_not_count(void **state)
 {
-    struct store_file file = plain;
+    struct state_file file = plain;
 
     file.store_id = STORE_ID + 1; /* it was wiped alone, and has been filled since */
     deal_and_check(*state, &file, &file);
@@ -76,7 +76,7 @@ static void test_a_part_with_an_id_of_its_own_is_copied_and_does_not_count(void 
 
 static void test_an_older_copy_of_a_part_does_not_count(void **state)
 {
-    struct store_file file = plain;
+    struct state_file file = plain;
 
     file.incarnation = INCARNATION - 1;
     deal_and_check(*state, &file, &file);
@@ -86,7 +86,7 @@ static void test_an_older_copy_of_a_part_does_not_count(void **state)
 
 static void test_a_start_that_some_parts_saw_is_no_older_copy(void **state)
 {
-    struct store_file file = plain;
+    struct state_file file = plain;
 
     file.incarnation = INCARNATION + 1; /* before the file `cluster` said so */
     deal_and_check(*state, &file, &file);
@@ -96,7 +96,7 @@ static void test_a_start_that_some_parts_saw_is_no_older_copy(void **state)
 
 static void test_lost_history_of_one_part_is_that_of_all(void **state)
 {
-    struct store_file file = plain;
+    struct state_file file = plain;
 
     file.lost_history = true;
     deal_and_check(*state, &file, &file);
@@ -105,7 +105,7 @@ static void test_lost_history_of_one_part_is_that_of_all(void **state)
 
 static void test_a_part_of_a_machine_that_crashed_tells_of_it(void **state)
 {
-    struct store_file file = plain;
+    struct state_file file = plain;
 
     (void)snprintf(file.boot_id, sizeof(file.boot_id), "former");
     deal_and_check(*state, &file, &file);
@@ -137,7 +137,7 @@ static void damage_of(struct fixture *fixture, unsigned loops, uint64_t *ret_unr
     for (unsigned i = 0; i < loops; i++) {
         CLEANUP(store_reader_fini) struct store_reader reader = {0};
         struct store_status status;
-        struct store_file file;
+        struct state_file file;
         struct data_dir part;
 
         assert_int_equal(data_dir_open_loop(&fixture->data, i, loops, &part, fixture->error), 0);
@@ -176,7 +176,7 @@ static void test_damage_is_never_taken_for_absence(void **state)
 static void test_bytes_between_records_that_are_damaged_are_lost_history(void **state)
 {
     struct fixture *fixture = *state;
-    struct store_file file;
+    struct state_file file;
 
     write_parts(fixture, 1, &plain);
     flip(fixture, "0000000000000001.log", 4); /* the first header: what follows has no name */
@@ -194,7 +194,7 @@ static void test_bytes_between_records_that_are_damaged_are_lost_history(void **
 static void test_a_copy_that_could_not_read_all_takes_no_place(void **state)
 {
     struct fixture *fixture = *state;
-    struct store_file file;
+    struct state_file file;
     unsigned all;
 
     write_parts(fixture, 2, &plain);
@@ -244,7 +244,7 @@ static void test_a_store_may_have_more_files_than_can_be_open(void **state)
 static void test_death_in_the_switch_to_a_single_loop_loses_nothing(void **state)
 {
     struct fixture *fixture = *state;
-    struct store_file file;
+    struct state_file file;
     unsigned found = 1, all, back = 0;
 
     write_parts(fixture, 1, &plain);
@@ -263,7 +263,7 @@ static void test_death_in_the_switch_to_a_single_loop_loses_nothing(void **state
 static void test_a_missing_last_part_is_noticed_though_no_state_tells_the_number(void **state)
 {
     struct fixture *fixture = *state;
-    struct store_file file;
+    struct state_file file;
 
     write_parts(fixture, 4, &plain);
     assert_int_equal(renameat(fixture->data.store, "loop3", fixture->data.directory, "away"), 0);
