@@ -10,8 +10,8 @@
 #include "node/requests/requests.h"
 #include "node/status/growth.h"
 #include "node/waiting/waiting.h"
+#include "ring/capacity.h"
 #include "ring/progress.h"
-#include "ring/room.h"
 
 struct sync_wait {
     bool begun;
@@ -31,7 +31,7 @@ struct node {
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */
     struct forecaster forecast;
-    struct room room;        /* as the control was told last */
+    struct capacity room;    /* as the control was told last */
     uint64_t threat_told_ms; /* the last NOTE_THREAT */
     bool asks_control;       /* a NOTE_COMMAND has no answer yet */
     uint64_t asked_control_us;
@@ -81,5 +81,5 @@ void epochs_enter(struct node *node, struct epoch *epoch); /* takes the referenc
 void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids);
 void epochs_report(struct node *node);
 
-void room_report(struct node *node);
-void room_report_threat(struct node *node);
+void capacity_report(struct node *node);
+void capacity_report_threat(struct node *node);

@@ -22,7 +22,7 @@ node_lib = static_library('node',
   'receive_client.c',
   'receive_control.c',
   'receive_peer.c', 'reload.c',
-  'room.c',
+  'capacity_report.c',
   dependencies: [status_dep, listing_dep, waiting_dep, control_dep])
 node_dep = declare_dependency(link_with: node_lib, dependencies: [status_dep, listing_dep, waiting_dep, control_dep])
 subdir('io')

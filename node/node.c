@@ -119,7 +119,7 @@ void node_open_store(struct node *node, const struct note *note)
     assert(note->incarnation != 0);
     node->env.incarnation = note->incarnation;
     replica_open(&node->replica, note);
-    room_report(node); /* before the control begins to gossip */
+    capacity_report(node); /* before the control begins to gossip */
     spread_store_news(node, false);
 }
 
@@ -205,7 +205,7 @@ static void tick_modules(struct node *node, uint64_t worked_us)
     layout_fetch_tick(node);
     receive_peer_held(node);
     epochs_report(node);
-    room_report_threat(node);
+    capacity_report_threat(node);
     loops_tick(node);
     check_drained(node);
     check_ended(node);
@@ -275,13 +275,13 @@ static void take_tls_figures(struct node *node, const struct event *event)
 static void take_disk_space(struct node *node, const struct event *event)
 {
     replica_disk_space(&node->replica, event);
-    room_report(node);
+    capacity_report(node);
 }
 
 static void take_old_store(struct node *node, const struct event *event)
 {
     rescue_take(&node->background, event->bytes, event->again);
-    room_report(node);
+    capacity_report(node);
 }
 
 /* A client that has only finished sending still reads its answers. */

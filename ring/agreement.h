@@ -10,8 +10,8 @@
  * `test_agreement COUNT` explores so many random schedules of commands, splits and crashes. */
 #pragma once
 
+#include "ring/capacity.h"
 #include "ring/epoch.h"
-#include "ring/room.h"
 
 enum announcement_flag {
     ANNOUNCES_EPOCH = 1 << 0,     /* all work that it began in earlier epochs has ended */
@@ -40,7 +40,7 @@ struct announcement {
     uint64_t cluster, number, digest; /* of the sender's epoch; all 0: it has none */
     uint64_t wanted;                  /* the digest of its changes */
     unsigned flags;                   /* enum announcement_flag */
-    struct room room;                 /* for plans; the agreement only keeps it */
+    struct capacity room;             /* for plans; the agreement only keeps it */
     struct absence absence;           /* likewise */
 };
 

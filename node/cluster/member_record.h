@@ -77,7 +77,7 @@ struct member_meta {
     uint32_t port_step; /* loop i answers at the node's and the client's port plus i times this */
     char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": it does not say */
     uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: it does not say */
-    uint64_t room_bytes;    /* MEMBER_ROOM: the free bytes of struct room when it started */
+    uint64_t room_bytes;    /* MEMBER_ROOM: the free bytes of struct capacity when it started */
     struct member_pace pace;
     bool has_pace; /* decoded: its version knows paces */
     enum disk_health disk;

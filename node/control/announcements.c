@@ -116,7 +116,7 @@ static void announce(const struct announcements *announcements, const struct con
         buffer_append_u64(&message, numbers[i]);
     buffer_append_u8(&message, (uint8_t)(own->flags | flags_for(announcements, contact->id)));
     buffer_append_u8(&message, asks_for_answer(announcements, contact, due));
-    room_encode(&own->room, &message);
+    capacity_encode(&own->room, &message);
     if (own->absence.id) {
         assert(own->room.known);
         buffer_append_u64(&message, own->absence.id);
@@ -148,7 +148,7 @@ static void on_announce(struct announcements *announcements, struct contact *con
     struct announcement said = read_announcement(reader);
     const bool waits = reader_u8(reader);
 
-    said.room = room_read(reader);
+    said.room = capacity_read(reader);
     if (reader->rest.size > 0) {
         said.absence.id = reader_u64(reader);
         said.absence.flags = reader_u8(reader);
@@ -183,7 +183,7 @@ static bool is_news(const struct announcement *before, const struct announcement
     return before->digest != now->digest || before->wanted != now->wanted ||
            (before->flags | ANNOUNCES_ALL) != (now->flags | ANNOUNCES_ALL) ||
            before->absence.id != now->absence.id || before->absence.flags != now->absence.flags ||
-           room_is_news(&before->room, &now->room);
+           capacity_is_news(&before->room, &now->room);
 }
 
 static uint64_t flush_contact(const struct announcements *announcements, struct contact *contact,
@@ -345,7 +345,7 @@ void announcements_receive(struct announcements *announcements, uint64_t peer, s
 uint64_t announcements_flush(struct announcements *announcements, const struct announcement *own,
                              uint64_t now_ms)
 {
-    const struct room told = announcements->own.room;
+    const struct capacity told = announcements->own.room;
     bool news = announcements->sequence == 0 || is_news(&announcements->own, own);
     uint64_t wake_ms = flush_fetch(announcements, now_ms);
 

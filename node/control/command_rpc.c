@@ -206,7 +206,7 @@ static void pack_if_known(struct buffer *buffer, const char *key, uint64_t value
 static void pack_planned_member(const struct plan *plan, unsigned index, struct buffer *buffer)
 {
     const struct layout_member *member = &plan->to->members[index];
-    const bool known = plan->loads[index].room_bytes < ROOM_UNLIMITED;
+    const bool known = plan->loads[index].room_bytes < CAPACITY_UNLIMITED;
     size_t map;
 
     assert(index < plan->to->member_count);

@@ -36,19 +36,20 @@ bool control_some_say(const struct control *control, uint32_t flag)
     return false;
 }
 
-static struct room own_room(const struct control *control)
+static struct capacity own_room(const struct control *control)
 {
-    struct room sum = {.known = true};
+    struct capacity sum = {.known = true};
 
     for (unsigned i = 0; i < control->config.loops; i++) {
-        const struct room *room = &control->loops[i].room;
+        const struct capacity *room = &control->loops[i].room;
 
-        room_add(&sum, room->known ? room : &(struct room){.free_bytes = ROOM_UNLIMITED});
+        capacity_add(&sum,
+                     room->known ? room : &(struct capacity){.free_bytes = CAPACITY_UNLIMITED});
     }
     return sum;
 }
 
-struct room control_room(const struct control *control, uint64_t id)
+struct capacity control_room(const struct control *control, uint64_t id)
 {
     const struct announcement *said = agreement_heard(&control->agreement, id);
     const struct member_meta *meta = map_get(&control->metas, id);
@@ -56,12 +57,12 @@ struct room control_room(const struct control *control, uint64_t id)
     if (id == control->config.node_id)
         return own_room(control);
     if (!meta || !(meta->flags & MEMBER_ROOM))
-        return (struct room){0};
+        return (struct capacity){0};
     if (said && said->room.known)
         return said->room;
     /* The record does not tell the spare space. The guess is generous, so that a disk as large as
      * those that tombstones have filled is accepted: their size includes two checkpoints. */
-    return (struct room){
+    return (struct capacity){
         .free_bytes = meta->room_bytes, .spare_bytes = meta->room_bytes / 2, .known = true};
 }
 

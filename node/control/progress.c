@@ -105,7 +105,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
 static bool lacks_room(const struct control *control, unsigned index)
 {
     const struct epoch *epoch = control->epoch;
-    const struct room room = control_room(control, epoch->to->members[index].id);
+    const struct capacity room = control_room(control, epoch->to->members[index].id);
 
     if (!room.known || room.free_bytes > 0)
         return false;

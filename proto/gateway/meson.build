@@ -2,12 +2,12 @@
 gateway_sources = files('budget.c', 'calls.c', 'connections.c', 'metrics.c', 'tenants.c', 'text.c')
 gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
   'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
-gateway_sources += files('redis/room.c')
+gateway_sources += files('redis/session_memory.c')
 gateway_sources += files('redis/script/api.c', 'redis/script/commands.c', 'redis/script/heap.c',
   'redis/script/run.c', 'redis/script/sandbox.c', 'redis/script/values.c')
 
 gateway_sources += files('http/answer.c', 'http/batch.c', 'http/json.c', 'http/keys.c', 'http/locks.c',
-  'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/repeats.c', 'http/room.c',
+  'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/repeats.c', 'http/request_memory.c',
   'http/routes.c')
 
 # Debian 12 ships llhttp as C sources, in the package that provides llhttp-dev.

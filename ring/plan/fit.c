@@ -18,7 +18,7 @@ struct partition_size {
 /* Records travel uncompressed. A receiver that compresses does so as soon as its disk is short of
  * space, and its copying waits for that. It makes its own dictionary, which may be worse than those
  * of the members, so it is expected to need an eighth more than they do. */
-static uint64_t compressed_size(uint64_t plain, const struct room *members)
+static uint64_t compressed_size(uint64_t plain, const struct capacity *members)
 {
     const uint64_t live = members->own_bytes - members->dead_bytes;
     uint64_t size;
@@ -34,7 +34,7 @@ static uint64_t compressed_size(uint64_t plain, const struct room *members)
  * filled is just enough, and the caution in the members' estimates must not refuse it. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
-    struct room sum = {0}, compressing = {0};
+    struct capacity sum = {0}, compressing = {0};
     struct partition_size size;
 
     for (unsigned i = 0; i < input->node_count; i++) {
@@ -42,9 +42,9 @@ static struct partition_size partition_bytes(const struct plan_input *input)
 
         if (node->catching_up || !epoch_has_member(input->epoch, node->id))
             continue;
-        room_add(&sum, &node->room);
+        capacity_add(&sum, &node->room);
         if (node->room.compresses)
-            room_add(&compressing, &node->room);
+            capacity_add(&compressing, &node->room);
     }
     sum.partitions = MAX(sum.partitions, 1U);
     size = (struct partition_size){
@@ -76,7 +76,7 @@ static struct share share_of(const struct epoch *epoch, const struct layout *to,
 static struct fit fit_of(const struct plan_node *node, struct share share,
                          struct partition_size partition)
 {
-    const struct room *room = &node->room;
+    const struct capacity *room = &node->room;
     const uint64_t size = room->compresses ? partition.compressed : partition.live;
     const uint64_t dead = share.fetches * partition.dead;
     const uint64_t stored = room->own_bytes - room->dead_bytes - room->saved_bytes;
@@ -104,7 +104,7 @@ void fit_measure(const struct plan_input *input, const struct layout *to, struct
     for (unsigned i = 0; i < to->member_count; i++) {
         const struct plan_node *node = plan_running(input, to->members[i].id);
 
-        ret_fits[i] = (struct fit){.room_bytes = ROOM_UNLIMITED};
+        ret_fits[i] = (struct fit){.room_bytes = CAPACITY_UNLIMITED};
         if (node && node->room.known && !to->members[i].removed)
             ret_fits[i] = fit_of(node, share_of(input->epoch, to, i), size);
     }

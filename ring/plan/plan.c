@@ -2,7 +2,7 @@
 #include "ring/plan/plan.h"
 
 #include "proto/base/memory.h"
-#include "ring/plan/plan_room.h"
+#include "ring/plan/plan_capacity.h"
 #include "ring/plan/planner.h"
 
 #include <stdarg.h>

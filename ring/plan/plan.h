@@ -6,8 +6,8 @@
 #pragma once
 
 #include "proto/wire/rpc.h"
+#include "ring/capacity.h"
 #include "ring/plan/loss.h"
-#include "ring/room.h"
 
 enum { PLAN_TEXT_SIZE = 256 };
 
@@ -53,7 +53,7 @@ struct plan_node {
     bool catching_up;
     bool uncompared; /* it is starting, or its store is damaged or may be an old copy */
     bool suspect;    /* it has stopped answering, but is not declared dead yet */
-    struct room room;
+    struct capacity room;
 };
 
 struct plan_input {
@@ -82,7 +82,7 @@ struct plan {
     unsigned balance_percent;     /* partitions of the fullest member; 100 is its share by weight */
     struct plan_load {
         unsigned before, after, fetches;
-        uint64_t need_bytes, room_bytes; /* as in fit.h; ROOM_UNLIMITED or more: not known */
+        uint64_t need_bytes, room_bytes; /* as in fit.h; CAPACITY_UNLIMITED or more: not known */
         bool full;                       /* it gets no partition that another member can take */
         bool awaited;                    /* the member is away, and the change needs it */
         char replaces[NODE_NAME_SIZE_MAX + 1]; /* the member whose place it takes; "": none */

@@ -3,7 +3,8 @@
  * The gateway's HTTP interface; ../openapi.yaml describes it. A connection works on one request at
  * a time. protocol.c receives it, routes.c admits it and finds its handler, query.c reads its
  * options, and the handler answers through answer.c, at once or when its calls have ended.
- * room.c keeps a request within the memory budget, and repeats.c handles Idempotency-Key. */
+ * request_memory.c keeps a request within the memory budget, and repeats.c handles the header
+ * Idempotency-Key. */
 #pragma once
 
 #include "proto/client/shoal.h"
@@ -135,7 +136,7 @@ MUST_CHECK bool http_admit(struct http_request *request);
 struct bytes http_split(struct bytes *rest, char separator);
 struct bytes http_trim(struct bytes text);
 
-/* room.c. These return false also if the request has to wait. */
+/* request_memory.c. These return false also if the request has to wait. */
 void http_count_memory(struct http_request *request);
 /* Raises `reserved` to `size`. If there is no room now, it neither waits nor answers. */
 MUST_CHECK bool http_try_reserve(struct http_request *request, size_t size);

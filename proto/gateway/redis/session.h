@@ -3,17 +3,17 @@
  * The gateway's Redis protocol (manual/use/redis.md). A connection has a session, a session has
  * commands in the order of their answers, and a command has one step for each of its keys.
  *
- *     resp.c          reads requests and writes answers
- *     session.c       begins commands, and answers them in order
- *     commands.c      the table of commands; turns arguments into steps
- *     action.c        what a step does to its key
- *     keys.c          queues the steps of each key
- *     turn.c          carries out the queued steps with requests to the key's register
- *     room.c          lets requests and answers wait for the memory budget
- *     transaction.c   WATCH, MULTI and EXEC
- *     connect.c       what clients send to connect
- *     listing.c       SCAN, KEYS, DBSIZE, FLUSHDB and FLUSHALL
- *     script/         EVAL and the other commands for Lua scripts */
+ *     resp.c             reads requests and writes answers
+ *     session.c          begins commands, and answers them in order
+ *     commands.c         the table of commands; turns arguments into steps
+ *     action.c           what a step does to its key
+ *     keys.c             queues the steps of each key
+ *     turn.c             carries out the queued steps with requests to the key's register
+ *     session_memory.c  lets requests and answers wait for the memory budget
+ *     transaction.c      WATCH, MULTI and EXEC
+ *     connect.c          what clients send to connect
+ *     listing.c          SCAN, KEYS, DBSIZE, FLUSHDB and FLUSHALL
+ *     script/            EVAL and the other commands for Lua scripts */
 #pragma once
 
 #include "proto/gateway/gateway.h"
@@ -176,7 +176,7 @@ void redis_keys_requeue(struct redis_step *step); /* one that was postponed */
 void redis_keys_run(struct gateway *gateway);     /* begins the work on what was queued */
 void redis_keys_drop(struct redis_step *step);    /* takes it out of its queue */
 
-/* room.c. After a false, the connection gets a turn when memory has been freed. */
+/* session_memory.c. After a false, the connection gets a turn when memory has been freed. */
 size_t redis_request_memory(const struct resp_scanner *scanner);
 MUST_CHECK bool redis_reserve_request(struct redis_session *session, size_t size);
 void redis_release_request(struct redis_session *session);

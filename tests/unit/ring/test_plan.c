@@ -32,13 +32,13 @@ static void fixture_fini(struct fixture *f)
 #define FIXTURE(members)                                                                           \
     CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(members, 64, 0)}
 
-static struct room room_of(const struct fixture *f, unsigned node)
+static struct capacity room_of(const struct fixture *f, unsigned node)
 {
     const struct layout *layout = epoch_read_layout(f->epoch);
     const int index = layout_find(layout, node + 1);
-    struct room room = {.free_bytes = (uint64_t)f->free[node] << 20,
-                        .moved_bytes = (uint64_t)f->moved[node] << 20,
-                        .known = true};
+    struct capacity room = {.free_bytes = (uint64_t)f->free[node] << 20,
+                            .moved_bytes = (uint64_t)f->moved[node] << 20,
+                            .known = true};
 
     for (unsigned p = 0; index >= 0 && p < layout->parameters.partitions; p++)
         room.partitions += layout_owns(layout, p, (unsigned)index);
@@ -47,7 +47,7 @@ static struct room room_of(const struct fixture *f, unsigned node)
     room.compresses = f->compressing >> node & 1;
     room.saved_bytes = room.compresses ? room.own_bytes / 4 * 3 : 0;
     room.spare_bytes = (uint64_t)f->spare[node] << 20;
-    return f->reporting >> node & 1 ? room : (struct room){0};
+    return f->reporting >> node & 1 ? room : (struct capacity){0};
 }
 
 /* Each letter of `names` is a node. Returns the refusal. */

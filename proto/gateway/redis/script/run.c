@@ -5,7 +5,8 @@
  * The gateway has one thread, so everyone waits while a script runs. The watchdog bounds one run.
  * Two rules bound many runs: in one round of the event loop, no script begins after ROUND_US have
  * been spent on scripts; and after a slow script, its connection rests for a multiple of that time.
- * A script that may not begin is postponed like a step that finds no memory (../room.c). */
+ * A script that may not begin is postponed like a step that finds no memory (../session_memory.c).
+ */
 #include "proto/base/memory.h"
 #include "proto/gateway/redis/script/private.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/plan/plan_room.h"
+#include "ring/plan/plan_capacity.h"
 
 #include "proto/base/memory.h"
 #include "ring/placement/diversion.h"

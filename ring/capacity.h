@@ -8,9 +8,9 @@
 #include "proto/base/bytes.h"
 
 /* For a disk of unknown size. The rooms of all loops can be added without an overflow. */
-#define ROOM_UNLIMITED (UINT64_C(1) << 56)
+#define CAPACITY_UNLIMITED (UINT64_C(1) << 56)
 
-struct room {
+struct capacity {
     uint64_t free_bytes;  /* that it can fetch before copying stops, with what compaction frees */
     uint64_t own_bytes;   /* in the partitions for which reads ask it */
     uint64_t moved_bytes; /* in other partitions: it is fetching them, or handing them over */
@@ -22,10 +22,10 @@ struct room {
     bool known;           /* false: its version does not report its room */
 };
 
-void room_add(struct room *sum, const struct room *part);
+void capacity_add(struct capacity *sum, const struct capacity *part);
 /* Whether the difference is large enough to report. */
-bool room_is_news(const struct room *before, const struct room *now);
+bool capacity_is_news(const struct capacity *before, const struct capacity *now);
 
-void room_encode(const struct room *room, struct buffer *buffer);
+void capacity_encode(const struct capacity *room, struct buffer *buffer);
 /* The room is not `known` if the reader is at its end. */
-struct room room_read(struct reader *reader);
+struct capacity capacity_read(struct reader *reader);

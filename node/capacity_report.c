@@ -6,7 +6,7 @@
 
 enum { THREAT_MS = 250 };
 
-static void count_partitions(const struct node *node, struct room *room)
+static void count_partitions(const struct node *node, struct capacity *room)
 {
     const struct layout *layout = node->cluster.layout;
     const struct merkle_source tree = store_merkle_source(node->replica.store);
@@ -24,7 +24,7 @@ static void count_partitions(const struct node *node, struct room *room)
 
 /* The bytes that were counted so far are uncompressed. A plan adds `moved_bytes` to the free space,
  * so it needs what they take on this disk. */
-static void count_compression(const struct store *store, struct room *room)
+static void count_compression(const struct store *store, struct capacity *room)
 {
     struct store_status status;
     double saved;
@@ -38,15 +38,15 @@ static void count_compression(const struct store *store, struct room *room)
     room->moved_bytes -= (uint64_t)(saved * (double)room->moved_bytes);
 }
 
-void room_report(struct node *node)
+void capacity_report(struct node *node)
 {
     const struct store *store = node->replica.store;
-    struct room room = {.known = true, .compresses = node->env.config.store.compression};
+    struct capacity room = {.known = true, .compresses = node->env.config.store.compression};
 
     if (!store)
         return;
-    room.free_bytes = MIN(store_room_bytes(store), ROOM_UNLIMITED);
-    room.spare_bytes = MIN(store_spare_bytes(store), ROOM_UNLIMITED) - room.free_bytes;
+    room.free_bytes = MIN(store_room_bytes(store), CAPACITY_UNLIMITED);
+    room.spare_bytes = MIN(store_spare_bytes(store), CAPACITY_UNLIMITED) - room.free_bytes;
     if (node->background.rescue.stage != RESCUE_DONE) /* it goes before the loop refills */
         room.free_bytes += node->env.config.old_store_bytes;
     if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
@@ -58,7 +58,7 @@ void room_report(struct node *node)
         room.dead_bytes = MIN(room.dead_bytes, room.own_bytes);
         count_compression(store, &room);
     }
-    if (!room_is_news(&node->room, &room))
+    if (!capacity_is_news(&node->room, &room))
         return;
     node->room = room;
     note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_ROOM},
@@ -66,7 +66,7 @@ void room_report(struct node *node)
 }
 
 /* The control gives an absent member up before the tombstones that wait for it fill this loop. */
-void room_report_threat(struct node *node)
+void capacity_report_threat(struct node *node)
 {
     struct note note = {.kind = NOTE_THREAT};
     struct store_status store;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/room.h"
+#include "ring/capacity.h"
 
 enum { STEPS = 128, STEP_MIN = 4096 };
 
-void room_add(struct room *sum, const struct room *part)
+void capacity_add(struct capacity *sum, const struct capacity *part)
 {
     sum->free_bytes += part->free_bytes;
     sum->own_bytes += part->own_bytes;
@@ -21,7 +21,7 @@ static bool is_far(uint64_t before, uint64_t now)
            MAX(before, now) - MIN(before, now) > MAX(before / STEPS, (uint64_t)STEP_MIN);
 }
 
-bool room_is_news(const struct room *before, const struct room *now)
+bool capacity_is_news(const struct capacity *before, const struct capacity *now)
 {
     return before->known != now->known || before->partitions != now->partitions ||
            is_far(before->free_bytes, now->free_bytes) ||
@@ -32,7 +32,7 @@ bool room_is_news(const struct room *before, const struct room *now)
            is_far(before->moved_bytes, now->moved_bytes);
 }
 
-void room_encode(const struct room *room, struct buffer *buffer)
+void capacity_encode(const struct capacity *room, struct buffer *buffer)
 {
     if (!room->known)
         return;
@@ -46,9 +46,9 @@ void room_encode(const struct room *room, struct buffer *buffer)
     buffer_append_u8(buffer, room->compresses);
 }
 
-struct room room_read(struct reader *reader)
+struct capacity capacity_read(struct reader *reader)
 {
-    struct room room = {.known = reader->rest.size > 0};
+    struct capacity room = {.known = reader->rest.size > 0};
 
     if (!room.known)
         return room;
