@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Hinted handoff: sends each hint to its owner once that is alive, and removes each after the
- * owner's durable ack. repair/handoff.h decides how many are sent, and when. The hints of a portion
- * share one socket write, one disk write and one sync. */
+ * owner's durable ack. repair/hinted_handoff.h decides how many are sent, and when. The hints of a
+ * portion share one socket write, one disk write and one sync. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
-#include "repair/handoff.h"
+#include "repair/hinted_handoff.h"
 
 /* One hint on its way to one owner. */
 struct handoff_item {

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 cluster_lib = static_library('cluster',
   'cluster.c',
-  'key_owners.c',
+  'preference_list.c',
   'member_record.c',
   dependencies: [env_dep, gossip_dep])
 cluster_dep = declare_dependency(link_with: cluster_lib, dependencies: [env_dep, gossip_dep])

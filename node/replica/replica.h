@@ -21,7 +21,7 @@
 #include "node/replica/votes/trust.h"
 #include "node/replica/votes/votes.h"
 #include "node/replica/write.h"
-#include "repair/handoff.h"
+#include "repair/hinted_handoff.h"
 
 enum { REGISTER_WRITE_SLOTS = 1024 };
 

@@ -3,7 +3,7 @@
  * The two links that a node dials to each peer: large copies come home on a slow network, and
  * nobody else waits for them. */
 #include "node/machine.h"
-#include "repair/handoff.h"
+#include "repair/hinted_handoff.h"
 #include "tests/unit/support/node_fixture.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "repair/handoff.h"
+#include "repair/hinted_handoff.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "repair/handoff.h"
+#include "repair/hinted_handoff.h"
 
 static void pause_until(struct handoff_sender *sender, uint64_t until_ms)
 {
