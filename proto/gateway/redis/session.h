@@ -9,7 +9,7 @@
  *     action.c           what a step does to its key
  *     keys.c             queues the steps of each key
  *     turn.c             carries out the queued steps with requests to the key's register
- *     session_memory.c  lets requests and answers wait for the memory budget
+ *     session_memory.c   lets requests and answers wait for the memory budget
  *     transaction.c      WATCH, MULTI and EXEC
  *     connect.c          what clients send to connect
  *     listing.c          SCAN, KEYS, DBSIZE, FLUSHDB and FLUSHALL
