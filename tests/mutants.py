@@ -16,9 +16,10 @@ line. Indentation after the one space that follows the colon counts.
     case: test_fallbacks_do_not_count_for_pw
 
 `from` must occur exactly once in `file`; repeated `from:` or `to:` lines are joined by newlines,
-an empty `to:` deletes. `fails` is the name of one meson test. `case` is optional, and saves time: it
-names the function or scenario of that test to try first. If another one catches the mutant, the run
-prints its name. A mutant in a header is slow, because all that includes it is compiled twice.
+an empty `to:` deletes. `fails` is the name of one meson test, or a file of tests/cluster, such as
+clients/test_tool.py. `case` is optional, and saves time: it names the function or scenario of that test
+to try first. If another one catches the mutant, the run prints its name. A mutant in a header is slow,
+because all that includes it is compiled twice.
 
 A mutant is caught if a case fails with it and passes without it. A timeout does not count.
 
@@ -47,7 +48,7 @@ KEYS = REQUIRED | {'case'}
 LIMITS = ['timeout', '--kill-after=10', '600', 'prlimit', '--cpu=120:130', '--core=0']
 TIMED_OUT = {124, -signal.SIGKILL, -signal.SIGXCPU, 128 + signal.SIGKILL, 128 + signal.SIGXCPU}
 # How unit tests and the simulator begin a case, and how cluster tests report a failed one.
-CASE = re.compile(r'^\[ RUN +\] (\w+)|^scenario (\w+) seed|^not ok ([\w ]+) \(', re.MULTILINE)
+CASE = re.compile(r'^\[ RUN +\] (\w+)|^scenario (\w+) seed|^(?:FAILED|ERROR) \S+::(\w+)', re.MULTILINE)
 
 Mutant = dict[str, str]
 
@@ -136,8 +137,16 @@ class Copy:
         if result.returncode != 0:
             raise Broken(f'does not compile:\n{last_lines(result)}')
 
-    def run_test(self, name: str, case: str) -> subprocess.CompletedProcess:
-        """Builds what the test needs, and runs one case of it, or all if `case` is empty."""
+    def run_cluster_test(self, name: str, case: str) -> subprocess.CompletedProcess:
+        path = self.tree / 'tests/cluster' / name
+        if not path.is_file():
+            raise Broken(f'tests/cluster has no file {name}')
+        self.compile(['cluster_programs'])
+        chosen = [f'{path}::{case}'] if case else [str(path)]
+        return run([*LIMITS, 'pytest-3', '--quiet', '--exitfirst', *chosen], self.tree,
+                   {**os.environ, 'BUILD': str(self.build), 'TESTS_QUICK': '1'})
+
+    def run_meson_test(self, name: str, case: str) -> subprocess.CompletedProcess:
         if name not in self.tests:
             raise Broken(f'no test is called {name}')
         test = self.tests[name]
@@ -148,7 +157,11 @@ class Copy:
             env['TESTS_CASE'] = case
         elif case:
             command += ['--scenario', case] if '--scenario' in command else [case]
-        result = run(command, test['workdir'] or self.build, env)
+        return run(command, test['workdir'] or self.build, env)
+
+    def run_test(self, name: str, case: str) -> subprocess.CompletedProcess:
+        """Builds what the test needs, and runs one case of it, or all if `case` is empty."""
+        result = (self.run_cluster_test if name.endswith('.py') else self.run_meson_test)(name, case)
         if result.returncode in TIMED_OUT:
             raise Broken(f'test {name} does not end:\n{last_lines(result)}')
         return result
@@ -176,7 +189,7 @@ def places(mutant: Mutant, tree: pathlib.Path = ROOT) -> int:
 
 def last_case(output: str) -> str:
     names = CASE.findall(output)
-    return ''.join(names[-1]).replace(' ', '_') if names else ''
+    return ''.join(names[-1]) if names else ''
 
 
 def catch(copy: Copy, mutant: Mutant) -> str:
@@ -203,7 +216,7 @@ def choose(options: argparse.Namespace, found: list[str]) -> list[Mutant]:
     if options.resume:
         mutants = [mutant for mutant in mutants if mutant['mutant'] not in found]
     if options.seconds == float('inf'):  # mutants of one file and test share work
-        return sorted(mutants, key=lambda mutant: (' ' in mutant['fails'], mutant['file'], mutant['fails']))
+        return sorted(mutants, key=lambda mutant: ('/' in mutant['fails'], mutant['file'], mutant['fails']))
     random.shuffle(mutants)
     last = {name: number for number, name in enumerate(found, 1)}
     return sorted(mutants,

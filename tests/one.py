@@ -7,7 +7,7 @@
 NAME is the name of a test's file without `test_` and the suffix, such as `store_crash`, or the path of
 that file, or a test of tests/sim/meson.build. If a unit test and a cluster test have the same name, both
 run. CASE is one function of the file, with or without `test_`, or a scenario of the simulator.
-Ends with `N passed, N failed`, which counts programs.
+Exits with 0 if all of that has passed.
 """
 import difflib
 import json
@@ -17,6 +17,8 @@ import subprocess
 import sys
 from typing import Any
 
+CLUSTER = pathlib.Path(__file__).resolve().parent / 'cluster'
+
 Test = dict[str, Any]  # as meson describes it
 
 
@@ -24,23 +26,17 @@ def introspect(build: pathlib.Path, part: str) -> Any:
     return json.loads((build / f'meson-info/intro-{part}.json').read_text())
 
 
-def is_cluster_test(test: Test) -> bool:
-    return bool(test['cmd'][0].endswith('tests/cluster/run'))
-
-
-def name_of(test: Test) -> str:
-    return str(test['cmd'][1] if is_cluster_test(test) else test['name'])
-
-
-def find(tests: list[Test], wanted: str) -> list[Test]:
+def find(tests: list[Test], wanted: str) -> tuple[list[Test], list[pathlib.Path]]:
+    """Returns the tests of meson and the files for pytest that have this name."""
     path = pathlib.Path(wanted)
     name = path.stem.removeprefix('test_')
-    found = [test for test in tests if name_of(test) == name
-             and (not path.suffix or is_cluster_test(test) == (path.suffix == '.py'))]
-    if not found:
-        similar = difflib.get_close_matches(name, set(map(name_of, tests)))
+    files = {file.stem.removeprefix('test_'): file for file in CLUSTER.glob('*/test_*.py')}
+    programs = [test for test in tests if test['name'] == name and path.suffix != '.py']
+    scripts = [files[name]] if name in files and path.suffix in ('', '.py') else []
+    if not programs and not scripts:
+        similar = difflib.get_close_matches(name, {*files, *(test['name'] for test in tests)})
         sys.exit(f'no suite or test is called {wanted}' + (f'; try {", ".join(similar)}' if similar else ''))
-    return found
+    return programs, scripts
 
 
 def build_for(build: pathlib.Path, tests: list[Test]) -> bool:
@@ -52,9 +48,7 @@ def build_for(build: pathlib.Path, tests: list[Test]) -> bool:
 
 def run(test: Test, case: str) -> bool:
     command, variables = list(test['cmd']), {**os.environ, **test['env']}
-    if case and is_cluster_test(test):
-        command.append(case)
-    elif case and test['name'].startswith('sim_cluster'):
+    if case and test['name'].startswith('sim_cluster'):
         command[1:] = ['--scenario', case]
     elif case:
         variables['TESTS_CASE'] = 'test_' + case.removeprefix('test_')
@@ -65,6 +59,13 @@ def run(test: Test, case: str) -> bool:
     return subprocess.call(command, cwd=test['workdir'], env=variables) == 0
 
 
+def run_pytest(build: pathlib.Path, file: pathlib.Path, case: str) -> bool:
+    chosen = f'{file}::test_{case.removeprefix("test_")}' if case else str(file)
+    variables = {**os.environ, 'BUILD': str(build)}
+    return (subprocess.call(['ninja', '--quiet', '-C', build, 'cluster_programs']) == 0
+            and subprocess.call(['pytest-3', '--verbose', chosen], env=variables) == 0)
+
+
 def main() -> int:
     if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
@@ -72,10 +73,11 @@ def main() -> int:
     # A test that was just added to a meson.build file is known only after this.
     if subprocess.call(['ninja', '--quiet', '-C', build, 'build.ninja'], stdout=sys.stderr):
         return 1
-    tests = find(introspect(build, 'tests'), sys.argv[2])
+    tests, files = find(introspect(build, 'tests'), sys.argv[2])
+    case = ''.join(sys.argv[3:])
     built = build_for(build, tests)
-    results = [built and run(test, ''.join(sys.argv[3:])) for test in tests]
-    print(f'{results.count(True)} passed, {results.count(False)} failed')
+    results = [built and run(test, case) for test in tests]
+    results += [run_pytest(build, file, case) for file in files]
     return 0 if all(results) else 1
 
 

@@ -198,19 +198,14 @@ check_version()
     done
 }
 
-# Prints the breaches in the tree at $1.
-# A file of cluster tests runs only if one of these lists names it. (tests/lint.py finds forgotten C files.)
-check_registered()
+# Reads paths. Importing a test file would tie it to another one, so shared code lies in the harness.
+check_test_imports()
 {
-    local file name
-    while read -r file; do
-        [[ $file =~ ^tests/cluster/[a-z_]+/test_([a-z_0-9]+)[.]py$ ]] || continue
-        name=${BASH_REMATCH[1]}
-        grep -qsE "'$name'|^[^#]*cluster_file .* $name\b" tests/cluster/meson.build tests/run ||
-            echo "$file:1: no suite runs this file; add it to tests/cluster/meson.build"
-    done
+    { grep '[.]py$' | xargs -r grep -nHE '^ *(from|import) [a-z_., ]*\btest_' || true; } |
+        sed -E 's/^([^:]*:[0-9]+):.*/\1: imports a test file; move what is shared into the harness/'
 }
 
+# Prints the breaches in the tree at $1.
 check()
 {
     cd "$1"
@@ -225,7 +220,7 @@ check()
         -prune -o -type f -print | sed 's|^\./||' | sort)
     check_files <<<"$files"
     check_version
-    check_registered <<<"$files"
+    check_test_imports <<<"$files"
     check_labels <<<"$files"
     grep -E '\.[ch]$' <<<"$files" | xargs -r awk "$rules"
 }
@@ -311,7 +306,7 @@ self_test()
     plant tests/sim/a.c 'seed = random();' 'come in events'
     plant node/a.c 'goto out;' 'goto'
     plant node/a.c '"/*"; goto out;' 'goto'
-    plant tests/cluster/faults/test_new.py '' 'no suite runs this file'
+    plant tests/cluster/faults/test_new.py 'from clients.test_tool import a' 'imports a test file'
     plant extra '' 'top level is fixed'
     plant tests/run 'pkil''l shoald' 'ends processes by name'
     plant node/a.c "$(printf '\\n%.0s' {1..1000})" 'longer than 1,000 lines'

@@ -19,7 +19,7 @@ import time
 from steady_load import Load, median
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from operations.test_admin import metrics, started  # noqa: E402
+from harness.admin import metrics, start_with_admin  # noqa: E402
 from harness.cluster import Cluster, shoal, wait_delivered, wait_until  # noqa: E402
 
 PATIENCE_S = 300
@@ -38,7 +38,7 @@ def figure(name, value, unit, required, target, note=''):
 
 
 def start(cluster, names, **settings):
-    nodes = started(cluster, names, segment_bytes=None, **settings)
+    nodes = start_with_admin(cluster, names, segment_bytes=None, **settings)
     wait_copies(nodes, 0)
     return nodes
 

@@ -25,7 +25,7 @@ def start(directory, count):
     place = directory / str(count)
     place.mkdir()
     group = cluster.Cluster(place)
-    node, = speed.start_nodes(test_loops.prepared(group, [count]), cluster)
+    node, = speed.start_nodes(add_with_loops(group, [count]), cluster)
     generators = [speed.System([node.pid], os.environ['SHOAL'], [node.client_port], [])
                   for _ in range(2)]
     generators[0].run(f'--mode insert --requests {KEYS} --depth 16 {SIZES}')
@@ -74,6 +74,6 @@ def main():
 
 if __name__ == '__main__':
     from harness import cluster
-    from operations import test_loops
+    from harness.loops import add_with_loops
     import speed
     main()

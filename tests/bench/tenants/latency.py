@@ -17,7 +17,7 @@ import time
 import msgpack
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / 'cluster'))
-from clients.test_auth import Tokens  # noqa: E402
+from harness.tokens import Tokens  # noqa: E402
 from harness.cluster import Cluster, Node, shoal, wait_whole  # noqa: E402
 
 TIMES = 10

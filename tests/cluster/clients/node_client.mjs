@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets test_node_client.py call the Node.js client, by lines of JSON. Bytes are written {"hex": ...}.
+// Lets harness/node_client.py call the Node.js client, by lines of JSON. Bytes are written {"hex": ...}.
 import dns from 'node:dns';
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';

@@ -6,8 +6,12 @@ import socket
 import time
 
 import msgpack
+import pytest
 
-from harness.cluster import Client, refused, run, shoal, shoald, wait_until, wait_whole
+from harness.cluster import Client, refused, shoal, shoald, wait_until, wait_whole
+from harness.tokens import Tokens, needs, start_with_tokens
+
+pytestmark = pytest.mark.quick
 
 BUCKET = 'carts.ann'
 ERROR = 2
@@ -15,69 +19,8 @@ ATTEMPTS = 60
 MIB = 1 << 20
 
 
-class Tokens:
-    """A client_auth_file, and the tokens whose digests it holds."""
-
-    def __init__(self, cluster):
-        self.path = cluster.directory / 'clients'
-        self.lines = {}
-        self.tokens = {}
-        self.files = cluster.directory
-
-    def make(self, name, allow, *buckets, **limits):
-        flags = [flag for bucket in buckets for flag in ('--bucket', bucket)]
-        flags += [f'--{limit.replace("_", "-")}={value}' for limit, value in limits.items()]
-        made = shoald('--make-token', name, '--allow', allow, *flags)
-        assert made.returncode == 0, made.stderr
-        self.lines[name] = made.stdout
-        self.tokens[name] = made.stderr.split()[-1]
-        assert self.tokens[name] not in made.stdout  # it is in no file of a node's
-        self.write()
-
-    def write(self, more=''):
-        fresh = self.path.with_suffix('.new')
-        fresh.touch(0o600)
-        fresh.write_text('# clients\n' + ''.join(self.lines.values()) + more)
-        os.replace(fresh, self.path)
-
-    def file(self, name):
-        path = self.files / f'{name}.token'
-        path.touch(0o600)
-        path.write_text(f'# of {name}\n{self.tokens[name]}\n')
-        return path
-
-    def connect(self, node, name):
-        client = Client(node.client_port)
-        client.call('hello', {'token': self.tokens[name]})
-        return client
-
-
-def start_with(cluster, names, tokens, **settings):
-    """The harness talks to the nodes with the token `chief`."""
-    nodes = cluster.add_group(names, client_auth_file=tokens.path, **settings)
-    for node in nodes:
-        node.token = tokens.tokens['chief']
-        node.start()
-    wait_whole(nodes)
-    return nodes, tokens
-
-
-def start(cluster, names='abc', **settings):
-    tokens = Tokens(cluster)
-    tokens.make('reader', 'read')
-    tokens.make('app', 'write', 'carts.', 'sessions.')
-    tokens.make('chief', 'admin')
-    return start_with(cluster, names, tokens, **settings)
-
-
-def needs(what, call, *arguments):
-    error = refused('unauthorized', '', call, *arguments)
-    assert error.details['needs'] == what, error
-    return error
-
-
 def test_a_token_allows_what_its_line_says(cluster):
-    nodes, tokens = start(cluster)
+    nodes, tokens = start_with_tokens(cluster)
     with Client(nodes[0].client_port) as client:
         for method in ('hello', 'ping', 'status', 'layout', 'reload'):
             needs('token', client.call, method)
@@ -107,7 +50,7 @@ def test_a_token_allows_what_its_line_says(cluster):
 
 
 def test_a_stock_client_shows_its_token_by_a_plain_hello(cluster):
-    nodes, tokens = start(cluster, 'a')
+    nodes, tokens = start_with_tokens(cluster, 'a')
     from pynvim import msgpack_rpc  # pylint: disable=import-outside-toplevel
     stock = msgpack_rpc.tcp_session('127.0.0.1', nodes[0].client_port)
     stock.error_wrapper = lambda error: RuntimeError(*error)
@@ -133,7 +76,7 @@ def attempt(node, token):
 
 
 def test_a_node_of_another_cluster_gets_no_request(cluster):
-    (other,), tokens = start(cluster, 'x')  # it would accept the token
+    (other,), tokens = start_with_tokens(cluster, 'x')  # it would accept the token
     nodes = cluster.add_group('ab', client_auth_file=tokens.path)
     nodes[1].settings['advertise_client'] = other.address
     for node in nodes:
@@ -148,7 +91,7 @@ def test_a_node_of_another_cluster_gets_no_request(cluster):
 
 
 def test_wrong_tokens_end_the_connection_and_fill_no_log(cluster):
-    nodes, tokens = start(cluster, 'a')
+    nodes, tokens = start_with_tokens(cluster, 'a')
     right = tokens.tokens['app']
     begun = time.monotonic()
     for number in range(ATTEMPTS):
@@ -209,7 +152,7 @@ def test_what_strangers_begin_to_say_ends_no_request_of_a_client(cluster):
 
 
 def test_the_tool_shows_its_token(cluster):
-    nodes, tokens = start(cluster)
+    nodes, tokens = start_with_tokens(cluster)
     at = ['--node', nodes[0].address]
     app = tokens.file('app')
     result = shoal('get', BUCKET, 'key', *at)
@@ -229,7 +172,7 @@ def test_the_tool_shows_its_token(cluster):
 
 
 def test_a_changed_file_holds_for_open_connections(cluster):
-    nodes, tokens = start(cluster, 'a')
+    nodes, tokens = start_with_tokens(cluster, 'a')
     app = tokens.connect(nodes[0], 'app')
     reader = tokens.connect(nodes[0], 'reader')
     line = tokens.lines.pop('app')
@@ -319,7 +262,3 @@ def test_the_client_port_is_local_unless_it_is_meant_otherwise(cluster):
                    socket.create_connection((address or '127.0.0.1', port), 5).close() is None)
         node.stop()
         del node.settings[setting]
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -2,20 +2,17 @@
 """get_many, put_many and delete_many: on the wire, in Python and Node.js, and in the tool."""
 import asyncio
 import json
-import types
 
-from clients import test_auth, test_node_client
-from clients.test_python_client import shoal as python
-from clients.test_python_registers import Awaiting
+from harness.admin import metrics
+from harness.batches import KEYS, MIB, PATIENT, codes, fields, forget, heard, results
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import free_port, refused, run, shoal, wait_whole
+from harness.cluster import free_port, refused, shoal, wait_whole
+from harness.loops import start_with_loops
+from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD
-from operations.test_admin import metrics
-from operations.test_loops import started
+from harness.python_client import Awaiting, shoal as python
+from harness.tokens import needs, start_with_tokens
 
-KEYS = [f'k{number}' for number in range(1000)]
-MIB = 1 << 20
-PATIENT = {'timeout_ms': 30000}
 NODE_ONLY = """
 import assert from 'node:assert';
 import { Client } from './lib/client.js';
@@ -28,14 +25,6 @@ assert.deepEqual((await people.getMany(['ann', 'bob'])).map(({ values }) => valu
 assert((await db.getMany('large', Array(17).fill('k'))).every(({ values }) => values[0].length === 1 << 20));
 db.close();
 """
-
-
-def results(client, method, *params):
-    return client.call(method, *params)['results']
-
-
-def codes(answers):
-    return [each['error'][0] if 'error' in each else 'ok' for each in answers]
 
 
 def check_answers(one, other):
@@ -79,7 +68,7 @@ def check_limits(client):
 
 
 def test_each_key_gets_the_usual_answer_on_any_node_and_loop(cluster):
-    nodes = started(cluster, [2, 1, 1, 2])
+    nodes = start_with_loops(cluster, [2, 1, 1, 2])
     with nodes[0].connect() as one, nodes[1].connect() as other:
         check_answers(one, other)
         check_limits(one)
@@ -115,35 +104,20 @@ def test_a_peer_gets_one_send_for_a_batch(cluster):
 
 
 def test_tokens_hold_for_batches(cluster):
-    (node,), tokens = test_auth.start(cluster, 'a')
+    (node,), tokens = start_with_tokens(cluster, 'a')
     with tokens.connect(node, 'reader') as reader, tokens.connect(node, 'app') as app:
         assert codes(results(reader, 'get_many', 'b', ['k'])) == ['ok']
-        error = test_auth.needs('write', reader.call, 'put_many', 'b', [['k', 'v']])
+        error = needs('write', reader.call, 'put_many', 'b', [['k', 'v']])
         assert error.details['may_apply'] is False
-        test_auth.needs('write', reader.call, 'delete_many', 'b', ['k'])
-        test_auth.needs('bucket', app.call, 'get_many', 'b', ['k'])
-        test_auth.needs('admin', app.call, 'put_many', 'carts.a', [['k', 'v']], {'force': True})
+        needs('write', reader.call, 'delete_many', 'b', ['k'])
+        needs('bucket', app.call, 'get_many', 'b', ['k'])
+        needs('admin', app.call, 'put_many', 'carts.a', [['k', 'v']], {'force': True})
         assert codes(results(app, 'put_many', 'carts.a', [['k', 'v', {'force': True}], ['k', 'v']])) == [
             'bad_request', 'ok']
 
 
-def fields(each):
-    """Node.js gives maps."""
-    return types.SimpleNamespace(**each) if isinstance(each, dict) else each
-
-
 def values(reads):
     return [sorted(fields(each).values) for each in reads]
-
-
-def heard(proxies, method):
-    return [params for proxy in proxies for params in proxy.heard(method)]
-
-
-def forget(proxies, **faults):
-    for proxy in proxies:
-        proxy.requests.clear()
-        proxy.faults = dict(faults)
 
 
 def check_calls(db, b, proxies):
@@ -250,7 +224,7 @@ def check_python_only(proxies):
 def test_libraries_split_and_repeat_batches(cluster):
     proxies = behind_proxies(cluster)
     check_library(lambda nodes: python.Client(nodes, **PATIENT), 'python', proxies)
-    check_library(lambda nodes: test_node_client.Client(nodes, **PATIENT), 'node', proxies)
+    check_library(lambda nodes: NodeClient(nodes, **PATIENT), 'node', proxies)
     check_python_only(proxies)
     execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_ONLY, proxies[0].address)
 
@@ -287,7 +261,3 @@ def test_the_tool_uses_batches(cluster):
     proxy.hidden = ['methods']
     forget([proxy])
     assert tool('get-many', 'b', 'k2') == 'k2\tk2;v\n' and not proxy.heard('get_many')
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -13,12 +13,12 @@ import types
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from clients import test_node_client
-from clients.test_python_client import shoal
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import SHOAL, SLOW_S, free_port, run, shoal as tool, wait_until
+from harness.cluster import SHOAL, SLOW_S, free_port, shoal as tool, wait_until
 from harness.faults import Faults
+from harness.node_client import NodeClient
 from harness.proxy import Proxy
+from harness.python_client import shoal
 
 
 class AsyncClient:
@@ -48,7 +48,7 @@ def all_clients(nodes, **options):
     """Gives a function that runs a step with each client, at the same time."""
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(connect(nodes, **options))
-                   for connect in (shoal.Client, AsyncClient, test_node_client.Client)]
+                   for connect in (shoal.Client, AsyncClient, NodeClient)]
         pool = stack.enter_context(ThreadPoolExecutor(len(clients)))
         yield lambda step: list(pool.map(step, clients))
 
@@ -262,7 +262,3 @@ def test_a_client_with_a_wrong_clock_takes_the_time_of_the_nodes(cluster):
         assert abs(expiry() - expires_ms) < 60_000, 'the import keeps the expiry'
         assert len(sent) == 7, sent
         assert all(is_now(int.from_bytes(each['request_id'][:6], 'big')) for each in sent), sent
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,10 +5,10 @@ import json
 import re
 import subprocess
 
-from clients.test_node_client import camel
-from clients.test_python_client import shoal
 from harness.client_rules import CLIENTS
-from harness.cluster import run, refused
+from harness.cluster import refused
+from harness.node_client import camel
+from harness.python_client import shoal
 
 NAMES = set(re.findall(r'^ +X\(\w+, (\w+),', (CLIENTS / '../wire/rpc_option_table.h').read_text(), re.M))
 # The packages set these themselves, or leave them to the tool.
@@ -67,7 +67,3 @@ def test_the_packages_offer_the_options_of_the_node(cluster):
                       for name in offered - wanted - NOT_OFFERED - MISSING.get(method, set())]
         wrong += [f'index.d.ts lacks {camel(name)}' for name in wanted if f'{camel(name)}?:' not in declared]
     assert not wrong, sorted(wrong)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -8,10 +8,10 @@ import types
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from clients import test_node_client
-from clients.test_python_client import shoal
-from harness.cluster import run, shoal as tool, shoald, wait_until, wait_whole
+from harness.cluster import shoal as tool, shoald, wait_until, wait_whole
+from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD, Proxy
+from harness.python_client import shoal
 from harness.regions import delaying, routed_around
 
 TIMEOUT_MS = 30000
@@ -53,7 +53,7 @@ class Tool:
         return types.SimpleNamespace(**answer)
 
 
-CLIENTS = {'python': shoal.Client, 'node': test_node_client.Client, 'tool': Tool}
+CLIENTS = {'python': shoal.Client, 'node': NodeClient, 'tool': Tool}
 
 
 def failure(call, *arguments, **options):
@@ -202,10 +202,6 @@ def test_all_clients(cluster):
         for_all(lambda name: check_absent_region(name, us))
 
 
-def test_a_node_ignores_the_variable_of_the_clients(_):
+def test_a_node_ignores_the_variable_of_the_clients():
     done = shoald('--print-config', variables={'SHOAL_CLIENT_REGION': 'eu'})
     assert 'region' in done.stdout and 'SHOAL_CLIENT_REGION' not in done.stdout + done.stderr
-
-
-if __name__ == '__main__':
-    run(globals())

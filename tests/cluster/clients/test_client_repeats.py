@@ -6,11 +6,15 @@ import contextlib
 import json
 import pathlib
 
-from clients import test_node_client
-from clients.test_python_client import shoal
+import pytest
+
 from harness.client_rules import behind_proxies
-from harness.cluster import run, shoal as tool
+from harness.cluster import shoal as tool
+from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD
+from harness.python_client import shoal
+
+pytestmark = pytest.mark.quick
 
 TIMEOUT_MS = 30000
 AHEAD_MS = 2000
@@ -160,9 +164,5 @@ def test_node_js(cluster):
         process.replace(nodes, timeout_ms=timeout_ms)
         return contextlib.nullcontext(process)
 
-    with test_node_client.Client('127.0.0.1:1') as process:
+    with NodeClient('127.0.0.1:1') as process:
         check(cluster, with_package(connect), 0)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -8,10 +8,9 @@ import pathlib
 import time
 from datetime import timedelta
 
-from clients.test_python_client import shoal
-from clients.test_python_registers import HOUR_MS, PATIENT, Awaiting
 from harness.client_rules import behind_proxies, execute, fails
-from harness.cluster import SLOW_S, run, wait_until
+from harness.cluster import SLOW_S, wait_until
+from harness.python_client import HOUR_MS, PATIENT, Awaiting, shoal
 
 YEAR_MS = 365 * 24 * HOUR_MS
 FAR_MS = 4_000_000_000_000
@@ -159,7 +158,3 @@ def test_counts_and_carts_are_right_after_the_first_owner_is_killed(cluster):
         cart = db.read('b', 'cart').value
         assert cart >= {f'{writer} 19'.encode() for writer in range(8)}
         assert len(cart) <= 16, 'only an add that was repeated after the kill can outlive its remove'
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -18,11 +18,10 @@ from django.http import HttpResponse
 from django.test import Client as Browser, override_settings
 from django.urls import path
 
-from clients.test_manual import snippet
-from clients.test_python_client import shoal
-from clients.test_python_registers import HOUR_MS, expires_in, first_owner, kill_and_restart, working
 from harness.client_rules import fails
-from harness.cluster import run, wait_until
+from harness.cluster import wait_until
+from harness.manual import snippet
+from harness.python_client import HOUR_MS, expires_in, first_owner, kill_and_restart, shoal, working
 
 settings.configure(SECRET_KEY='for tests', ROOT_URLCONF=__name__, ALLOWED_HOSTS=['testserver'], USE_TZ=True,
                    MIDDLEWARE=['django.contrib.sessions.middleware.SessionMiddleware'],
@@ -240,7 +239,3 @@ def test_logouts_are_final_and_counts_exact_while_a_node_is_killed(cluster):
         assert set(visits) <= {200, 400}  # Django refuses a request whose session has ended meanwhile
         assert cache.get('visits') == len(visits) and sorted(winners) == list(range(len(winners)))
         assert not any(ask('look', cookie).content for cookie in ended)
-
-
-if __name__ == '__main__':
-    run(globals())

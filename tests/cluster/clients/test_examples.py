@@ -24,9 +24,9 @@ import re
 import shlex
 import subprocess
 
-from clients.test_manual import CONTENTS, ROOT, links, read, snippet
 from harness.checkout import make_checkout
-from harness.cluster import SLOW_S, free_block, run, wait_until
+from harness.cluster import SLOW_S, free_block, wait_until
+from harness.manual import CONTENTS, ROOT, links, read, snippet
 
 PORT = free_block(207)
 CLIENT = ROOT / 'proto/client'
@@ -147,7 +147,7 @@ def test_the_examples_work_in_reading_order_on_one_cluster(cluster):
         assert counts[page], f'no example of {page} was run'
 
 
-def test_wrong_output_is_noticed(_):
+def test_wrong_output_is_noticed():
     assert matches_exactly('map of ...\n...\nend\n', 'map of 2\n  a\n  b\nend\n')
     assert not matches_exactly('2\n', '3\n') and not matches_exactly('', 'a warning\n')
     assert matches_loosely('node2   b  dead  181 us\n...\n', 'first\n  node5 c dead 1.2 ms\n')
@@ -186,7 +186,3 @@ def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
         other.kill()
     cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
     reader.program('alone.py', cart.replace("('baskets',", "('baskets', w=1, pw=0, r=1,"))
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -6,8 +6,9 @@ import shlex
 import subprocess
 
 import msgpack
+import pytest
 
-from harness.cluster import SLOW_S, Skipped, environment, refused, run, shoald, slow, wait_until
+from harness.cluster import SLOW_S, Skipped, environment, refused, shoald, wait_until
 
 ROOT = pathlib.Path(__file__).parents[3]
 
@@ -33,7 +34,7 @@ def test_the_lua_client_merges_siblings(cluster):
     assert said == 'bread milk tea', said
 
 
-@slow
+@pytest.mark.slow
 def test_the_go_client_keeps_its_connection_after_an_error(cluster):
     cluster.start('a')
     compile_less = (f'GOCACHE={shlex.quote(str(ROOT.resolve()))}/build/go-cache '
@@ -91,7 +92,3 @@ def test_string_errors_apply_to_one_connection_from_its_hello_on(cluster):
     with full.connect() as surplus:
         error = error_of(surplus, 'hello', {'string_errors': True})
         assert re.fullmatch(r'overloaded: .* \[may_apply=false retry_after_ms=\d+]', error), error
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,6 +3,8 @@
 examples and the C of the manual, against three nodes and against servers that mean harm.
 
 CC, SANITIZE and BUILD say which compiler, which sanitizers, and which build directory."""
+import atexit
+import functools
 import os
 import pathlib
 import re
@@ -14,23 +16,14 @@ import subprocess
 import tempfile
 import threading
 
+from harness.c_programs import CC, FLAGS, SANITIZE, run_program
 from harness.certificates import Authority, use_tls
-from harness.cluster import SLOW_S, environment, free_port, run, wait_until
+from harness.cluster import SLOW_S, environment, free_port, wait_until
 
 HERE = pathlib.Path(__file__).parent
 ROOT = HERE.parents[2]
 CLIENT = ROOT / 'proto' / 'client'
-CC = shlex.split(os.environ.get('CC', 'cc'))
-SANITIZE = os.environ.get('SANITIZE', 'none')
-FLAGS = [] if SANITIZE == 'none' else [f'-fsanitize={SANITIZE}']
 STRICT = ['-Wall', '-Wextra', '-pedantic', '-Wshadow', '-Werror']
-
-
-def execute(*command, variables=None, stdin='', code=0):
-    result = subprocess.run([*map(str, command)], input=stdin, text=True, capture_output=True,
-                            timeout=SLOW_S, env={**environment(), **(variables or {})})
-    assert code is None or result.returncode == code, result
-    return result
 
 
 class Installed:
@@ -39,8 +32,8 @@ class Installed:
     def __init__(self):
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix='shoal-installed-'))
         destination = self.directory / 'root'
-        execute('meson', 'install', '-C', os.environ['BUILD'], '--no-rebuild', '--quiet',
-                '--destdir', destination)
+        run_program('meson', 'install', '-C', os.environ['BUILD'], '--no-rebuild', '--quiet',
+                    '--destdir', destination)
         self.pc = next(destination.rglob('pkgconfig/shoal.pc'))
         self.libraries = self.pc.parent.parent
         self.header = next(destination.rglob('shoal.h'))
@@ -49,12 +42,12 @@ class Installed:
                         'PKG_CONFIG_SYSROOT_DIR': str(destination)}
 
     def flags(self, *options):
-        return shlex.split(execute('pkg-config', *options, 'shoal', variables=self.sysroot).stdout)
+        return shlex.split(run_program('pkg-config', *options, 'shoal', variables=self.sysroot).stdout)
 
     def compile(self, source, *flags, libraries=None):
         program = self.directory / f'{source.stem}-{len(os.listdir(self.directory))}'
-        execute(*CC, *FLAGS, '-g', *flags, *self.flags('--cflags'), source, '-o', program,
-                *(libraries or self.flags('--libs')))
+        run_program(*CC, *FLAGS, '-g', *flags, *self.flags('--cflags'), source, '-o', program,
+                    *(libraries or self.flags('--libs')))
         return program
 
     def static(self):
@@ -63,17 +56,15 @@ class Installed:
         return [str(self.libraries / 'libshoal.a') if flag == '-lshoal' else flag for flag in found]
 
     def run(self, program, *arguments, variables=None, **rest):
-        return execute(program, *arguments, **rest,
-                       variables={'LD_LIBRARY_PATH': str(self.libraries), **(variables or {})})
+        return run_program(program, *arguments, **rest,
+                           variables={'LD_LIBRARY_PATH': str(self.libraries), **(variables or {})})
 
 
-_installed = []
-
-
+@functools.cache
 def installed():
-    if not _installed:
-        _installed.append(Installed())
-    return _installed[0]
+    library = Installed()
+    atexit.register(shutil.rmtree, library.directory, ignore_errors=True)
+    return library
 
 
 def declared():
@@ -85,34 +76,34 @@ def declared():
 
 
 def symbols(*command):
-    return {line.split()[-1] for line in execute('nm', *command).stdout.splitlines()
+    return {line.split()[-1] for line in run_program('nm', *command).stdout.splitlines()
             if len(line.split()) == 3}
 
 
-def test_the_api_is_exported_and_nothing_else(_):
+def test_the_api_is_exported_and_nothing_else():
     library = installed().libraries / 'libshoal.so'
     assert symbols('-D', '--defined-only', library) == declared()
     assert symbols('-g', '--defined-only', installed().libraries / 'libshoal.a') == declared()
-    dynamic = execute('readelf', '-d', library).stdout
+    dynamic = run_program('readelf', '-d', library).stdout
     assert re.search(r'SONAME.*\[libshoal\.so\.\d+\.\d+\]', dynamic), dynamic
 
 
-def test_the_library_has_no_state_of_its_own(_):
-    listed = execute('nm', '-f', 'sysv', installed().libraries / 'libshoal.a').stdout
+def test_the_library_has_no_state_of_its_own():
+    listed = run_program('nm', '-f', 'sysv', installed().libraries / 'libshoal.a').stdout
     rows = [[cell.strip() for cell in line.split('|')] for line in listed.splitlines()]
     found = [row[0] for row in rows if len(row) == 7 and not row[0].startswith('__unnamed_') and
              re.match(r'\.t?(data|bss)(?!\.rel\.ro)|\*COM\*', row[6])]
     assert len(rows) > 100 and not found, found  # what a sanitizer remembers has no name
 
 
-def test_what_is_installed_is_complete(_):
+def test_what_is_installed_is_complete():
     assert {'shoal', 'shoald'} <= set(installed().programs), installed().programs
-    version = execute('pkg-config', '--modversion', 'shoal', variables=installed().sysroot).stdout
+    version = run_program('pkg-config', '--modversion', 'shoal', variables=installed().sysroot).stdout
     assert re.fullmatch(r'\d+\.\d+\.\d+\n', version), version
     assert not re.search(r'#\s*include\s*"', installed().header.read_text())
 
 
-def test_the_header_is_c99_and_cxx(_):
+def test_the_header_is_c99_and_cxx():
     source = installed().directory / 'header.c'
     source.write_text('#include <shoal.h>\n#include <shoal_register.h>\n#include <shoal_types.h>\n'
                       '#include <shoal_batch.h>\n'
@@ -122,8 +113,8 @@ def test_the_header_is_c99_and_cxx(_):
     installed().run(installed().compile(source, '-std=c99', *STRICT, '-Wstrict-prototypes'))
     cxx = shutil.which('clang++') or shutil.which('g++')
     for standard in ('c++11', 'c++20'):
-        execute(cxx, f'-std={standard}', *STRICT, '-fsyntax-only', '-x', 'c++', source,
-                *installed().flags('--cflags'))
+        run_program(cxx, f'-std={standard}', *STRICT, '-fsyntax-only', '-x', 'c++', source,
+                    *installed().flags('--cflags'))
 
 
 def user(part, node, libraries=None, **rest):
@@ -136,7 +127,7 @@ def user(part, node, libraries=None, **rest):
     return result
 
 
-def test_mistakes_are_answered_with_errors(_):
+def test_mistakes_are_answered_with_errors():
     user('arguments', '127.0.0.1:7401')
 
 
@@ -298,7 +289,7 @@ class Hostile:
 GREETED = b'\x94\x01\xce\x80\x00\x00\x01\xc0\x80'  # an answer to hello, an empty map
 
 
-def test_hostile_servers_get_no_further_than_an_error(_):
+def test_hostile_servers_get_no_further_than_an_error():
     program = blocking()
     hostile = [Hostile(words) for words in (
         [],  # silence
@@ -339,11 +330,3 @@ def test_a_broken_pipe_is_no_signal(cluster):
             assert it.returncode == 1 and errors == '1 stored, 50 failed\n', (it.returncode, errors)
         finally:
             it.kill()
-
-
-if __name__ == '__main__':
-    try:
-        run(globals())
-    finally:
-        for made in _installed:
-            shutil.rmtree(made.directory, ignore_errors=True)

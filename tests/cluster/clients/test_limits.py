@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Limits of sizes, siblings and memory: what passes them is refused, and told so."""
-from harness.cluster import Refused, patiently, refused, run, wait_until, wait_whole
+import pytest
+
+from harness.cluster import Refused, patiently, refused, wait_until, wait_whole
+
+pytestmark = pytest.mark.quick
 
 BUCKET = 'limits'
 KIB = 1024
@@ -90,7 +94,3 @@ def test_a_node_that_may_keep_nothing_stands_in_for_nobody(cluster):
         patiently(nodes[0].call, 'put', BUCKET, f'k{number}', b'v')
     assert [node.status()['hints_pending'] for node in nodes[:3]] == [0, 0, 0]
     wait_until('a fallback logs its refusal', lambda: any('hints-refused' in node.log() for node in nodes))
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -7,59 +7,22 @@ import os
 import subprocess
 import time
 
-from clients.test_auth import start as start_with_tokens
-from clients.test_tool_output import on_terminal, redirected
-from harness.cluster import SHOAL, SLOW_S, environment, refused, run, shoal, wait_until, wait_whole
-from harness.proxy import WITHHOLD, Proxy
-from operations.test_loops import prepared
+import pytest
 
-HOUR_MS = 3600 * 1000
+from harness.cluster import SHOAL, SLOW_S, environment, refused, wait_until, wait_whole
+from harness.exports import HOUR_MS, contents, export_of, fill, imported, pages, tool
+from harness.loops import add_with_loops
+from harness.proxy import WITHHOLD, Proxy
+from harness.terminal import on_terminal, redirected
+from harness.tokens import start_with_tokens
+
+pytestmark = pytest.mark.quick
+
 MIB = 1 << 20
 
 
-def tool(node, *arguments, code=0, **options):
-    done = shoal('--node', node.address, *arguments, **options)
-    assert done.returncode == code, done.stderr
-    return done
-
-
-def imported(node, text, *flags, code=0):
-    """The counts that are not 0."""
-    report = json.loads(tool(node, 'import', '-', '--json', *flags, stdin=text, code=code).stdout)
-    return {name: count for name, count in report.items() if count and name != 'complete'}
-
-
-def export_of(*keys):
-    """A file without checksums, for the bucket b."""
-    lines = [{'bucket': 'b', 'key': key, 'values': values} for key, *values in keys]
-    return ''.join(json.dumps(line) + '\n' for line in [{'shoal_export': 1}, *lines, {'end': True}])
-
-
-def pages(nodes, bucket, **options):
-    """Each from another node."""
-    for node in itertools.cycle(nodes):
-        page = node.call('list', bucket, options)
-        yield page['entries']
-        options['cursor'] = page['cursor']
-        if not page['cursor']:
-            return
-
-
-def contents(nodes):
-    """Sorted (bucket, key, value, lww, expires_ms)."""
-    return sorted((entry['bucket'], entry['key'], each['value'], 'lww' in each, each.get('expires_ms', 0))
-                  for page in pages(nodes, None, return_body=True)
-                  for entry in page for each in entry['values'])
-
-
-def fill(node, count, size=1):
-    keys = [f'k{i}' for i in range(count)]
-    assert imported(node, export_of(*((key, {'value': 'v' * size}) for key in keys))) == {'stored': count}
-    return sorted(keys)
-
-
 def test_export_import_into_another_size_and_list_agree(cluster):
-    source = prepared(cluster, [1, 2, 3, 2])
+    source = add_with_loops(cluster, [1, 2, 3, 2])
     for node in source:
         node.settings['partitions'] = 32
         node.start()
@@ -248,7 +211,3 @@ def test_a_mangled_file_stores_nothing_and_a_resaved_one_all(cluster):
         path.write_bytes(content)
         tool(node, 'import', path)
         assert contents([node]) == before and node.call('drop', 'b')['dropped'] == 2
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,16 +3,17 @@
 test_examples.py runs its examples."""
 import functools
 import os
-import pathlib
 import posixpath
 import re
 
-from harness.cluster import run
+import pytest
 
-ROOT = pathlib.Path(__file__).parents[3]
+from harness.manual import ROOT, links, prose, read
+
+pytestmark = pytest.mark.quick
+
 FOLDERS = 'deploy', 'gossip', 'node', 'proto', 'repair', 'ring', 'tests'
 REFERENCES = 'deploy/manual/reference/client-protocol.md', 'deploy/manual/reference/node-protocol.md'
-CONTENTS = 'deploy/manual/README.md'
 
 
 @functools.cache
@@ -30,18 +31,6 @@ def pages():
     return sorted(name for name in tree() if name.endswith('.md'))
 
 
-def read(name):
-    return (ROOT / name).read_text()
-
-
-def prose(page):
-    return re.sub(r'```.*?```', '', read(page), flags=re.S)
-
-
-def snippet(page, language, heading=''):
-    return re.search(rf'{heading}\n.*?```{language}\n(.*?)```', read(page), re.S)[1]
-
-
 def anchor_of(heading):
     return re.sub(r'[^\w -]', '', heading.lower()).replace(' ', '-')
 
@@ -50,19 +39,13 @@ def has_anchor(page, anchor):
     return anchor in map(anchor_of, re.findall(r'^#+ (.*)', prose(page), re.M))
 
 
-def links(page):
-    """The relative ones, as (path from the root, anchor)."""
-    for path, anchor in re.findall(r'\]\((?!\w+:)([^)#]*)#?([^)]*)\)', prose(page)):
-        yield posixpath.normpath(posixpath.join(posixpath.dirname(page), path)) if path else page, anchor
-
-
-def test_every_link_leads_somewhere(_):
+def test_every_link_leads_somewhere():
     broken = [f'{page}: {path}#{anchor}' for page in pages() for path, anchor in links(page)
               if path not in tree() or anchor and not has_anchor(path, anchor)]
     assert not broken, '\n'.join(broken)
 
 
-def test_every_page_can_be_reached_from_the_readme(_):
+def test_every_page_can_be_reached_from_the_readme():
     missing, reached = set(pages()) - {'README.md'}, ['README.md']
     while reached:
         found = missing & {path for path, _ in links(reached.pop())}
@@ -71,7 +54,7 @@ def test_every_page_can_be_reached_from_the_readme(_):
     assert not missing, missing
 
 
-def test_the_protocol_pages_are_complete(_):
+def test_the_protocol_pages_are_complete():
     def rows(table, pattern):
         found = re.findall(pattern, read(f'proto/wire/{table}'), re.M)
         assert len(found) > 20, table
@@ -110,7 +93,7 @@ def explanations():
                 yield name, '\n'.join(re.findall(pattern, text, re.S | re.M))
 
 
-def test_the_files_and_sections_that_pages_and_comments_name_exist(_):
+def test_the_files_and_sections_that_pages_and_comments_name_exist():
     endings = {}  # a file may be named by the end of its path, and a module without `.c`
     for path in tree() | MADE:
         parts = path.split('/')
@@ -136,7 +119,7 @@ def texts_for_users():
             yield name, re.sub(r'"\s*\\?\n\s*"', '', text)  # C continues a string on the next line
 
 
-def test_the_pages_that_messages_and_alerts_name_exist(_):
+def test_the_pages_that_messages_and_alerts_name_exist():
     named = {(source, name, anchor) for source, text in texts_for_users()
              for name, anchor in re.findall(PAGE_NAME, text)
              if not source.endswith('.links')}  # these make further names, for the Debian packages
@@ -148,7 +131,3 @@ def test_the_pages_that_messages_and_alerts_name_exist(_):
         if not any(not anchor or has_anchor(page, anchor) for page in found):
             unknown.append(f'{source}: {name}#{anchor}')
     assert not unknown, '\n'.join(unknown)
-
-
-if __name__ == '__main__':
-    run(globals())

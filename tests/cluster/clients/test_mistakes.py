@@ -11,8 +11,8 @@ import subprocess
 import threading
 import urllib.request
 
-from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, shoal, wait_until
-from operations.test_reload import reload
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, shoal, wait_until
+from harness.reloading import reload
 
 PROGRAM = pathlib.Path(os.environ['BUILD']) / 'tests/cluster/libshoal_mistakes'
 
@@ -143,7 +143,3 @@ def test_a_lock_without_its_key_draws_a_warning(cluster):
     _, tool = one_node(cluster)
     assert 'no key stands before --' in tool('lock', 'b', '--', 'env', 'true').stderr
     assert not tool('lock', 'b', 'k', '--', 'true').stderr + tool('lock', 'b', '--', '-k', 'true').stderr
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -1,110 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Node.js client, against real nodes. It is copied to the directory BUILD, where npm installs
 its dependencies."""
-import fcntl
-import json
-import os
-import pathlib
-import queue
-import re
 import shutil
-import subprocess
-import threading
-import types
 
-from clients.test_auth import start as start_with_tokens
-from clients.test_manual import snippet
-from harness.client_rules import CLIENTS, LICENCE, behind_proxies, examples, execute, publish, rules_for
-from harness.cluster import SLOW_S, run, slow, wait_until
-from harness.proxy import spawn
+import pytest
 
-PACKAGE = pathlib.Path(os.environ['BUILD']) / 'node-client'
-NPM = 'npm', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'
+from harness.client_rules import CLIENTS, LICENCE, behind_proxies, examples, execute, publish
+from harness.cluster import wait_until
+from harness.manual import snippet
+from harness.node_client import NPM, PACKAGE, NodeClient, install_tools
+from harness.tokens import start_with_tokens
 
 
-def install_tools():
-    """Several test programs may call this at once."""
-    PACKAGE.mkdir(exist_ok=True)
-    lock, installed = CLIENTS / 'node/package-lock.json', PACKAGE / 'node_modules/installed.json'
-    with open(PACKAGE / 'installing', 'w') as turn:
-        fcntl.flock(turn, fcntl.LOCK_EX)
-        if not installed.exists() or installed.read_bytes() != lock.read_bytes():
-            for file in lock, lock.with_name('package.json'):
-                shutil.copy(file, PACKAGE)
-            execute(PACKAGE, *NPM, 'ci')
-            shutil.copy(lock, installed)
-
-
-def prepare():
+@pytest.fixture(scope='module', autouse=True)
+def copied_package():
     install_tools()
     shutil.rmtree(PACKAGE / 'lib', ignore_errors=True)
     shutil.copytree(CLIENTS / 'node', PACKAGE, dirs_exist_ok=True,
                     ignore=shutil.ignore_patterns('node_modules'))
-
-
-def camel(name):
-    return re.sub('_(.)', lambda m: m[1].upper(), name)
-
-
-def camel_case(options):
-    return {camel(name): value for name, value in options.items()}
-
-
-class Client:
-    """The Node.js client in a process of its own, with the interface of the Python client."""
-    script = pathlib.Path(__file__).with_name('node_client.mjs')
-
-    def __init__(self, nodes, **options):
-        self.process = subprocess.Popen(
-            ['node', self.script, json.dumps([nodes, camel_case(options)])],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.inboxes = {}  # by thread
-        self.registers = types.SimpleNamespace(
-            **{name: getattr(self, f'registers.{name}')
-               for name in ('get', 'put', 'add', 'get_many', 'put_many', 'delete_many')})
-        spawn(self._receive)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.stdin.close()
-        try:
-            assert self.process.wait(SLOW_S) == 0  # an idle client lets its process end
-        finally:
-            self.process.kill()
-
-    def __getattr__(self, method):
-        return lambda *arguments, **options: self._call(camel(method), *arguments, camel_case(options))
-
-    def list(self, bucket, **options):
-        step = self._call('list', bucket, camel_case(options))
-        while not step.done:
-            yield types.SimpleNamespace(**step.value)
-            step = self._call('next')
-
-    def _receive(self):
-        for line in self.process.stdout:
-            thread, *message = json.loads(
-                line, object_hook=lambda it: bytes.fromhex(it['hex']) if 'hex' in it else it)
-            self.inboxes[thread].put(message)
-
-    def _send(self, *message):
-        line = json.dumps([threading.get_native_id(), *message],
-                          default=lambda it: None if callable(it) else {'hex': it.hex()})
-        self.process.stdin.write(f'{line}\n'.encode())
-        self.process.stdin.flush()
-
-    def _call(self, method, *arguments):
-        inbox = self.inboxes[threading.get_native_id()] = queue.Queue()
-        self._send(method, *arguments)
-        while True:
-            kind, content = inbox.get(timeout=2 * SLOW_S)
-            if kind == 'done':
-                return types.SimpleNamespace(**content) if isinstance(content, dict) else content
-            if kind == 'failed':
-                raise type(content['name'], (Exception,), content)(content['message'])
-            self._send('merged', arguments[2](content))
 
 
 REQUIRE = """
@@ -113,7 +26,7 @@ Promise.resolve(process.features.require_module ? require('shoal-client') : impo
 """
 
 
-@slow
+@pytest.mark.slow
 def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
     programs = examples(PACKAGE, node)
@@ -138,8 +51,8 @@ def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     execute(PACKAGE, *NPM, 'run', 'check')
 
 
-@slow
-def test_the_dashboard_passes_the_same_linters(_):
+@pytest.mark.slow
+def test_the_dashboard_passes_the_same_linters():
     source = CLIENTS.parents[1] / 'node/io/admin/dashboard'
     (PACKAGE / 'dashboard.js').write_text(''.join(path.read_text() for path in sorted(source.glob('*.js'))))
     execute(PACKAGE, 'node_modules/.bin/eslint', 'dashboard.js')
@@ -259,7 +172,7 @@ schedule.add({ submitted: time, deadline: time + 100, expire: () => process.exit
 """
 
 
-def test_values_are_encoded_as_a_library_does_it(_):
+def test_values_are_encoded_as_a_library_does_it():
     execute(PACKAGE, 'node', '--input-type=module', '-e', CODEC)
 
 
@@ -269,7 +182,7 @@ def test_urls_variables_hooks_and_buckets(cluster):
             cluster.directory / 'token')
 
 
-def test_under_overload_the_newest_request_goes_first_and_queued_ones_expire(_):
+def test_under_overload_the_newest_request_goes_first_and_queued_ones_expire():
     execute(PACKAGE, 'node', '--input-type=module', '-e', OVERLOAD)
 
 
@@ -285,7 +198,7 @@ def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
         db.gets('b', 'k', **options)
         return bool(proxies[3].heard('get'))
 
-    with Client(proxies[0].address, timeout_ms=30000) as db:
+    with NodeClient(proxies[0].address, timeout_ms=30000) as db:
         db.put('b', 'k', 'small', w='all')
         wait_until('any node is asked', asks_the_other_node)
         wait_until('r=1 goes to owners', lambda: not asks_the_other_node(r=1))
@@ -293,10 +206,5 @@ def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
         wait_until('large values come from owners', lambda: not asks_the_other_node())
 
 
-def test_messages_are_found_wherever_the_stream_is_cut(_):
+def test_messages_are_found_wherever_the_stream_is_cut():
     execute(PACKAGE, 'node', '--input-type=module', '-e', FRAMES)
-
-
-if __name__ == '__main__':
-    prepare()
-    run({**globals(), **rules_for(Client)})

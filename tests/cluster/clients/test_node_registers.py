@@ -6,11 +6,18 @@ import pathlib
 import shutil
 import subprocess
 
-from clients.test_node_client import PACKAGE, install_tools
+import pytest
+
 from harness.client_rules import behind_proxies, execute
-from harness.cluster import SLOW_S, run, wait_until
+from harness.cluster import SLOW_S, wait_until
+from harness.node_client import PACKAGE, install_tools
 from harness.proxy import WITHHOLD
-from operations.test_reload import reload
+from harness.reloading import reload
+
+
+@pytest.fixture(scope='module', autouse=True)
+def installed_tools():
+    install_tools()
 
 
 def play(script, scenario, addresses, **facts):
@@ -88,8 +95,3 @@ def test_writers_and_contenders_for_a_lock_outlast_the_first_owner(cluster):
 
 def test_a_logout_from_express_is_final_also_with_a_node_killed(cluster):
     play_with_a_kill(cluster, 'node_express.mjs', 'all')
-
-
-if __name__ == '__main__':
-    install_tools()
-    run(globals())

@@ -4,7 +4,11 @@ import pathlib
 import re
 import struct
 
-from harness.cluster import refused, run, wait_until
+import pytest
+
+from harness.cluster import refused, wait_until
+
+pytestmark = pytest.mark.quick
 
 DOCUMENT = pathlib.Path(__file__).parents[3] / 'deploy/manual/reference/client-protocol.md'
 
@@ -144,7 +148,3 @@ def test_the_documented_routing_finds_the_owners_of_a_key(cluster):
         assert (told['position'], told['partition']) == (position, partition), told
         mine = [layout['members'][at]['id'] for at in owners[partition * count:][:count]]
         assert sorted(mine) == sorted(owner['id'] for owner in told['owners']), (mine, told)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -2,7 +2,6 @@
 """The Python client, against real nodes."""
 import asyncio
 import collections
-import importlib
 import json
 import logging
 import multiprocessing
@@ -17,14 +16,16 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from unittest import mock
 
-from clients.test_auth import start as start_with_tokens
-from harness.client_rules import (CLIENTS, LICENCE, adding, behind_proxies, examples, execute, fails, publish,
-                                  rules_for)
-from harness.cluster import SLOW_S, free_port, run, shoal as tool, slow, wait_until
+import pytest
+
+from harness.client_rules import CLIENTS, LICENCE, adding, behind_proxies, examples, execute, fails, publish
+from harness.cluster import SLOW_S, free_port, shoal as tool, wait_until
+from harness.python_client import shoal
+from harness.tokens import start_with_tokens
+
+pytestmark = pytest.mark.quick
 
 PACKAGE = CLIENTS / 'python'
-sys.path.insert(0, str(PACKAGE))
-shoal = importlib.import_module('shoal')
 PRECISE_TYPES = """
 from typing import assert_type
 import shoal
@@ -37,7 +38,7 @@ elif seen.type == 'set':
 """
 
 
-@slow
+@pytest.mark.slow
 def test_it_installs_from_git_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
     here = cluster.directory
@@ -107,7 +108,7 @@ def test_a_closed_or_dropped_client_leaves_no_thread_waiting(cluster):
     wait_until('the threads end', lambda: all(t.name != 'shoal' for t in threading.enumerate()))
 
 
-def test_under_overload_the_newest_request_goes_first(_):
+def test_under_overload_the_newest_request_goes_first():
     def request(submitted, done=False):
         return types.SimpleNamespace(submitted=submitted, deadline=submitted + 10, done=done)
 
@@ -115,7 +116,7 @@ def test_under_overload_the_newest_request_goes_first(_):
     assert [shoal._engine.next_in_line(queue, now).submitted for now in (5, 8, 8, 8)] == [1, 4, 3, 2]
 
 
-def test_the_hash_is_that_of_the_protocol(_):
+def test_the_hash_is_that_of_the_protocol():
     layout = shoal._layout.Layout({
         'version': 1, 'digest': 1, 'seed': bytes(range(16)), 'partitions': 1024, 'owner_count': 1,
         'members': [{'address': 'others:1'}, {'address': 'owner:1'}],
@@ -225,7 +226,3 @@ def test_a_bucket_has_defaults_and_a_codec(cluster):
         fails('TypeError', 'tll', db.bucket, 'carts', tll=1)
         fails('BadRequest', '`w`', db.bucket('carts', w=2).put, 'k', 'v')
     asyncio.run(with_asyncio())
-
-
-if __name__ == '__main__':
-    run({**globals(), **rules_for(shoal.Client)})

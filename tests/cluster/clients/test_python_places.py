@@ -1,34 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Python client in the places from which programs call it: threads, gevent, forks, signal
 handlers, destructors, the end of the interpreter, and one event loop after another."""
-import sys
-import textwrap
-
-from harness.client_rules import CLIENTS, execute
-from harness.cluster import run
-
-HEAD = """
-import asyncio, atexit, gc, os, pickle, select, signal, socket, sys, threading, time
-import shoal
-signal.alarm(60)
-db = shoal.Client(sys.argv[1], timeout_ms=30000)
-
-def work(key, db=db):
-    db.put('b', key, key, overwrite=True)
-    assert db.get('b', key).values == [key.encode()]
-
-def descriptors():
-    return len(os.listdir('/proc/self/fd'))
-"""
-GEVENT = 'import gevent, gevent.monkey; gevent.monkey.patch_all()'
-
-
-def says(node, expected, program, first=''):
-    """Any warning, such as for a socket that was not closed, is part of what the program says."""
-    text = first + HEAD + textwrap.dedent(program)
-    said = execute(node.directory, sys.executable, '-B', '-W', 'always::ResourceWarning', '-c', text,
-                   f'localhost:{node.client_port}', PYTHONPATH=str(CLIENTS / 'python'))
-    assert said == expected, said
+from harness.python_client import GEVENT, says
 
 
 def test_threads_share_a_bounded_pool_and_it_starts_none(cluster):
@@ -197,7 +170,3 @@ def test_requests_in_the_queue_end_with_their_own_timeout(cluster):
             thread.join()
         assert codes == {'closed'}
     """)
-
-
-if __name__ == '__main__':
-    run(globals())

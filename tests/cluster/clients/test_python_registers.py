@@ -15,31 +15,11 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from unittest import mock
 
-from clients.test_python_client import shoal
-from clients.test_python_places import GEVENT, says
 from harness.client_rules import behind_proxies, fails
-from harness.cluster import SLOW_S, run, wait_until, wait_whole
+from harness.cluster import SLOW_S, wait_until, wait_whole
 from harness.proxy import WITHHOLD
-
-PATIENT = {'timeout_ms': 30000}
-HOUR_MS = 3600 * 1000
-
-
-class Awaiting:
-    """Gives an object of the asyncio client the methods of the blocking one."""
-
-    def __init__(self, runner, target):
-        self.runner, self.target = runner, target
-
-    def __getattr__(self, name):
-        async def call(*arguments, **options):
-            result = getattr(self.target, name)(*arguments, **options)
-            return [each async for each in result] if name == 'list' else await result
-        return lambda *arguments, **options: self.runner.run(call(*arguments, **options))
-
-
-def expires_in(register, ms):
-    return abs(register.expires_ms - time.time() * 1000 - ms) < 1000 * SLOW_S
+from harness.python_client import (GEVENT, HOUR_MS, PATIENT, Awaiting, expires_in, first_owner,
+                                   kill_and_restart, says, shoal, working)
 
 
 def check_calls(registers, b):
@@ -223,49 +203,6 @@ def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(clus
         proxy.requests.clear()
     assert asyncio.run(crowd()) == list(range(1, 3001))
     assert len({each[8:] for each in ids()}) <= 65
-
-
-@contextlib.contextmanager
-def working(jobs, stop=None):
-    """Calls each job with 0, 1, 2 ... in a thread of its own; a job may be named several times.
-    Yields a function that waits until each job has had so many more rounds. Sets `stop` at the end."""
-    stop, rounds = stop or threading.Event(), [0] * len(jobs)
-
-    def work(index):
-        while not stop.is_set():
-            jobs[index](rounds[index])
-            rounds[index] += 1
-
-    def total(job):
-        return sum(done for done, each in zip(rounds, jobs) if each == job)
-
-    def go_on(more=8):
-        goals = {job: total(job) + more for job in jobs}
-        wait_until('all jobs go on', lambda: any(each.done() for each in workers)
-                   or all(total(job) >= goal for job, goal in goals.items()))
-
-    with ThreadPoolExecutor(len(jobs)) as pool:
-        workers = [pool.submit(work, index) for index in range(len(jobs))]
-        try:
-            yield go_on
-        finally:
-            stop.set()
-    for worker in workers:
-        worker.result()
-
-
-def kill_and_restart(node, nodes, go_on):
-    go_on()
-    node.kill()
-    go_on()
-    node.start()
-    wait_whole(nodes)
-    go_on()
-
-
-def first_owner(nodes, bucket, key):
-    name = nodes[0].call('locate', bucket, key, {'registers': True})['owners'][0]['name']
-    return next(node for node in nodes if node.name == name)
 
 
 class Jobs:
@@ -569,7 +506,3 @@ def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
         gc.set_threshold(0)  # a collection now could put a socket's destructor before that of its owner
         kept = asyncio.run(shoal.AsyncClient(sys.argv[1]).lock('b', 'never released').acquire())
     """)
-
-
-if __name__ == '__main__':
-    run(globals())

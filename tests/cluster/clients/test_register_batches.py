@@ -6,15 +6,15 @@ import os
 import time
 import warnings
 
-from clients import test_auth, test_node_client
-from clients.test_batches import KEYS, MIB, PATIENT, codes, fields, forget, heard, results
-from clients.test_python_client import shoal as python
-from clients.test_python_registers import Awaiting
+from harness.admin import metrics
+from harness.batches import KEYS, MIB, PATIENT, codes, fields, forget, heard, results
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import free_port, refused, run, shoal, wait_until
+from harness.cluster import free_port, refused, shoal, wait_until
+from harness.loops import start_with_loops
+from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD
-from operations.test_admin import metrics
-from operations.test_loops import started
+from harness.python_client import Awaiting, shoal as python
+from harness.tokens import needs, start_with_tokens
 
 NODE_ONLY = """
 import assert from 'node:assert';
@@ -59,7 +59,7 @@ def check_conditions(one, other):
 
 
 def test_each_register_has_its_own_condition_and_result(cluster):
-    nodes = started(cluster, [2, 1, 1, 2])
+    nodes = start_with_loops(cluster, [2, 1, 1, 2])
     with nodes[0].connect() as one, nodes[1].connect() as other:
         wait_until('all owners vote',
                    lambda: set(codes(results(one, 'register_get_many', 'b', KEYS, PATIENT))) == {'ok'})
@@ -93,13 +93,13 @@ def test_a_repeated_register_waits_for_its_earlier_write(cluster):
 
 
 def test_tokens_hold_for_batches_of_registers(cluster):
-    (node,), tokens = test_auth.start(cluster, 'a')
+    (node,), tokens = start_with_tokens(cluster, 'a')
     with tokens.connect(node, 'reader') as reader, tokens.connect(node, 'app') as app:
         assert len(results(reader, 'register_get_many', 'b', ['k'])) == 1
-        error = test_auth.needs('write', reader.call, 'register_put_many', 'b', [['k', 'v']])
+        error = needs('write', reader.call, 'register_put_many', 'b', [['k', 'v']])
         assert error.details['may_apply'] is False
-        test_auth.needs('write', reader.call, 'register_delete_many', 'b', ['k'])
-        test_auth.needs('bucket', app.call, 'register_get_many', 'b', ['k'])
+        needs('write', reader.call, 'register_delete_many', 'b', ['k'])
+        needs('bucket', app.call, 'register_get_many', 'b', ['k'])
 
 
 def values(seen):
@@ -219,7 +219,7 @@ def test_python_splits_and_repeats_batches_of_registers(cluster):
 
 def test_node_js_splits_and_repeats_batches_of_registers(cluster):
     proxies = behind_proxies(cluster)
-    check_library(lambda nodes: test_node_client.Client(nodes, **PATIENT), 'node', proxies)
+    check_library(lambda nodes: NodeClient(nodes, **PATIENT), 'node', proxies)
     execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_ONLY, proxies[0].address)
 
 
@@ -252,7 +252,3 @@ def test_libshoal_and_the_tool_use_batches_of_registers(cluster):
     proxy.unlisted = 'register_get_many', 'register_put_many', 'register_delete_many'
     forget([proxy])
     assert tool('get-many', 'b', 'k1', '--registers') == 'k1\tk1\n' and not proxy.heard('register_get_many')
-
-
-if __name__ == '__main__':
-    run(globals())

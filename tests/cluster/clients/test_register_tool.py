@@ -11,7 +11,7 @@ import signal
 import subprocess
 import time
 
-from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, shoal, wait_until
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, shoal, wait_until
 
 TTL_MS = 1500
 # Prints the ids of itself, of a child, and of an orphan in another session. All ignore SIGTERM.
@@ -192,7 +192,3 @@ def test_counts_and_locks_are_exact_while_nodes_fail(cluster):
     assert report['puts']['requests'] > 1 and report['puts']['requests'] + report['conflicts'] == 500, report
     report = json.loads(tool(*'bench --mode register-get --keys 6 --requests 50 --json'.split()).stdout)
     assert (report['gets']['requests'], report['not_found']) == (50, 0), report
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,10 +3,14 @@
 import os
 import time
 
+import pytest
+
 from harness import register_history
-from harness.cluster import refused, run, wait_until, wait_whole
+from harness.cluster import refused, wait_until, wait_whole
+from harness.loops import add_with_loops
 from harness.register_history import Operation
-from operations import test_loops
+
+pytestmark = pytest.mark.quick
 
 
 def new_id(unix_ms=None):
@@ -84,7 +88,7 @@ def check_majority(nodes):
 
 
 def test_registers_answer_as_documented(cluster):
-    nodes = test_loops.prepared(cluster, [1, 2, 1, 1])
+    nodes = add_with_loops(cluster, [1, 2, 1, 1])
     for node in nodes:
         node.start()
     wait_whole(nodes)
@@ -100,7 +104,7 @@ def history(*rows):
             for at, row in enumerate(rows)]
 
 
-def test_the_check_of_histories_refuses_wrong_ones(_cluster):
+def test_the_check_of_histories_refuses_wrong_ones():
     ann, bob = ('put', b'ann', 0, 'done', 5), ('put', b'bob', 5, 'done', 6)
     absent, lost_delete = ('get', None, None, 'done', 0), ('delete', None, 5, None, 0)
     register_history.check(history(absent, ann, lost_delete, ('get', b'ann', None, 'done', 5), absent))
@@ -117,7 +121,3 @@ def test_the_check_of_histories_refuses_wrong_ones(_cluster):
             assert words in str(error), error
         else:
             raise AssertionError(f'{rows} passed')
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,8 +3,12 @@
 import os
 import time
 
-from harness.cluster import located, refused, run, wait_until, wait_whole
+import pytest
+
+from harness.cluster import located, refused, wait_until, wait_whole
 from harness.faults import Faults
+
+pytestmark = pytest.mark.quick
 
 BUCKET = 'requests'
 KEYS = [f'key{i}' for i in range(300)]
@@ -197,7 +201,3 @@ def test_a_disk_that_hangs_delays_no_put_beyond_its_time(cluster):
     assert took < 1.5, took
     faults.sync_ms = 0
     nodes[1].kill()
-
-
-if __name__ == '__main__':
-    run(globals())

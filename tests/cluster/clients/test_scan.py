@@ -7,11 +7,11 @@ import json
 import random
 import subprocess
 
-from clients.test_auth import needs, start as start_with_tokens
-from clients.test_python_client import shoal as library
 from harness.client_rules import CLIENTS, execute, fails
-from harness.cluster import SHOAL, SLOW_S, environment, refused, run, shoal, wait_until, wait_whole
-from operations.test_loops import prepared
+from harness.cluster import SHOAL, SLOW_S, environment, refused, shoal, wait_until, wait_whole
+from harness.loops import add_with_loops
+from harness.python_client import shoal as library
+from harness.tokens import needs, start_with_tokens
 
 KEYS = [f'{user}/{i:04}'.encode() for user in ('ann', 'bob') for i in range(600)]
 NODE_JS = """
@@ -143,7 +143,7 @@ def check_tool(address):
 
 
 def test_ranges_are_sorted_and_whole_for_all_clients(cluster):
-    nodes = prepared(cluster, (1, 2, 3, 2))
+    nodes = add_with_loops(cluster, (1, 2, 3, 2))
     for node in nodes:
         node.start()
     wait_whole(nodes)
@@ -167,7 +167,3 @@ def test_a_token_scans_only_its_buckets_and_top_shows_the_prefix(cluster):
         for prefix in '', 'k':
             assert len(client.call('scan', 'carts.eu', {'prefix': prefix})['entries']) == 1
     assert {row['key'] for row in node.call('top')['keys']} == {b'', b'k', b'k1'}
-
-
-if __name__ == '__main__':
-    run(globals())

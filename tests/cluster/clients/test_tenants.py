@@ -6,10 +6,10 @@ import re
 import time
 import urllib.request
 
-from clients import test_node_client
-from clients.test_auth import Tokens, needs, start_with
-from clients.test_python_client import shoal as package
-from harness.cluster import (Client, Refused, free_port, patiently, refused, run, shoal, shoald, wait_until)
+from harness.cluster import Client, Refused, free_port, patiently, refused, shoal, shoald, wait_until
+from harness.node_client import NodeClient
+from harness.python_client import shoal as package
+from harness.tokens import Tokens, needs, start_with
 
 WAIT = {'wait_ms': 60000}
 COMMANDS = (('reload',), ('repair',), ('pace', 'gentle'), ('hold', 0, {'plan': True}),
@@ -177,7 +177,7 @@ def test_a_batch_past_the_rate_stores_the_keys_that_it_has_read(cluster):
 
 def test_a_batch_of_the_node_js_client_makes_progress_past_the_rate(cluster):
     (node,), tokens = start(cluster, shop={'requests_per_s': 20})
-    with test_node_client.Client(node.address, token=tokens.tokens['shop']) as db:
+    with NodeClient(node.address, token=tokens.tokens['shop']) as db:
         db.put_many('shop', [[f'k{i}', 'v'] for i in range(250)], overwrite=True)  # it reads 256 at a time
     results = node.call('get_many', 'shop', [f'k{i}' for i in range(250)])['results']
     assert [each['values'] for each in results] == [[b'v']] * 250
@@ -224,7 +224,7 @@ def test_a_rate_holds_for_all_loops_and_only_for_its_token(cluster):
 def test_clients_wait_for_their_turn(cluster):
     (node,), tokens = start(cluster, shop={'requests_per_s': 400})
     rows = [[f'k{i}', 'v'] for i in range(600)]
-    for connect in package.Client, test_node_client.Client:
+    for connect in package.Client, NodeClient:
         with connect(node.address, token=tokens.tokens['shop'], timeout_ms=30000) as db:
             db.put_many('shop', rows)
             db.add('shop', 'count', 1)
@@ -286,7 +286,3 @@ def test_buckets_are_listed_with_sizes_rates_and_settings(cluster):
     wait_until('the node', node.serves)
     shown = ask('chief')
     assert re.search(r'0.0  empty  \(w = all, lww = true\)', shown) and ' shop\n' in shown, shown
-
-
-if __name__ == '__main__':
-    run(globals())

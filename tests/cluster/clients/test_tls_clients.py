@@ -2,21 +2,17 @@
 """The tool (and with it libshoal), both Python clients and Node.js verify every node, name the cause
 of a failure, and never fall back to plain text."""
 import asyncio
-import importlib
 import json
 import os
 import pickle
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from harness.certificates import Authority, openssl, use_tls
 from harness.client_rules import CLIENTS
-from harness.cluster import SLOW_S, environment, run, shoal as tool, wait_until, wait_whole
-
-sys.path.insert(0, str(CLIENTS / 'python'))
-shoal = importlib.import_module('shoal')
+from harness.cluster import SLOW_S, environment, shoal as tool, wait_until, wait_whole
+from harness.python_client import shoal
 
 VALUE = 'large' * 100_000
 NODE_JS = '''
@@ -205,7 +201,3 @@ def test_a_running_cluster_switches_without_a_failed_request(cluster):
     health = tool('health', '--node', addresses[0],
                   variables={'SHOAL_TLS': 'required', 'SHOAL_CA_FILE': str(authority.file)})
     assert health.returncode == 0, health
-
-
-if __name__ == '__main__':
-    run(globals())

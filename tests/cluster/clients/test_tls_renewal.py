@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clients that keep running use renewed certificates and authorities."""
 import contextlib
-import importlib
 import itertools
 import json
 import os
 import re
 import subprocess
-import sys
 import threading
 import time
 import types
@@ -15,11 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness.certificates import Authority, connect, replace, use_tls
 from harness.client_rules import CLIENTS
-from harness.cluster import (SHOAL, SLOW_S, environment, free_port, patiently, refused, run, wait_until,
-                             wait_whole)
-
-sys.path.insert(0, str(CLIENTS / 'python'))
-shoal = importlib.import_module('shoal')
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, patiently, refused, wait_until, wait_whole
+from harness.python_client import shoal
 
 LIFETIME_S = 15
 NODE_JS = '''
@@ -211,7 +206,3 @@ def test_the_gateway_judges_a_renewal_as_a_node_does(cluster):
         finally:
             gateway.terminate()
     assert gateway.returncode == 0, log.read_text()
-
-
-if __name__ == '__main__':
-    run(globals())

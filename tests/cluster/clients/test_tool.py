@@ -7,7 +7,11 @@ import pathlib
 import shlex
 import subprocess
 
-from harness.cluster import obey_modes, run, shoal, wait_until
+import pytest
+
+from harness.cluster import obey_modes, shoal, wait_until
+
+pytestmark = pytest.mark.quick
 
 DONE, NOT_FOUND, ERROR, SIBLINGS = 0, 1, 2, 3
 
@@ -219,7 +223,3 @@ def test_the_script_finds_its_tree_and_says_what_it_cannot_do(cluster):
     done = script(cluster, 'status', prepare=obey_modes)
     assert done.returncode == 1 and 'run this as that user' in done.stderr, done
     cluster.directory.chmod(0o700)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,10 +5,10 @@ import queue
 import signal
 import subprocess
 
-from clients.test_auth import start as start_with_tokens
-from clients.test_listing import contents, export_of, fill, imported, tool
-from harness.cluster import SHOAL, environment, refused, run, wait_until, wait_whole
+from harness.cluster import SHOAL, environment, refused, wait_until, wait_whole
+from harness.exports import contents, export_of, fill, imported, tool
 from harness.proxy import Proxy
+from harness.tokens import start_with_tokens
 
 FULL = ['disk_full', 'make room', {'may_apply': False}]
 LATE = ['timeout', 'late', {'may_apply': True}]
@@ -187,7 +187,3 @@ def test_an_import_leaves_no_refused_key_in_part(cluster):
         assert report[fate] == 1 and len(stored) == 3 * report.get('stored', 0), report
         assert len(node.call('get', 'b', 'new')['values']) == left
     assert node.call('get', 'b', 'old')['values'] == [b'other']
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,7 +3,7 @@
 import gzip
 import json
 
-from harness.cluster import run, shoal, shoald, wait_whole
+from harness.cluster import shoal, shoald, wait_whole
 
 
 def saved_variants(text):
@@ -188,7 +188,3 @@ def test_token_files_and_variables_are_read_as_meant(cluster):
         assert done.returncode == 0, (content, done)
     done = shoal('status', '--node', node.address, variables=dict.fromkeys(variables, ''))
     assert 'asks for a token' in done.stderr, done
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -1,31 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The output of the programs on terminals, full disks and closed pipes."""
-import contextlib
 import os
 import pty
 import subprocess
-import tty
 
-from harness.cluster import SHOAL, SHOALD, SLOW_S, environment, run, shoal, shoald
-
-
-def redirected(redirection, *command, **options):
-    return subprocess.run(['sh', '-c', f'exec "$@" {redirection}', 'sh', *command], input=b'k;v\n',
-                          timeout=SLOW_S, env=environment(), stderr=subprocess.PIPE,
-                          **{'stdout': subprocess.PIPE, **options})
-
-
-def on_terminal(*arguments):
-    screen, terminal = pty.openpty()
-    tty.setraw(terminal)
-    shown = b''
-    with subprocess.Popen([SHOAL, *arguments], stdout=terminal, stderr=terminal, env=environment()):
-        os.close(terminal)
-        with contextlib.suppress(OSError):  # the tool has closed the terminal
-            while data := os.read(screen, 1 << 16):
-                shown += data
-    os.close(screen)
-    return shown.decode()
+from harness.cluster import SHOAL, SHOALD, SLOW_S, environment, shoal, shoald
+from harness.terminal import on_terminal, redirected
 
 
 def test_lost_output_is_an_error(cluster):
@@ -78,7 +58,7 @@ def test_control_characters_never_reach_a_terminal(cluster):
     assert pasted.stdout == key, pasted
 
 
-def test_help_is_grouped_and_lists_only_the_flags_that_a_command_uses(_):
+def test_help_is_grouped_and_lists_only_the_flags_that_a_command_uses():
     assert '\nBackups and exports:\n  backup ' in shoal('--help').stdout
     get, backups, status = (shoal(name, '--help').stdout for name in ('get', 'backups', 'status'))
     assert get.index('Prints the value') < get.index('shoal get fruit') < get.index('  --r QUORUM')
@@ -87,7 +67,7 @@ def test_help_is_grouped_and_lists_only_the_flags_that_a_command_uses(_):
     assert 'connection flags' not in backups
 
 
-def test_help_describes_a_shared_flag_only_for_its_command(_):
+def test_help_describes_a_shared_flag_only_for_its_command():
     restore, bench, load = (shoal(name, '--help').stdout for name in ('restore', 'bench', 'load'))
     assert 'restore only this bucket' in restore and 'but keep new ones' in restore
     assert 'bench' not in restore + load and 'restore' not in bench and 'load' not in bench
@@ -109,14 +89,10 @@ def test_a_token_that_is_not_made_is_reported_at_the_terminal(cluster):
         assert words in shown if words else shown == 'end\r\n', shown
 
 
-def test_help_and_version_have_their_usual_spellings(_):
+def test_help_and_version_have_their_usual_spellings():
     for program, short, long in ((shoal, '-h', '--help'), (shoal, 'help', '--help'),
                                  (shoal, 'help load', 'load --help'), (shoal, '-V', '--version'),
                                  (shoal, 'get -h', 'get --help'), (shoald, '-h', '--help'),
                                  (shoald, '-V', '--version')):
         done = program(*short.split())
         assert done.returncode == 0 and done.stdout == program(*long.split()).stdout != '', done
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,8 +5,12 @@ import os
 import time
 
 import msgpack
-from harness.cluster import patiently, refused, run, wait_until, wait_whole
-from operations import test_loops
+import pytest
+
+from harness.cluster import patiently, refused, wait_until, wait_whole
+from harness.loops import add_with_loops
+
+pytestmark = pytest.mark.quick
 
 TYPED = {'typed': True}
 
@@ -132,7 +136,7 @@ def check_repeats(nodes):
 
 
 def test_data_types_answer_as_documented(cluster):
-    nodes = test_loops.prepared(cluster, [1, 2, 1, 1])
+    nodes = add_with_loops(cluster, [1, 2, 1, 1])
     for node in nodes:
         node.start()
     wait_whole(nodes)
@@ -145,7 +149,3 @@ def test_data_types_answer_as_documented(cluster):
     check_maps(nodes[2].call, nodes[0].call)
     check_refusals(nodes[3].call)
     check_repeats(nodes)
-
-
-if __name__ == '__main__':
-    run(globals())

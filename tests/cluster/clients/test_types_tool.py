@@ -1,25 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tool changes and shows counters, sets and maps. list, drop, export and import carry them."""
 import json
-import time
 
 import msgpack
-from clients.test_auth import start as start_with_tokens
-from clients.test_listing import HOUR_MS, export_of, imported, pages, tool
-from harness.cluster import run, wait_until
+
+from harness.data_types import LATER, listed, with_types
+from harness.exports import HOUR_MS, export_of, imported, pages, tool
 from harness.proxy import WITHHOLD, Proxy
+from harness.tokens import start_with_tokens
 
-LATER = int(time.time()) * 1000 + HOUR_MS
 HUGE = 2 ** 63 - 1
-
-
-def with_types(nodes):
-    wait_until('types work', lambda: all('types' in node.call('hello')['features'] for node in nodes))
-    return nodes
-
-
-def listed(nodes, bucket='b', **options):
-    return {entry.pop('key'): entry for page in pages(nodes, bucket, **options) for entry in page}
 
 
 def items(node):
@@ -200,7 +190,3 @@ def test_a_map_far_past_its_limit_is_exported(cluster):
     fields = [{'field': f'{i:05}', 'value': 'v', 'expires_ms': LATER} for i in range(19000)]
     assert imported(node, file_of(m=['map', *fields]), '--force') == {'stored': 1}
     assert json.loads(tool(node, 'export').stdout.splitlines()[1])['items'] == fields
-
-
-if __name__ == '__main__':
-    run(globals())

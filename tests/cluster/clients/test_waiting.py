@@ -1,28 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """Gets that wait for a change answer as deploy/manual/use/waiting.md says."""
-import re
 import socket
 import time
-import urllib.request
 
 import msgpack
 
-from clients import test_auth
 from harness import changes
-from harness.cluster import Refused, free_port, located, refused, run, wait_until, wait_whole
-from operations import test_loops
+from harness.cluster import Refused, free_port, located, refused, wait_whole
+from harness.loops import add_with_loops
+from harness.tokens import start_with_tokens
+from harness.waiting import wait_for_waiters
 
 LONG = 60000
 SOON_S = 3  # a node reads the key every 4 to 5 s anyway
-
-
-def metric(node, name):
-    with urllib.request.urlopen(f'http://{node.settings["listen_admin"]}/metrics') as page:
-        return int(re.search(rf'^{name} (\d+)$', page.read().decode(), re.M)[1])
-
-
-def wait_for_waiters(node, count):
-    wait_until(f'{count} requests wait', lambda: metric(node, 'shoal_requests_waiting') == count)
 
 
 def park(node, method, key, **options):
@@ -113,7 +103,7 @@ def check_crowd(node, writer):
 
 
 def test_a_wait_ends_with_the_change(cluster):
-    nodes = test_loops.prepared(cluster, [2, 1, 1, 1])
+    nodes = add_with_loops(cluster, [2, 1, 1, 1])
     for node in nodes:
         node.settings.update(listen_admin=f'127.0.0.1:{free_port()}', waiting_requests_max=1715)
         node.start()
@@ -141,7 +131,7 @@ def test_a_wait_ends_with_the_change(cluster):
 
 
 def test_waiters_get_large_values_and_lose_revoked_rights(cluster):
-    (node,), tokens = test_auth.start(cluster, 'a')
+    (node,), tokens = start_with_tokens(cluster, 'a')
     with tokens.connect(node, 'reader') as client:
         for _ in range(100):
             client.send('get', 'b', 'large', {'wait_ms': LONG})
@@ -169,7 +159,3 @@ def test_a_client_that_reads_gets_more_answers_than_the_node_can_hold(cluster):
             client.socket.sendall(b''.join(msgpack.packb([0, 1, 'get', ['b', key, {'wait_ms': LONG}]])
                                            for key in keys))
             assert all(client.receive()[1]['changed'] for _ in keys)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -9,12 +9,11 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from clients.test_python_client import shoal
-from clients.test_waiting import metric, wait_for_waiters
 from harness.client_rules import execute, fails
-from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, wait_until
-from harness.cluster import shoal as tool
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, shoal as tool, wait_until
 from harness.proxy import Proxy
+from harness.python_client import shoal
+from harness.waiting import metric, wait_for_waiters
 
 PATIENT = {'timeout_ms': 30000}
 SCENARIO = pathlib.Path(__file__).with_name('node_watch.mjs')
@@ -194,7 +193,3 @@ def test_a_python_watch_reports_outages_and_ends_with_its_cluster(cluster):
         shutil.rmtree(node.data)
         node.start()
         assert all('another cluster' in end.exception(SLOW_S).message for end in ends)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A put with `whole` stores all parts of a key, or none."""
 import msgpack
-from clients.test_types_tool import LATER, listed, with_types
-from harness.cluster import refused, run
+
+from harness.cluster import refused
+from harness.data_types import LATER, listed, with_types
 
 VALUE, COUNTER, ELEMENT, FIELD, FIELD_COUNTER, LIFETIME, LAST_WRITE = range(7)
 KEYS = {
@@ -78,7 +79,3 @@ def test_what_is_malformed_or_too_large_is_refused(cluster):
         put(node, words, parts, force=True)
     put(node, 'fits', [(VALUE, '', bytes(1024), 0)] * 2)
     assert len(listed([node])) == 5
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from harness.changes import command, newcomers, repeating
-from harness.cluster import SHOAL, SLOW_S, Refused, environment, run, wait_until, wait_whole
+from harness.cluster import SHOAL, SLOW_S, Refused, environment, wait_until, wait_whole
 from harness.restoring import HOUR_MS, LATER, content, each_kind, restored, send, started, tool, versions
 
 BACKUPS, KEPT, SHORT_MS = 20, 10, 200
@@ -225,7 +225,3 @@ def test_the_tool_is_killed_during_backups_thinning_and_restores(cluster):
         now = versions(new)
         assert all(now[name] >= version for name, version in earlier.items())
     assert set(killer.kills) == {'backup', 'backups', 'restore'}, killer.kills
-
-
-if __name__ == '__main__':
-    run(globals())

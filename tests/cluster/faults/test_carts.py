@@ -6,7 +6,7 @@ import random
 import threading
 import time
 
-from harness.cluster import Client, Refused, patiently, run, wait_delivered, wait_until, wait_whole
+from harness.cluster import Client, Refused, patiently, wait_delivered, wait_until, wait_whole
 from harness.faults import Faults
 
 WRITERS = 8
@@ -113,7 +113,3 @@ def test_eight_writers_count_and_fill_carts(cluster):
     for writer in writers:
         writer.check(read)
         assert writer.unsure < writer.counted and {True, False} <= set(writer.items.values())
-
-
-if __name__ == '__main__':
-    run(globals())

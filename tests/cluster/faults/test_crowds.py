@@ -7,34 +7,14 @@ import time
 
 import msgpack
 
-from faults.test_hostile import MIB, Watch, dialled
-from harness.cluster import QUICK, Refused, patiently, run, wait_until
-from operations.test_loops import LOOPS_MAX, prepared
+from harness.cluster import QUICK, Refused, patiently, wait_until
+from harness.crowds import MIB, Watch, deaf, dialled, send_all
+from harness.loops import LOOPS_MAX, add_with_loops
 
 BUCKET = 'clients'
 CROWD = 40
 CHURN_S = 1. if QUICK else 3.
 CHURN_PER_S = 1000
-
-
-def deaf(port):
-    """A connection that has little room for what it does not read."""
-    other = socket.socket()
-    other.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-    other.connect(('127.0.0.1', port))
-    return other
-
-
-def send_all(other, data):
-    """As much as the node takes; how much that was."""
-    other.setblocking(False)
-    sent = 0
-    try:
-        while sent < len(data):
-            sent += other.send(data[sent:])
-    except OSError:  # full, or closed already
-        pass
-    return sent
 
 
 def test_a_crowd_that_reads_nothing_gets_no_more_than_the_node_can_spare(cluster):
@@ -119,7 +99,7 @@ def test_a_thousand_connections_a_second_leave_nothing_behind(cluster):
 
 
 def test_who_takes_all_connections_leaves_the_store_its_files(cluster):
-    [node] = prepared(cluster, [LOOPS_MAX])
+    [node] = add_with_loops(cluster, [LOOPS_MAX])
     node.settings.update(segment_bytes='1 MiB')
     node.files_max = 600
     node.start()
@@ -185,7 +165,3 @@ def test_a_client_that_sends_no_more_gets_its_answers(cluster):
     with nodes[0].connect() as client:  # nothing asked, nothing to wait for
         client.socket.shutdown(socket.SHUT_WR)
         assert client.socket.recv(1) == b''
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,7 +5,11 @@ import random
 import re
 import shutil
 
-from harness.cluster import Refused, refused, run, shoald, slow, wait_delivered, wait_until, wait_whole
+import pytest
+
+from harness.cluster import Refused, refused, shoald, wait_delivered, wait_until, wait_whole
+
+pytestmark = pytest.mark.quick
 
 BUCKET = 'damage'
 KEYS = [f'key{i}' for i in range(300)]
@@ -144,7 +148,7 @@ def test_a_lost_key_that_no_peer_has_is_reported_until_it_is_deleted(cluster):
     check_stays_whole(nodes, nodes[1])
 
 
-@slow
+@pytest.mark.slow
 def test_a_check_reads_a_stopped_store(cluster):
     nodes = cluster.start('abc')
     fill(nodes)
@@ -249,7 +253,3 @@ def test_a_node_on_an_older_copy_of_its_data_is_noticed_by_others(cluster):
     restart(nodes, node)
     for other in nodes[0], nodes[2]:
         wait_until('it says so', lambda at=other: re.search('peer-older .*name=b', at.log()))
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -6,11 +6,13 @@ import shutil
 import signal
 import time
 
-from harness.cluster import (Refused, located, mounted, obey_modes, refused, run, shoal, shoald, slow,
-                             wait_until, wait_whole)
-from harness.faults import Faults
+import pytest
 
-BUCKET = 'disk'
+from harness.cluster import (Refused, located, mounted, obey_modes, refused, shoal, shoald, wait_until,
+                             wait_whole)
+from harness.faults import Faults
+from harness.full_disks import BUCKET, fill_up
+
 KEYS = [f'key{i}' for i in range(100)]
 VALUE = b'a value of some length ' * 10
 MIB = 1 << 20
@@ -218,21 +220,7 @@ def test_data_may_be_on_overlayfs(cluster):
         check_on(cluster, place / 'data')
 
 
-def fill_up(node, options):
-    """Puts until one is refused; the keys that were taken, and the refusal."""
-    taken = []
-    with node.connect() as client:
-        for number in range(2000):
-            try:
-                client.call('put', BUCKET, f'fill{number}', b'%d ' % number + os.urandom(200000),
-                            options)
-                taken.append(f'fill{number}')
-            except Refused as error:
-                return taken, error
-    raise AssertionError('it never filled up')
-
-
-@slow
+@pytest.mark.slow
 def test_a_full_disk_takes_deletes_and_space_returns(cluster):
     with mounted(cluster.directory / 'small', '-t', 'tmpfs', '-o', 'size=48m', 'none') as place:
         node = cluster.add('a', segment_bytes='1 MiB', data_dir=place / 'data').start()
@@ -294,7 +282,3 @@ def test_a_store_that_is_removed_while_it_runs_ends_in_words(cluster):
     restart(nodes, nodes[1])
     assert 'warning catching-up' in nodes[1].log()
     check_reads(nodes, {'r': 2})
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,22 +3,19 @@
 import contextlib
 import os
 
+import pytest
+
+from harness.admin import metrics, start_with_admin, wait_advice, with_admin
 from harness.changes import command, newcomers
-from harness.cluster import Refused, patiently, refused, run, shoal, slow, wait_until, wait_whole
+from harness.cluster import Refused, patiently, refused, shoal, wait_until, wait_whole
 from harness.faults import Faults
+from harness.full_disks import VALUE, disk, failures
 from harness.soak_absences import ALONE, FAST, cut_off, given_up, wait_given_up, wait_returned
 from harness.soak_faults import wait_recovered
-from operations.test_admin import metrics, started, with_admin
-from operations.test_room import VALUE, disk, failures
 
 ALL = {'w': 'all', 'pw': 'all', 'timeout_ms': 20000}
 READ_ALL = {'r': 'all', 'pr': 'all', 'timeout_ms': 20000}
 READ_ALONE = {'r': 1, 'pr': 0, 'timeout_ms': 20000}
-
-
-def wait_advice(node, words):
-    wait_until(f'{node.name} says "{words}"',
-               lambda: any(words in each['text'] for each in node.status()['advice']))
 
 
 def reload_all(nodes, **settings):
@@ -152,7 +149,7 @@ def test_a_member_that_is_back_in_time_passes_its_own_writes_on_and_takes_all_wr
 
 
 def test_the_status_says_why_a_member_is_not_given_up(cluster):
-    *others, second, victim = nodes = started(cluster, 'abcde', **{**FAST, 'give_up_after': 'never'})
+    *others, second, victim = nodes = start_with_admin(cluster, 'abcde', **{**FAST, 'give_up_after': 'never'})
     first = nodes[0]
     wait_recovered(nodes)
     victim.stop()
@@ -239,7 +236,7 @@ def test_a_disk_that_holds_only_one_store_is_enough_for_the_return(cluster):
         victim.stop()
 
 
-@slow
+@pytest.mark.slow
 def test_three_members_become_two_only_before_tombstones_fill_them_and_never_one(cluster):
     first, second, victim = nodes = cluster.start('abc', **FAST, memory_max='8 MiB')
     wait_recovered(nodes)
@@ -261,7 +258,3 @@ def test_three_members_become_two_only_before_tombstones_fill_them_and_never_one
     wait_whole([first, second])
     victim.start()
     wait_returned(victim, nodes)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -9,21 +9,14 @@ import threading
 import time
 
 import msgpack
+import pytest
 
 from harness import node_port
-from harness.cluster import QUICK, Refused, located, patiently, refused, run, slow, wait_until
+from harness.cluster import QUICK, Refused, located, refused, wait_until
+from harness.crowds import BUCKET, MIB, Watch, dialled, hello_of
 
-BUCKET = 'hostile'
-MIB = 1 << 20
-GROWTH_MAX = 256 * MIB
-SERVED_S = 6.           # others are answered in their requests' time, and a second, as promised
-HUNG_UP_S = 5.
 CONNECTIONS = 500 if QUICK else 2000
 NODE_CONNECTIONS_MAX = 2048
-
-
-def dialled(port):
-    return socket.create_connection(('127.0.0.1', port), HUNG_UP_S)
 
 
 def hangs_up(port, data):
@@ -36,50 +29,6 @@ def hangs_up(port, data):
             return False
         except OSError:
             return True
-
-
-class Watch:
-    """Around an attack: all nodes go on serving others meanwhile, and none grows."""
-
-    def __init__(self, nodes):
-        self.nodes = nodes
-        self.over = False
-        self.fault = None
-        self.slowest = 0.
-        self.peak = 0
-        self.thread = threading.Thread(target=self._watch, daemon=True)
-
-    def _watch(self):
-        try:
-            clients = [node.connect(SERVED_S) for node in self.nodes]
-            while not self.over:
-                for number, client in enumerate(clients):
-                    begun = time.monotonic()
-                    patiently(client.call, 'put', BUCKET, f'watch{number}', b'v',
-                              {'overwrite': True}, seconds=SERVED_S)
-                    patiently(client.call, 'get', BUCKET, f'watch{number}', seconds=SERVED_S)
-                    self.slowest = max(self.slowest, time.monotonic() - begun)
-                self.peak = max([self.peak] + [now - then for now, then in zip(
-                    (node.rss() for node in self.nodes), self.before)])
-                time.sleep(0.02)
-        except Exception as error:  # pylint: disable=broad-except
-            self.fault = error
-
-    def __enter__(self):
-        self.before = [node.rss() for node in self.nodes]
-        self.thread.start()
-        return self
-
-    def __exit__(self, kind, *_):
-        self.over = True
-        self.thread.join()
-        if kind is None:
-            self.check()
-
-    def check(self):
-        assert self.fault is None, repr(self.fault)
-        assert self.peak < GROWTH_MAX, f'a node grew by {self.peak >> 20} MiB'
-        print(f'# grew by {self.peak / MIB:.0f} MiB at most; others waited {self.slowest:.3f} s')
 
 
 BOMBS = {
@@ -268,7 +217,7 @@ def flood(node, request, bytes_max):
     return other, sent
 
 
-@slow
+@pytest.mark.slow
 def test_who_does_not_read_is_not_read_from(cluster):
     nodes = cluster.start('abcde', unsynced_bytes_max='32 MiB')
     keys = [f'big{i}' for i in range(20)]
@@ -347,11 +296,6 @@ STRANGE_FRAMES = {
     'no kind': packed_frame({1: 1}), 'twice a field': frame(5, b'\x82\x00\x01\x00\x01'),
     'hello without fields': packed_frame({0: 1}),
 }
-
-
-def hello_of(link, changes=None):
-    return {0: 1, 15: 1, 16: 1, 18: link.node_id, 19: 5, 21: 'stranger', 22: 'shoal', 23: 1024,
-            24: 3, 7: 9, **(changes or {})}
 
 
 def check_alive(nodes):
@@ -521,7 +465,3 @@ def test_no_datagram_that_was_cut_or_bent_ends_a_node(cluster):
             data = datagrams.seal(bytes(data)) if i % 5 else data
             udp.sendto(data, ('127.0.0.1', node.node_port))
         assert node.call('ping') == {}
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,25 +3,8 @@
 import json
 import urllib.request
 
-from harness.cluster import free_port, refused, run, shoal, wait_until, wait_whole
-
-ODD = 'odd\nkey \x1b[2J'
-KEYS = [f'key-{i:03}' for i in range(100)] + [ODD]
-
-
-def fill(node):
-    with node.connect() as client:
-        client.pipeline([('put', 'b', key, f'value of {key[::-1]}', {'w': 'all', 'dw': 1}) for key in KEYS])
-    node.call('put', 'other', 'k', 'v', {'w': 'all'})
-
-
-def replace(node, old, new):
-    for path in (node.data / 'store').rglob('*.log'):
-        path.write_bytes(path.read_bytes().replace(old.encode(), new.encode()))
-
-
-def harm_value(node, key):
-    replace(node, f'value of {key[::-1]}', f'VALUE of {key[::-1]}')
+from harness.cluster import free_port, refused, shoal, wait_until, wait_whole
+from harness.damage import KEYS, ODD, fill_for_damage, harm_value, replace
 
 
 def keep_only_first(nodes):
@@ -45,7 +28,7 @@ def named(node):
 def test_damaged_keys_are_named_and_fail_commands_until_they_are_written(cluster):
     admin = free_port()
     nodes = cluster.start('abc', segment_bytes='1 MiB', partitions=64)
-    fill(nodes[0])
+    fill_for_damage(nodes[0])
     exported = shoal('export', 'b', '--prefix', 'key-050', '--node', nodes[0].address).stdout
     for node in nodes:
         node.kill()  # no checkpoint knows the keys
@@ -83,7 +66,7 @@ def test_damaged_keys_are_named_and_fail_commands_until_they_are_written(cluster
 
 def test_no_key_is_absent_after_names_were_destroyed_until_they_are_given_up(cluster):
     nodes = cluster.start('abc', segment_bytes='1 MiB', partitions=64, loops=2)
-    fill(nodes[0])
+    fill_for_damage(nodes[0])
     for node in nodes:
         node.stop()
     for key in KEYS[:30]:
@@ -105,7 +88,7 @@ def test_no_key_is_absent_after_names_were_destroyed_until_they_are_given_up(clu
 
 def test_the_only_copy_of_a_key_moves_with_its_damage(cluster):
     old, = cluster.start('a', segment_bytes='1 MiB', partitions=64, n_max=1)
-    fill(old)
+    fill_for_damage(old)
     old.stop()
     harm_value(old, 'key-007')
     old.start()
@@ -128,7 +111,7 @@ def test_the_only_copy_of_a_key_moves_with_its_damage(cluster):
 
 def test_the_read_before_a_delete_needs_no_quorum_of_a_lost_key(cluster):
     nodes = cluster.start('ab', n_max=2)
-    fill(nodes[0])
+    fill_for_damage(nodes[0])
     for node in nodes:
         node.stop()
         harm_value(node, KEYS[0])
@@ -140,7 +123,3 @@ def test_the_read_before_a_delete_needs_no_quorum_of_a_lost_key(cluster):
     nodes[0].call('delete', 'b', KEYS[0], {'context': head['context']})
     wait_unreadable(nodes, 0)
     assert nodes[1].call('get', 'b', KEYS[0])['values'] == []
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -11,24 +11,19 @@ import re
 import resource
 import threading
 
-import msgpack
+import pytest
 
-from faults.test_crowds import deaf, send_all
-from faults.test_hostile import MIB
-from harness.cluster import Refused, Skipped, patiently, run, shoal, wait_until, wait_whole
-from operations.test_loops import prepared
+from harness.cluster import Refused, Skipped, patiently, shoal, wait_until, wait_whole
+from harness.crowds import MIB
+from harness.loops import add_with_loops
+from harness.memory_load import BUCKET, LARGE, MEMORY_MAX, PATIENT, bear_crowds, load
 
-BUCKET = 'memory'
-MEMORY_MAX = 96 * MIB  # the default in a container of 128 MiB
+pytestmark = pytest.mark.memory
+
 SANITIZER_BYTES = 0 if os.environ.get('SANITIZE', 'none') == 'none' else 96 * MIB
 SMALL = {'memory_max': '96 MiB', 'segment_bytes': '64 MiB'}
-PATIENT = {'timeout_ms': 30000}
-LARGE = os.urandom(1000000)
 
-
-def unsanitized(test):
-    test.unsanitized = True
-    return test
+unsanitized = pytest.mark.skipif(SANITIZER_BYTES > 0, reason='the suite `memory` runs it on a release build')
 
 
 def anonymous(node):
@@ -67,39 +62,6 @@ def at_once(node, count, work):
             return work(client, number)
     with concurrent.futures.ThreadPoolExecutor(count) as pool:
         return list(pool.map(connected, range(count)))
-
-
-def write_and_read(node, number, rounds):
-    """Like a client library, it connects again and repeats what fails."""
-    def call(*request):
-        with node.connect(60) as client:
-            return patiently(client.call, *request)
-    for turn in range(rounds):
-        key, value = f'large{number}', LARGE + bytes([number, turn])
-        wait_until(f'{key} is put', lambda: call('put', BUCKET, key, value, {'lww': True, **PATIENT}), 60)
-        got = wait_until(f'{key} is read', lambda: call('get', BUCKET, key, {'lww': True, **PATIENT}), 60)
-        assert got['values'] == [value], [each[-2:] for each in got['values']]
-
-
-def load(nodes, count, rounds):
-    with concurrent.futures.ThreadPoolExecutor(count) as pool:
-        list(pool.map(lambda n: write_and_read(nodes[n % len(nodes)], n, rounds), range(count)))
-
-
-def crowd(stack, node, count, data):
-    """Connections that send this, as far as the node takes it, and read nothing."""
-    for _ in range(count):
-        send_all(stack.enter_context(deaf(node.client_port)), data)
-
-
-def bear_crowds(node):
-    write_and_read(node, 0, 1)
-    with contextlib.ExitStack() as stack:
-        crowd(stack, node, 60, msgpack.packb([0, 1, 'get', [BUCKET, 'large0', PATIENT]]) * 50)
-        crowd(stack, node, 100, msgpack.packb([0, 1, 'put', [BUCKET, 'half', LARGE]])[:-1])
-        wait_until('some of both crowds are closed',
-                   lambda: 'output-overflow' in node.log() and 'input-overflow' in node.log())
-        write_and_read(node, 1, 1)
 
 
 def test_large_values_from_many_clients_are_all_served(cluster):
@@ -171,7 +133,7 @@ def test_the_largest_key_can_be_written_and_read(cluster):
 
 
 def test_two_loops_share_the_memory_and_compact(cluster):
-    node, = prepared(cluster, [2])
+    node, = add_with_loops(cluster, [2])
     node.settings.update(SMALL, segment_bytes='32 MiB')
     node.start()
     wait_until('it serves', node.serves)
@@ -242,8 +204,3 @@ def test_a_node_serves_in_a_control_group_of_128_mib(cluster):
         finally:
             if confined.running():
                 confined.kill()
-
-
-if __name__ == '__main__':
-    run({name: test for name, test in globals().items()
-         if not (SANITIZER_BYTES and hasattr(test, 'unsanitized'))})

@@ -19,8 +19,11 @@ import struct
 import time
 
 import msgpack
+import pytest
 
-from harness.cluster import QUICK, run, wait_until
+from harness.cluster import QUICK, wait_until
+
+pytestmark = pytest.mark.soak
 
 BUCKET = 'overload'
 KEYS = 1 << 14         # many more than are under way: else requests wait for each other's keys
@@ -232,7 +235,3 @@ def test_ten_times_too_much_is_refused_early_and_the_rest_served(cluster):
     assert overs.tally.late < overs.tally.done / 10, (overs.tally.late, overs.tally.done)
     assert grown < 128 * MIB, grown >> 20
     wait_until('it is as before', lambda: nodes[0].call('put', BUCKET, 'after', b'v')['siblings'])
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -4,8 +4,7 @@ import signal
 import subprocess
 import time
 
-from harness.cluster import (QUICK, SHOAL, SLOW_S, Refused, environment, run, wait_delivered, wait_until,
-                             wait_whole)
+from harness.cluster import QUICK, SHOAL, SLOW_S, Refused, environment, wait_delivered, wait_until, wait_whole
 from harness.faults import Faults
 
 BUCKET = 'pause'
@@ -142,7 +141,3 @@ def test_a_request_of_libshoal_times_out_while_the_machine_of_its_program_is_sus
         said = tool.communicate(timeout=SLOW_S)[1]
     assert tool.returncode == 2, said
     assert node.call('get', BUCKET, 'k', {'lww': True})['values'] == []
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -4,7 +4,7 @@ import functools
 import itertools
 
 from harness.changes import check_members, command, filled, plain_load
-from harness.cluster import Refused, patiently, refused, run, wait_until, wait_whole
+from harness.cluster import Refused, patiently, refused, wait_until, wait_whole
 from harness.regions import delaying, lag_ms, routed_around
 from harness.soak_faults import BUCKET, in_bursts
 
@@ -147,7 +147,3 @@ def test_a_cluster_moves_to_a_new_region_under_load(cluster):
         check_members(us, keys, other_keys=1)
         caller(us[0])('register_put', 'shared', 'leader', 'us', {'if_match': version})
         wait_until('eu has no keys', lambda: not any(node.status()['keys'] for node in eu))
-
-
-if __name__ == '__main__':
-    run(globals())

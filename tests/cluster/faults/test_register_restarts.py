@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import time
 
-from harness.cluster import Refused, free_block, patiently, run, shoal, wait_until, wait_whole
+from harness.cluster import Refused, free_block, patiently, shoal, wait_until, wait_whole
 
 
 def wait_compared(node):
@@ -131,7 +131,3 @@ def test_copies_of_a_running_store_are_told_from_the_original(cluster):
         assert wait_compared(b.start('--trust-store')) is None
     b.kill()
     assert wait_compared(b.start()) is None
-
-
-if __name__ == '__main__':
-    run(globals())

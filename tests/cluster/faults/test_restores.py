@@ -2,8 +2,12 @@
 """A node on an old copy of its data, or on none, finds the present epoch without an operator."""
 import shutil
 
-from harness.cluster import free_block, patiently, run, shoal, shoald, wait_until, wait_whole
-from operations.test_admin import metrics, with_admin
+import pytest
+
+from harness.admin import metrics, with_admin
+from harness.cluster import free_block, patiently, shoal, shoald, wait_until, wait_whole
+
+pytestmark = pytest.mark.quick
 
 
 def pass_epochs(nodes, count):
@@ -155,7 +159,3 @@ def test_status_and_metrics_name_the_member_that_is_away(cluster):
     wait_until('the metric', lambda: metrics(nodes[0])['shoal_epoch_wait_seconds{member="b"}'] > 0)
     wait_until('the status', lambda: [('b', 'away')] == [
         (each['name'], each['reason']) for each in nodes[0].status()['epoch']['waits_for']])
-
-
-if __name__ == '__main__':
-    run(globals())

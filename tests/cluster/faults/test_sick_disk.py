@@ -3,7 +3,7 @@
 itself when the errors end. tests/sim/scenarios/sickness.c has the cases that take longer."""
 import itertools
 
-from harness.cluster import Refused, patiently, run, shoal, shoald, wait_until, wait_whole
+from harness.cluster import Refused, patiently, shoal, shoald, wait_until, wait_whole
 from harness.faults import Faults
 
 BUCKET = 'sick'
@@ -99,7 +99,3 @@ def test_the_only_node_keeps_what_it_acknowledged_while_syncs_failed(cluster):
     check_values(a, keys)
     a.stop()
     assert shoald('--check', a.data).returncode == 0
-
-
-if __name__ == '__main__':
-    run(globals())

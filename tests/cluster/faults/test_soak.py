@@ -2,18 +2,23 @@
 """What takes a while to show: a node that stands still for 30 s under load, clients that send a byte
 a second, nodes that are killed again and again before they have formed a cluster, and one short
 round of each kind of `tests/cluster/soak`."""
+import os
 import random
 import threading
 import time
 
 import msgpack
+import pytest
 
-from faults.test_hostile import MIB, Watch, dialled
 from harness import soak_absences
-from harness.cluster import Refused, run, wait_delivered, wait_until, wait_whole
+from harness.cluster import Refused, wait_delivered, wait_until, wait_whole
+from harness.crowds import MIB, Watch, dialled
 from harness.soak_faults import soak
 
+pytestmark = pytest.mark.soak
+
 BUCKET = 'soak'
+LONG_S = int(os.environ.get('SOAK_SECONDS', 0))  # set by tests/cluster/soak
 STILL_S = 30.
 SLOW_S = 2.        # whoever waits for a node that stands still, waits for a second
 PACE_S = 0.01      # between a writer's puts: what is kept meanwhile must be sent home
@@ -122,12 +127,8 @@ def test_nodes_that_are_killed_while_they_form_form_all_the_same(cluster):
 
 
 def test_faults_lose_nothing_and_replicas_become_identical(cluster):
-    soak(cluster, seconds=5, key_count=500)
+    soak(cluster, seconds=LONG_S or 5, key_count=10000 if LONG_S else 500)
 
 
 def test_a_member_is_given_up_and_returns_under_load(cluster):
-    soak_absences.soak(cluster, seconds=1, key_count=200)
-
-
-if __name__ == '__main__':
-    run(globals())
+    soak_absences.soak(cluster, seconds=LONG_S or 1, key_count=1000 if LONG_S else 200)

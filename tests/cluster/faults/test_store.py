@@ -8,7 +8,7 @@ import shutil
 import subprocess
 
 from harness.cluster import (SHOALD, Refused, Skipped, environment, free_block, mounted, patiently, refused,
-                             run, shoald, wait_until)
+                             shoald, wait_until)
 
 BUCKET = 'store'
 KEYS = [f'key{number}' for number in range(40)]
@@ -255,7 +255,3 @@ def test_a_node_without_any_space_answers_reads_and_goes_on_by_itself(cluster):
         check_all(serve(node))
         assert node.call('get', BUCKET, 'again')['values'] == [b'v']
         node.stop()
-
-
-if __name__ == '__main__':
-    run(globals())

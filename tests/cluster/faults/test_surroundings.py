@@ -4,7 +4,7 @@ knows, peers that come late."""
 import itertools
 import time
 
-from harness.cluster import refused, run, wait_until, wait_whole
+from harness.cluster import refused, wait_until, wait_whole
 from harness.faults import Faults
 
 BUCKET = 'surroundings'
@@ -116,7 +116,3 @@ def test_a_node_that_is_started_long_before_its_peers_waits_and_names_them(clust
     wait_until('one of them is known', lambda: 'missing: c' in nodes[0].status()['waiting_for'])
     nodes[2].start()
     wait_whole(nodes)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node loses its store, but not its identity: it gets its copies back from the other owners."""
-from harness.cluster import Refused, refused, run, wait_delivered, wait_until, wait_whole
+import pytest
+
+from harness.cluster import Refused, refused, wait_delivered, wait_until, wait_whole
+
+pytestmark = pytest.mark.quick
 
 BUCKET = 'wipe'
 KEYS = [f'key{i}' for i in range(100)]
@@ -74,7 +78,3 @@ def test_a_wiped_node_catches_up_once_all_other_owners_answer(cluster):
     wiped.start()
     wait_whole(nodes)
     assert wiped.log().count('warning catching-up') == 1, wiped.log_end()
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -8,10 +8,10 @@ import socket
 import ssl
 import struct
 
-from clients.test_auth import Tokens
 from harness.certificates import Authority
-from harness.cluster import SLOW_S, run, shoal, wait_until
+from harness.cluster import SLOW_S, shoal, wait_until
 from harness.gateway import Gateway
+from harness.tokens import Tokens
 
 KEY = '/v1/keys/b/k'
 
@@ -208,7 +208,3 @@ def test_a_stop_finishes_the_requests_in_progress(cluster):
     half.close()
     assert gateway.wait_ended() == 0, gateway.log()
     assert node.call('get', 'b', 'k')['values'] == [b'xy']
-
-
-if __name__ == '__main__':
-    run(globals())

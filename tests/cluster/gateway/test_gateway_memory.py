@@ -8,11 +8,15 @@ import re
 import socket
 import struct
 
-from clients.test_auth import Tokens
+import pytest
+
 from harness.certificates import Authority
-from harness.cluster import free_port, run, wait_until
+from harness.cluster import free_port, wait_until
 from harness.gateway import Gateway
 from harness.redis_port import Connection, wait_voting
+from harness.tokens import Tokens
+
+pytestmark = pytest.mark.memory
 
 BUDGET_MIB = 128
 SANITIZED = os.environ.get('SANITIZE', 'none') != 'none'
@@ -129,7 +133,3 @@ def test_an_upload_is_not_read_before_its_token_is_known(cluster):
                                 f'{f"Authorization: Bearer {token}" if token else "A: b"}\r\n'
                                 f'{framing}\r\n\r\n').encode())
                 assert upload.recv(1000).startswith(b'HTTP/1.1 %d' % status), (framing, status)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -8,7 +8,7 @@ import subprocess
 import threading
 import time
 
-from harness.cluster import SHOAL, SLOW_S, run, wait_until
+from harness.cluster import SHOAL, SLOW_S, wait_until
 from harness.gateway import METHODS, SPECIFICATION, Gateway, quote, specification, uuid7
 
 ALL_BYTES = bytes(range(256))
@@ -353,7 +353,3 @@ def test_the_examples_of_the_manual_print_what_it_shows(cluster):
                               env={'S': f'http://127.0.0.1:{gateway.port}/v1'})
         pattern = re.escape(shown.strip()).replace(r'\.\.\.', '.*')
         assert re.fullmatch(pattern, done.stdout.strip()), (command, done)
-
-
-if __name__ == '__main__':
-    run(globals())

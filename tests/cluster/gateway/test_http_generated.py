@@ -5,7 +5,7 @@ import re
 import shutil
 import subprocess
 
-from harness.cluster import SLOW_S, Skipped, run, wait_until
+from harness.cluster import SLOW_S, Skipped, wait_until
 from harness.gateway import SPECIFICATION, Gateway
 
 PROGRAM = pathlib.Path(__file__).with_name('generated_client.ts')
@@ -31,7 +31,3 @@ def test_a_generated_client_does_every_operation(cluster):
                               timeout=3 * SLOW_S)
         assert done.returncode == 0, done
     assert done.stdout == 'done\n', done
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -10,7 +10,7 @@ import shutil
 import socket
 import subprocess
 
-from harness.cluster import Skipped, free_port, run, wait_until
+from harness.cluster import Skipped, free_port, wait_until
 from harness.gateway import Gateway, Http, uuid7
 from harness.redis_port import Connection, wait_voting
 
@@ -118,7 +118,3 @@ def test_nginx_works_as_the_manual_configures_it(cluster):
 
 def test_haproxy_works_as_the_manual_configures_it(cluster):
     check_manual(cluster, 'haproxy')
-
-
-if __name__ == '__main__':
-    run(globals())

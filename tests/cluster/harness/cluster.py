@@ -1,14 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Real nodes on loopback, for the tests in the folders beside this one.
 
-A test is a program with functions test_*, named as claims, each of which gets a Cluster and leaves
-through run(): it starts with nothing, and whatever nodes it left running are ended, by their
-process ids. The nodes' executables come from SHOALD and SHOAL in the environment. Needs Debian's
-python3-msgpack. Nothing here sleeps for a fixed time: wait_until() polls a condition and gives up.
-
-    SHOALD=... SHOAL=... tests/cluster/run NAME [TEST...]
-
-CLUSTER_KEEP=1 keeps the directories."""
+A test gets a Cluster from the fixture `cluster` (../conftest.py). Benchmarks make their own. The
+executables come from SHOALD and SHOAL in the environment. Nothing here sleeps for a fixed time:
+wait_until() polls a condition and gives up."""
+import collections
 import contextlib
 import ctypes
 import itertools
@@ -24,7 +20,7 @@ import subprocess
 import sys
 import tempfile
 import time
-import traceback
+import unittest
 
 import msgpack
 
@@ -168,33 +164,32 @@ def part(ports):
 
 def draw_ports(ports):
     """Keeps the ports of one cluster apart, because a node's further loops listen above its own."""
-    left, recent = random.sample(ports, len(ports)), []
-    while left:
-        port = next((port for port in left
-                     if all(abs(port - other) not in LOOP_PORTS for other in recent[-16:])), left[0])
-        left.remove(port)
-        if is_free(port):
+    recent = collections.deque(maxlen=16)
+    for port in itertools.cycle(random.sample(ports, len(ports))):
+        if all(abs(port - other) not in LOOP_PORTS for other in recent) and is_free(port):
             recent.append(port)
             yield port
 
 
 _lane, _holder = take_lane()
 _ports = draw_ports(part(PORTS)[:-LOOP_PORTS[-1]])
-_taken = set()
+_blocks = part(BLOCKS)
+_next_block = random.choice(_blocks)
 
 
 def free_port():
-    """Never the same twice."""
+    """A port comes again only after all the other ports of this program."""
     return next(_ports)
 
 
 def free_block(size):
-    """The first of so many free ports in a row."""
-    while True:
-        first = random.choice(part(BLOCKS)[:-size])
-        if all(is_free(first + i) and first + i not in _taken for i in range(size)):
-            _taken.update(range(first, first + size))
+    """The first of so many free ports in a row. The blocks follow each other, and then begin again."""
+    global _next_block
+    for first in [*range(_next_block, _blocks.stop - size), *_blocks[:-size]]:
+        if all(is_free(first + i) for i in range(size)):
+            _next_block = first + size
             return first
+    raise AssertionError(f'no {size} ports in a row are free in {_blocks}')
 
 
 def environment():
@@ -512,8 +507,8 @@ def refused(code, words, call, *arguments):
     raise AssertionError(f'{arguments} was not refused: {repr(result)[:1000]}')
 
 
-class Skipped(Exception):
-    """What a test needs and this machine does not have."""
+class Skipped(unittest.SkipTest):
+    """This machine lacks what a test or a benchmark needs. pytest reports the test as skipped."""
 
 
 @contextlib.contextmanager
@@ -529,59 +524,3 @@ def mounted(where, *arguments):
         yield where
     finally:
         subprocess.run(['umount', '--lazy', str(where)], check=False)
-
-
-def slow(test):
-    """Left out when tests are asked to be short, unless it is named."""
-    test.slow = True
-    return test
-
-
-def _socket_paths(test):
-    """Every second node of a test may not use io_uring; the test's name decides about the first.
-    TESTS_SOCKETS=plain or io_uring puts all nodes on one path."""
-    paths = {'io_uring': None, 'plain': call_filter.IO_URING_SETUP}
-    if chosen := os.environ.get('TESTS_SOCKETS'):
-        return itertools.repeat(paths[chosen])
-    return itertools.islice(itertools.cycle(paths.values()), len(test.__name__) % 2, None)
-
-
-def _run_one(test):
-    directory = tempfile.mkdtemp(prefix='shoal-test-')
-    cluster = Cluster(directory)
-    cluster.forbidden = _socket_paths(test)
-    begun = time.monotonic()
-    faults, skipped = [], ''
-    try:
-        test(cluster)
-    except Skipped as reason:
-        skipped = f': {" ".join(str(reason).split())}'
-    except (Exception, SystemExit):  # pylint: disable=broad-except
-        faults.append(traceback.format_exc())
-    faults += cluster.end()
-    name = test.__name__.removeprefix('test_').replace('_', ' ')
-    verdict = 'not ok' if faults else 'skipped' if skipped else 'ok'  # tests/run counts the skipped
-    print(f'{verdict} {name} ({time.monotonic() - begun:.1f} s){skipped}', flush=True)
-    for fault in faults:
-        print(fault)
-    for node in cluster.nodes if faults else []:
-        print(f'--- {node.name}, the end of its log:\n{node.log_end(8)}')
-    if os.environ.get('CLUSTER_KEEP'):
-        print(f'kept {directory}')
-    else:
-        shutil.rmtree(directory, ignore_errors=True)
-    return not faults
-
-
-def run(tests):
-    """Runs the test_* of a module's globals(), or those named on the command line."""
-    if not SHOALD or not SHOAL:
-        sys.exit('set SHOALD and SHOAL to the executables')
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
-    wanted = [name if name.startswith('test_') else f'test_{name}' for name in sys.argv[1:]]
-    functions = {name: test for name, test in tests.items() if callable(test)}  # not imported modules
-    chosen = [test for name, test in functions.items() if name in wanted or (
-        name.startswith('test_') and not wanted and not (QUICK and hasattr(test, 'slow')))]
-    assert chosen, f'no such test: {wanted}'
-    results = [_run_one(test) for test in chosen]
-    sys.exit(0 if all(results) else 1)

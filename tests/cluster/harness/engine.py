@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A Docker engine for compose.py: the one that answers, or Debian's, started by hand with a directory
+"""A Docker engine for the tests: the one that answers, or Debian's, started by hand with a directory
 of its own and stopped again. If asked to, it installs what is missing: engine, compose, debootstrap.
 
 What dockerd would leave in the machine is put back: packet filter, forwarding, bridge."""
+import contextlib
 import ctypes
 import os
 import pathlib
@@ -11,6 +12,8 @@ import signal
 import subprocess
 import tempfile
 import time
+
+import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BASE = 'debian:bookworm-slim'  # what deploy/Dockerfile begins with
@@ -166,3 +169,24 @@ class Engine:
             run('unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c',
                 MAKE_BASE, 'sh', BASE, root, mirror)
         self.base_made = True
+
+
+def may_install():
+    return os.environ.get('TESTS_ENGINE') == 'install'
+
+
+@contextlib.contextmanager
+def skipped_if_missing():
+    """With TESTS_ENGINE=install nothing may be missing, so then the tests fail instead."""
+    try:
+        yield
+    except Missing as error:
+        if may_install():
+            raise
+        pytest.skip(str(error))
+
+
+@contextlib.contextmanager
+def engine_or_skip():
+    with skipped_if_missing(), Engine(may_install()):
+        yield

@@ -13,11 +13,11 @@ import sys
 import time
 
 from harness import register_history
-from harness.cluster import Refused, patiently, run, wait_until
+from harness.cluster import Refused, patiently, wait_until
 from harness.faults import Faults
+from harness.loops import add_with_loops
 from harness.soak_faults import (BUCKET, WRITERS, Key, Writer, check_purged, check_replicas, new_value,
                                  wait_recovered)
-from operations import test_loops
 
 FAST = {'segment_bytes': '1 MiB', 'epoch_ms': 200, 'purge_delay': '500 ms', 'give_up_after': '1 s',
         'io_uring': False}  # faults.c cannot cut a node off that uses io_uring
@@ -192,7 +192,7 @@ def check_all(nodes, keys, registers):
 
 
 def soak(cluster, seconds, key_count):
-    nodes = test_loops.prepared(cluster, [1, 1, 1, 2])
+    nodes = add_with_loops(cluster, [1, 1, 1, 2])
     for node in nodes:
         node.settings.update(FAST)
         node.faults = Faults(node)
@@ -211,10 +211,3 @@ def soak(cluster, seconds, key_count):
             break
     assert counts['writes'] > 0
     print('#', ', '.join(f'{name}: {count}' for name, count in sorted(counts.items())))
-
-
-if __name__ == '__main__':
-    def test_members_are_given_up_and_return_with_nobody_acting(cluster, seconds=int(sys.argv.pop(1))):
-        soak(cluster, seconds, key_count=1000)
-
-    run(globals())

@@ -12,13 +12,12 @@ import itertools
 import os
 import random
 import shutil
-import sys
 import threading
 import time
 
 from harness import register_history
-from harness.cluster import Client, Refused, patiently, run, wait_until, wait_whole
-from operations import test_loops
+from harness.cluster import Client, Refused, patiently, wait_until, wait_whole
+from harness.loops import add_with_loops
 
 BUCKET = 'soak'
 WRITERS = 4
@@ -200,7 +199,7 @@ def check_purged(nodes, live):
 
 def start(cluster, key_count):
     """Five nodes, one with two loops. Two have room for a few hints only."""
-    nodes = test_loops.prepared(cluster, [1, 1, 1, 1, 2])
+    nodes = add_with_loops(cluster, [1, 1, 1, 1, 2])
     for node, room in zip(nodes, ['2 KiB', '2 KiB', '1 GiB', '1 GiB', '1 GiB']):
         node.settings.update(segment_bytes='1 MiB', kept_bytes_max=room, epoch_ms=300, purge_delay='1 s')
         node.start()
@@ -264,10 +263,3 @@ def soak(cluster, seconds, key_count):
         counts += one_round(nodes, keys, registers, min(seconds, ROUND_S))
         counts['round'] += 1
     print('#', ', '.join(f'{count} {name}s' for name, count in sorted(counts.items())))
-
-
-if __name__ == '__main__':
-    def test_faults_lose_nothing_and_replicas_become_identical(cluster, seconds=int(sys.argv.pop(1))):
-        soak(cluster, seconds, key_count=10000)
-
-    run(globals())

@@ -1,67 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """The admin port: what is counted is what was done, a node is ready when it is, and no stranger
 there does harm. What deploy/ shows and alerts on must exist."""
-import http.client
 import json
-import pathlib
 import re
 import socket
 
+import pytest
+
+from harness.admin import ROOT, ask, metrics, start_with_admin, with_admin
 from harness.certificates import Authority
-from harness.cluster import free_port, refused, run, shoal, shoald, wait_delivered, wait_until, wait_whole
+from harness.cluster import refused, shoal, shoald, wait_delivered, wait_until, wait_whole
 from harness.faults import Faults
 from harness.gateway import Gateway
 
+pytestmark = pytest.mark.quick
+
 BUCKET = 'admin'
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-SERIES = re.compile(r'^([a-z0-9_]+)(\{.*\})? ([0-9.]+)$')
 NAME = re.compile(r'\b(?:(?:shoal|process)_[a-z0-9_]+|up)\b')
 
 
-def ask(node, path, method='GET'):
-    """(status, body) of one exchange."""
-    connection = http.client.HTTPConnection('127.0.0.1', node.admin_port, timeout=10)
-    connection.request(method, path)
-    answer = connection.getresponse()
-    body = answer.read().decode()
-    connection.close()
-    return answer.status, body
-
-
-def metrics(node):
-    """Each series, as it is spelled, with its value."""
-    status, text = ask(node, '/metrics')
-    assert status == 200, status
-    found = {}
-    for line in text.splitlines():
-        if line.startswith('#'):
-            continue
-        match = SERIES.match(line)
-        assert match, line
-        name = match[1] + (match[2] or '')
-        assert name not in found, line
-        found[name] = float(match[3])
-    return found
-
-
-def with_admin(cluster, names, **settings):
-    nodes = cluster.add_group(names, **settings)
-    for node in nodes:
-        node.admin_port = free_port()
-        node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
-    return nodes
-
-
-def started(cluster, names='abc', **settings):
-    nodes = with_admin(cluster, names, **settings)
-    for node in nodes:
-        node.start()
-    wait_whole(nodes)
-    return nodes
-
-
 def test_the_commit_is_the_same_everywhere(cluster):
-    node, = started(cluster, 'a')
+    node, = start_with_admin(cluster, 'a')
     version, commit = (node.status()[name] for name in ('version', 'commit'))
     assert re.fullmatch('[0-9a-f]{12}(-dirty)?|unknown', commit), commit
     assert shoald('--version').stdout == f'shoald {version} (commit {commit})\n'
@@ -71,14 +30,14 @@ def test_the_commit_is_the_same_everywhere(cluster):
 
 
 def test_status_shows_the_version_of_each_member(cluster):
-    nodes = started(cluster, 'abc')
+    nodes = start_with_admin(cluster, 'abc')
     version = nodes[0].status()['version']
     table = shoal('status', '--node', nodes[0].address).stdout.split('answers in  version\n')[1]
     assert [version in row.split() for row in table.splitlines()[:3]] == [True] * 3, table
 
 
 def test_counters_move_as_the_requests_say(cluster):
-    nodes = started(cluster)
+    nodes = start_with_admin(cluster)
     before = metrics(nodes[0])
     for number in range(20):
         nodes[0].call('put', BUCKET, f'k{number}', b'v' * 1000, {'w': 'all'})
@@ -115,7 +74,7 @@ def test_counters_move_as_the_requests_say(cluster):
 
 
 def test_what_is_kept_for_a_dead_node_is_counted(cluster):
-    nodes = started(cluster, 'abcd')
+    nodes = start_with_admin(cluster, 'abcd')
     nodes[3].kill()
     wait_until('it is routed around', lambda: metrics(nodes[0])[
         'shoal_peer_routed_around{peer="d"}'] == 1)
@@ -190,7 +149,7 @@ def raw(node, data):
 
 
 def test_strangers_at_the_admin_port_do_no_harm(cluster):
-    node = started(cluster, 'a')[0]
+    node = start_with_admin(cluster, 'a')[0]
     assert raw(node, b'\x16\x03\x01\x00').startswith(b'HTTP/1.1 400 ')
     assert raw(node, b'\x94\x00\x01\xa4ping\x90').startswith(b'HTTP/1.1 400 ')
     assert raw(node, b'POST /metrics HTTP/1.1\r\nHost: a\r\n\r\n').startswith(b'HTTP/1.1 405 ')
@@ -247,7 +206,7 @@ def exported_by_a_gateway(cluster, nodes):
 
 def test_what_deploy_shows_and_alerts_on_exists(cluster):
     names = {'up'}  # Prometheus's own
-    nodes = started(cluster, tls='optional', **Authority(cluster.directory).issue().settings)
+    nodes = start_with_admin(cluster, tls='optional', **Authority(cluster.directory).issue().settings)
     nodes[0].call('ping', {'backup_done': True})
     nodes[0].call('ping', {'backup_failed': True})
     names |= exported(nodes) | exported_by_a_gateway(cluster, nodes)
@@ -265,7 +224,7 @@ def test_what_deploy_shows_and_alerts_on_exists(cluster):
 
 def test_slow_requests_are_logged_with_what_they_waited_for(cluster):
     """Every request takes longer than a millisecond, if it has to wait for the disk."""
-    nodes = started(cluster, slow_request='1 ms')
+    nodes = start_with_admin(cluster, slow_request='1 ms')
 
     def logged():
         nodes[0].call('put', BUCKET, 'slow "key"', b'v', {'dw': 3, 'w': 'all'})
@@ -275,7 +234,3 @@ def test_slow_requests_are_logged_with_what_they_waited_for(cluster):
                          r'asked="[abc]:(owner|coordinator)', nodes[0].log())
     wait_until('one was slow', logged)
     assert metrics(nodes[0])['shoal_slow_requests_total'] > 0
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -7,7 +7,7 @@ import re
 import shutil
 import subprocess
 
-from harness.cluster import Skipped, run
+from harness.cluster import Skipped
 
 HERE = pathlib.Path(__file__).resolve().parent
 RULES = HERE.parents[2] / 'deploy/alerts.yml'
@@ -201,7 +201,7 @@ CASES = [
 ]
 
 
-def test_each_rule_has_a_case_that_fires_and_one_that_does_not(_cluster):
+def test_each_rule_has_a_case_that_fires_and_one_that_does_not():
     covered = {(check['alertname'], bool(check['exp_alerts']))
                for each in CASES for check in each['alert_rule_test']}
     for path in HERE.glob('*_alerts.yml'):
@@ -218,7 +218,3 @@ def test_the_rules_fire_as_their_cases_say(cluster):
     cases = cluster.directory / 'cases.yml'
     cases.write_text(json.dumps({'rule_files': [str(RULES)], 'tests': CASES}))
     subprocess.run(['promtool', 'test', 'rules', cases, *HERE.glob('*_alerts.yml')], check=True)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,13 +5,15 @@ import os
 import struct
 import time
 
-from clients import test_auth
-from faults import test_last_copy
+import pytest
+
+from harness.admin import metrics, start_with_admin
 from harness.backups import ALL, Backups, call_all, exported
 from harness.changes import repeating
-from harness.cluster import refused, run, shoal, slow, wait_until, wait_whole
-from operations.test_admin import metrics, started
-from operations.test_purge import FAST, wait_purged
+from harness.cluster import refused, shoal, wait_until, wait_whole
+from harness.damage import fill_for_damage, harm_value
+from harness.purging import FAST, wait_purged
+from harness.tokens import start_with_tokens
 
 HOUR = {'ttl_ms': 3600_000, **ALL}
 
@@ -101,7 +103,7 @@ def test_registers_that_are_written_meanwhile_have_a_true_value(cluster):
         gets = 'shoal_requests_total{method="register_get",code="ok"}'
         return any(metrics(node).get(gets) for node in nodes)
 
-    nodes = a, b, _ = started(cluster, partitions=16)
+    nodes = a, b, _ = start_with_admin(cluster, partitions=16)
     backups, keys = Backups(cluster, b), [b'k%d' % i for i in range(50)]
     sums, latest, saved = {}, {}, []
     add()
@@ -123,7 +125,7 @@ def tag(bucket):
 
 
 def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
-    (a,), tokens = test_auth.start(cluster, 'a', partitions=16)
+    (a,), tokens = start_with_tokens(cluster, 'a', partitions=16)
     twin = next(name for name in map('other{}'.format, itertools.count()) if tag(name) == tag('carts.a'))
     a.call('put', twin, 'secret', 'v', {'w': 1})
     partitions = a.call('layout')['partitions']
@@ -157,13 +159,13 @@ def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
 
 def test_a_damaged_key_is_named_and_the_rest_is_saved(cluster):
     nodes = a, b, c = cluster.start(segment_bytes='1 MiB', partitions=16)
-    test_last_copy.fill(a)
+    fill_for_damage(a)
     whole = exported(a)
     for node in nodes:
         node.stop()
-    test_last_copy.harm_value(a, 'key-003')
+    harm_value(a, 'key-003')
     for node in nodes:
-        test_last_copy.harm_value(node, 'key-007')
+        harm_value(node, 'key-007')
         node.start()
     wait_whole(nodes)
     backups = Backups(cluster, b)
@@ -177,7 +179,7 @@ def test_a_damaged_key_is_named_and_the_rest_is_saved(cluster):
     assert backups.take_exact()['damaged'] == 0
 
 
-@slow
+@pytest.mark.slow
 def test_large_keys_are_saved(cluster):
     a, _, _ = cluster.start(partitions=16, value_bytes_max='8 MiB')
     for i, size in enumerate([1 << 20, 5 << 20]):
@@ -187,7 +189,7 @@ def test_large_keys_are_saved(cluster):
     assert backups.take_exact()['keys'] == 52 and backups.take()['changed'] == 0
 
 
-@slow
+@pytest.mark.slow
 def test_a_part_with_more_keys_than_a_window_misses_none(cluster):
     a, = cluster.start('a', partitions=16, n_max=1)
     backups, count = Backups(cluster, a), 280_000
@@ -197,7 +199,3 @@ def test_a_part_with_more_keys_than_a_window_misses_none(cluster):
         assert done.returncode == 0, done
         taken = backups.take()
         assert taken['keys'] == count and requests * 0.95 < taken['changed'] <= requests, taken
-
-
-if __name__ == '__main__':
-    run(globals())

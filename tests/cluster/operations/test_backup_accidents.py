@@ -8,14 +8,13 @@ import shutil
 import subprocess
 import time
 
+from harness.admin import metrics, start_with_admin
+from harness.backup_files import key_file, overwrite, start_for_backups
 from harness.backups import Backups, call_all
-from harness.cluster import (SHOAL, SLOW_S, Skipped, environment, mounted, obey_modes, run, wait_until,
-                             wait_whole)
+from harness.cluster import SHOAL, SLOW_S, Skipped, environment, mounted, obey_modes, wait_until, wait_whole
 from harness.faults import Faults
+from harness.purging import FAST, wait_purged
 from harness.restoring import content, each_kind, send
-from operations.test_admin import metrics, started as started_with_admin
-from operations.test_backup_files import key_file, overwrite, started
-from operations.test_purge import FAST, wait_purged
 
 DAY_S = 86400
 FRAME_SIZE = 128 << 10
@@ -38,7 +37,7 @@ def export(backups, *flags):
 
 
 def test_a_bad_byte_costs_at_most_the_keys_of_one_frame(cluster):
-    node, plain = started(cluster, 0)
+    node, plain = start_for_backups(cluster, 0)
     keys = [key for key in range(600) if node.call('locate', 'bucket', f'key{key}')['partition'] == 3][:20]
     overwrite(node, keys, 30_000)
     secret = key_file(cluster, 'key', base64.b64encode(os.urandom(32)))
@@ -95,7 +94,7 @@ def test_lost_keys_are_named_and_what_is_in_doubt_replaces_nothing(cluster):
 
 
 def test_a_damaged_manifest_blocks_only_its_own_backup(cluster):
-    node, backups = started(cluster, 50)
+    node, backups = start_for_backups(cluster, 50)
     ends = [backups.take()['ended_ms'] for _ in range(4)]
     flip(backups.manifest(4), -1)
     assert backups.json('restore', '--at', ends[1])['backup'] == 2
@@ -109,7 +108,7 @@ def test_a_damaged_manifest_blocks_only_its_own_backup(cluster):
 
 
 def test_a_file_that_cannot_be_read_is_not_called_damaged(cluster):
-    node, backups = started(cluster, 50)
+    node, backups = start_for_backups(cluster, 50)
     backups.take()
     next(backups.path.glob('data/*.data')).chmod(0)
     for words in ['backups', backups.path, '--verify'], ['restore', backups.path, '--node', node.address]:
@@ -173,7 +172,7 @@ def test_old_backups_are_neither_restored_nor_removed_by_a_slip(cluster):
 
 
 def test_backups_that_have_shrunk_raise_the_alert_and_displace_nothing(cluster):
-    node, = started_with_admin(cluster, 'a', partitions=16, n_max=1, **FAST)
+    node, = start_with_admin(cluster, 'a', partitions=16, n_max=1, **FAST)
     backups = Backups(cluster, node)
     overwrite(node, range(100))
     assert not backups.take()['shrunk'] and 'shoal_backup_failure_age_seconds' not in metrics(node)
@@ -199,7 +198,7 @@ def test_a_new_directory_or_cluster_displaces_nothing_in_a_copy(cluster):
     def listed(*flags):
         return [(each['keys'], each['shrunk']) for each in copy.json('backups', *flags)['backups']]
 
-    node, old = started(cluster, 50)
+    node, old = start_for_backups(cluster, 50)
     ended_ms = old.take()['ended_ms']
     call_all(node, [('delete', 'bucket', f'key{i}') for i in range(45)])
     new_disk = Backups(cluster, node, name='new disk')
@@ -224,7 +223,7 @@ def test_a_new_directory_or_cluster_displaces_nothing_in_a_copy(cluster):
 
 
 def test_a_copy_with_plain_and_encrypted_backups_restores_both(cluster):
-    node, plain = started(cluster, 5)
+    node, plain = start_for_backups(cluster, 5)
     key = key_file(cluster, 'key', base64.b64encode(os.urandom(32)))
     encrypted = Backups(cluster, node, name='encrypted', key=key)
     plain.take()
@@ -241,7 +240,7 @@ def test_a_copy_with_plain_and_encrypted_backups_restores_both(cluster):
 
 
 def test_a_full_disk_is_thinned_and_then_takes_the_backup(cluster):
-    node, backups = started(cluster, 0)
+    node, backups = start_for_backups(cluster, 0)
     with mounted(cluster.directory / 'small', '-t', 'tmpfs', '-o', 'size=1m', 'none') as backups.path:
         while overwrite(node, range(20), 10_000) and backups.run('backup', '--keep', '1d').returncode == 0:
             pass
@@ -252,7 +251,7 @@ def test_a_full_disk_is_thinned_and_then_takes_the_backup(cluster):
 def test_a_run_as_root_leaves_its_files_to_the_owner_of_the_directory(cluster):
     if os.geteuid() != 0:
         raise Skipped('only root can give files away')
-    node, backups = started(cluster, 50)
+    node, backups = start_for_backups(cluster, 50)
     backups.path.mkdir()
     os.chown(backups.path, 65534, 65534)
     for keys in range(20), range(10, 40):
@@ -262,7 +261,7 @@ def test_a_run_as_root_leaves_its_files_to_the_owner_of_the_directory(cluster):
 
 
 def test_a_restore_says_that_it_waits_for_a_thinning(cluster):
-    node, backups = started(cluster, 5)
+    node, backups = start_for_backups(cluster, 5)
     backups.take()
     with open(backups.path / 'readers.lock') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -286,7 +285,7 @@ def test_a_copy_that_only_adds_files_keeps_what_it_could_restore(cluster):
         overwrite(node, keys)
         return backups.take()
 
-    node, backups = started(cluster)
+    node, backups = start_for_backups(cluster)
     copy = Backups(cluster, node, name='copy')
     for keys in range(0), range(150), range(150, 300):
         change_and_take(keys)
@@ -313,7 +312,3 @@ def test_a_copy_that_only_adds_files_keeps_what_it_could_restore(cluster):
     assert copy.numbers('--verify') == [1, 2, 3, 4, 5, 6, 5, 1]
     copy.refuses('2 backups have the number 1', 'restore', '--at', 1)
     assert copy.numbers('--keep', 2) == copy.numbers('--verify') == [5, 1]
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -8,33 +8,15 @@ import resource
 import shutil
 import subprocess
 
+from harness.backup_files import key_file, overwrite, start_for_backups
 from harness.backups import Backups, call_all, exported
-from harness.cluster import SHOAL, SLOW_S, environment, mounted, run
-from operations.test_purge import FAST
-
-
-def started(cluster, keys=400, **settings):
-    node, = cluster.start('a', partitions=16, n_max=1)
-    overwrite(node, range(keys))
-    return node, Backups(cluster, node, **settings)
-
-
-def overwrite(node, keys, size=100):
-    values = {b'key%d' % i: os.urandom(size) for i in keys}
-    call_all(node, [('put', 'bucket', key, value, {'overwrite': True}) for key, value in values.items()])
-    return values
-
-
-def key_file(cluster, name, content):
-    path = cluster.directory / name
-    path.touch(0o600)
-    path.write_bytes(content)
-    return path
+from harness.cluster import SHOAL, SLOW_S, environment, mounted
+from harness.purging import FAST
 
 
 def test_encrypted_backups_need_their_key(cluster):
     secret = base64.b64encode(os.urandom(32))
-    node, backups = started(cluster, key=key_file(cluster, 'key', secret + b'\n'))
+    node, backups = start_for_backups(cluster, key=key_file(cluster, 'key', secret + b'\n'))
     marked = os.urandom(64)
     node.call('put', 'bucket', 'marked', marked)
     backups.take_exact('bucket')
@@ -55,7 +37,7 @@ def test_encrypted_backups_need_their_key(cluster):
 
 
 def test_other_clusters_and_concurrent_runs_are_refused(cluster):
-    node, backups = started(cluster)
+    node, backups = start_for_backups(cluster)
     backups.refuses('no directory of backups', 'backups', '--keep', 1)
     assert not backups.path.exists()
     backups.take()
@@ -74,7 +56,7 @@ def test_other_clusters_and_concurrent_runs_are_refused(cluster):
 
 
 def test_damaged_files_are_named_with_their_backups_and_replaced(cluster):
-    node, backups = started(cluster)
+    node, backups = start_for_backups(cluster)
     backups.take()
     first = set(backups.files())
     overwrite(node, range(100))
@@ -102,7 +84,7 @@ def test_damaged_files_are_named_with_their_backups_and_replaced(cluster):
 
 
 def test_nothing_is_removed_while_the_newest_backup_lacks_a_file(cluster):
-    node, backups = started(cluster)
+    node, backups = start_for_backups(cluster)
     backups.take()
     shared = next(backups.path.glob('data/*.data'))
     backups.take()
@@ -112,7 +94,7 @@ def test_nothing_is_removed_while_the_newest_backup_lacks_a_file(cluster):
 
 
 def test_the_last_intact_backup_stays_and_found_damage_is_not_inherited(cluster):
-    node, backups = started(cluster)
+    node, backups = start_for_backups(cluster)
     backups.take()
     for check in ('--keep', 1), ('--keep', 2, '--plan'), ('--verify',):
         before = set(backups.files())
@@ -131,7 +113,7 @@ def test_the_last_intact_backup_stays_and_found_damage_is_not_inherited(cluster)
 
 
 def test_mistyped_commands_are_noticed(cluster):
-    node, backups = started(cluster, 20)
+    node, backups = start_for_backups(cluster, 20)
     (backups.path / 'lost+found').mkdir(parents=True)
     warned = backups.run('backup', 'bucket', 'bukcet')
     assert warned.stderr == "shoal: warning: the bucket 'bukcet' has no keys\n", warned
@@ -150,7 +132,7 @@ def test_mistyped_commands_are_noticed(cluster):
 
 
 def test_a_backup_goes_on_after_a_full_disk(cluster):
-    node, backups = started(cluster, 100)
+    node, backups = start_for_backups(cluster, 100)
     backups.take()
     before = backups.keys(1)
     overwrite(node, range(1000), 2000)
@@ -199,7 +181,3 @@ def test_thinning_keeps_its_backups_whole_and_frees_the_rest(cluster):
     fresh = Backups(cluster, node, name='fresh').take()
     assert backups.size() < 2.2 * fresh['bytes_added']
     backups.take_exact()
-
-
-if __name__ == '__main__':
-    run(globals())

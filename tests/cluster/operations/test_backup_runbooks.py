@@ -12,10 +12,10 @@ import socket
 import subprocess
 import time
 
+from harness.backup_files import overwrite
 from harness.backups import Backups
-from harness.cluster import SHOAL, SLOW_S, Skipped, environment, free_port, run, wait_until
+from harness.cluster import SHOAL, SLOW_S, Skipped, environment, free_port, wait_until
 from harness.restoring import content, each_kind, send, started, tool, versions
-from operations.test_backup_files import overwrite
 
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / 'deploy/manual/operate'
 
@@ -258,7 +258,3 @@ def test_a_copy_by_rsync_survives_kills_and_restores_the_cluster(cluster):
 
 def test_a_copy_by_rclone_survives_kills_and_restores_the_cluster(cluster):
     copy_and_restore(cluster, rclone_site, 'To object storage, with rclone', 1)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from xml.etree import ElementTree
 
-from harness.cluster import SHOAL, SLOW_S, run
+from harness.cluster import SHOAL, SLOW_S
 from harness.redis_port import wait_voting
 
 BENCH = pathlib.Path(__file__).resolve().parents[2] / 'bench'
@@ -45,7 +45,7 @@ def test_the_generator_counts_only_what_redis_has_done(cluster):
     assert not complaint and counts[0] == RECORDS == servers[0].connect()('dbsize'), (counts, complaint)
 
 
-def test_the_report_shows_the_median_and_the_spread(_):
+def test_the_report_shows_the_median_and_the_spread():
     def rounds(*rates):
         return [{'rate': rate, 'p50': 0.512, 'p99': 9.96, 'cpu': 37.4, 'disk': 1.14} for rate in rates]
 
@@ -55,7 +55,3 @@ def test_the_report_shows_the_median_and_the_spread(_):
     assert 'A: <half> & half' in [each.text for each in chart]
     ours, theirs = [float(each.get('width')) for each in chart if each.get('height') == '14'][:2]
     assert round(ours / theirs, 2) == 0.5
-
-
-if __name__ == '__main__':
-    run(globals())

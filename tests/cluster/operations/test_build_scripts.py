@@ -8,7 +8,7 @@ import runpy
 import shutil
 import subprocess
 
-from harness.cluster import SHOAL, SHOALD, SLOW_S, environment, run
+from harness.cluster import SHOAL, SHOALD, SLOW_S, environment
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 
@@ -152,7 +152,7 @@ def test_the_build_trains_once_and_survives_a_failed_training(cluster):
     assert not optimises('yes')
 
 
-def test_benchmarks_exclude_rounds_with_a_dropped_page_cache(_):
+def test_benchmarks_exclude_rounds_with_a_dropped_page_cache():
     undisturbed = runpy.run_path(ROOT / 'tests/bench/rounds.py')['undisturbed']
 
     def measure(costs, refaults):
@@ -161,7 +161,3 @@ def test_benchmarks_exclude_rounds_with_a_dropped_page_cache(_):
     assert measure([10, 11], [5, 5, 900, 930]) == ([10, 11], '')
     assert measure([10, 30, 11], [5, 5, 5, 900, 900, 900]) == ([10, 11], ' (1 of 3 rounds excluded)')
     assert 'UNRELIABLE' in measure([30, 31, 32], range(0, 6000, 1000))[1]
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,8 +3,8 @@
 catching up slow enough to be seen."""
 import re
 
-from harness.cluster import free_port, run, shoal, wait_until, wait_whole
-from operations.test_admin import ask, started
+from harness.admin import ask, start_with_admin
+from harness.cluster import free_port, shoal, wait_until, wait_whole
 
 KEYS = 200
 VALUE = b'v' * 2000
@@ -34,7 +34,7 @@ def watch_catching_up(node, words):
 
 
 def test_a_restarted_node_has_caught_up_when_it_has_the_writes_that_it_missed(cluster):
-    a, b, c = started(cluster, **SLOW)
+    a, b, c = start_with_admin(cluster, **SLOW)
     for node in a, b, c:
         wait_caught_up(node)
     c.stop()
@@ -46,7 +46,7 @@ def test_a_restarted_node_has_caught_up_when_it_has_the_writes_that_it_missed(cl
 
 def test_a_new_member_has_caught_up_when_it_has_its_data(cluster):
     """The new node has the same `expect` as the others, as in a StatefulSet."""
-    a, b = started(cluster, 'ab', **SLOW)
+    a, b = start_with_admin(cluster, 'ab', **SLOW)
     fill(a)
     port = free_port()
     c = cluster.add('c', expect=['a', 'b'], seed=a.settings['seed'], join='true',
@@ -58,7 +58,7 @@ def test_a_new_member_has_caught_up_when_it_has_its_data(cluster):
 
 
 def test_a_node_that_is_not_ready_has_not_caught_up(cluster):
-    a, b = started(cluster, 'ab')
+    a, b = start_with_admin(cluster, 'ab')
     a.stop()
     b.stop()
     a.start()
@@ -69,7 +69,7 @@ def test_a_node_that_is_not_ready_has_not_caught_up(cluster):
 
 
 def test_a_node_with_the_only_copies_has_nothing_to_wait_for(cluster):
-    a, = started(cluster, 'a')
+    a, = start_with_admin(cluster, 'a')
     fill(a)
     a.stop()
     a.wipe()
@@ -79,7 +79,7 @@ def test_a_node_with_the_only_copies_has_nothing_to_wait_for(cluster):
 
 
 def test_a_node_has_caught_up_when_it_has_the_sorted_indexes_in_use(cluster):
-    a, b, c = started(cluster)
+    a, b, c = start_with_admin(cluster)
     for bucket in 'scanned', 'declared':
         for at in range(0, 10_000, 500):
             a.call('put_many', bucket, [[f'{at + i:0100}', 'v'] for i in range(500)], {'w': 3})
@@ -101,7 +101,3 @@ def test_a_node_has_caught_up_when_it_has_the_sorted_indexes_in_use(cluster):
     c.start()
     wait_whole([a, b, c])
     assert_has(1, 'repair', '--wait')
-
-
-if __name__ == '__main__':
-    run(globals())

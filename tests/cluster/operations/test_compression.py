@@ -2,46 +2,22 @@
 """Real nodes compress their stores while they serve, survive the loss of dictionaries, and plan moves
 by what the receiver will store."""
 import contextlib
-import json
-import random
 import re
 
+import pytest
+
 from harness.changes import command, newcomers, wait_away
-from harness.cluster import patiently, run, shoald, slow, wait_until, wait_whole
+from harness.cluster import patiently, shoald, wait_until, wait_whole
+from harness.compression import document, put_documents, ratio, wait_compressed
+from harness.full_disks import SETTINGS, assert_too_large, disk
+from harness.reloading import reload
 from harness.soak_faults import in_bursts
-from operations.test_reload import reload
-from operations.test_room import SETTINGS, assert_too_large, disk
-
-WORDS = 'order invoice parcel address customer payment refund basket discount warehouse'.split()
-
-
-def document(number):
-    chance = random.Random(number)
-    lines = [{'article': chance.choice(WORDS), 'description': ' '.join(chance.choices(WORDS, k=4)),
-              'quantity_ordered': chance.randrange(10)} for _ in range(20)]
-    return json.dumps({'number': number, 'lines': lines}).encode()
-
-
-def put_documents(node, count, first=0):
-    options = {'w': 3, 'timeout_ms': 20000}
-    puts = [('put', 'orders', str(number), document(number), options) for number in range(first, count)]
-    for answer in in_bursts(node, puts):
-        assert isinstance(answer, dict), answer
 
 
 def check_documents(node, count, quorum):
     gets = [('get', 'orders', str(number), {'r': quorum, 'timeout_ms': 20000}) for number in range(count)]
     for number, answer in enumerate(in_bursts(node, gets)):
         assert isinstance(answer, dict) and answer['values'] == [document(number)], (number, answer)
-
-
-def ratio(node):
-    status = node.status()
-    return status['bytes'] / status['uncompressed_bytes']
-
-
-def wait_compressed(nodes, below=0.4):
-    wait_until('the stores are compressed', lambda: all(ratio(node) < below for node in nodes), 60)
 
 
 def dictionaries(node):
@@ -93,7 +69,7 @@ def test_it_is_switched_on_and_off_and_lost_dictionaries_are_made_good(cluster):
     assert shoald('--check', one.data).returncode == 0
 
 
-@slow
+@pytest.mark.slow
 def test_a_disk_that_is_too_small_for_plain_data_takes_it_compressed(cluster):
     count = 12000  # 26 MiB
     with contextlib.ExitStack() as stack:
@@ -117,7 +93,3 @@ def test_a_disk_that_is_too_small_for_plain_data_takes_it_compressed(cluster):
         for node in nodes:
             node.stop()
         check_documents(new, count, 1)
-
-
-if __name__ == '__main__':
-    run(globals())

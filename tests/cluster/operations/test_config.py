@@ -6,7 +6,11 @@ import re
 import signal
 import tempfile
 
-from harness.cluster import run, shoald, wait_until
+import pytest
+
+from harness.cluster import shoald, wait_until
+
+pytestmark = pytest.mark.quick
 
 
 def printed(*flags, variables=None):
@@ -57,7 +61,7 @@ def test_a_list_is_taken_whole_from_the_first_that_has_one(cluster):
     assert found['expect'] == [('c', '--expect')]
 
 
-def test_the_sample_shows_every_setting_and_its_default(_):
+def test_the_sample_shows_every_setting_and_its_default():
     sample = pathlib.Path(__file__).parents[3] / 'deploy/shoald.conf'
     shown = re.findall(r'^(#?)(\w+) = ?(.*)$', sample.read_text().split('[bucket')[0], re.M)
     found, _ = printed('--expect', 'a', '--seed', 'a:1', '--admin-host', 'a', *BASE)
@@ -76,12 +80,12 @@ def test_the_file_may_come_from_a_variable(cluster):
     assert 'other.conf' in error_of('--config', '/nonexistent/other.conf', *BASE)
 
 
-def test_no_time_at_all_needs_no_unit(_):
+def test_no_time_at_all_needs_no_unit():
     assert printed('--slow-request', '0', *BASE)[0]['slow_request'] == [('0 ms', '--slow-request')]
     assert 'in ms, s' in error_of('--slow-request', '5', *BASE)
 
 
-def test_what_kubernetes_injects_is_no_setting(_):
+def test_what_kubernetes_injects_is_no_setting():
     injected = {'SHOAL_PORT': 'tcp://10.0.0.1:7401', 'SHOAL_SERVICE_HOST': '10.0.0.1',
                 'SHOAL_SERVICE_PORT': '7401', 'SHOAL_PORT_7401_TCP': 'tcp://10.0.0.1:7401',
                 'SHOAL_CLIENT_SERVICE_PORT': '7401', 'SHOAL_SERVICE_PORT_CLIENT': '7401'}
@@ -91,7 +95,7 @@ def test_what_kubernetes_injects_is_no_setting(_):
     assert result.stderr == ''
 
 
-def test_an_unknown_variable_is_told_and_ignored(_):
+def test_an_unknown_variable_is_told_and_ignored():
     _, result = printed(*BASE, variables={'SHOAL_SIBLING_MAX': '5'})
     assert 'SHOAL_SIBLING_MAX' in result.stderr, result
 
@@ -237,7 +241,3 @@ def test_print_config_refuses_what_a_start_refuses_and_changes_nothing(cluster):
                  '--listen-client=0.0.0.0:7401', '--listen-node=0.0.0.0:7501'):
         error = error_of('--print-config', '--config', config, flag)
         assert shoald('--config', config, flag).stderr.endswith(error), (flag, error)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -9,8 +9,8 @@ from selenium import webdriver
 from selenium.webdriver import ActionChains, Keys
 from selenium.webdriver.chrome.service import Service
 
-from harness.cluster import run, wait_until
-from operations.test_admin import ROOT, ask, started
+from harness.admin import ROOT, ask, start_with_admin
+from harness.cluster import wait_until
 
 MARKUP = '<img/src>'
 VIEWS = (1200, 'light'), (340, 'dark')
@@ -109,7 +109,8 @@ def check_fields(node):
 
 
 def test_the_page_follows_a_failure_and_the_recovery(cluster):
-    first, wiped, dead = started(cluster, 'abc', zones=['east', MARKUP, 'w' * 30], admin_shows_names='true')
+    first, wiped, dead = start_with_admin(cluster, 'abc', zones=['east', MARKUP, 'w' * 30],
+                                          admin_shows_names='true')
     first.call('put', 'b', 'k', 'v', {'w': 'all'})
     with Page(first) as page:
         page.wait_for('#verdict', 'Healthy')
@@ -162,7 +163,3 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         page.wait_for('#verdict', 'Healthy')
         page.wait_for('#keys', 'hidden', lambda: first.call('get', 'b', 'k'))
         assert page.value('document.activeElement.role') == 'slider', 'updates took the focus'
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -10,9 +10,10 @@ import struct
 import threading
 import time
 
+import pytest
+
 from harness import node_port
-from harness.cluster import (QUICK, Client, Refused, free_port, refused, run, shoal, shoald, slow,
-                             wait_until, wait_whole)
+from harness.cluster import QUICK, Client, Refused, free_port, refused, shoal, shoald, wait_until, wait_whole
 
 BUCKET = 'sealing'
 GENTLE = {'overwrite': True, 'w': 2}
@@ -180,7 +181,7 @@ def test_commands_replace_the_key_of_all_nodes_under_load(cluster):
     wait_whole(nodes)
 
 
-@slow
+@pytest.mark.slow
 def test_no_command_leaves_a_member_behind(cluster):
     old = make_key(cluster, 'old')
     nodes = cluster.add_group('abc')
@@ -564,7 +565,3 @@ def test_whatever_is_changed_on_the_wire_ends_the_link_and_nothing_else(cluster)
         got = nodes[1].call('get', BUCKET, f'key{i}', {'r': 'all'})['values']
         assert got and all(each == value for each in got), (len(got), got[0][:20])
     wait_logged(nodes[1], 'link-refused .*a record was damaged')
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -7,10 +7,10 @@ import time
 
 import msgpack
 
-from clients.test_listing import imported, tool
-from harness.cluster import Refused, mounted, run, shoal, wait_until, wait_whole
-from operations.test_admin import metrics, started
-from operations.test_purge import FAST, restart, wait_purged
+from harness.admin import metrics, start_with_admin
+from harness.cluster import Refused, mounted, shoal, wait_until, wait_whole
+from harness.exports import imported, tool
+from harness.purging import FAST, restart, wait_purged
 
 BUCKET = 'sessions'
 LARGE = bytes(20000)
@@ -76,7 +76,7 @@ def test_drop_frees_expired_values_at_once(cluster):
 
 
 def test_a_member_that_returns_with_the_old_bytes_loses_them(cluster):
-    nodes = a, b, c = started(cluster, **NO_PURGE)
+    nodes = a, b, c = start_with_admin(cluster, **NO_PURGE)
     a.call('put', BUCKET, 'siblings', b'stays', {'w': 'all'})
     for key in 'alone', 'siblings', 'last':
         a.call('put', BUCKET, key, LARGE, {'ttl_ms': 1, 'lww': key == 'last', 'w': 'all'})
@@ -109,7 +109,7 @@ def test_imported_values_free_their_bytes_after_repair_handover_and_restart(clus
     put_every_kind(source, 10 ** 11)
     lines = [{name: value for name, value in json.loads(line).items() if name != 'check'}
              for line in tool(source, 'export').stdout.splitlines()]
-    nodes = a, b, c = started(cluster, **NO_PURGE)
+    nodes = a, b, c = start_with_admin(cluster, **NO_PURGE)
     c.stop()
     soon = f'"expires_ms": {time.time_ns() // 10 ** 6 + 3000}'
     text = ''.join(re.sub(r'"expires_ms": \d+', soon, json.dumps(line)) + '\n'
@@ -144,7 +144,3 @@ def test_expired_values_go_while_purging_is_held(cluster):
     wait_until('the bytes are gone', lambda: all(node.status()['bytes'] < 1000 for node in nodes))
     nodes[0].call('hold', 0)
     wait_purged(nodes, 1)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node uses io_uring and AES where it can, and works without them."""
-from faults.test_hostile import hello_of
-from harness import call_filter
-from harness import node_port
-from harness.cluster import Skipped, run, shoal, wait_whole
+from harness import call_filter, node_port
+from harness.cluster import Skipped, shoal, wait_whole
+from harness.crowds import hello_of
 
 FEATURES, AES = 17, 2
 
@@ -37,7 +36,3 @@ def test_aes_is_sent_only_to_a_peer_that_offers_it(cluster):
                 assert link.receive_message()[1] == ping
                 link.switch_to_aes()
             assert (link.receiving.kind == 'aes256gcm') == (features == AES)
-
-
-if __name__ == '__main__':
-    run(globals())

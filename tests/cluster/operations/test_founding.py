@@ -4,10 +4,13 @@ import itertools
 import shutil
 import subprocess
 
+import pytest
+
 from harness.changes import command, repeating
-from harness.cluster import (SHOAL, SLOW_S, environment, free_port, refused, run, shoal, wait_until,
-                             wait_whole)
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, refused, shoal, wait_until, wait_whole
 from harness.faults import Faults
+
+pytestmark = pytest.mark.quick
 
 SMALL = {'segment_bytes': '1 MiB', 'partitions': 16}
 
@@ -110,7 +113,3 @@ def test_writes_wait_for_a_new_member_that_is_slow_to_sync_its_first_epoch(clust
             command(old, 'add b')
             wait_until('b serves', lambda: new.status()['epoch'])
             faults.sync_ms = 0
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,12 +5,12 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from clients.test_tool_output import on_terminal
+from harness.admin import metrics
 from harness.changes import (LEAST_MEMORY, check_members, command, filled, grow_and_shrink, move_twice,
                              newcomers, overfill, paste_advice, plain_load, wait_away)
-from harness.cluster import SHOAL, environment, free_port, refused, run, shoal, wait_until, wait_whole
-from operations import test_loops
-from operations.test_admin import metrics
+from harness.cluster import SHOAL, environment, free_port, refused, shoal, wait_until, wait_whole
+from harness.loops import add_with_loops
+from harness.terminal import on_terminal
 
 SMALL = {'partitions': 64}
 
@@ -24,7 +24,7 @@ def test_three_grow_to_six_and_shrink_to_four_while_one_is_killed(cluster):
 
 
 def test_one_node_becomes_three_with_several_loops(cluster):
-    first, = test_loops.prepared(cluster, [2])
+    first, = add_with_loops(cluster, [2])
     first.settings.update(SMALL)
     wait_whole([first.start()])
     keys = filled(first, 300)
@@ -205,7 +205,3 @@ def test_libshoal_outlives_all_its_seeds(cluster):
             result = json.loads(bench.stdout.readline())
             assert result['all']['requests'] == 20 and not result['all']['errors'], result
         move_twice(cluster, old, step)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -8,11 +8,10 @@ import resource
 import signal
 import subprocess
 
-from clients.test_auth import Tokens, needs
-from harness.cluster import (SHOALD, Client, Skipped, free_port, patiently, refused, run, shoal, shoald,
-                             wait_until)
+from harness.admin import ROOT, metrics
+from harness.cluster import SHOALD, Client, Skipped, free_port, patiently, refused, shoal, shoald, wait_until
 from harness.faults import Faults
-from operations.test_admin import ROOT, metrics
+from harness.tokens import Tokens, needs
 
 
 def serving(node):
@@ -189,7 +188,3 @@ def test_the_secrets_of_compose_serve_health_checks_and_key_changes(cluster):
                      '--token-file', cluster.directory / f'compose-{name}.token')
         assert done.returncode == code, done
     assert secrets('remove', 'app').returncode == 0 and clients.read_text() == first
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,9 +5,9 @@ import socket
 import subprocess
 
 from harness.checkout import make_checkout
-from harness.cluster import SLOW_S, Client, free_block, is_free, run, wait_until
+from harness.cluster import SLOW_S, Client, free_block, is_free, wait_until
 
-PORT = free_block(207)  # there is no room for a second block
+PORT = free_block(207)
 
 
 def copy_of_the_script(cluster, home):
@@ -80,7 +80,3 @@ def test_a_region_is_cut_off_and_healed(cluster):
         assert is_free(port + 101) and 'does not run' in script('heal', code=1)
     finally:
         script('destroy')
-
-
-if __name__ == '__main__':
-    run(globals())

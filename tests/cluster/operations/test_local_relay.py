@@ -6,10 +6,9 @@ import select
 import signal
 import socket
 import subprocess
-import threading
-import time
 
-from harness.cluster import PR_SET_PDEATHSIG, SLOW_S, _prctl, environment, free_port, run, wait_until
+from harness.cluster import PR_SET_PDEATHSIG, SLOW_S, _prctl, environment, free_port, wait_until
+from harness.relay import carry, taking_at_least
 
 DELAY_S = 0.1
 
@@ -71,21 +70,6 @@ class End:
         return dialled, accepted
 
 
-@contextlib.contextmanager
-def taking_at_least(seconds):
-    begun = time.monotonic()
-    yield
-    assert time.monotonic() - begun >= seconds
-
-
-def carry(sender, receiver, data):
-    """Sends it, and closes that direction."""
-    thread = threading.Thread(target=lambda: (sender.sendall(data), sender.shutdown(socket.SHUT_WR)))
-    thread.start()
-    assert receiver.makefile('rb').read() == data
-    thread.join()
-
-
 def test_bytes_between_regions_are_delayed_limited_and_counted(cluster):
     with delaying(cluster, int(DELAY_S * 1000)) as wan:
         eu, us = End(wan, 'eu'), End(wan, 'us')
@@ -125,7 +109,3 @@ def test_commands_that_do_not_fit_are_refused(cluster):
                                (f'route eu {address} {address}', 'in use'), ('serve', 'in use')):
             done = wan.run(*words.split())
             assert done.returncode == 1 and message in done.stderr, done
-
-
-if __name__ == '__main__':
-    run(globals())

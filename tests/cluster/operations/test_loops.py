@@ -3,46 +3,15 @@
 answer is the same; what was acknowledged survives the death of the process."""
 import random
 
-from harness.cluster import (Client, Refused, free_block, patiently, refused, run, shoald, wait_delivered,
-                             slow, wait_until, wait_whole)
+import pytest
 
-BUCKET = 'loops'
-KEYS = [f'k{number}' for number in range(200)]
-LOOPS_MAX = 4
-
-
-def prepared(cluster, loops):
-    """A node for each number of loops, with room for LOOPS_MAX of them at its ports."""
-    names = 'abcde'[:len(loops)]
-    nodes = cluster.add_group(names)
-    ports = [(free_block(LOOPS_MAX), free_block(LOOPS_MAX)) for _ in nodes]
-    for node, count, (client, peers) in zip(nodes, loops, ports):
-        node.client_port, node.node_port = client, peers
-        node.settings.update(loops=count, loop_port_step=1, listen_client=f'127.0.0.1:{client}',
-                             listen_node=f'127.0.0.1:{peers}',
-                             seed=[f'127.0.0.1:{port}' for _, port in ports])
-    return nodes
-
-
-def started(cluster, loops):
-    nodes = prepared(cluster, loops)
-    for node in nodes:
-        node.start()
-    wait_whole(nodes)
-    return nodes
+from harness.cluster import (Client, Refused, patiently, refused, shoald, wait_delivered, wait_until,
+                             wait_whole)
+from harness.loops import BUCKET, KEYS, add_with_loops, put_all, start_with_loops
 
 
 def loop_ports(node):
     return range(node.client_port, node.client_port + int(node.settings['loops']))
-
-
-def put_all(node, value, options=None):
-    with node.connect() as client:
-        answers = client.pipeline(
-            [('put', BUCKET, key, value + key.encode(), {'overwrite': True, **(options or {})})
-             for key in KEYS])
-    for key, answer in zip(KEYS, answers):
-        assert isinstance(answer, dict), (key, answer)
 
 
 def check_all(node, value, options):
@@ -56,7 +25,7 @@ def check_all(node, value, options):
 
 
 def test_every_loop_answers_for_all(cluster):
-    nodes = started(cluster, [2, 2, 2])
+    nodes = start_with_loops(cluster, [2, 2, 2])
     put_all(nodes[0], b'first ', {'w': 'all'})
     for node in nodes:
         check_all(node, b'first ', {'r': 'all'})
@@ -79,9 +48,9 @@ def test_every_loop_answers_for_all(cluster):
         assert all(status['loops'] == 2 for status in statuses), statuses
 
 
-@slow
+@pytest.mark.slow
 def test_an_answer_that_no_frame_holds_is_refused_and_head_helps(cluster):
-    nodes = prepared(cluster, [2, 2])
+    nodes = add_with_loops(cluster, [2, 2])
     for node in nodes:
         node.settings.update(value_bytes_max='8 MiB', object_bytes_max='16 MiB')
         node.start()
@@ -109,7 +78,7 @@ def test_an_answer_that_no_frame_holds_is_refused_and_head_helps(cluster):
 
 
 def test_a_client_finds_the_loop_of_a_key(cluster):
-    nodes = started(cluster, [2, 2, 2])
+    nodes = start_with_loops(cluster, [2, 2, 2])
     put_all(nodes[0], b'', {'w': 'all'})
     layout = nodes[0].call('layout')
     by_id = {node.status()['id']: node for node in nodes}
@@ -130,7 +99,7 @@ def test_a_client_finds_the_loop_of_a_key(cluster):
 
 
 def test_nodes_of_different_numbers_understand_each_other(cluster):
-    nodes = started(cluster, [1, 2, 4])
+    nodes = start_with_loops(cluster, [1, 2, 4])
     put_all(nodes[0], b'first ', {'w': 'all'})
     for node in nodes:
         check_all(node, b'first ', {'r': 'all'})
@@ -150,7 +119,7 @@ def test_nodes_of_different_numbers_understand_each_other(cluster):
 
 
 def test_kill_loses_nothing_acknowledged(cluster):
-    nodes = started(cluster, [2, 4, 2])
+    nodes = start_with_loops(cluster, [2, 4, 2])
     acked = {}
     for number in range(600):
         if number % 100 == 50:
@@ -182,7 +151,7 @@ def restart_with(node, loops):
 
 
 def test_a_store_is_dealt_out_to_any_number_of_loops(cluster):
-    nodes = started(cluster, [1, 1, 1])
+    nodes = start_with_loops(cluster, [1, 1, 1])
     put_all(nodes[0], b'first ', {'w': 'all'})
     for key in KEYS[::4]:
         nodes[0].call('delete', BUCKET, key)
@@ -220,7 +189,7 @@ def test_a_store_is_dealt_out_to_any_number_of_loops(cluster):
 
 
 def test_a_change_of_loops_that_an_older_version_began_is_undone_or_ended(cluster):
-    nodes = started(cluster, [2, 2, 2])
+    nodes = start_with_loops(cluster, [2, 2, 2])
     put_all(nodes[0], b'first ', {'w': 'all'})
     node = nodes[1]
     node.stop()
@@ -249,7 +218,7 @@ def test_a_change_of_loops_that_an_older_version_began_is_undone_or_ended(cluste
 
 
 def test_the_part_that_is_left_is_found_under_its_layout(cluster):
-    node = prepared(cluster, [2])[0]
+    node = add_with_loops(cluster, [2])[0]
     wait_until('it serves', node.start().serves)
     put_all(node, b'kept ')
     kept = [key for key in KEYS if node.call('locate', BUCKET, key)['partition'] % 2 == 1]
@@ -262,7 +231,3 @@ def test_the_part_that_is_left_is_found_under_its_layout(cluster):
     wait_until('it serves', node.start().serves)
     for key in kept:
         assert node.call('get', BUCKET, key, {'r': 1})['values'] == [b'kept ' + key.encode()], key
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -1,15 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """deploy/kubernetes with a real control plane, but without containers: the test says which pods are
-ready. tests/cluster/kubernetes.py runs the pods too."""
+ready. The suite `kubernetes` runs the pods too."""
 import contextlib
 import json
 import pathlib
 import shutil
 import subprocess
 
-from harness.cluster import SLOW_S, Skipped, run, wait_until
+import pytest
+
+from harness.cluster import SLOW_S, Skipped, wait_until
 from harness.control_plane import START_S, ApiError, ControlPlane, find_programs
 from harness.engine import Missing
+
+pytestmark = pytest.mark.manifests
 
 FOLDER = pathlib.Path(__file__).resolve().parents[3] / 'deploy/kubernetes'
 PODS = '/api/v1/namespaces/shoal/pods'
@@ -109,7 +113,3 @@ def test_an_update_takes_no_pod_down_while_another_is_away(cluster):
 
         plane.call('PATCH', SET, {'spec': {'replicas': 2}})  # scaling down does not wait
         wait_until('the last pod is gone', lambda: 'shoal-2' not in pods())
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,10 +3,14 @@
 import json
 import shutil
 
-from clients.test_auth import Tokens
-from harness.cluster import patiently, refused, run, shoal, wait_until, wait_whole
+import pytest
+
+from harness.admin import metrics, with_admin
+from harness.cluster import patiently, refused, shoal, wait_until, wait_whole
 from harness.faults import Faults
-from operations.test_admin import metrics, with_admin
+from harness.tokens import Tokens
+
+pytestmark = pytest.mark.quick
 
 
 def start(nodes):
@@ -103,7 +107,3 @@ def test_a_wrong_clock_is_reported_until_it_is_corrected(cluster):
     faults.clock_s = 0
     wait_until('the next ping shows it', lambda: 'clock-agrees' in right.log(), 60)
     assert 'the clock of' not in shown(right)
-
-
-if __name__ == '__main__':
-    run(globals())

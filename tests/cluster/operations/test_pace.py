@@ -3,10 +3,10 @@
 import re
 import time
 
-from clients.test_tool_output import on_terminal
 from harness.changes import command, newcomers
-from harness.cluster import Refused, refused, run, shoal, wait_until, wait_whole
+from harness.cluster import Refused, refused, shoal, wait_until, wait_whole
 from harness.soak_faults import in_bursts
+from harness.terminal import on_terminal
 
 KEYS, SIZE, LIMIT = 2000, 1000, 500000
 
@@ -67,7 +67,3 @@ def test_a_plan_and_its_progress_bar_estimate_the_time(cluster):
     assert command(first, 'add d --plan --json')['seconds'] in (3, 4)  # three quarters of the keys
     shown = on_terminal('add', 'd', '--wait', '--seconds', '60', '--node', first.address)
     assert re.search(r'copying .* \d+ s left', shown) and 'the change is complete' in shown, shown
-
-
-if __name__ == '__main__':
-    run(globals())

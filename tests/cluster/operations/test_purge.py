@@ -3,14 +3,18 @@
 import os
 import time
 
-from faults.test_disk import fill_up
-from harness.cluster import mounted, refused, run, shoal, wait_until, wait_whole
+import pytest
+
+from harness.admin import metrics, start_with_admin
+from harness.cluster import mounted, refused, shoal, wait_until, wait_whole
+from harness.corpus import RELEASES, check_values, start_unpacked, unpacked
+from harness.full_disks import fill_up
+from harness.purging import FAST, restart, wait_purged
 from harness.soak_faults import wait_recovered
-from operations import test_released
-from operations.test_admin import metrics, started
+
+pytestmark = pytest.mark.quick
 
 BUCKET = 'sessions'
-FAST = {'epoch_ms': 100, 'purge_delay': '200 ms'}
 
 
 def new_id():
@@ -23,22 +27,8 @@ def retry(node, key, request_id):
     return node.call('put', BUCKET, key, b'v', {'request_id': request_id, 'retry': True})
 
 
-def restart(some, nodes):
-    for node in some:
-        node.stop()
-    for node in some:
-        node.start()
-    wait_whole(nodes)
-
-
-def wait_purged(nodes, count):
-    wait_until(f'{count} keys are purged', lambda: all(
-        purge['purged'] >= count and purge['waiting'] == purge['waiting_strip'] == 0
-        for purge in (node.status()['purge'] for node in nodes)))
-
-
 def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
-    nodes = a, _, c = started(cluster, **FAST)
+    nodes = a, _, c = start_with_admin(cluster, **FAST)
     for key in 'live', 'deleted', 'last':
         a.call('put', BUCKET, key, b'v', {'w': 'all'})
     c.stop()
@@ -132,13 +122,13 @@ def test_an_expired_sibling_goes_and_the_other_stays(cluster):
 
 
 def test_tombstones_of_a_released_version_are_purged(cluster):
-    for release in test_released.RELEASES:
-        nodes = test_released.unpacked(cluster, release)
+    for release in RELEASES:
+        nodes = unpacked(cluster, release)
         for node in nodes:
             node.settings.update(FAST)
-        test_released.start(nodes)
+        start_unpacked(nodes)
         wait_purged(nodes, 1)
-        test_released.check_values(nodes[2], {'r': 'all'}, release)
+        check_values(nodes[2], {'r': 'all'}, release)
 
 
 def test_expiry_alone_ends_a_full_disk(cluster):
@@ -152,7 +142,3 @@ def test_expiry_alone_ends_a_full_disk(cluster):
         wait_until('space returns',
                    lambda: node.status()['log_bytes'] < 2 << 20 and not node.status()['disk_full'])
         node.stop()
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -5,7 +5,9 @@ import os
 import re
 import shutil
 
-from harness.cluster import Refused, free_port, mounted, refused, run, shoald, slow, wait_until, wait_whole
+import pytest
+
+from harness.cluster import Refused, free_port, mounted, refused, shoald, wait_until, wait_whole
 from harness.faults import Faults
 
 BUCKET = 'refusals'
@@ -235,7 +237,7 @@ def answer_code(node):
         return refusal.code
 
 
-@slow
+@pytest.mark.slow
 def test_a_copied_data_directory_is_told_from_its_original(cluster):
     nodes = cluster.start('abc')
     nodes[1].stop()
@@ -414,7 +416,7 @@ def test_an_identity_that_others_can_read_is_closed_to_them(cluster):
     assert 'mode-corrected file=identity from=644' in node.log()
 
 
-@slow
+@pytest.mark.slow
 def test_two_processes_that_start_with_one_identity_are_both_told(cluster):
     nodes = cluster.start('abc')
     nodes[1].stop()
@@ -454,7 +456,3 @@ def test_an_address_that_is_taken_or_open_to_all_is_refused(cluster):
     assert result.returncode == 1 and 'client_open' in result.stderr, result
     result = shoald('--config', other.write_config(), '--advertise-node', f'[::]:{free_port()}')
     assert result.returncode == 1 and 'advertise_node' in result.stderr, result
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -2,12 +2,12 @@
 """`shoal region` on real processes, and what nodes say about regions."""
 import struct
 
+from harness.admin import ask, metrics
 from harness.changes import (LEAST_MEMORY, command, filled, newcomers, overfill, paste_advice, plain_load,
                              wait_away)
-from harness.cluster import Refused, free_port, patiently, refused, run, wait_until, wait_whole
+from harness.cluster import Refused, free_port, patiently, refused, wait_until, wait_whole
+from harness.corpus import FIRST_WITH_EXPORT, check_values, start_unpacked, unpacked
 from harness.soak_faults import BUCKET, Key, in_bursts
-from operations.test_admin import ask, metrics
-from operations.test_released import FIRST_WITH_EXPORT, check_values, start, unpacked
 
 
 def check_keys(node, keys):
@@ -58,7 +58,7 @@ def check_mistakes(first):
 
 def test_a_released_cluster_gets_a_region_under_load_and_moves_there(cluster):
     near = unpacked(cluster, FIRST_WITH_EXPORT)
-    start(near)
+    start_unpacked(near)
     first, keys = near[0], filled(near[0], 60)
     far = newcomers(cluster, first, ['u1', 'u2', 'u3'], region='us',
                     cluster_key_file=first.settings['cluster_key_file'])
@@ -211,7 +211,3 @@ def test_a_region_that_is_being_added_is_named_when_it_stops_registers(cluster):
     wait_until('the advice', lambda: 'cancel' in [each['command'] for each in first.status()['advice']])
     command(first, 'cancel --wait')
     assert patiently(first.call, 'register_get', 'b', 'k')['value'] is None
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,12 +3,12 @@
 import json
 import time
 
-from clients.test_auth import needs, start as start_with_tokens
-from clients.test_listing import HOUR_MS, contents, imported, pages, tool
-from harness.cluster import refused, run, wait_until, wait_whole
+from harness.admin import ask, metrics, start_with_admin
+from harness.cluster import refused, wait_until, wait_whole
+from harness.exports import HOUR_MS, contents, imported, pages, tool
+from harness.loops import add_with_loops
 from harness.proxy import Proxy
-from operations.test_admin import ask, metrics, started
-from operations.test_loops import prepared
+from harness.tokens import needs, start_with_tokens
 
 LONGEST = b'\xff' * 255, b'\0' * 1024
 HIGH = 1 << 40  # a version that a new cluster is far from
@@ -45,7 +45,7 @@ def put_and_expire(node, key, **options):
 
 
 def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
-    nodes = prepared(cluster, [1, 2, 1, 2])
+    nodes = add_with_loops(cluster, [1, 2, 1, 2])
     for node in nodes:
         node.settings['partitions'] = 16
         node.start()
@@ -213,7 +213,7 @@ def test_tokens_apply_by_the_real_bucket(cluster):
 
 
 def test_monitoring_counts_registers_and_takes_no_conflict_for_a_failure(cluster):
-    node, = with_registers(started(cluster, 'a', log_level='info'))
+    node, = with_registers(start_with_admin(cluster, 'a', log_level='info'))
 
     def history():
         return json.loads(ask(node, '/dashboard.json')[1])['history']
@@ -238,7 +238,3 @@ def test_monitoring_counts_registers_and_takes_no_conflict_for_a_failure(cluster
     assert found['shoal_request_duration_seconds_count{method="register_get"}'] == 1
     assert found['shoal_requests_total{method="put",code="ok"}'] == 0
     assert 'shoal_requests_total{method="put",code="conflict"}' not in found
-
-
-if __name__ == '__main__':
-    run(globals())

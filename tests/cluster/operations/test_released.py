@@ -11,54 +11,17 @@ From 7520a05 on, there are also registers and data types, and node4 with the onl
 import base64
 import json
 import operator
-import pathlib
 import tarfile
 
+import pytest
+
 from harness.backups import Backups
-from harness.cluster import free_block, patiently, refused, run, shoal, shoald, wait_until, wait_whole
-from operations.test_compression import put_documents, wait_compressed
+from harness.cluster import free_block, patiently, refused, shoal, shoald, wait_until, wait_whole
+from harness.compression import put_documents, wait_compressed
+from harness.corpus import (FIRST_WITH_EXPORT, RELEASES, WITH_REGIONS, check_values, expected, start_unpacked,
+                            unpacked)
 
-CORPUS = pathlib.Path(__file__).parents[1] / 'corpus'
-RELEASES = FIRST, FIRST_WITH_EXPORT, *WITH_REGIONS = [
-    CORPUS / commit for commit in ('7dc81ca', '6925da1', '7520a05', '8311efd')]
-
-
-def expected(release):
-    return json.loads((release / 'expected.json').read_text())
-
-
-def unpacked(cluster, release=FIRST):
-    key_file = cluster.directory / f'{release.name}.key'
-    key_file.write_bytes((release / 'cluster.key').read_bytes())
-    key_file.chmod(0o400)
-    settings = {'partitions': 16, 'segment_bytes': '1 MiB', 'cluster_key_file': key_file}
-    nodes = cluster.add_group(['node1', 'node2', 'node3'], ['z1', 'z2', 'z3'], **settings)
-    if release in WITH_REGIONS:
-        seeds = nodes[0].settings['seed']
-        nodes.append(cluster.add('node4', zone='z4', region='far', seed=seeds, **settings))
-    for node in nodes:
-        with tarfile.open(release / f'{node.name}.tar.xz') as archive:
-            archive.extractall(node.directory)
-        (node.directory / node.name).rename(node.data)
-    return nodes
-
-
-def start(nodes):
-    for node in nodes:
-        node.start()
-    wait_whole(nodes)
-
-
-def check_values(node, options, release=FIRST, keys=None):
-    assert node.status()['catching_up'] is None, node.status()
-    keys = keys or expected(release)['keys']
-    with node.connect() as client:
-        answers = client.pipeline([('get', base64.b64decode(each['bucket']),
-                                    base64.b64decode(each['key']), options) for each in keys])
-    for each, answer in zip(keys, answers):
-        assert isinstance(answer, dict), (release.name, node.name, each['note'], answer)
-        assert sorted(answer['values']) == sorted(map(base64.b64decode, each['values'])), \
-            (release.name, node.name, each['note'], each['key'])
+pytestmark = pytest.mark.quick
 
 
 def check_types(node, options, release):
@@ -83,7 +46,7 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
         for node in nodes:
             checked = shoald('--check', node.data)
             assert checked.returncode == 0, checked
-        start(nodes)
+        start_unpacked(nodes)
         for node in reversed(nodes):
             check_values(node, {'r': 'all'}, release)
         nodes[0].call('put', 'plain', 'k0', b'new',
@@ -103,7 +66,7 @@ def test_every_release_opens_with_compression_on_and_then_off(cluster):
     for release, nodes in clusters.items():
         for node in nodes:
             node.settings['compression'] = 'true'
-        start(nodes)
+        start_unpacked(nodes)
         check(nodes[0], release)
         put_documents(nodes[0], 600)
     for nodes in clusters.values():
@@ -115,7 +78,7 @@ def test_every_release_opens_with_compression_on_and_then_off(cluster):
             node.settings['compression'] = 'false'
         checked = shoald('--check', nodes[0].data)
         assert checked.returncode == 0 and 'compressed' in checked.stdout, checked
-        start(nodes)
+        start_unpacked(nodes)
         check(nodes[2], release)
         for node in nodes:
             node.kill()
@@ -128,7 +91,7 @@ def test_registers_and_data_types_of_two_regions_are_found_and_changed(cluster):
 
 def find_and_change_registers_and_data_types(cluster, release):
     nodes = first, *_, far = unpacked(cluster, release)
-    start(nodes)
+    start_unpacked(nodes)
     assert {each['name']: each['copies'] for each in far.status()['regions']} == {'default': 3, 'far': 1}
     for node in nodes:
         check_registers(node, operator.eq, release)
@@ -184,7 +147,7 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
     refused('refused', 'node3', first.call, 'change', 'hits', 'home', 'counter', {'add': 1})
     assert features(first) == []
 
-    start([last])
+    start_unpacked([last])
     known = ['registers', 'types', 'regions', 'cancel_removal', 'key_ttl', 'receipts', 'give_up']
     wait_until('all have the feature', lambda: all(features(n) == known for n in nodes))
     assert 'features' not in (first.data / 'store/FORMAT').read_text()
@@ -252,7 +215,7 @@ def test_backups_restore_and_their_directories_take_new_ones(cluster):
     key.write_bytes((release / 'backup.key').read_bytes())
     saved = [each for each in expected(release)['keys'] if 'while node3 was down' not in each['note']]
     old = unpacked(cluster, release)
-    start(old)
+    start_unpacked(old)
     for name, key_file in ('backups', None), ('encrypted-backups', key):
         new, = cluster.start([f'new-{name}'], partitions=16)
         wait_until('it has all features', lambda new=new: 'key_ttl' in new.call('hello')['features'])
@@ -268,7 +231,3 @@ def test_backups_restore_and_their_directories_take_new_ones(cluster):
         backups.node = new
         assert backups.json('restore', '--exact')['backup'] == 3
         check_values(new, {}, release)
-
-
-if __name__ == '__main__':
-    run(globals())

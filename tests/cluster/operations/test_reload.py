@@ -7,10 +7,11 @@ import re
 import signal
 import threading
 
-from clients.test_auth import Tokens
+from harness.admin import ask, metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, overfill
-from harness.cluster import Refused, free_port, patiently, refused, run, shoal, shoald, wait_until
-from operations.test_admin import ask, metrics, started
+from harness.cluster import Refused, free_port, patiently, refused, shoal, shoald, wait_until
+from harness.reloading import differing, reload, write
+from harness.tokens import Tokens
 
 # Another value for every setting that --help marks as live.
 LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admin_shows_names': 'true',
@@ -22,25 +23,10 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
         'compression': 'true', 'give_up_after': '2 h', 'seed': None}
 
 
-def write(node, sections='', **settings):
-    node.settings = {key: value for key, value in {**node.settings, **settings}.items() if value is not None}
-    with open(node.write_config(), 'a') as file:
-        file.write(sections)
-
-
-def reload(node, sections='', **settings):
-    write(node, sections, **settings)
-    return patiently(node.call, 'reload')
-
-
-def differing(node):
-    return {member['name'] for member in node.status()['members'] if 'bucket' in member['differs']}
-
-
 def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     marked = re.findall(r'(?m)^\* --([a-z-]+)', shoald('--help').stdout)
     assert {flag.replace('-', '_') for flag in marked} == set(LIVE)
-    node, = started(cluster, 'a', loops=2)
+    node, = start_with_admin(cluster, 'a', loops=2)
     before = node.status()
     LIVE['seed'] = f'127.0.0.1:{free_port()}'
     done = reload(node, **LIVE)
@@ -84,7 +70,7 @@ def test_the_store_follows_new_limits(cluster):
 
 
 def test_a_bad_file_changes_nothing(cluster):
-    node, = started(cluster, 'a', siblings_max=5)
+    node, = start_with_admin(cluster, 'a', siblings_max=5)
     path = node.directory / 'shoald.conf'
     good = path.read_text().replace('siblings_max = 5', 'siblings_max = 6')
     for text, words in ((good + 'sibling_max = 1\n', "did you mean 'siblings_max'"),
@@ -211,7 +197,7 @@ def test_members_with_other_bucket_defaults_are_shown(cluster):
 
 
 def test_a_reload_begins_a_sorted_index(cluster):
-    node, = started(cluster, 'a')
+    node, = start_with_admin(cluster, 'a')
     node.call('put', 'b', 'k', 'v')
     reload(node, '[bucket b]\nsorted = true\n')
     wait_until('it is built without a scan', lambda: metrics(node)['shoal_sorted_indexes'] == 1)
@@ -258,7 +244,3 @@ def test_a_file_that_was_a_pipe_is_not_read_again(cluster):
     pipe.write_text(text)
     wait_until('it serves', node.serves)
     assert node.call('reload')['applied'] == [] and node.status()['limits']['siblings'] == 5
-
-
-if __name__ == '__main__':
-    run(globals())

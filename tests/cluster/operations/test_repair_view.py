@@ -4,14 +4,14 @@ import json
 import re
 import subprocess
 
-from clients.test_tool_output import on_terminal
-from harness.cluster import SHOAL, SLOW_S, environment, free_port, run, shoal, wait_until, wait_whole
-from operations.test_admin import metrics
-from operations.test_loops import KEYS, prepared, put_all
+from harness.admin import metrics
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, shoal, wait_until, wait_whole
+from harness.loops import KEYS, add_with_loops, put_all
+from harness.terminal import on_terminal
 
 
 def test_the_recovery_of_nodes_with_several_loops_can_be_followed(cluster):
-    nodes = first, wiped, away = prepared(cluster, [2, 3, 1])
+    nodes = first, wiped, away = add_with_loops(cluster, [2, 3, 1])
     for node in nodes:
         node.admin_port = free_port()
         node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
@@ -49,7 +49,3 @@ def test_the_recovery_of_nodes_with_several_loops_can_be_followed(cluster):
     assert metrics(wiped)['shoal_store_keys'] == len(KEYS)
     wait_until('all copies are good', lambda: not any(
         metrics(node)['shoal_partitions_degraded'] for node in nodes))
-
-
-if __name__ == '__main__':
-    run(globals())

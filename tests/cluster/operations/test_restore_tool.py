@@ -10,13 +10,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import yaml
-from clients.test_auth import start as start_with_tokens
+
+from harness.admin import metrics, start_with_admin
 from harness.changes import command, newcomers, repeating
-from harness.cluster import SHOAL, environment, run, shoal, wait_until, wait_whole
+from harness.cluster import SHOAL, environment, shoal, wait_until, wait_whole
 from harness.proxy import Proxy
+from harness.purging import FAST
 from harness.restoring import HOUR_MS, KINDS, content, each_kind, restored, send, started, tool, versions
-from operations.test_admin import metrics, started as started_with_admin
-from operations.test_purge import FAST
+from harness.tokens import start_with_tokens
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[3] / 'deploy'
 
@@ -338,7 +339,7 @@ def jobs():
 
 
 def test_the_shipped_jobs_take_backups_whose_age_is_a_metric(cluster):
-    nodes = started_with_admin(cluster, 'ab', partitions=16)
+    nodes = start_with_admin(cluster, 'ab', partitions=16)
     wait_until('a put', lambda: nodes[0].call('put', 'b', 'k', 'v', {'overwrite': True}))
     assert not any('shoal_backup_age_seconds' in metrics(node) for node in nodes)
     tool(nodes[0], 'backup', cluster.directory / 'mistyped', 'c')
@@ -367,7 +368,7 @@ def test_the_shipped_jobs_report_a_failed_copy_or_check(cluster):
         wait_until('the metric', lambda: 'shoal_backup_failure_age_seconds' in metrics(node))
         assert 'shoal_backup_age_seconds' not in metrics(node)
 
-    node, = started_with_admin(cluster, 'a', partitions=16)
+    node, = start_with_admin(cluster, 'a', partitions=16)
     wait_until('a put', lambda: node.call('put', 'b', 'k', 'v', {'overwrite': True}))
     for number, (variables, script) in enumerate(jobs()):
         variables = {name: value for name, value in variables.items() if name.startswith('BACKUP_')}
@@ -379,7 +380,3 @@ def test_the_shipped_jobs_report_a_failed_copy_or_check(cluster):
             tool(node, 'backup', directory, '--verify-every', '1d')
         fails(script, {**variables, 'BACKUP_VERIFY_EVERY': '0s'}, f'{path} is damaged')
     fails(script, variables, 'the last check')
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -6,17 +6,11 @@ import os
 import re
 
 from harness.changes import LEAST_MEMORY, command, newcomers, paste_advice, wait_away
-from harness.cluster import SLOW_S, Refused, mounted, run, shoal, wait_until, wait_whole
+from harness.cluster import SLOW_S, Refused, shoal, wait_until, wait_whole
+from harness.full_disks import SETTINGS, VALUE, assert_too_large, disk, failures
 from harness.soak_faults import in_bursts
 
-SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB'}
-VALUE = b'v' * 20000
 PURGING = {'epoch_ms': 200, 'purge_delay': '500 ms', 'give_up_after': 'never'}
-
-
-def disk(stack, cluster, name, mib):
-    place = cluster.directory / f'disk-{name}'
-    return stack.enter_context(mounted(place, '-t', 'tmpfs', '-o', f'size={mib}m', 'none')) / 'data'
 
 
 def small_cluster(stack, cluster, names, **more):
@@ -30,17 +24,6 @@ def small_cluster(stack, cluster, names, **more):
 
 def newcomer(stack, cluster, seed, name, mib, **more):
     return newcomers(cluster, seed, name, data_dir=disk(stack, cluster, name, mib), **SETTINGS, **more)[0]
-
-
-def failures(node, bucket, count, value, quorum=2):
-    options = {'w': quorum, 'timeout_ms': 20000}
-    puts = [('put', bucket, str(number), value, options) for number in range(count)]
-    return sum(isinstance(answer, Refused) for answer in in_bursts(node, puts))
-
-
-def assert_too_large(said, name):
-    found = re.search(name + r' must fetch ([0-9.]+) MiB but has room for ([0-9.]+) MiB', said)
-    assert found and float(found[1]) > float(found[2]), said
 
 
 def test_a_loss_that_does_not_fit_is_refused_and_a_new_node_completes_it_if_forced(cluster):
@@ -126,7 +109,3 @@ def test_few_tombstones_are_purged_at_once_near_the_limit(cluster):
     fill_with_tombstones(node, 'memory_full', 8)
     assert node.status()['purge']['waiting'] < 10000  # so many would shorten the epochs anyway
     wait_until('new keys fit', lambda: failures(node, os.urandom(4), 100, b'small', 1) == 0)
-
-
-if __name__ == '__main__':
-    run(globals())

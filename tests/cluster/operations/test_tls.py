@@ -13,9 +13,11 @@ import subprocess
 import time
 import urllib.request
 
+import pytest
+
 from harness.certificates import DAY_S, Authority, connect, openssl, replace, use_tls
 from harness.cluster import (SLOW_S, Client, Refused, Skipped, environment, free_block, free_port, patiently,
-                             refused, run, shoal, shoald, slow, wait_until)
+                             refused, shoal, shoald, wait_until)
 
 HERE = pathlib.Path(__file__).resolve().parent
 PING = b'\x94\x00\x07\xa4ping\x90'
@@ -63,7 +65,7 @@ def test_openssl_speaks_both_versions_and_plain_text_is_told_why_not(cluster):
     assert fetch(node, '/', authority.context())[0] == fetch(node, '/readyz')[0] == 200
 
 
-@slow
+@pytest.mark.slow
 def test_go_and_prometheus_need_no_help(cluster):
     authority = Authority(cluster.directory)
     node = start(cluster, authority)
@@ -321,7 +323,3 @@ def test_handshakes_and_connections_keep_to_their_limits(cluster):
         assert silent.recv(1) == b''
         assert 'has not completed a TLS handshake in 10 s' in node.log()
         crowd[0].call('ping')
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -4,14 +4,14 @@ import base64
 import itertools
 import json
 
-from clients.test_auth import start as start_with_tokens
-from harness.cluster import Client, run, shoal, wait_until, wait_whole
-from operations.test_admin import ask, started
-from operations.test_loops import prepared
+from harness.admin import ask, start_with_admin
+from harness.cluster import Client, shoal, wait_until, wait_whole
+from harness.loops import add_with_loops
+from harness.tokens import start_with_tokens
 
 
 def test_the_tool_adds_up_all_loops_and_names_a_missing_node(cluster):
-    nodes = first, second, third = prepared(cluster, [2, 1, 1])
+    nodes = first, second, third = add_with_loops(cluster, [2, 1, 1])
     for node in nodes:
         node.start()
     wait_whole(nodes)
@@ -49,7 +49,7 @@ def test_a_token_sees_only_its_buckets_and_only_an_admin_sees_clients(cluster):
 
 
 def test_the_admin_port_names_nothing_by_default(cluster):
-    node, = started(cluster, 'a')
+    node, = start_with_admin(cluster, 'a')
 
     def ranked():
         node.call('get', 'sessions', 'secret')
@@ -57,7 +57,3 @@ def test_the_admin_port_names_nothing_by_default(cluster):
         return top['keys'] + top['clients']
     rows = wait_until('the request is counted', ranked)
     assert [set(row) for row in rows] == [{'gets', 'writes', 'mean_us', 'max_us'}] * 2, rows
-
-
-if __name__ == '__main__':
-    run(globals())

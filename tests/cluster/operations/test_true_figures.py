@@ -2,10 +2,10 @@
 """Monitoring leaves out no method, and no node's trouble."""
 import re
 
-from harness.cluster import Refused, refused, run, wait_until
-from operations.test_admin import ask, metrics, started
-from operations.test_reload import reload, write
-from operations.test_verdict import answer_of, verdicts
+from harness.admin import ask, metrics, start_with_admin
+from harness.cluster import Refused, refused, wait_until
+from harness.reloading import reload, write
+from harness.verdict import answer_of, verdicts
 
 
 def total(intervals, field):
@@ -13,7 +13,7 @@ def total(intervals, field):
 
 
 def test_failed_scans_listings_and_batches_count(cluster):
-    node, *others = started(cluster, 'abc')
+    node, *others = start_with_admin(cluster, 'abc')
     for other in others:
         other.kill()
     calls = [('scan', 'b', {'timeout_ms': 100}), ('list', 'b', {'timeout_ms': 100}),
@@ -29,7 +29,7 @@ def test_failed_scans_listings_and_batches_count(cluster):
 
 
 def test_pages_and_batches_have_latencies_and_are_logged_when_slow(cluster):
-    node, *others = started(cluster, 'abc', slow_request='50 ms')
+    node, *others = start_with_admin(cluster, 'abc', slow_request='50 ms')
     node.call('pace', 'normal')
     for other in others:
         other.pause()
@@ -46,7 +46,7 @@ def test_pages_and_batches_have_latencies_and_are_logged_when_slow(cluster):
 
 
 def test_the_trouble_of_one_node_shows_on_the_others(cluster):
-    a, b = started(cluster, 'ab')
+    a, b = start_with_admin(cluster, 'ab')
 
     def says(words):
         return wait_until(words, lambda: words in ' '.join(verdicts(answer_of(a))[0]))
@@ -66,7 +66,3 @@ def test_the_trouble_of_one_node_shows_on_the_others(cluster):
     reload(b, connections_max=None)
     wait_until('it is ready', lambda: ask(b, '/readyz')[0] == 200)
     says('Healthy')
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -10,20 +10,23 @@ import sys
 import time
 
 import msgpack
-from clients import test_libshoal, test_node_client
-from clients.test_python_client import shoal
-from faults.test_give_up import wait_advice
+import pytest
+
 from harness import last_release, register_history, soak_faults
+from harness.admin import wait_advice, with_admin
 from harness.backups import Backups
+from harness.c_programs import CC, FLAGS, run_program
 from harness.changes import command, filled, repeating
-from harness.cluster import SHOALD, Skipped, patiently, refused, run, wait_until, wait_whole
-from harness.cluster import shoal as tool
+from harness.cluster import SHOALD, Skipped, patiently, refused, shoal as tool, wait_until, wait_whole
 from harness.gateway import uuid7
+from harness.node_client import NodeClient
+from harness.python_client import shoal
 from harness.regions import found, lag_ms
+from harness.reloading import differing, reload
 from harness.soak_absences import FAST, given_up, wait_given_up, wait_returned
-from operations.test_admin import with_admin
-from operations.test_reload import differing, reload
-from operations.test_verdict import answer_of
+from harness.verdict import answer_of
+
+pytestmark = pytest.mark.upgrade
 
 V0_4, V0_3 = last_release.COMMIT, last_release.COMMIT_BEFORE
 TIMEOUT_MS = 30000
@@ -49,7 +52,7 @@ def old_python():
 
 
 def old_node_js():
-    return type('Client', (test_node_client.Client,),
+    return type('Client', (NodeClient,),
                 {'script': old_tree() / 'tests/cluster/clients/node_client.mjs'})
 
 
@@ -175,7 +178,7 @@ def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster):
     with contextlib.ExitStack() as stack:
         old, new = connect(old_python(), eu), connect(shoal.Client, us)
         users = [User(number, db) for number, db in enumerate(
-            [old, new, connect(old_node_js(), us), connect(test_node_client.Client, eu)])]
+            [old, new, connect(old_node_js(), us), connect(NodeClient, eu)])]
         steps = [user.step for user in users]
         steps += [functools.partial(take_turn, db, tokens) for db in (old, new)]
         with old.lock('locks', 'held', ttl_ms=TIMEOUT_MS // 2) as held, writing(writers), \
@@ -312,7 +315,7 @@ def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluste
 
     (node,), = start_regions(cluster, 'eu', count=1, old=V0_3)
     wait_until('it has data types', lambda: 'types' in node.call('hello')['features'])
-    for client in shoal.Client, test_node_client.Client:
+    for client in shoal.Client, NodeClient:
         fill()
         with client(node.address, timeout_ms=TIMEOUT_MS) as db:
             db.change_map('b', 'k', remove=['0'])
@@ -328,15 +331,15 @@ def test_a_c_program_of_the_last_release_works_with_both_libraries_and_both_node
     """It is compiled once, with the old headers. The loader takes the library by its soname."""
     headers, program = old_tree() / 'proto/client', cluster.directory / 'program'
     old_library = old_tree() / 'build' / last_release.LIBSHOAL
-    test_libshoal.execute(*test_libshoal.CC, *test_libshoal.FLAGS, '-I', headers, '-o', program,
-                          old_tree() / 'tests/cluster/clients/libshoal_user.c', old_library)
+    run_program(*CC, *FLAGS, '-I', headers, '-o', program,
+                old_tree() / 'tests/cluster/clients/libshoal_user.c', old_library)
     libraries = f'{os.environ["BUILD"]}/proto/client', str(old_library.parent)
     uses = {3: ['options'], 1: ['modify', 'locks', 'types', 'batches']}  # by the nodes that they expect
     for (library, new), count in itertools.product(zip(libraries, ([], ['eu1', 'eu2', 'eu3'])), uses):
         (node, *_), = start_regions(cluster, 'eu', count=count, new=new)
         wait_until('it has data types', lambda node=node: 'types' in node.call('hello')['features'])
         for part in uses[count]:
-            test_libshoal.execute(program, part, node.address, variables={'LD_LIBRARY_PATH': library})
+            run_program(program, part, node.address, variables={'LD_LIBRARY_PATH': library})
 
 
 def test_both_releases_read_each_others_figures_and_defaults(cluster):
@@ -357,7 +360,3 @@ def test_both_releases_read_each_others_figures_and_defaults(cluster):
     assert done.returncode == 3 and 'a: has read its keys and tokens, but' in done.stdout, done
     reload(new, 'w = all\n')
     wait_until('both see other defaults', lambda: differing(old) and differing(new))
-
-
-if __name__ == '__main__':
-    run(globals())

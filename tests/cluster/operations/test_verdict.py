@@ -1,15 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The dashboard's figures, and its verdict as the page's own code gives it in Node.js."""
-import json
 import shutil
-import subprocess
 
+from harness.admin import ask, with_admin
 from harness.changes import LEAST_MEMORY, overfill
-from harness.cluster import Skipped, free_block, free_port, run, shoal, wait_until, wait_whole
+from harness.cluster import Skipped, free_block, free_port, shoal, wait_until, wait_whole
 from harness.regions import delaying, found
-from operations.test_admin import ROOT, ask, with_admin
+from harness.verdict import answer_of, evaluated, verdicts
 
-SOURCE = ROOT / 'node/io/admin/dashboard'
 ARRIVES = 4
 AWAY = "member.state = 'dead'"
 ADVICE = 'status.advice = [{about: "%s", alarm: %s, text: "do so", command: "%s"}]'
@@ -84,29 +82,6 @@ CASES = [
     ('status.tls.overdue = status.tls.days_left = 1; globalThis.location = {protocol: "https:"}',
      'Needs attention', '1 day left. Renew it, and check: shoal status --tls --node'),
 ]
-
-
-def answer_of(node):
-    return json.loads(ask(node, '/dashboard.json')[1])
-
-
-def evaluated(answer, expression):
-    code = ''.join((SOURCE / f'{name}.js').read_text() for name in ('elements', 'cluster', 'links', 'ring'))
-    code += f'const real = {json.dumps(answer)}; console.log(JSON.stringify({expression}));'
-    return json.loads(subprocess.check_output(['node', '-'], input=code, text=True))
-
-
-def verdicts(answer, changes=('',)):
-    """(title, text) after each change. Every line of a warning must give a command."""
-    said = evaluated(answer, '''[%s].map((change) => {
-        const answer = structuredClone(real);
-        const member = answer.status.members.find(({ name }) => name === 'b');
-        change(answer, member, figuresOf(answer, member));
-        return verdictOf(answer);
-    })''' % ', '.join(f'({{status, cluster}}, member, has) => {{{each}}}' for each in changes))
-    for tone, _, lines in said:
-        assert tone in ('good', 'busy') or all(len(line) == 2 for line in lines), lines
-    return [(title, ' '.join(sum(lines, []))) for _, title, lines in said]
 
 
 def check_figures(nodes):
@@ -206,7 +181,3 @@ def test_the_dashboard_shows_a_cut_between_two_other_regions(cluster):
         wait_until('eu shows the lag of us', lambda: links_of(eu)['us', 'ap']['lag_ms'] > 0)
         title, text = evaluated(answer_of(eu), 'verdictOf(real).slice(1)')
         assert title == 'Alarm' and str(text).count('cannot reach each other') == 1, text
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -3,9 +3,9 @@
 import os
 import socket
 
-from harness.cluster import SLOW_S, run, wait_until
+from harness.cluster import SLOW_S, wait_until
 from harness.regions import delaying
-from operations.test_local_relay import carry, taking_at_least
+from harness.relay import carry, taking_at_least
 
 HEADERS = 28  # of IP and UDP
 
@@ -77,7 +77,3 @@ def test_a_cut_loses_packets_of_one_site_only_and_streams_outlast_it(cluster):
         wan.heal()
         assert there.makefile('rb').read() == b'held'
         assert arrivals(eu, us, 1, 10) == 1
-
-
-if __name__ == '__main__':
-    run(globals())

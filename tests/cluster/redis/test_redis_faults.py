@@ -5,7 +5,7 @@ import socket
 import struct
 import threading
 
-from harness.cluster import run, wait_until
+from harness.cluster import wait_until
 from harness.proxy import Proxy
 from harness.redis_port import Error, add_gateway, start, wait_voting
 
@@ -85,7 +85,3 @@ def test_a_client_that_vanishes_harms_no_other_client_of_its_key(cluster):
     assert stays('get', 'n').code == 'UNAVAILABLE' and stays('ping') == 'PONG'
     node.start()
     wait_until('the gateway has found the node again', lambda: stays('get', 'n') == b'22')
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -8,12 +8,12 @@ import ssl
 import struct
 import time
 
-from clients.test_auth import start as start_with_tokens
 from harness.certificates import Authority
-from harness.cluster import run, wait_until
+from harness.cluster import wait_until
 from harness.faults import Faults
 from harness.proxy import Proxy
 from harness.redis_port import Error, add_gateway, encode, start
+from harness.tokens import start_with_tokens
 
 MIB = 1 << 20
 
@@ -275,7 +275,3 @@ def test_a_stop_answers_the_commands_in_progress_also_over_tls(cluster):
     with contextlib.suppress(ssl.SSLError):
         assert redis.file.read() == b''
     assert gateway.wait_ended() == 0
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -12,9 +12,13 @@ draws a number from the counter `tickets:LIBRARY` for each of its libraries, and
 import shutil
 import subprocess
 
-from harness.cluster import SLOW_S, Skipped, environment, run
+import pytest
+
+from harness.cluster import SLOW_S, Skipped, environment
 from harness.redis_port import start
-from test_redis_clients import BUILD, HERE, NEW_PYTHON, work_under_kills
+from harness.redis_programs import BUILD, NEW_PYTHON, PROGRAMS, work_under_kills
+
+pytestmark = pytest.mark.redis
 
 
 def check_counts(cluster, program, libraries, *flags):
@@ -26,7 +30,7 @@ def check_counts(cluster, program, libraries, *flags):
 
 
 def test_redis_py_django_redis_and_flask(cluster, python='/usr/bin/python3'):
-    check_counts(cluster, [python, '-I', HERE / 'limits.py'],
+    check_counts(cluster, [python, '-I', PROGRAMS / 'limits.py'],
                  ['lock:redis-py', 'lock:django-redis', 'limiter:django-redis', 'limiter:Flask-Limiter'],
                  '--redis-non-atomic')
 
@@ -38,19 +42,20 @@ def test_recent_versions_of_those(cluster):
 
 
 def test_laravel_symfony_and_locked_sessions(cluster):
-    check_counts(cluster, ['php', HERE / 'limits.php'],
+    check_counts(cluster, ['php', PROGRAMS / 'limits.php'],
                  ['lock:Laravel', 'limiter:Laravel', 'lock:PHP-sessions'], '--redis-non-atomic')
 
 
 def test_rack_attack(cluster):
-    check_counts(cluster, ['ruby', HERE / 'limits.rb', cluster.directory / 'turn'], ['limiter:Rack::Attack'])
+    check_counts(cluster, ['ruby', PROGRAMS / 'limits.rb', cluster.directory / 'turn'],
+                 ['limiter:Rack::Attack'])
 
 
 def test_the_libraries_of_node_js(cluster):
     if not (BUILD / 'npm/node_modules/redlock').exists():
         raise Skipped('redlock is missing; tests/run redis installs it from the npm registry')
     (cluster.directory / 'node_modules').symlink_to(BUILD / 'npm/node_modules')
-    check_counts(cluster, ['node', shutil.copy(HERE / 'limits.mjs', cluster.directory)],
+    check_counts(cluster, ['node', shutil.copy(PROGRAMS / 'limits.mjs', cluster.directory)],
                  ['limiter:rate-limiter-flexible', 'limiter:rate-limit-redis', 'limiter:fastify-rate-limit',
                   'lock:redlock', 'lock:redis-semaphore'], '--redis-non-atomic')
 
@@ -60,9 +65,5 @@ def test_every_refusal_reaches_a_php_application_as_an_exception(cluster):
     variables = {**environment(), 'REDIS_URL': f'redis://127.0.0.1:{gateway.port}'}
     for case, code in {'putMany': 'UNSUPPORTED', 'tags': 'UNSUPPORTED', 'keys': 'UNSUPPORTED',
                        'large': 'LIMIT', 'runaway': 'LIMIT', 'exec': 'LIMIT'}.items():
-        said = subprocess.check_output(['php', HERE / 'limits.php', case], env=variables, timeout=SLOW_S)
+        said = subprocess.check_output(['php', PROGRAMS / 'limits.php', case], env=variables, timeout=SLOW_S)
         assert said.decode() == code, (case, said)
-
-
-if __name__ == '__main__':
-    run(globals())

@@ -4,9 +4,9 @@ answers with those of Redis."""
 import concurrent.futures
 import hashlib
 
-from clients.test_auth import start as start_with_tokens
-from harness.cluster import run, wait_until
+from harness.cluster import wait_until
 from harness.redis_port import Error, add_gateway, start, wait_voting
+from harness.tokens import start_with_tokens
 
 WRITE = "redis.call('set', KEYS[1], 'changed') "
 # It reads and then writes, so it would lose counts if it were not atomic.
@@ -159,7 +159,3 @@ def test_the_cache_is_bounded_and_each_token_has_its_own_scripts(cluster):
         app.pipeline(*(['script', 'load', script] for script in scripts))
         assert app('script', 'exists', sha(scripts[0]), sha(scripts[-1])) == [0, 1]
     assert app('evalsha', sha(COUNT), 1, 'n').code == 'NOSCRIPT'
-
-
-if __name__ == '__main__':
-    run(globals())

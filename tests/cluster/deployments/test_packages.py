@@ -1,21 +1,25 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Follows the manuals with the Debian packages, on a fresh system that runs systemd. Needs root.
 
-    tests/cluster/packages.py [DIRECTORY]      with the packages there; by default it builds them
+    tests/run debian
 
-The system is a container without a network. Its base is kept in build/debian."""
+It builds the packages, unless TESTS_PACKAGES names a directory that has them. The system is a container
+without a network, whose base is kept in build/debian. Each test goes on where the one before it ended."""
 import contextlib
+import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
 import textwrap
 
-from clients.test_manual import snippet
+import pytest
+
 from harness.cluster import SLOW_S, wait_until
 from harness.engine import MIRROR, ROOT, run
+from harness.manual import snippet
+
+pytestmark = [pytest.mark.debian, pytest.mark.timeout(3600)]
 
 BASE = ROOT / 'build/debian'
 PACKAGES = 'shoal-server', 'shoal-tools', 'libshoal0.1', 'libshoal-dev', 'python3-shoal'
@@ -65,7 +69,26 @@ def booted(root):
         container.wait(4 * SLOW_S)
 
 
-def installing_starts_nothing(shell, _):
+@pytest.fixture(scope='module')
+def root():
+    run(ROOT / 'deploy/install-packages', 'container')
+    packages = os.environ.get('TESTS_PACKAGES')
+    if not packages:
+        run(ROOT / 'deploy/package', timeout=3600)
+    BASE.parent.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=BASE.parent) as directory:
+        system = pathlib.Path(directory, 'shoal-test')
+        make_system(system, pathlib.Path(packages or ROOT / 'build/packages'))
+        yield system
+
+
+@pytest.fixture(scope='module')
+def shell(root):
+    with booted(root) as running:
+        yield running
+
+
+def test_installing_starts_nothing(shell):
     shell('''apt-get install -y --no-install-recommends ./shoal-server.deb ./shoal-tools.deb
         [ $(systemctl is-active shoald) = inactive ]
         [ $(systemctl is-enabled shoald) = disabled ]
@@ -76,7 +99,7 @@ def installing_starts_nothing(shell, _):
         ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md''')
 
 
-def three_nodes_form_a_cluster(shell, root):
+def test_three_nodes_form_a_cluster(shell, root):
     """The first runs as the package's service, the others as copies of it."""
     sample = textwrap.dedent(snippet('deploy/manual/operate/production.md', 'ini', '## Three machines'))
     sample = sample.replace('client_auth_file', '#').replace('10.0.0.', '127.0.0.')
@@ -97,7 +120,7 @@ def three_nodes_form_a_cluster(shell, root):
         [ $(pgrep --count --euid shoal shoald) = 3 ]''')
 
 
-def the_timer_takes_backups(shell, _):
+def test_the_timer_takes_backups(shell):
     shell('''[ $(systemctl is-enabled shoal-backup.timer) = disabled ]
         systemctl enable --now shoal-backup.timer
         systemctl start shoal-backup
@@ -106,7 +129,7 @@ def the_timer_takes_backups(shell, _):
         [ $(shoal get fruit apple) = red ]''')
 
 
-def the_examples_run_while_a_node_is_down(shell, root):
+def test_the_examples_run_while_a_node_is_down(shell, root):
     (root / 'root/program.c').write_text(snippet('proto/client/README.md', 'c'))
     (root / 'root/cart.py').write_text(snippet('proto/client/python/README.md', 'python'))
     shell('''apt-get install -y --no-install-recommends ./lib*.deb ./python3*.deb gcc libc6-dev pkg-config
@@ -118,7 +141,7 @@ def the_examples_run_while_a_node_is_down(shell, root):
         [ "$(python3 cart.py)" = "[b'bread milk tea']" ]''')
 
 
-def the_gateway_runs_as_a_service(shell, _):
+def test_the_gateway_runs_as_a_service(shell):
     shell('''[ $(systemctl is-active shoal-gateway) = inactive ]
         echo 'GATEWAY_FLAGS=--http 127.0.0.1:7481' >/etc/default/shoal-gateway
         systemctl enable --now shoal-gateway''')
@@ -127,7 +150,7 @@ def the_gateway_runs_as_a_service(shell, _):
     shell('systemctl stop shoal-gateway; [ $(systemctl is-active shoal-gateway) = inactive ]')
 
 
-def an_upgrade_keeps_the_node_running(shell, _):
+def test_an_upgrade_keeps_the_node_running(shell):
     shell('''before=$(systemctl show --property MainPID shoald)
         dpkg --install shoal-server.deb
         [ $(systemctl show --property MainPID shoald) = $before ]
@@ -137,29 +160,7 @@ def an_upgrade_keeps_the_node_running(shell, _):
         [ $(shoal get fruit apple) = red ]''')
 
 
-def a_purge_stops_the_node_and_keeps_its_data(shell, _):
+def test_a_purge_stops_the_node_and_keeps_its_data(shell):
     shell('''apt-get purge -y shoal-server
         [ $(systemctl is-active shoald) = inactive ]
         ls /var/lib/shoal/identity /var/lib/shoal/store /etc/shoal/cluster.key''')
-
-
-def main():
-    steps = (installing_starts_nothing, three_nodes_form_a_cluster, the_examples_run_while_a_node_is_down,
-             the_gateway_runs_as_a_service, the_timer_takes_backups, an_upgrade_keeps_the_node_running,
-             a_purge_stops_the_node_and_keeps_its_data)
-    run(ROOT / 'deploy/install-packages', 'container')
-    if len(sys.argv) == 1:
-        run(ROOT / 'deploy/package', timeout=3600)
-    BASE.parent.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=BASE.parent) as directory:
-        root = pathlib.Path(directory, 'shoal-test')
-        make_system(root, pathlib.Path(sys.argv[1]) if sys.argv[1:] else ROOT / 'build/packages')
-        with booted(root) as shell:
-            for step in steps:
-                step(shell, root)
-                print('ok', step.__name__.replace('_', ' '), flush=True)
-    print(f'{len(steps)} passed, 0 failed')
-
-
-if __name__ == '__main__':
-    main()

@@ -1,13 +1,12 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """deploy/kubernetes with a real control plane and pods in Docker. The commands are read from
 deploy/kubernetes/README.md, and run in a copy of that folder.
 
-    SHOALD=... tests/cluster/kubernetes.py [IMAGE]
+    tests/run kubernetes
 
-Without IMAGE it builds one. Each test goes on where the one before it ended. They are skipped without
-root, the programs of Kubernetes or a Docker engine; TESTS_ENGINE=install starts an engine. Ends with
-`N passed, N failed, N skipped`."""
+It builds an image, unless TESTS_IMAGE names one. Each test goes on where the one before it ended. They
+are skipped without root, the programs of Kubernetes or a Docker engine; TESTS_ENGINE=install starts an
+engine."""
 import contextlib
 import os
 import pathlib
@@ -16,17 +15,19 @@ import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
-import traceback
 
-from faults.test_kill import Writer, check_present
+import pytest
+
 from harness.cluster import SHOALD, Client, Node, refused, wait_delivered, wait_until, wait_whole
 from harness.control_plane import ApiError, ControlPlane, find_programs
-from harness.engine import ROOT, Engine, Missing, run
+from harness.engine import ROOT, Missing, engine_or_skip, run, skipped_if_missing
 from harness.pods import NETWORK, Runner
+from harness.writers import Writer, check_present
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(3600)]
 
 FOLDER = ROOT / 'deploy/kubernetes'
 IMAGE = 'registry.example/shoal:1'
@@ -160,6 +161,39 @@ def sections():
     """The commands under each heading of the manual."""
     parts = re.findall(r'^## (.*?)\n(.*?)(?=^## |\Z)', (FOLDER / 'README.md').read_text(), re.M | re.S)
     return {heading: '\n'.join(re.findall(r'^    (.*)', text, re.M)) for heading, text in parts}
+
+
+@pytest.fixture(scope='module')
+def running_site():
+    for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'KUBE'))]:
+        del os.environ[variable]
+    os.umask(0o022)
+    with contextlib.ExitStack() as stack:
+        with skipped_if_missing():
+            if os.geteuid() != 0:
+                raise Missing('only root can give files to the group of a pod')
+            programs = find_programs()
+        stack.enter_context(engine_or_skip())
+        directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix='shoal-kubernetes-')))
+        if given := os.environ.get('TESTS_IMAGE'):
+            run('docker', 'tag', given, IMAGE)
+        else:
+            run('docker', 'build', '-f', ROOT / 'deploy/Dockerfile', '--build-arg=BUILD_PGO=no', '-t', IMAGE,
+                ROOT, timeout=1800)
+        stack.callback(run, 'docker', 'rmi', IMAGE, check=False)
+        plane = stack.enter_context(ControlPlane(directory, programs))
+        print(f'Kubernetes {plane.call("GET", "/version")["gitVersion"]}')
+        for number, zone in enumerate(MACHINES):
+            plane.add_machine(f'machine{number}', zone)
+        yield Site(plane, stack.enter_context(Runner(plane, directory, 'shoal')), directory)
+
+
+@pytest.fixture
+def site(running_site):
+    yield running_site
+    for pod in running_site.runner.pods.values():
+        print(f'--- {pod.name}, the end of its log:', *pod.log().splitlines()[-12:], sep='\n')
+    assert not running_site.runner.faults
 
 
 def test_three_pods_form_one_cluster(site):
@@ -302,63 +336,3 @@ def test_one_new_pod_joins_under_the_name_of_a_removed_one(site):
 def test_every_command_of_the_manual_has_run(site):
     assert {heading for heading, commands in sections().items() if commands} == {
         'The image', *site.sections_run}
-
-
-def run_one(test, site):
-    begun = time.monotonic()
-    try:
-        test(site)
-        faults = list(site.runner.faults)
-    except (Exception, SystemExit):  # pylint: disable=broad-except
-        faults = [traceback.format_exc(), *site.runner.faults]
-    name = test.__name__.removeprefix('test_').replace('_', ' ')
-    print(f'{"not ok" if faults else "ok"} {name} ({time.monotonic() - begun:.1f} s)', *faults, sep='\n',
-          flush=True)
-    for pod in site.runner.pods.values() if faults else []:
-        print(f'--- {pod.name}, the end of its log:', *pod.log().splitlines()[-12:], sep='\n')
-    return not faults
-
-
-def run_all(tests, programs):
-    """How many passed; those after one that failed are not run, and did not pass."""
-    with contextlib.ExitStack() as stack:
-        directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix='shoal-kubernetes-')))
-        if sys.argv[1:]:
-            run('docker', 'tag', sys.argv[1], IMAGE)
-        else:
-            run('docker', 'build', '-f', ROOT / 'deploy/Dockerfile', '--build-arg=BUILD_PGO=no', '-t', IMAGE,
-                ROOT, timeout=1800)
-        stack.callback(run, 'docker', 'rmi', IMAGE, check=False)
-        plane = stack.enter_context(ControlPlane(directory, programs))
-        print(f'# Kubernetes {plane.call("GET", "/version")["gitVersion"]}', flush=True)
-        for number, zone in enumerate(MACHINES):
-            plane.add_machine(f'machine{number}', zone)
-        site = Site(plane, stack.enter_context(Runner(plane, directory, 'shoal')), directory)
-        return next((number for number, test in enumerate(tests) if not run_one(test, site)), len(tests))
-
-
-def main():
-    for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'KUBE'))]:
-        del os.environ[variable]
-    os.umask(0o022)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
-    tests = [test for name, test in globals().items() if name.startswith('test_')]
-    install = os.environ.get('TESTS_ENGINE') == 'install'
-    passed = 0
-    try:
-        if os.geteuid() != 0:
-            raise Missing('only root can give files to the group of a pod')
-        programs = find_programs()
-        with Engine(install):
-            passed = run_all(tests, programs)
-    except (AssertionError, Missing) as error:
-        if isinstance(error, Missing) and not install:
-            print(f'skipped: {error}\n0 passed, 0 failed, {len(tests)} skipped')
-            return 0
-        print(f'not ok the engine or the control plane: {error}')
-    print(f'{passed} passed, {len(tests) - passed} failed, 0 skipped')
-    return int(passed < len(tests))
-
-
-if __name__ == '__main__':
-    sys.exit(main())

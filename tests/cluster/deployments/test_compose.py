@@ -1,36 +1,35 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """deploy/compose.yaml, with a real engine: the image is built from source, six containers form a
 cluster, two are killed while writers on the host go on.
 
-    SHOAL=... tests/cluster/compose.py
+    tests/run compose
 
 Each test goes on where the one before it ended. Where an engine, compose or the base image is missing
 they are skipped; with TESTS_ENGINE=install that is installed, and if it is not enough they fail.
-Takes the ports that deploy/compose.yaml publishes, 7401 to 7407 and 7411 to 7413. Ends with
-`N passed, N failed, N skipped`."""
+Takes the ports that deploy/compose.yaml publishes, 7401 to 7407 and 7411 to 7413."""
 import datetime
 import io
 import ipaddress
 import json
 import os
 import re
-import signal
 import socket
 import ssl
 import subprocess
-import sys
 import tarfile
 import tempfile
 import time
-import traceback
 
-from faults.test_kill import WRITERS, Writer, check_present
-from faults.test_memory import MEMORY_MAX, bear_crowds, load
+import pytest
+
 from harness.cluster import (Client, Node, free_port, is_free, patiently, refused, shoal, wait_delivered,
                              wait_until, wait_whole)
-from harness.engine import ROOT, Engine, Missing, compose_command, run
+from harness.engine import ROOT, compose_command, engine_or_skip, run
+from harness.memory_load import MEMORY_MAX, bear_crowds, load
 from harness.soak_absences import given_up, wait_given_up
+from harness.writers import WRITERS, Writer, check_present
+
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(3600)]
 
 PROJECT = 'shoal-test'
 LABEL = f'label=com.docker.compose.project={PROJECT}'
@@ -144,6 +143,29 @@ class Composed:
         check_present(self.nodes, self.writers, {'r': 'all'})
         wait_delivered(self.nodes)
         return check_present(self.nodes, self.writers, {'r': 'quorum'})
+
+
+@pytest.fixture(scope='module')
+def project():
+    # The caller's variables would change what compose.yaml says.
+    for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'COMPOSE_'))]:
+        del os.environ[variable]
+    os.environ.setdefault('BUILD_PGO', 'no')  # it takes minutes, and the suite `demo` builds with it
+    with engine_or_skip():
+        composed = Composed()
+        yield composed
+        for writer in composed.writers:
+            writer.over = True
+        composed.compose('--profile', 'grow', '--profile', 'tls', '--profile', 'regions',
+                         '--profile', 'gateway', 'down', '-v', '--remove-orphans', check=False)
+
+
+@pytest.fixture
+def composed(project, request):
+    yield project
+    if request.session.testsfailed:
+        print(project.compose('ps', check=False))
+        print(project.compose('logs', '--tail=8', check=False))
 
 
 def test_six_nodes_built_from_source_are_healthy_soon_after_up(composed):
@@ -377,7 +399,7 @@ def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
     composed.compose('--profile', 'tls', 'down', '-v')
 
 
-def test_a_node_serves_in_a_container_of_128_mib(_):
+def test_a_node_serves_in_a_container_of_128_mib(composed):
     node = Container(1)
     node.client_port = free_port()
     container = run('docker', 'run', '-d', '--memory=128m', '--memory-swap=128m', '-p',
@@ -394,63 +416,3 @@ def test_a_node_serves_in_a_container_of_128_mib(_):
         assert state['Running'] and not state['OOMKilled'], state
     finally:
         run('docker', 'rm', '-f', container, check=False)
-
-
-def run_one(test, composed):
-    begun = time.monotonic()
-    try:
-        test(composed)
-        fault = ''
-    except (Exception, SystemExit):  # pylint: disable=broad-except
-        fault = traceback.format_exc()
-    name = test.__name__.removeprefix('test_').replace('_', ' ')
-    print(f'{"not ok" if fault else "ok"} {name} ({time.monotonic() - begun:.1f} s)', flush=True)
-    if fault:
-        print(fault)
-        print(composed.compose('ps', check=False))
-        print(composed.compose('logs', '--tail=8', check=False))
-    return not fault
-
-
-def run_all(tests):
-    """How many passed; those after one that failed are not run, and did not pass."""
-    composed = Composed()
-    passed = 0
-    try:
-        for test in tests:
-            if not run_one(test, composed):
-                break
-            passed += 1
-    finally:
-        for writer in composed.writers:
-            writer.over = True
-        composed.compose('--profile', 'grow', '--profile', 'tls', '--profile', 'regions',
-                         '--profile', 'gateway', 'down', '-v', '--remove-orphans', check=False)
-    return passed
-
-
-def main():
-    # Variables of whoever runs this would change what compose.yaml says.
-    for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'COMPOSE_'))]:
-        del os.environ[variable]
-    os.environ.setdefault('BUILD_PGO', 'no')  # it takes minutes, and the suite `demo` builds with it
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
-    tests = [test for name, test in globals().items() if name.startswith('test_')]
-    install = os.environ.get('TESTS_ENGINE') == 'install'
-    begun = time.monotonic()
-    passed = 0
-    try:
-        with Engine(install):
-            print(f'# engine and base image ready in {time.monotonic() - begun:.1f} s', flush=True)
-            passed = run_all(tests)
-    except (AssertionError, Missing) as error:
-        if isinstance(error, Missing) and not install:
-            print(f'skipped: {error}\n0 passed, 0 failed, {len(tests)} skipped')
-            return 0
-        print(f'not ok the engine: {error}')
-    print(f'{passed} passed, {len(tests) - passed} failed, 0 skipped')
-    return int(passed < len(tests))
-
-
-if __name__ == '__main__':
-    sys.exit(main())

@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node's admin port, its metrics and its advice."""
+import http.client
+import pathlib
+import re
+
+from harness.cluster import free_port, wait_until, wait_whole
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+SERIES = re.compile(r'^([a-z0-9_]+)(\{.*\})? ([0-9.]+)$')
+
+
+def ask(node, path, method='GET'):
+    """(status, body) of one exchange."""
+    connection = http.client.HTTPConnection('127.0.0.1', node.admin_port, timeout=10)
+    connection.request(method, path)
+    answer = connection.getresponse()
+    body = answer.read().decode()
+    connection.close()
+    return answer.status, body
+
+
+def metrics(node):
+    """Each series, as it is spelled, with its value."""
+    status, text = ask(node, '/metrics')
+    assert status == 200, status
+    found = {}
+    for line in text.splitlines():
+        if line.startswith('#'):
+            continue
+        match = SERIES.match(line)
+        assert match, line
+        name = match[1] + (match[2] or '')
+        assert name not in found, line
+        found[name] = float(match[3])
+    return found
+
+
+def with_admin(cluster, names, **settings):
+    nodes = cluster.add_group(names, **settings)
+    for node in nodes:
+        node.admin_port = free_port()
+        node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
+    return nodes
+
+
+def start_with_admin(cluster, names='abc', **settings):
+    nodes = with_admin(cluster, names, **settings)
+    for node in nodes:
+        node.start()
+    wait_whole(nodes)
+    return nodes
+
+
+def wait_advice(node, words):
+    wait_until(f'{node.name} says "{words}"',
+               lambda: any(words in each['text'] for each in node.status()['advice']))

@@ -1,0 +1,18 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The compiler and flags with which tests build C programs against libshoal."""
+import os
+import shlex
+import subprocess
+
+from harness.cluster import SLOW_S, environment
+
+CC = shlex.split(os.environ.get('CC', 'cc'))
+SANITIZE = os.environ.get('SANITIZE', 'none')
+FLAGS = [] if SANITIZE == 'none' else [f'-fsanitize={SANITIZE}']
+
+
+def run_program(*command, variables=None, stdin='', code=0):
+    result = subprocess.run([*map(str, command)], input=stdin, text=True, capture_output=True,
+                            timeout=SLOW_S, env={**environment(), **(variables or {})})
+    assert code is None or result.returncode == code, result
+    return result
