@@ -6,7 +6,7 @@
 
 BUILD is a meson build directory; it has the compile commands, and keeps what passed: a file is
 checked again when it, a header it includes, its flags or .clang-tidy changed. With --changed,
-clang-tidy sees only what differs from the commit before the last. Ends with `N passed, N failed`.
+clang-tidy sees only what differs from the commit before the last. Exits with 1 if it has findings.
 """
 import concurrent.futures
 import hashlib
@@ -108,7 +108,6 @@ def main():
     absent = [name for name in LINTERS if not shutil.which(name)]
     if absent:
         print(f'lint is skipped, because this system lacks {", ".join(absent)}')
-        print('0 passed, 0 failed, 1 skipped')
         return 0
     build = pathlib.Path(sys.argv[1]).resolve()
     (build / 'lint').mkdir(exist_ok=True)
@@ -133,7 +132,8 @@ def main():
             if not good:
                 failed += 1
                 print('\n'.join(output.splitlines()[:LINES_SHOWN]))
-    print(f'{len(files) + len(checks) + len(forgotten) - failed} passed, {failed} failed')
+    print(f'lint has checked the format of {len(files)} C files, run clang-tidy on {len(linted)} of them, '
+          'and run flake8 and shellcheck on the scripts')
     return failed != 0
 
 
