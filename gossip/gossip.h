@@ -1,92 +1,117 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Membership and failure detection: SWIM (Das, Gupta, Motivala 2002) with Lifeguard's local
- * health (Dadgar, Phillips, Currey 2017), several pings in one probe window, digest-first
- * push-pull and reconnection attempts to the dead.
+ * Gossip, by which every node learns which other nodes exist and whether they are alive, without a
+ * central registry.
  *
- * Pure: time and datagrams come in events, datagrams and changes leave as effects. Each member
- * spreads one opaque payload, which only its owner changes; gossip does not look into it.
- * gossip/README.md has an overview. */
+ * A node regularly pings one other member. If that stays silent, also when others ping it, it
+ * becomes a *suspect*, and the news spreads from node to node. A suspect that hears of this
+ * *refutes* it by raising its *incarnation*, a number that only it may raise. Otherwise it is
+ * declared dead. Nodes also compare their whole tables from time to time, and keep contacting the
+ * dead, so that a network partition heals. README.md has the details. Gossip never decides who owns
+ * data; that is the job of ring/.
+ *
+ * This code does no I/O: the time and the datagrams come in as events, and datagrams and changes
+ * leave as effects. Each member also spreads a payload of its own, which gossip does not interpret.
+ *
+ * Source: section 4.8 of the Dynamo paper. The protocol is SWIM (Das, Gupta and Motivala, 2002),
+ * with the local health of Lifeguard (Dadgar, Phillips and Currey, 2017), which keeps a slow node
+ * from accusing healthy ones. */
 #pragma once
 
 #include "proto/base/address.h"
 #include "proto/base/prng.h"
 
 enum {
-    GOSSIP_SEAL_SIZE_MAX = 64, /* what a driver that seals may add to a datagram */
+    GOSSIP_SEAL_SIZE_MAX = 64, /* The bytes that encryption may add to a datagram. */
     GOSSIP_DATAGRAM_SIZE_MAX = 1400 - GOSSIP_SEAL_SIZE_MAX,
     GOSSIP_MESSAGE_SIZE_MAX = 1280,
     GOSSIP_PAYLOAD_SIZE_MAX = 640,
     GOSSIP_MEMBERS_MAX = 1024,
     GOSSIP_SEEDS_MAX = 32,
-    GOSSIP_FORGET_MS = 60000, /* much longer than the news of a death takes to spread */
+    /* When a dead node that is not kept leaves the table. This is much longer than the news of its
+     * death takes to spread. */
+    GOSSIP_FORGET_MS = 60000,
 };
 
-/* Room for times in milliseconds, if a caller has no better counter. */
+/* This is large enough for a caller to use the time in milliseconds as its incarnation. */
 #define GOSSIP_INCARNATION_MAX (UINT64_C(1) << 43)
 
-/* REMOVED is final: what that node says afterwards is ignored, and it falls silent when told. */
+/* Of two records with the same incarnation, the later state in this list wins. REMOVED is final:
+ * the others ignore what that node says afterwards, and it falls silent when it learns of it. */
 enum gossip_state { GOSSIP_ALIVE = 0, GOSSIP_SUSPECT, GOSSIP_DEAD, GOSSIP_LEFT, GOSSIP_REMOVED };
 
 struct gossip_member {
     uint64_t id;
-    uint64_t incarnation;     /* raised by its owner only */
-    uint64_t payload_version; /* raised by its owner only; 0: no payload seen yet */
+    uint64_t incarnation; /* Only the member itself raises this. */
+    /* Only the member itself raises this too. It is 0 until a payload has arrived. */
+    uint64_t payload_version;
     struct address address;
     enum gossip_state state;
-    uint64_t changed_ms;  /* when the state last changed, by this node's clock */
-    struct bytes payload; /* borrowed until the next step; follows within moments of `state` */
+    uint64_t changed_ms; /* When the state last changed, by this node's clock. */
+    /* Valid until the next step. A new member's payload may arrive a moment after its state. */
+    struct bytes payload;
 };
 
 struct gossip_config {
     uint64_t self_id;
-    uint64_t incarnation;       /* persisted by the caller, higher than any used before; >= 1 */
-    struct address address;     /* where peers reach this node's datagram socket */
-    uint64_t cluster;           /* digest of what must agree: others' datagrams are dropped */
-    uint64_t seed;              /* of its random choices */
-    uint32_t probe_interval_ms; /* 0: the default, as below */
-    uint32_t probe_timeout_ms;  /* one window with all its pings; at most the interval */
+    /* At least 1, and higher than any that this node has used before. The caller stores it across
+     * restarts. */
+    uint64_t incarnation;
+    struct address address; /* Where peers reach this node's datagram socket. */
+    /* A digest of the settings that all nodes must share. Datagrams with another digest are
+     * dropped. */
+    uint64_t cluster;
+    uint64_t seed;              /* The seed for the random choices. */
+    uint32_t probe_interval_ms; /* For these three times, 0 chooses the default. */
+    /* The time for one probe with all its pings. It may not exceed the interval. */
+    uint32_t probe_timeout_ms;
     uint32_t gossip_interval_ms;
 };
 
 struct gossip_event {
-    enum { GOSSIP_TICK, GOSSIP_DATAGRAM } kind; /* TICK whenever gossip_wake_ms is reached */
+    /* The caller sends a TICK whenever the time of gossip_wake_ms has come. */
+    enum { GOSSIP_TICK, GOSSIP_DATAGRAM } kind;
     uint64_t now_ms;
-    struct address from; /* DATAGRAM */
-    struct bytes bytes;  /* DATAGRAM: borrowed for the call */
+    struct address from; /* The sender of a datagram. */
+    struct bytes bytes;  /* The datagram, which need only live during the call. */
 };
 
-/* What a step wants done, from inside the call, which they must not re-enter. `send` is where a
- * driver seals (and unseals before a DATAGRAM event). `member` is told for every change of a state
- * or a payload, and for this node itself when a refutation raised its incarnation or it learned
- * that it was removed. */
+/* The functions through which a step acts. They are called during the step, so they must not call
+ * gossip again. The driver encrypts datagrams in `send`, and decrypts them before it passes them
+ * in. `member` is called whenever a member's state or payload changes. It is also called for this
+ * node itself, when it has raised its incarnation or has learned that it was removed. */
 struct gossip_effects {
     void *context;
     void (*send)(void *context, const struct address *to, struct bytes datagram);
     void (*member)(void *context, const struct gossip_member *member);
-    /* Whether a member stays in the table when it is dead or has left; NULL: all do. Others are
-     * `forgotten` after GOSSIP_FORGET_MS. */
+    /* Returns whether a member stays in the table after it has died or left. If this is NULL, all
+     * stay. For the others, `forgotten` is called after GOSSIP_FORGET_MS. */
     bool (*keeps)(void *context, uint64_t id);
     void (*forgotten)(void *context, uint64_t id);
-    /* What a member sent with gossip_send_message, which this effect may call. NULL: dropped. */
+    /* Receives what a member has sent with gossip_send_message, and may answer with that function.
+     * If this is NULL, messages are dropped. */
     void (*message)(void *context, uint64_t from, struct bytes message);
 };
 
 struct gossip_counters {
     uint64_t sent, received;
-    uint64_t malformed, wrong_version, wrong_cluster; /* received and dropped */
+    /* Datagrams that were received and dropped. */
+    uint64_t malformed, wrong_version, wrong_cluster;
     uint64_t probes, probes_failed, refutations;
-    /* Times that this node's own record was seen with another address and as new as its own: so
-     * another process has its identity. More than one: it lives, for it answered a refutation. */
+    /* How often this node has seen a record with its own id, another address, and an incarnation as
+     * new as its own. That means that another process has the same identity. If it happens more
+     * than once, that process is running, because it has answered a refutation. */
     uint64_t duplicates;
-    struct address duplicate; /* the last of them */
-    unsigned
-        health; /* Lifeguard's local score: 0 is well, 8 is slow; probes are that much slower */
+    struct address duplicate; /* The address in the last such record. */
+    /* Lifeguard's measure of this node's own health, from 0 (well) to 8 (slow). The higher it is,
+     * the more time a probe gets. */
+    unsigned health;
 };
 
 struct gossip;
 
-/* `payload.size` <= GOSSIP_PAYLOAD_SIZE_MAX. The caller frees it with gossip_free. */
+/* The payload may have up to GOSSIP_PAYLOAD_SIZE_MAX bytes. The caller frees the result with
+ * gossip_free. */
 struct gossip *gossip_new(const struct gossip_config *config, struct bytes payload,
                           uint64_t now_ms);
 void gossip_free(struct gossip *gossip);
@@ -94,26 +119,32 @@ void gossip_free(struct gossip *gossip);
 void gossip_step(struct gossip *gossip, const struct gossip_event *event,
                  const struct gossip_effects *effects);
 
-/* When the next TICK is due: ask again after every call below and every step. A tick that comes
- * late tells the machine that it stood still, and it gives others that much more time. */
+/* Returns when the next TICK is due. Each step and each call below may change that. If a tick comes
+ * late, gossip concludes that this process was paused, and gives the other members that much more
+ * time to answer. */
 uint64_t gossip_wake_ms(const struct gossip *gossip);
 
-/* Addresses to contact until someone answers, and again whenever this node is alone; now and then
- * also those that belong to no known member, which joins islands. */
+/* Sets the addresses that this node contacts until one answers, and again whenever it is alone. It
+ * also keeps trying those that belong to no known member, so that two groups of nodes find each
+ * other. */
 void gossip_set_seeds(struct gossip *gossip, const struct address *seeds, unsigned count);
-void gossip_set_payload(struct gossip *gossip, struct bytes payload); /* the same: nothing */
+/* Spreads a new payload for this node. It does nothing if the payload is unchanged. */
+void gossip_set_payload(struct gossip *gossip, struct bytes payload);
 
-/* Sends the caller's own bytes to one known node, once. It must be of a version that takes them. */
+/* Sends the caller's bytes to one known node, without repeating them if they are lost. That node's
+ * release must know such messages. */
 void gossip_send_message(struct gossip *gossip, uint64_t to, struct bytes message,
                          const struct gossip_effects *effects);
 
-/* Tells peers now that this node stops in good order; it is silent afterwards. */
+/* Tells the peers that this node is shutting down, so that they need not detect its failure. It
+ * sends nothing afterwards. */
 void gossip_leave(struct gossip *gossip, const struct gossip_effects *effects);
 
-/* Members in order of id, this node included. `index` < gossip_count. */
+/* The members are sorted by id, and include this node. `index` must be below gossip_count. */
 unsigned gossip_count(const struct gossip *gossip);
 void gossip_at(const struct gossip *gossip, unsigned index, struct gossip_member *ret_member);
 bool gossip_find(const struct gossip *gossip, uint64_t id, struct gossip_member *ret_member);
-/* The round trip to a member at another site. 0: it is near, or has not answered a ping yet. */
+/* Returns the round trip time to a member at another site, or 0 if the member is near or has not
+ * answered a ping yet. */
 uint32_t gossip_far_ms(const struct gossip *gossip, uint64_t id);
 struct gossip_counters gossip_counters(const struct gossip *gossip);

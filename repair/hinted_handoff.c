@@ -6,6 +6,7 @@ static void pause_until(struct handoff_sender *sender, uint64_t until_ms)
     sender->not_before_ms = MAX(sender->not_before_ms, until_ms);
 }
 
+/* Returns how many hints the sender may have in flight. */
 static unsigned window(const struct handoff_sender *sender, unsigned nodes, uint64_t now_ms)
 {
     assert(nodes > 0 && nodes <= HANDOFF_SHARED_MAX);
@@ -36,11 +37,13 @@ void handoff_sent(struct handoff_sender *sender, uint64_t bytes)
 void handoff_portion_end(struct handoff_sender *sender, struct budget *budget, bool last,
                          uint64_t now_ms)
 {
+    assert(sender->portion > 0 || sender->portion_bytes == 0);
     if (sender->portion > 0) {
         unsigned pause_ms =
             budget_spend(budget, now_ms, HANDOFF_RECORDS * sender->portion, sender->portion_bytes);
 
-        pause_until(sender, now_ms + MAX(pause_ms, 1U)); /* requests get a turn between portions */
+        /* The pause is never 0, so that clients' requests get a turn between two portions. */
+        pause_until(sender, now_ms + MAX(pause_ms, 1U));
     }
     if (last)
         pause_until(sender, now_ms + HANDOFF_PASS_MS);
@@ -60,12 +63,14 @@ void handoff_done(struct handoff_sender *sender, uint64_t bytes, bool failed, ui
     assert(sender->under_way > 0 && sender->bytes >= bytes);
     sender->under_way--;
     sender->bytes -= bytes;
+    assert(sender->under_way > 0 || sender->bytes == 0);
     if (!failed)
         return;
     sender->credit = 0;
     pause_until(sender, now_ms + HANDOFF_REFUSED_MS);
 }
 
+/* Notes that this sender is active, and returns the number of active senders. */
 static unsigned count_sender(struct handoff_receiver *receiver, uint64_t *sender_period,
                              uint64_t now_ms)
 {

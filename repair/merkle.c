@@ -8,6 +8,7 @@ void merkle_unite(const struct layout *from, const struct layout *to, struct lay
     const unsigned width = from->owner_count + (to == from ? 0 : to->owner_count);
 
     assert(from->member_count == to->member_count);
+    assert(from->parameters.partitions == to->parameters.partitions);
     *ret_both = (struct layout){.parameters = from->parameters, .owner_count = width};
     ret_both->owners =
         mem_resize(NULL, (size_t)from->parameters.partitions * width, sizeof(uint16_t));
@@ -29,6 +30,7 @@ void merkle_unite(const struct layout *from, const struct layout *to, struct lay
 
 bool merkle_copies_fall(const struct layout *from, const struct layout *to)
 {
+    assert(from->region_count == to->region_count);
     for (unsigned i = 0; i < from->region_count; i++) {
         if (to->regions[i].owner_count < from->regions[i].owner_count)
             return true;
@@ -56,7 +58,7 @@ bool merkle_shared(const struct merkle_view *view, unsigned partition)
            merkle_place(view->layout, view->other, partition) >= 0;
 }
 
-/* The part of the range that lies in one of its partitions. */
+/* Returns the part of the range that lies in one of its partitions. */
 static struct merkle_range clip(const struct layout *layout, struct merkle_range range,
                                 unsigned partition)
 {

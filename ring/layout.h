@@ -1,27 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A layout: who owns which partition. An explicit, immutable object that is a deterministic
- * function of its member table and of the layout before it, and is named by a digest of everything
- * in it; never a function of liveness. Built once per change, read by every request. */
+ * The consistent-hashing ring, which decides on which nodes a key is stored. Consistent hashing
+ * lets a cluster grow or shrink while only a small share of the keys moves.
+ *
+ * A key hashes to a 64-bit position on the ring. The ring is cut into equal partitions, and a
+ * *layout* has a preference list for each of them: first the owners, which store its replicas, and
+ * then the fallbacks, which stand in for owners that are down. placement/placement.h chooses the
+ * owners, and node/cluster/preference_list.c looks them up for a request.
+ *
+ * A layout never changes once it is built. It is a deterministic function of its members and of the
+ * layout before it, so all nodes compute the same one, and a digest of its contents identifies it.
+ * It does not depend on which nodes are alive, because nodes may disagree about that.
+ *
+ * Source: DeCandia and others, "Dynamo: Amazon's Highly Available Key-value Store" (SOSP 2007),
+ * sections 4.2 and 4.3. The equal partitions are the third strategy of its section 6.2. */
 #pragma once
 
 #include "proto/base/hash.h"
 
 enum {
     LAYOUT_MEMBERS_MAX = 256,
-    LAYOUT_OWNERS_MAX = 7,      /* in one region; N-max may not be configured higher */
-    LAYOUT_PARTITIONS_MIN = 16, /* Q is a power of two within these bounds */
+    LAYOUT_OWNERS_MAX = 7, /* The most replicas that one region can have. */
+    /* The number of partitions is a power of two within these bounds. */
+    LAYOUT_PARTITIONS_MIN = 16,
     LAYOUT_PARTITIONS_MAX = 16384,
     LAYOUT_WEIGHT_MAX = 1000,
     LAYOUT_PARENTS_MAX = 8,
-    LAYOUT_PLACEMENT_VERSION = 1, /* of the placement function */
+    /* Changes whenever placement would choose other owners for the same members. */
+    LAYOUT_PLACEMENT_VERSION = 1,
     NODE_NAME_SIZE_MAX = 63,
     ZONE_SIZE_MAX = 63,
-    PREFLIST_MAX = 16, /* owners and fallbacks kept per partition and region */
+    PREFLIST_MAX = 16, /* The most owners and fallbacks in one preference list. */
     REGIONS_MAX = 5,
     REGION_NAME_SIZE_MAX = 31,
     LAYOUT_ALL_OWNERS_MAX = REGIONS_MAX * LAYOUT_OWNERS_MAX,
-    REGION_LIST_SIZE = REGIONS_MAX * (REGION_NAME_SIZE_MAX + 2), /* all names, with commas */
+    /* The size of a text that lists the names of all regions. */
+    REGION_LIST_SIZE = REGIONS_MAX * (REGION_NAME_SIZE_MAX + 2),
 };
 
 #define REGION_DEFAULT "default"
@@ -35,20 +49,27 @@ static inline const char *region_name(const char *name)
 enum layout_outcome { LAYOUT_E_MALFORMED = 1, LAYOUT_E_MEMBERS };
 
 struct layout_member {
-    uint64_t id;       /* never 0 */
-    uint64_t place;    /* what placement counts with; a replacement inherits it. 0: the id */
-    uint64_t rev;      /* the epoch in which it became a member */
-    uint64_t store_id; /* recorded by a first layout: only these stores start caught up; else 0 */
-    uint32_t weight;   /* 0: owns nothing */
-    bool removed;      /* given up; while it has weight, it is an owner that is down */
-    uint8_t region;    /* index into the layout's regions; a member never changes its region */
+    uint64_t id; /* The node's identity, which is never 0. */
+    /* The number that placement hashes for this member, or 0 to use the id. A replacement inherits
+     * it, and so gets the same partitions. */
+    uint64_t place;
+    uint64_t rev; /* The epoch in which the node became a member. */
+    /* In a first layout, the id of the store with which the node founded the cluster. Any other
+     * store may lack data, and must catch up before it counts for a quorum. 0 in later layouts. */
+    uint64_t store_id;
+    /* Its share of the partitions, relative to the other members. With 0 it owns none. */
+    uint32_t weight;
+    /* The member has been given up. As long as it has weight, it counts as an owner that is
+     * down. */
+    bool removed;
+    uint8_t region; /* An index into the layout's regions. A member never changes its region. */
     char name[NODE_NAME_SIZE_MAX + 1];
-    char zone[ZONE_SIZE_MAX + 1]; /* "" is a zone like any other */
+    char zone[ZONE_SIZE_MAX + 1]; /* The empty name is a zone like any other. */
 };
 
 struct layout_parameters {
-    unsigned n_max;      /* 1 to LAYOUT_OWNERS_MAX */
-    unsigned partitions; /* Q */
+    unsigned n_max;      /* The number of replicas of each key, N in the paper. */
+    unsigned partitions; /* The number of partitions, Q in the paper. */
     uint8_t ring_seed[HASH_KEY_SIZE];
     uint8_t tree_key[HASH_KEY_SIZE];
 };
@@ -56,13 +77,16 @@ struct layout_parameters {
 /* A site with its own copies of every partition. It stays in the layouts while it has members. */
 struct layout_region {
     char name[REGION_NAME_SIZE_MAX + 1];
-    unsigned copies; /* wanted: 1 to LAYOUT_OWNERS_MAX */
+    /* The number of replicas that the region should have, from 1 to LAYOUT_OWNERS_MAX. */
+    unsigned copies;
     unsigned owner_first,
-        owner_count; /* its columns in `owners`: min(copies, members with weight) */
-    unsigned order_first, order_count; /* the same in `order` */
+        /* The region's columns in each row of the layout's `owners`. There are fewer than `copies`
+         * if the region has too few members with weight. */
+        owner_count;
+    unsigned order_first, order_count; /* The region's columns in each row of `order`. */
 };
 
-/* The regions of a new layout. Only their names and copies count. */
+/* The regions of a new layout. The caller fills in only their names and copies. */
 struct region_list {
     unsigned count;
     struct layout_region at[REGIONS_MAX];
@@ -71,74 +95,84 @@ struct region_list {
 /* A row of `owners` or `order` has the entries of all regions, one region after another. */
 struct layout {
     unsigned references;
-    uint64_t version; /* 1 for a first layout; later ones count up */
-    uint64_t digest;  /* names the layout; 0 never occurs */
+    uint64_t version; /* 1 for a cluster's first layout, and higher for each later one. */
+    uint64_t digest;  /* A hash of the contents, which identifies the layout. It is never 0. */
     struct layout_parameters parameters;
-    unsigned parent_count; /* part of the format; new layouts have no parents */
+    unsigned parent_count; /* Only the stored format needs the parents. New layouts have none. */
     uint64_t parents[LAYOUT_PARENTS_MAX];
     unsigned region_count;
     struct layout_region regions[REGIONS_MAX];
     unsigned member_count;
-    struct layout_member *members; /* sorted by id */
-    unsigned owner_count;          /* owners per partition, in all regions */
-    uint16_t *owners;              /* [partitions][owner_count]: indexes into members */
-    unsigned order_count;          /* entries per row of `order` */
-    uint16_t *order;   /* [partitions][order_count]: a region's owners, then fallbacks */
-    bool zones_shared; /* some partition has two owners in one zone of a region: alarm */
+    struct layout_member *members; /* They are sorted by id. */
+    unsigned owner_count;          /* The owners of one partition, in all regions together. */
+    uint16_t *owners;     /* For each partition, a row of `owner_count` indexes into `members`. */
+    unsigned order_count; /* The length of a row of `order`. */
+    uint16_t *order;      /* For each partition, a row with the preference lists of all regions. */
+    /* Some partition has two owners in the same zone, so losing that zone would cost two replicas.
+     * The status warns of this. */
+    bool zones_shared;
 };
 
-/* A partition's list in one region: owners first, then fallbacks in the order they are asked. */
+/* A partition's preference list in one region: first the owners, and then the fallbacks in the
+ * order in which they are asked. */
 struct preflist {
     unsigned owner_count;
-    unsigned count;                /* owners and fallbacks */
-    uint16_t member[PREFLIST_MAX]; /* indexes into layout->members */
+    unsigned count;                /* The owners and the fallbacks together. */
+    uint16_t member[PREFLIST_MAX]; /* Indexes into layout->members. */
 };
 
-/* Builds a layout from its member table (any order, ids unique, at least one that may own;
- * otherwise LAYOUT_E_MEMBERS). The caller frees the result with layout_free. */
+/* Builds a layout for these members, which may be in any order. It fails with LAYOUT_E_MEMBERS
+ * unless their ids are unique and at least one of them can own partitions. The caller frees the
+ * result with layout_free. */
 MUST_CHECK int layout_new(const struct layout_parameters *parameters, uint64_t version,
                           const struct layout_member *members, unsigned member_count,
                           struct layout **ret_layout);
-/* The same with other regions than the default one with n_max copies. Each must have a member. */
+/* As layout_new, but with these regions instead of the default one. Each must have a member. */
 MUST_CHECK int layout_new_in(const struct region_list *regions,
                              const struct layout_parameters *parameters, uint64_t version,
                              const struct layout_member *members, unsigned member_count,
                              struct layout **ret_layout);
-/* One more reference, for the same thread. layout_free gives one up. */
+/* Layouts are reference-counted within one thread. layout_ref takes a reference, and layout_free
+ * releases one. */
 struct layout *layout_ref(struct layout *layout);
 void layout_free(struct layout *layout);
-void layout_freep(struct layout **layout); /* for CLEANUP */
+void layout_freep(struct layout **layout); /* For use with CLEANUP. */
 
-/* A first layout is encoded without its tables, a later one with its owners. Decoding builds the
- * rest again and checks it against the digest that travels with them (LAYOUT_E_MALFORMED). */
+/* A first layout follows from its members, so it is encoded without its tables. A later one also
+ * depends on its history, so its owners are encoded too. Decoding rebuilds the rest, and fails with
+ * LAYOUT_E_MALFORMED if the result does not have the encoded digest. */
 void layout_encode(const struct layout *layout, struct buffer *buffer);
 MUST_CHECK int layout_decode(struct bytes bytes, struct layout **ret_layout);
 
-/* Layouts of the same cluster. Placement is not computed again if one of them has the same places,
- * weights and zones. Entries may be NULL. */
+/* Layouts of the same cluster that the caller already has. Placement is costly, so its result is
+ * reused if one of them has the same places, weights and zones. Entries may be NULL. */
 struct layouts_known {
     struct layout *at[2];
 };
 
-/* The layout after `known.at[0]`, with as many of its owners as possible. The members must be
- * valid. */
+/* Builds the layout that follows `known.at[0]`. It keeps as many owners as possible, so that little
+ * data moves. The members must be valid as for layout_new. */
 struct layout *layout_derive(struct layouts_known known, uint64_t version,
                              const struct region_list *regions, const struct layout_member *members,
                              unsigned member_count);
-/* The same layout with other owners: a row of member indexes for each partition. */
+/* Builds a copy of the layout with other owners. `owners` has a row of member indexes for each
+ * partition. */
 struct layout *layout_with_owners(const struct layout *layout, struct bytes owners);
-/* As layout_decode. If the bytes name a known layout, the result is a reference to it. */
+/* As layout_decode, but if the bytes describe a known layout, the result is a reference to that
+ * one. */
 MUST_CHECK int layout_decode_known(struct bytes bytes, struct layouts_known known,
                                    struct layout **ret_layout);
 
 bool layout_owns(const struct layout *layout, unsigned partition, unsigned member);
 
-/* The partition of a ring position (hash.h): its top bits. */
+/* Returns the partition in which a position on the ring lies, which is given by its top bits.
+ * proto/base/hash.h computes the position of a key. */
 unsigned layout_partition(const struct layout *layout, uint64_t position);
 void layout_preflist(const struct layout *layout, unsigned region, unsigned partition,
                      struct preflist *ret_list);
 
-/* The owners in one region: `owner_count` of that region, as indexes into members. */
+/* Returns a partition's owners in one region, as indexes into `members`. The region's `owner_count`
+ * says how many there are. */
 static inline const uint16_t *layout_region_owners(const struct layout *layout, unsigned region,
                                                    unsigned partition)
 {
@@ -146,16 +180,20 @@ static inline const uint16_t *layout_region_owners(const struct layout *layout, 
            layout->regions[region].owner_first;
 }
 
-/* False: it has only the default region with n_max copies, so versions without regions read it. */
+/* Returns false if the layout has only the default region with n_max copies. Releases that know
+ * nothing of regions can read such a layout. */
 bool layout_uses_regions(const struct layout *layout);
-int layout_find_region(const struct layout *layout, const char *name); /* the index, or -1 */
-void region_append_name(char text[static REGION_LIST_SIZE], const char *name); /* after a comma */
+/* Returns the region's index, or -1 if there is no such region. */
+int layout_find_region(const struct layout *layout, const char *name);
+/* Appends the name to a list that is separated by commas. */
+void region_append_name(char text[static REGION_LIST_SIZE], const char *name);
 void layout_list_regions(const struct layout *layout, char ret_text[static REGION_LIST_SIZE]);
 
-/* For each member, the index of the first member in the same region and zone. */
+/* Gives each member a number for its zone: the index of the first member in the same region and
+ * zone. */
 void layout_number_zones(const struct layout *layout,
                          unsigned ret_zones[static LAYOUT_MEMBERS_MAX]);
 
-/* The index of a member, or -1. */
+/* These return the member's index, or -1 if there is no such member. */
 int layout_find(const struct layout *layout, uint64_t id);
 int layout_find_name(const struct layout *layout, const char *name);

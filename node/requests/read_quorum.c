@@ -5,13 +5,15 @@
 #include "repair/merkle.h"
 
 struct answer_counts {
-    unsigned owners;     /* caught-up owners whose state is known and merged */
-    unsigned fallbacks;  /* stand-ins that answered, at most one for each absent owner */
-    unsigned recovering; /* owners that answered and do not vote */
-    unsigned pending_owners, pending_fallbacks; /* not those that are down or slow */
-    unsigned slow_owners;                       /* they may still answer */
+    unsigned owners;     /* Owners that have answered and are caught up. */
+    unsigned fallbacks;  /* Fallbacks that have answered, at most one for each absent owner. */
+    unsigned recovering; /* Owners that have answered, but are still catching up. */
+    /* Nodes whose reply is expected, without those that are down or slow. */
+    unsigned pending_owners, pending_fallbacks;
+    unsigned slow_owners; /* Owners whose reply is late, but may still come. */
     unsigned asked_owners;
-    unsigned absent_owners; /* believed down or silent: a fallback may stand in */
+    /* Owners that are down, late or have refused. A fallback may stand in for each. */
+    unsigned absent_owners;
     unsigned asked_fallbacks;
 };
 
@@ -55,7 +57,8 @@ static struct answer_counts count_answers(const struct read_quorum *read)
         }
     }
     counts.fallbacks = MIN(answered_fallbacks, counts.absent_owners);
-    /* An owner that is catching up stands in for itself, once no better owner is left. */
+    /* An owner that is catching up may lack data, as a fallback does. So it counts like one, but
+     * only when no better owner is left to ask. */
     counts.asked_owners -= counts.recovering;
     if (read->options.sloppy && counts.pending_owners == 0 &&
         (unasked_owners == 0 || counts.asked_owners >= read->options.n))
@@ -67,6 +70,7 @@ void read_quorum_init(struct read_quorum *read, const struct read_options *optio
                       const struct preflist *list, const bool *down, const uint32_t *costs)
 {
     assert(options->r >= 1 && options->r <= options->n && options->n <= list->owner_count);
+    assert(list->owner_count <= list->count && list->count <= PREFLIST_MAX);
     read_quorum_clear(read);
     read->options = *options;
     read->count = list->count;
@@ -94,6 +98,7 @@ static void add_ask(struct read_quorum *read, unsigned target, bool digest, uint
 {
     struct read_target *asked = &read->targets[target];
 
+    assert(target < read->count);
     assert(effects->ask_count < ARRAY_SIZE(effects->asks));
     if (asked->state == READ_UNASKED)
         asked->asked_us = now_us;
@@ -114,7 +119,7 @@ static void ask_replica(struct read_quorum *read, unsigned target, uint64_t now_
     add_ask(read, target, digest, now_us, effects);
 }
 
-/* The cheapest owner that may still be asked, or -1. */
+/* Returns the owner with the lowest cost that has not been asked and is not down, or -1. */
 static int next_owner(const struct read_quorum *read)
 {
     int best = -1;
@@ -174,7 +179,8 @@ bool read_quorum_may_delete(const struct read_quorum *read)
            (read_quorum_lost(read) || read_quorum_owners(read) >= read->options.r);
 }
 
-/* An owner whose horizon is past the context's date lacks a covered write only after a purge. */
+/* If an owner has received all records from before the context was issued, it can lack one of the
+ * context's writes only because that was purged. */
 bool read_quorum_had_context(const struct read_quorum *read)
 {
     for (unsigned i = 0; i < read->owner_count; i++)
@@ -191,7 +197,7 @@ static bool meets_context(const struct read_quorum *read)
            context_covered(read->options.context, &read->merged);
 }
 
-/* What still keeps the quorum from being met; 0 when it is. */
+/* Returns what still keeps the read from succeeding, or READ_OK if nothing does. */
 static enum read_outcome lacking(const struct read_quorum *read, const struct answer_counts *counts)
 {
     const struct read_options *options = &read->options;
@@ -207,13 +213,14 @@ static enum read_outcome lacking(const struct read_quorum *read, const struct an
     return READ_OK;
 }
 
-/* Asks owners, then stand-ins, until enough answers are on their way. False: nobody is left.
- * `counts` has the answers so far, and `lack` says what is missing. */
+/* Asks owners, and then fallbacks, until enough replies are expected. Returns false if no node is
+ * left to ask or to wait for. `counts` has the replies so far, and `lack` says what is missing. */
 static bool ask_more(struct read_quorum *read, enum read_outcome lack, struct answer_counts counts,
                      uint64_t now_us, struct read_effects *effects)
 {
     const struct read_options *options = &read->options;
-    /* What the context covers may be with any owner, and so may a whole copy. */
+    /* Any owner may be the one that has the context's writes or an intact copy, so these searches
+     * are not limited to n owners. */
     unsigned n = lack == READ_E_STALE || lack == READ_E_DAMAGED ? read->owner_count : options->n;
     bool asked_now = false;
 
@@ -241,7 +248,9 @@ static bool ask_more(struct read_quorum *read, enum read_outcome lack, struct an
     return true;
 }
 
-/* A fallback that is catching up gets no hints back, so its answer is final. */
+/* Returns whether the first `count` targets have given a final answer. An owner that is catching up
+ * may still receive the key. A fallback never gets lost hints back, so its answer is always
+ * final. */
 static bool all_voted(const struct read_quorum *read, unsigned count)
 {
     assert(count <= read->count);
@@ -253,6 +262,7 @@ static bool all_voted(const struct read_quorum *read, unsigned count)
     return true;
 }
 
+/* Takes the next step of the search that enum read_search describes. */
 static void search_on(struct read_quorum *read, uint64_t now_us, struct read_effects *effects)
 {
     assert(read->options.context);
@@ -273,6 +283,7 @@ static void conclude(struct read_quorum *read, enum read_outcome outcome,
                      struct read_effects *effects)
 {
     assert(!read->answered);
+    assert(outcome != READ_OK || !read->too_large);
     read->answered = true;
     read->outcome = outcome;
     effects->answer = true;
@@ -308,8 +319,9 @@ static bool match_digest(const struct read_quorum *read, struct read_target *tar
     return false;
 }
 
-/* Decides about digests as soon as there is an object to compare them with. What differs is fetched
- * after the answer too: it may be newer, and then the others are behind. */
+/* Compares the digests as soon as there is an object to compare them with. An object that differs
+ * is fetched even after the client has its answer, because it may be newer, and then the other
+ * owners need repair. */
 static void compare_digests(struct read_quorum *read, uint64_t now_us, struct read_effects *effects)
 {
     for (unsigned i = 0; i < read->count; i++) {
@@ -338,18 +350,21 @@ static void on_reply(struct read_quorum *read, const struct read_event *event)
     if (!is_pending(target))
         return;
     read->partial |= event->partial;
-    /* A sole owner's object counts, as no node knows more. Its "absent" may be a loss. */
+    /* If the key has a single owner, its object counts even while it is catching up, because no
+     * node knows more. Its "not found" does not count, because it may have lost the key. */
     target->caught_up =
         event->caught_up || (target->owner && has_sole_owner(read) && !event->absent);
     target->had_context =
         read->options.context && event->caught_up && event->horizon > read->options.context->epoch;
     target->answered_us = event->now_us;
     if (event->is_digest && !target->digest_asked) {
-        target->state = READ_REFUSED; /* asked again it would only say so again */
+        /* It was asked for its object, and asking again would only bring the digest again. */
+        target->state = READ_REFUSED;
         target->outcome = MESSAGE_UNREADABLE;
     } else if (event->absent) {
         target->state = READ_ABSENT;
-        read->forgotten |= event->applied || event->forgotten; /* the key may be purged */
+        /* The first attempt may have been applied, deleted and purged. */
+        read->forgotten |= event->applied || event->forgotten;
     } else if (event->is_digest) {
         target->digest = event->digest;
         target->state = READ_DIGEST;
@@ -395,8 +410,9 @@ static void apply_get_event(struct read_quorum *read, const struct read_event *e
     case READ_HEDGE:
         more = next_owner(read);
         if (!read->answered && more >= 0 && count_answers(read).asked_owners < read->options.n) {
+            /* The slow replica may be the one that was asked for the object. */
             add_ask(read, (unsigned)more, read->has_merged && !read->options.want_full,
-                    event->now_us, effects); /* the slow replica may be the one with the object */
+                    event->now_us, effects);
         }
         break;
     case READ_HALF:
@@ -411,8 +427,8 @@ static void apply_get_event(struct read_quorum *read, const struct read_event *e
     }
 }
 
-/* Asks the cheapest owners. True: they can meet the quorum, so nothing is left to decide until one
- * of them replies. Most reads begin like this. */
+/* Asks the owners with the lowest cost. Returns true if they are enough for the quorum, so that
+ * nothing is left to decide until one of them replies. Most reads begin like this. */
 static bool ask_first_owners(struct read_quorum *read, uint64_t now_us,
                              struct read_effects *effects)
 {
@@ -470,8 +486,8 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
     read->finished = read->answered && pending == 0;
 }
 
-/* Where every owner here has lost the key, the other regions' copy is the only one. It counts as
- * their answer, because read repair gives it to them. */
+/* If every owner in this region has lost the key, the copy from another region is the only one. It
+ * counts as their answer, because read repair will give it to them. */
 void read_quorum_reconsider(struct read_quorum *read)
 {
     const struct answer_counts counts = count_answers(read);
@@ -505,9 +521,9 @@ static bool is_same(struct bytes a, struct bytes b)
 unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_bytes,
                             unsigned ret_targets[static PREFLIST_MAX])
 {
-    /* What replaces a damaged record votes from then on. So it must be merged from N-W+1 owners,
-     * which know every write that a majority took. If no owner has a copy, a hint
-     * will do. */
+    /* The object that replaces a damaged record counts for quorums from then on. So it must be
+     * merged from enough owners to include every write that a majority has stored. If no owner has
+     * a copy, the object from a hint is better than none. */
     unsigned enough = read->owner_count - read->owner_count / 2;
     unsigned count = 0;
 

@@ -1,126 +1,164 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The read quorum: gathers the replicas' copies of one key until `r` nodes have answered, `pr`
- * caught-up owners among them. It then waits for the remaining replies, and names the owners that
- * were behind.
+ * The read quorum, R in Dynamo's N, R and W. A get asks several replicas and merges their copies,
+ * because any one of them may have missed a write. If R + W > N and only owners answer, at least
+ * one of them has each acknowledged write.
  *
- * Pure: the caller feeds one event, sends what `asks` lists, answers when `answered` turns true,
- * repairs and frees when `finished` does. Reads that come before a put or delete use the same
- * machine. See deploy/manual/reference/node-protocol.md. */
+ * This state machine asks the owners that should answer soonest. One sends its object, and the
+ * others only a digest; an owner whose digest differs is asked for its object too. The read
+ * succeeds when `r` nodes have answered, of which `pr` must be owners that are caught up. With a
+ * sloppy quorum, a fallback answers from its hints in place of an owner that is down. After the
+ * answer, the machine waits for the remaining replies, and names the owners that need read repair
+ * (read_repair.h).
+ *
+ * It does no I/O. The caller (reading.c) passes in one event at a time, sends the requests that the
+ * effects list, answers the client when `answered` becomes true, and frees the machine when
+ * `finished` does. A put or a delete that must read first uses the same machine.
+ *
+ * Source: sections 4.5 and 4.6 of the Dynamo paper. deploy/manual/reference/node-protocol.md has
+ * the messages. */
 #pragma once
 
 #include "proto/model/object.h"
 #include "ring/layout.h"
 
 enum read_outcome {
-    READ_OK = 0,        /* `merged` is the answer, `shown` says whether it has a value */
-    READ_E_UNAVAILABLE, /* fewer than r (or pr) can answer */
-    READ_E_INCOMPLETE,  /* nothing found, but fewer than r owners said so */
-    READ_E_STALE,       /* no answer covers the given context */
-    READ_E_TOO_LARGE,   /* what replicas hold is together more than an object may be */
+    READ_OK = 0, /* `merged` is the answer, and read_quorum_shows says whether it has a value. */
+    READ_E_UNAVAILABLE, /* Fewer than r nodes, or fewer than pr owners, can answer. */
+    /* No value was found, but too few owners have answered to say that there is none. */
+    READ_E_INCOMPLETE,
+    READ_E_STALE,     /* The replies lack a write that the client's context has seen. */
+    READ_E_TOO_LARGE, /* The merged copies would exceed the limits of an object. */
     READ_E_TIMEOUT,
-    READ_E_DAMAGED, /* nothing found, and an owner has a damaged record or a damage marker */
+    /* No value was found, and an owner knows that it may have lost one to damage. */
+    READ_E_DAMAGED,
 };
 
 enum read_state {
     READ_UNASKED = 0,
-    READ_ASKED,    /* a digest or the object */
-    READ_DIGEST,   /* answered with a digest that there is nothing to compare with yet */
-    READ_FETCHING, /* its digest differed: the object is on its way */
-    READ_MERGED,   /* its object is part of `merged` (or its digest equals one that is) */
-    READ_ABSENT,   /* it has nothing for the key */
-    READ_REFUSED,  /* believed down, unreadable, stale, overloaded */
+    READ_ASKED,    /* It has been asked for its digest or its object. */
+    READ_DIGEST,   /* It has sent a digest, but no object has arrived yet to compare that with. */
+    READ_FETCHING, /* Its digest differed, so it has been asked for its object. */
+    /* Its object is part of `merged`, or its digest equals that of an object that is. */
+    READ_MERGED,
+    READ_ABSENT,  /* It has no record of the key. */
+    READ_REFUSED, /* It gave no usable reply; `outcome` says why. */
 };
 
+/* One node of the preference list. */
 struct read_target {
     bool owner;
-    bool down;         /* owners: believed down when the read began or since */
-    bool slow;         /* owners: silent for half of the time */
-    bool caught_up;    /* its reply says so */
-    bool had_context;  /* it has received all that the context covers */
-    bool damaged;      /* READ_REFUSED: its record is; READ_ABSENT: it has a damage marker */
-    bool digest_asked; /* a digest would do */
-    bool is_item_hash; /* `digest.low` is the merkle_hash of its object */
-    uint8_t state;     /* enum read_state */
-    uint8_t outcome;   /* READ_REFUSED: enum message_outcome */
-    uint32_t cost;     /* owners are asked in this order */
+    bool down; /* The node was believed to be down when the read began, or has been since. */
+    bool slow; /* An owner has not answered within half of the timeout. */
+    /* The node says that its copy of the partition is complete, so its reply counts for the
+     * quorum. */
+    bool caught_up;
+    /* The node has received every write that the client's context covers. If it lacks one now, that
+     * was deleted and purged. */
+    bool had_context;
+    /* With READ_REFUSED, an owner cannot read its record. With READ_ABSENT, it has lost a record
+     * that may have been this key's. */
+    bool damaged;
+    bool digest_asked; /* The node was asked for a digest, and not for its object. */
+    bool is_item_hash; /* The digest is the merkle_hash of its object, in `digest.low`. */
+    uint8_t state;     /* An enum read_state. */
+    uint8_t outcome;   /* With READ_REFUSED, the reason as an enum message_outcome. */
+    /* How long an answer is expected to take. The owners with the lowest cost are asked first. */
+    uint32_t cost;
     struct hash128 digest;
-    struct bytes reply; /* READ_MERGED from an object or item hash: one of `replies` */
+    struct bytes reply; /* With READ_MERGED, the node's object in `replies`, if that is known. */
     uint64_t asked_us, answered_us;
 };
 
 struct read_options {
-    struct bytes bucket, key; /* outlive the coordinator, as the next one does */
+    struct bytes bucket, key; /* The caller keeps these and `tree_key` alive during the read. */
     const uint8_t *tree_key;
-    uint64_t position; /* on the ring */
+    uint64_t position; /* The key's position on the ring. */
     unsigned n, r, pr;
     bool sloppy, notfound_ok;
-    bool ask_all;   /* everyone within n at once (retries, contexts, read_repair_chance) */
-    bool want_full; /* objects rather than digests */
+    bool ask_all;   /* Ask n owners at once, instead of only as many as the quorum needs. */
+    bool want_full; /* Ask every node for its object, and none for a digest. */
     bool lww;
-    bool has_far_owners;           /* other regions have copies, too */
-    uint64_t wall_ms;              /* for expiry */
-    const struct context *context; /* the answer must cover it; may be NULL; outlives this */
+    bool has_far_owners; /* Other regions have replicas of the key too. */
+    uint64_t wall_ms;    /* The time by which values count as expired. */
+    /* What the client has seen before, or NULL. The answer must be at least as new. The caller
+     * keeps it alive. */
+    const struct context *context;
 };
 
-/* No owner covers the context. Hints may, or purging has removed what it names. */
+/* The steps of the search for a write that the client has seen and no owner has. It may lie in a
+ * hint, or it may have been deleted and purged. */
 enum read_search {
     SEARCH_OWNERS,
     SEARCH_FALLBACKS,
-    SEARCH_OWNERS_AGAIN, /* a hint may have gone home meanwhile */
-    SEARCH_EXHAUSTED,    /* nothing newer exists */
+    SEARCH_OWNERS_AGAIN, /* A hint may have been delivered in the meantime. */
+    SEARCH_EXHAUSTED,    /* No node has anything newer. */
 };
 
-/* All zeroes before the first init. */
+/* It must be zeroed before the first read_quorum_init. */
 struct read_quorum {
     struct read_options options;
     unsigned count, owner_count;
     bool answered, finished;
     enum read_outcome outcome;
     enum read_search search;
-    bool has_merged;  /* someone's object is in `merged`, which is within its limits */
-    bool too_large;   /* it would not be: then there is nothing to answer or repair with */
-    bool applied;     /* some replica whose object is in `merged` knows the request id asked for */
-    bool damaged;     /* some owner is */
-    bool partial;     /* some replica has more than it showed */
-    bool forgotten;   /* one of these may have known it, and does not any more */
-    bool unpurged;    /* an owner knows of no purge since that id was drawn */
-    bool elsewhere;   /* the caller says: other regions may have more than was added */
-    bool had_context; /* the caller says: an owner in one of them has received all that it covers */
-    bool borrows;     /* replies[0] is a lent object, not a copy */
-    bool digests;     /* a digest came: from then on `digest` is that of merged */
+    bool has_merged; /* At least one object has been merged, and the result is within the limits. */
+    /* The merged object exceeds the limits, so there is nothing to answer or repair with. */
+    bool too_large;
+    /* A repeated write asks whether its first attempt took effect (node/RETRIES.md). This is true
+     * if a replica whose object was merged says so. */
+    bool applied;
+    bool damaged; /* An owner cannot read its own copy, or may have lost it. */
+    /* A replica has both a hint and a record of its own, and has sent only one of them. */
+    bool partial;
+    /* A replica may have applied the first attempt of a repeated write, but no longer remembers. */
+    bool forgotten;
+    bool unpurged; /* An owner knows that the key has not been purged since that first attempt. */
+    /* Set by the caller: other regions may have writes that have not been merged yet. */
+    bool elsewhere;
+    /* Set by the caller: an owner in another region has received every write that the context
+     * covers. */
+    bool had_context;
+    bool borrows; /* replies[0] points into the caller's memory, and is not a copy. */
+    /* A digest has arrived, so from now on `digest` is kept equal to that of `merged`. */
+    bool digests;
     struct hash128 digest;
-    uint64_t date;       /* all `replies` were stored in this epoch or earlier */
-    uint64_t first_hash; /* the item hash of replies[0]; 0: not known */
+    uint64_t date;       /* All `replies` were stored in this epoch or earlier. */
+    uint64_t first_hash; /* The merkle_hash of replies[0], or 0 if it is not known. */
     unsigned reply_count;
+    /* Who had replied when the client was answered. `unknown` counts the owners that had not. */
     struct {
         unsigned owners, fallbacks, unknown;
-    } answers;                 /* as of the answer; unknown: owners that had not answered */
-    struct object merged;      /* views into `replies`; grows by what comes after the answer */
-    struct buffer first_reply; /* memory of replies[0] */
-    struct bytes replies[PREFLIST_MAX + LAYOUT_OWNERS_MAX + REGIONS_MAX]; /* copies */
-    struct read_target targets[PREFLIST_MAX]; /* owners first, then fallbacks in order */
+    } answers;
+    /* The merge of all replies, including those after the answer. It points into `replies`. */
+    struct object merged;
+    struct buffer first_reply; /* The memory of replies[0]. */
+    /* Each different object that has arrived, encoded. */
+    struct bytes replies[PREFLIST_MAX + LAYOUT_OWNERS_MAX + REGIONS_MAX];
+    struct read_target targets[PREFLIST_MAX]; /* The preference list. */
 };
 
 struct read_event {
     enum {
         READ_START,
-        READ_REPLY,  /* target; object (or digest, or absent) */
-        READ_FAILED, /* target, outcome: it refused or its link broke */
-        READ_DOWN,   /* target: now believed down; it may still answer */
-        READ_HEDGE,  /* ask one more */
-        READ_HALF,   /* half of the time is gone */
+        READ_REPLY,  /* The target has sent its object or its digest, or has no record. */
+        READ_FAILED, /* The target has refused with `outcome`, or its link has broken. */
+        READ_DOWN,   /* The target is now believed to be down, but it may still answer. */
+        READ_HEDGE,  /* A reply is late, so one more owner should be asked. */
+        READ_HALF,   /* Half of the timeout has passed. */
         READ_DEADLINE,
     } kind;
     unsigned target;
     bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
-    bool damaged;        /* as in struct read_target */
-    struct bytes object; /* REPLY: encoded, borrowed */
-    bool lent; /* the caller ends the read, or calls read_quorum_keep, while `object` lives */
-    uint64_t item_hash; /* of `object`; 0: not known */
+    bool damaged;        /* This and the flags above are explained in the structs above. */
+    struct bytes object; /* The encoded object of a reply, which need only live during the step. */
+    /* The object need not be copied, because the caller will end the read or call read_quorum_keep
+     * while it lives. */
+    bool lent;
+    uint64_t item_hash; /* The merkle_hash of `object`, or 0 if it is not known. */
     struct hash128 digest;
-    uint64_t date;    /* of the object, as above */
-    uint64_t horizon; /* the replica has received all records from before this epoch */
+    uint64_t date;    /* The object was stored in this epoch or earlier. */
+    uint64_t horizon; /* The replica has received all records from before this epoch. */
     unsigned outcome;
     uint64_t now_us;
 };
@@ -131,7 +169,7 @@ struct read_effects {
         unsigned target;
         bool digest;
     } asks[PREFLIST_MAX * 2];
-    bool answer; /* the outcome is there: answer now */
+    bool answer; /* The outcome has just been decided, so the client can be answered. */
 };
 
 /* `down[i]` and `costs[i]` describe target i of the preference list. */
@@ -140,7 +178,7 @@ void read_quorum_init(struct read_quorum *read, const struct read_options *optio
 void read_quorum_step(struct read_quorum *read, const struct read_event *event,
                       struct read_effects *ret_effects);
 
-/* While it `borrows`: copies the object. */
+/* Copies the object that the read `borrows`, so that the caller can free it. */
 void read_quorum_keep(struct read_quorum *read);
 
 /* Only for read_quorum.c. */
@@ -148,32 +186,40 @@ void read_replies_merge(struct read_quorum *read, struct read_target *target,
                         const struct read_event *event);
 void read_replies_renew_digest(struct read_quorum *read);
 
-/* How many answers the quorum counts, those of owners among them, and whether the answer shows a
- * value. */
+/* These return how many replies count for the quorum, how many of those are from owners, and
+ * whether the merged object has a value that the client would see. */
 unsigned read_quorum_counted(const struct read_quorum *read);
 unsigned read_quorum_owners(const struct read_quorum *read);
 bool read_quorum_shows(const struct read_quorum *read);
 
-/* Every owner has answered, none with a readable copy, and some with damage. */
+/* Returns true if every owner in this region has answered, none has a readable copy, and at least
+ * one reports damage. */
 bool read_quorum_lost_here(const struct read_quorum *read);
-bool read_quorum_lost(const struct read_quorum *read); /* and other regions were searched */
-/* No node of this region has more than `merged`: of the context, or else of the key. */
+/* The same, and no other region has a copy either. */
+bool read_quorum_lost(const struct read_quorum *read);
+/* Returns true if this region has nothing more to find: no write that the context covers, or
+ * without a context, no other copy of the key. */
 bool read_quorum_searched(const struct read_quorum *read);
-bool read_quorum_had_context(const struct read_quorum *read); /* as in struct read_target */
-/* Merges another region's object, also after the answer. False: it is malformed. */
+/* Returns true if some owner has received every write that the context covers. */
+bool read_quorum_had_context(const struct read_quorum *read);
+/* Merges the object from another region, which may arrive after the answer. Returns false if it is
+ * malformed. */
 MUST_CHECK bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date);
-/* After the answer: sets `outcome` anew, with all that other regions have added. */
+/* Decides `outcome` again, after objects from other regions have been added. */
 void read_quorum_reconsider(struct read_quorum *read);
-/* After READ_E_DAMAGED: a delete has read enough to go on. */
+/* Returns true if the read has ended with READ_E_DAMAGED, but has seen enough for a delete to go
+ * on. */
 bool read_quorum_may_delete(const struct read_quorum *read);
 
-/* `merged`, encoded: a view, or in `buffer`. Only if there is one. */
+/* Returns `merged` in its encoded form, which may be placed in `buffer`. `has_merged` must be
+ * true. */
 struct bytes read_quorum_bytes(const struct read_quorum *read, struct buffer *buffer);
 
-/* Fills `ret_targets` with the owners that answered with less than `merged`, or whose record is
- * unreadable; only once finished. `merged_bytes` is merged, encoded. */
+/* Lists the owners that need read repair, because they have answered with less than `merged` or
+ * cannot read their record. Returns their number. The read must have finished, and `merged_bytes`
+ * is the encoded form of `merged`. */
 unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_bytes,
                             unsigned ret_targets[static PREFLIST_MAX]);
-/* Ends it; keeps some memory for the next init. */
+/* Ends the read, but keeps some of its memory for the next one. */
 void read_quorum_clear(struct read_quorum *read);
 void read_quorum_fini(struct read_quorum *read);

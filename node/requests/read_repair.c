@@ -1,10 +1,9 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * After a get, sends the merged object to the owners that answered with less. */
-#include "node/requests/reading.h"
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/requests/read_repair.h"
 
-/* Replaces a damaged hint with the owners' merged object, even an empty one. Enough owners must
- * have answered to overlap every majority. */
+/* A fallback that finds one of its hints damaged reads the key from the owners, and this replaces
+ * the hint with the result, even if that is empty. Enough owners must have answered to overlap
+ * every majority, or the new hint could lack an acknowledged write. */
 static void renew_hint(struct requests *requests, const struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,
@@ -35,6 +34,8 @@ void read_repair(struct requests *requests, struct request *request)
     unsigned count;
 
     assert(request->read_quorum.finished);
+    /* A repair is optional, so it is left out if the object is too large to store, or if other
+     * requests already hold half of the memory for requests. */
     if (!object_fits(&request->read_quorum.merged) ||
         requests->env->request_bytes - request->held > requests->env->config.inflight_bytes_max / 2)
         return;
@@ -46,6 +47,7 @@ void read_repair(struct requests *requests, struct request *request)
     message.object = read_quorum_bytes(&request->read_quorum, &encoded);
     count = read_quorum_behind(&request->read_quorum, message.object, targets);
     for (unsigned i = 0; i < count; i++) {
+        assert(targets[i] < request->place.list.owner_count); /* Fallbacks are never repaired. */
         requests->env->counters.repairs++;
         message.id = 0;
         if ((int)targets[i] == request->place.self) {

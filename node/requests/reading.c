@@ -3,6 +3,7 @@
  * Carries out the reads that the read quorum asks for, for a get or before a write. */
 #include "node/requests/reading.h"
 
+#include "node/requests/read_repair.h"
 #include "node/requests/regions/regions.h"
 
 #include <inttypes.h>

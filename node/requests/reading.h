@@ -21,6 +21,3 @@ enum request_next reading_wake(struct requests *requests, struct request *reques
 /* operations/get_version.c: packs the entries that node/waiting needs in the answer to a get. */
 void get_pack_version(const struct requests *requests, const struct request *request,
                       struct buffer *answer);
-
-/* read_repair.c */
-void read_repair(struct requests *requests, struct request *request);

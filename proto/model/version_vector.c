@@ -3,7 +3,7 @@
 
 #include "proto/base/memory.h"
 
-enum { CAPACITY_MIN = 4 }; /* objects of three owners rarely have more actors */
+enum { CAPACITY_MIN = 4 }; /* An object with three owners rarely has more actors. */
 
 int actor_compare(struct actor a, struct actor b)
 {
@@ -50,7 +50,7 @@ void version_vector_copy(struct version_vector *clock, const struct version_vect
     clock->count = other->count;
 }
 
-/* Where the actor's entry is, or would be inserted. */
+/* Returns the index at which the actor's entry is, or would be inserted. */
 static unsigned version_vector_find(const struct version_vector *clock, struct actor actor)
 {
     return LOWER_BOUND(i, clock->count, actor_compare(clock->at[i].actor, actor) < 0);
@@ -106,7 +106,7 @@ void version_vector_add(struct version_vector *clock, struct dot dot)
     clock->count++;
 }
 
-/* Raises the counters of shared actors; returns how many of the other's actors are missing. */
+/* Raises the counters of the actors that both have. Returns how many actors only `other` has. */
 static unsigned version_vector_raise(struct version_vector *clock,
                                      const struct version_vector *other)
 {
@@ -136,8 +136,8 @@ void version_vector_join(struct version_vector *clock, const struct version_vect
     version_vector_reserve(clock, to);
     clock->count = to;
 
-    /* From the back, so that the entries move within the array: what is left of ours when the
-     * other's are placed is already where it belongs. */
+    /* The merge runs from the back, so that it needs no second array. Once all entries of `other`
+     * are placed, our remaining ones are already where they belong. */
     while (theirs > 0) {
         const struct dot *entry = &other->at[theirs - 1];
         int order = mine == 0 ? -1 : actor_compare(clock->at[mine - 1].actor, entry->actor);

@@ -1,11 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Causality: actors, dots and version vectors.
+ * Version vectors, which Dynamo calls vector clocks. They tell whether one write of a key has seen
+ * another, or whether the two were concurrent. That decides whether a value is replaced or kept as
+ * a sibling, and no wall clock is involved.
  *
- * An actor is (run, e): 64 random bits drawn when the process starts, and a number that
- * counts up in memory. The dots of one actor are contiguous from 1, so a clock needs one counter
- * per actor. Source: dotted version vector sets (Almeida, Baquero, Goncalves, Preguica, Fonte,
- * DAIS 2014). */
+ * Each write gets a *dot*: the *actor* that coordinated it, and the next number of that actor's
+ * counter. An actor's dots have no gaps, so a version vector needs only the highest counter of each
+ * actor. For example, {a: 2, b: 1} covers the dots a1, a2 and b1. Each value of a key keeps its own
+ * dot (object.h), so a put replaces exactly the values that its client has read.
+ *
+ * Dynamo's actors are its nodes. But a node that has lost its disk would count from 1 again, and
+ * one dot would then name two values. So our actors are drawn anew whenever a process starts
+ * (node/replica/mint.c).
+ *
+ * Source: section 4.4 of the Dynamo paper, and the dotted version vector sets of Almeida, Baquero,
+ * Goncalves, Preguica and Fonte (DAIS 2014). */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -13,18 +22,21 @@
 
 enum { VERSION_VECTOR_ENTRIES_MAX = 4096, DOT_SIZE = 20 };
 
-/* Decoding refuses more, so that counting on from what a peer sent never wraps. */
+/* Decoding refuses a higher counter, so that a counter from a peer cannot overflow when it is
+ * incremented. */
 #define VERSION_VECTOR_COUNTER_MAX UINT64_C(0x7fffffffffffffff)
 
 struct actor {
+    /* A random number that the process has drawn. */
     uint64_t run;
-    uint32_t e; /* from 1; 0: no actor */
+    uint32_t e; /* Numbers the actors of one run, from 1. 0 means that there is no actor. */
 };
 
-/* Counters, sets and maps are minted under two twins of the record's actor. So the clock itself
- * tells which entries belong to plain values, and which may be forgotten. */
+/* Counters, sets and maps get their dots from two *twins*, which are actors derived from the
+ * record's own actor. So the version vector itself shows which entries belong to plain values, and
+ * which belong to data types and may be forgotten (node/TYPES.md). */
 enum twin { TWIN_ITEMS, TWIN_COUNTERS };
-#define ACTOR_E_MAX (UINT32_MAX - 2) /* of an actor that is no twin */
+#define ACTOR_E_MAX (UINT32_MAX - 2) /* The numbers above this one mark twins. */
 
 static inline struct actor twin_of(struct actor actor, enum twin twin)
 {
@@ -46,7 +58,7 @@ static inline bool actor_holds_counters(struct actor actor)
     return actor.e == ACTOR_E_MAX + 1 + TWIN_COUNTERS;
 }
 
-/* True of the twins of this run's actors, and of one other twin in 2^32. */
+/* Returns true for the twins of this run's actors. It is also true for one in 2^32 other twins. */
 static inline bool twin_may_be_of(struct actor actor, uint64_t run)
 {
     return actor_is_twin(actor) && (actor.run ^ prng_mix(run)) >> 32 == 0;
@@ -54,10 +66,10 @@ static inline bool twin_may_be_of(struct actor actor, uint64_t run)
 
 struct dot {
     struct actor actor;
-    uint64_t counter; /* from 1 */
+    uint64_t counter; /* An actor's first dot has the counter 1. */
 };
 
-/* All zeroes is the empty clock. Sorted by actor, each once, counters > 0. */
+/* The highest dot of each actor, sorted by actor. A zeroed struct is the empty version vector. */
 struct version_vector {
     unsigned count, capacity;
     struct dot *at;
@@ -72,19 +84,24 @@ int actor_compare(struct actor a, struct actor b);
 int dot_compare(struct dot a, struct dot b);
 
 void version_vector_fini(struct version_vector *clock);
-void version_vector_copy(struct version_vector *clock,
-                         const struct version_vector *other); /* `clock` is replaced */
-uint64_t version_vector_counter(const struct version_vector *clock,
-                                struct actor actor); /* 0: not in it */
+/* Replaces `clock` by a copy of `other`. */
+void version_vector_copy(struct version_vector *clock, const struct version_vector *other);
+/* Returns the actor's counter, or 0 if the version vector does not have that actor. */
+uint64_t version_vector_counter(const struct version_vector *clock, struct actor actor);
+/* Returns whether the write with this dot has been seen. */
 bool version_vector_covers(const struct version_vector *clock, struct dot dot);
+/* Returns whether `clock` covers every dot that `other` covers. If neither descends from the other,
+ * the two are concurrent. */
 bool version_vector_descends(const struct version_vector *clock,
-                             const struct version_vector *other);      /* >= everywhere */
-void version_vector_add(struct version_vector *clock, struct dot dot); /* counter = max of both */
-void version_vector_join(struct version_vector *clock,
-                         const struct version_vector *other); /* least upper bound */
+                             const struct version_vector *other);
+/* Makes `clock` cover the dot, and with it all earlier dots of its actor. */
+void version_vector_add(struct version_vector *clock, struct dot dot);
+/* Makes `clock` cover everything that either of the two covers. */
+void version_vector_join(struct version_vector *clock, const struct version_vector *other);
 
-/* count u16, then per entry run u64, e u32, counter u64, little-endian. Encoding asserts
- * VERSION_VECTOR_ENTRIES_MAX. Decoding replaces `clock`, in its memory; it refuses what is not
- * canonical (false), and then leaves `clock` empty. */
+/* The encoding is the number of entries (u16), and then each entry's run (u64), e (u32) and counter
+ * (u64), all little-endian. There may be at most VERSION_VECTOR_ENTRIES_MAX entries. Decoding
+ * replaces `clock`. It accepts only sorted entries, so that equal version vectors have equal bytes.
+ * Otherwise it returns false and leaves `clock` empty. */
 void version_vector_encode(const struct version_vector *clock, struct buffer *buffer);
 MUST_CHECK bool version_vector_decode(struct version_vector *clock, struct reader *reader);

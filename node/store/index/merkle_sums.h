@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store's part of the hash tree (repair/merkle.h). One level is stored: a sum for each shard of
- * the index, or for each partition if these are smaller. Higher levels are added up from it, lower
- * ones from the index, which is in ring order.
+ * The store's part of the Merkle tree (repair/merkle.h). One level is stored: a sum for each shard
+ * of the index, or for each partition if these are smaller. Higher levels are added up from it,
+ * lower ones from the index, which is in ring order.
  *
  * The items are the own records, tombstones too. An unreadable one has the hash of an empty object,
  * so it differs from every whole copy. No sum is on disk: a start adds up the hashes of the
