@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Takes the last two releases from git's history, and builds their shoald and libshoal without optimisation.
+"""Takes the last releases from git's history, and builds their shoald and libshoal without optimisation.
 
     tests/cluster/harness/last_release.py BUILD
 
@@ -10,8 +10,9 @@ import pathlib
 import subprocess
 import sys
 
-COMMIT = '8311efdf44b96834ea664d304375b1f9e9462a51'  # 0.4
-COMMIT_BEFORE = '7520a05cfd4bc201eabcdbb33003fc163566cd46'  # 0.3
+V0_5 = '3a33c8242334fa4566fcaf3d5f62c389c932a7d1'
+V0_4 = '8311efdf44b96834ea664d304375b1f9e9462a51'
+V0_3 = '7520a05cfd4bc201eabcdbb33003fc163566cd46'
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 GIT = ['git', '-c', 'safe.directory=*', f'--git-dir={ROOT}/.git']  # root may test another user's checkout
 SHOALD, LIBSHOAL = 'node/io/shoald', 'proto/client/libshoal.so.0.1.0'
@@ -39,5 +40,5 @@ def built(build: str, commit: str) -> pathlib.Path | None:
 
 
 if __name__ == '__main__':
-    for each in COMMIT, COMMIT_BEFORE:
+    for each in V0_5, V0_4, V0_3:
         built(sys.argv[1], each)

@@ -19,6 +19,7 @@ from harness.c_programs import CC, FLAGS, run_program
 from harness.changes import command, filled, repeating
 from harness.cluster import SHOALD, Skipped, patiently, refused, shoal as tool, wait_until, wait_whole
 from harness.gateway import uuid7
+from harness.last_release import V0_3, V0_4, V0_5
 from harness.node_client import NodeClient
 from harness.python_client import shoal
 from harness.regions import found, lag_ms
@@ -28,7 +29,6 @@ from harness.verdict import answer_of
 
 pytestmark = pytest.mark.upgrade
 
-V0_4, V0_3 = last_release.COMMIT, last_release.COMMIT_BEFORE
 TIMEOUT_MS = 30000
 HOUR_MS = 3600000
 EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False}
@@ -37,7 +37,7 @@ FEATURES = set(re.findall(r'\[FEATURE_\w+\] = "(\w+)"', FEATURE_H.read_text()))
 
 
 @functools.cache
-def old_tree(commit=V0_4):
+def old_tree(commit=V0_5):
     tree = last_release.built(os.environ['BUILD'], commit)
     if not tree:
         raise Skipped(f"git's history with the commit {commit[:7]} is missing")
@@ -56,7 +56,7 @@ def old_node_js():
                 {'script': old_tree() / 'tests/cluster/clients/node_client.mjs'})
 
 
-def start_regions(cluster, *names, count=3, new=(), old=V0_4):
+def start_regions(cluster, *names, count=3, new=(), old=V0_5):
     """The nodes are of the release `old`, but for those that `new` names."""
     regions = [[cluster.add(f'{name}{number + 1}', region=name, n_max=count, partitions=16, loops=1)
                 for number in range(count)] for name in names]
@@ -220,7 +220,7 @@ def check_reads(node, reads, **options):
 
 def test_each_version_repairs_itself_from_the_other(cluster):
     """Between regions there are no hints, and each has one node. So only repair can bring the data."""
-    for release, regions in (V0_4, ('eu', 'us')), (V0_3, ('ap', 'sa')):
+    for release, regions in (V0_5, ('af', 'me')), (V0_4, ('eu', 'us')), (V0_3, ('ap', 'sa')):
         (old,), (new,) = start_regions(cluster, *regions, count=1, new=[f'{regions[1]}1'], old=release)
         reads = []
         for away, other in (old, new), (new, old):
@@ -232,7 +232,7 @@ def test_each_version_repairs_itself_from_the_other(cluster):
 
 
 def test_a_register_keeps_many_outcomes_only_when_all_members_can_read_them(cluster):
-    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'])
+    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_4)
     new, _, old = nodes
 
     def sell(node, request_id, **options):
@@ -285,7 +285,7 @@ def test_a_wiped_node_catches_up_from_the_other_version(cluster):
 
 def test_a_member_is_given_up_only_when_the_last_old_one_is_upgraded(cluster):
     first, second, old, victim = nodes = cluster.add_group('abcd', **FAST, partitions=16, loops=1)
-    old.program = old_tree() / 'build' / last_release.SHOALD
+    old.program = old_tree(V0_4) / 'build' / last_release.SHOALD
     del old.settings['give_up_after']
     soak_faults.wait_recovered([node.start() for node in nodes])
     victim.stop()
