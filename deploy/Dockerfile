@@ -19,7 +19,8 @@ RUN /src/deploy/build /build --buildtype=release --auto-features=disabled --pref
     meson install -C /build --no-rebuild --tags runtime --strip
 
 # Everything goes to /image under the name that the programs look for. The libraries' licences are
-# those of the packages that they come from.
+# those of the packages that they come from. OpenSSL looks for the certificate authorities in
+# /usr/lib/ssl, and programs in Go, such as an added rclone, in /etc/ssl/certs.
 RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/sleep"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
@@ -27,6 +28,8 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/sle
     install -m 755 /src/deploy/shoal-secrets /image/usr/bin/ && \
     ln -s dash /image/bin/sh && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/usr/lib/ssl/cert.pem && \
+    mkdir -p /image/etc/ssl/certs && \
+    ln -s /usr/lib/ssl/cert.pem /image/etc/ssl/certs/ca-certificates.crt && \
     : >/image/usr/lib/ssl/openssl.cnf && \
     cp --parents /usr/share/doc/ca-certificates/copyright /usr/share/doc/node-llhttp/copyright /image && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
