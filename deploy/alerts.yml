@@ -2,6 +2,9 @@
 #
 # Alert rules for Prometheus. `severity: page` is for what loses data or service if nobody acts,
 # `severity: ticket` for what can wait for the morning.
+#
+# If you give your targets a label that Shoal's metrics have too, such as `region`, Prometheus renames
+# Shoal's label to `exported_region`. So each rule that uses one of Shoal's labels knows both names.
 groups:
   - name: shoal
     rules:
@@ -31,7 +34,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes no requests; its /readyz says why"
       - alert: ShoalEpochWaits
-        expr: max by (member) (shoal_epoch_wait_seconds) > 900
+        expr: max by (member) (label_replace(shoal_epoch_wait_seconds, "member", "$1", "exported_member", "(.+)")) > 900
         labels: {severity: ticket}
         annotations:
           summary: "Purging and changes of members wait for {{ $labels.member }}; see `shoal status`"
@@ -63,7 +66,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.peer }} answers {{ $labels.instance }} by TCP and not by UDP: check the firewall"
+          summary: "{{ or $labels.exported_peer $labels.peer }} answers {{ $labels.instance }} by TCP and not by UDP: check the firewall"
       - alert: ShoalDiskNearlyFull
         expr: shoal_disk_floor > 0
         for: 1m
@@ -97,14 +100,14 @@ groups:
       # The best view of any serving node of a region counts: one that is cut off sees no good copy at all.
       # shoal_keys_below_quorum counts all keys of these partitions, deleted ones too.
       - alert: ShoalPartitionsBelowQuorum
-        expr: min by (region) ((shoal_partitions_below_quorum and shoal_partitions_owned > 0) * ignoring (region) group_left (region) (shoal_region_own == 1) or (shoal_partitions_below_quorum and shoal_partitions_owned > 0 unless ignoring (region) shoal_region_own)) > 0
+        expr: min by (region) ((shoal_partitions_below_quorum and shoal_partitions_owned > 0) * ignoring (region, exported_region) group_left (region) label_replace(shoal_region_own == 1, "region", "$1", "exported_region", "(.+)") or (shoal_partitions_below_quorum and shoal_partitions_owned > 0 unless ignoring (region, exported_region) shoal_region_own)) > 0
         for: 2m
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions have good copies on less than a quorum of owners: see shoal status"
       # Here too the best view in a region counts.
       - alert: ShoalRegistersStopped
-        expr: min by (region) ((shoal_register_partitions_stopped and shoal_partitions_owned > 0) * ignoring (region) group_left (region) (shoal_region_own == 1)) > 0
+        expr: min by (region) ((shoal_register_partitions_stopped and shoal_partitions_owned > 0) * ignoring (region, exported_region) group_left (region) label_replace(shoal_region_own == 1, "region", "$1", "exported_region", "(.+)")) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -138,13 +141,13 @@ groups:
           summary: "{{ $labels.instance }} has not compared a partition for an hour: shoal repair --wait says why"
       # A removed node reaches no member; ShoalNotReady reports it once.
       - alert: ShoalPeerRoutedAround
-        expr: shoal_peer_routed_around == 1 unless ignoring (peer) shoal_node_ready == 0
+        expr: shoal_peer_routed_around == 1 unless ignoring (peer, exported_peer) shoal_node_ready == 0
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
+          summary: "{{ $labels.instance }} cannot reach {{ or $labels.exported_peer $labels.peer }}"
       - alert: ShoalRequestsFail
-        expr: sum(rate(shoal_requests_total{code!~"ok|conflict|bad_request|unknown_method"}[5m])) > 0.01 * sum(rate(shoal_requests_total[5m]))
+        expr: sum(rate(shoal_requests_total{code!~"ok|conflict|bad_request|unknown_method", exported_code!~"ok|conflict|bad_request|unknown_method"}[5m])) > 0.01 * sum(rate(shoal_requests_total[5m]))
         for: 5m
         labels: {severity: page}
         annotations:
@@ -168,12 +171,12 @@ groups:
       # Under steady deletes shoal_purge_waiting_seconds can be twice the real wait. It begins anew
       # when a node restarts, so the largest of all nodes counts.
       - alert: ShoalPurgeWaits
-        expr: (shoal_peer_blocks_purge == 1) * ignoring (peer) group_left () (shoal_purge_waiting_keys and shoal_purge_waiting_seconds > 900)
+        expr: (shoal_peer_blocks_purge == 1) * ignoring (peer, exported_peer) group_left () (shoal_purge_waiting_keys and shoal_purge_waiting_seconds > 900)
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} deleted or expired keys on {{ $labels.instance }} have waited over 15 minutes for {{ $labels.peer }}: `shoal status` says why"
+          summary: "{{ $value }} deleted or expired keys on {{ $labels.instance }} have waited over 15 minutes for {{ or $labels.exported_peer $labels.peer }}: `shoal status` says why"
       - alert: ShoalPurgeStalled
-        expr: shoal_purge_waiting_seconds > 21600 and shoal_epoch_stage == 0 unless ignoring (peer) shoal_peer_blocks_purge == 1
+        expr: shoal_purge_waiting_seconds > 21600 and shoal_epoch_stage == 0 unless ignoring (peer, exported_peer) shoal_peer_blocks_purge == 1
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -192,35 +195,35 @@ groups:
           summary: "While purging waits, the disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}: `shoal status` names the missing member"
       # The best view from another region counts.
       - alert: ShoalRegionAway
-        expr: max by (region) (shoal_region_members_up and shoal_region_own == 0 and ignoring (region) shoal_node_ready == 1) == 0
+        expr: max by (region) (label_replace(shoal_region_members_up and shoal_region_own == 0 and ignoring (region, exported_region) shoal_node_ready == 1, "region", "$1", "exported_region", "(.+)")) == 0
         for: 2m
         labels: {severity: page}
         annotations:
           summary: "The other regions reach no member of {{ $labels.region }}: each_quorum fails, and purging waits"
       - alert: ShoalRegionLags
-        expr: max by (region) (shoal_region_lag_seconds and shoal_region_serving == 1) > 60
+        expr: max by (region) (label_replace(shoal_region_lag_seconds and shoal_region_serving == 1, "region", "$1", "exported_region", "(.+)")) > 60
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.region }} may lack writes of the last {{ $value | humanizeDuration }}: check whether the link is cut or full"
       - alert: ShoalNodeWithoutTokens
-        expr: shoal_members_differing{setting="client_auth_file"} > 0
+        expr: shoal_members_differing{setting="client_auth_file"} > 0 or shoal_members_differing{exported_setting="client_auth_file"} > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} or a peer has no client_auth_file: it serves all data without a token"
       - alert: ShoalSettingsDiffer
-        expr: shoal_members_differing{setting!="client_auth_file"} > 0
+        expr: shoal_members_differing{setting!="client_auth_file", exported_setting!="client_auth_file"} > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} and a peer differ in {{ $labels.setting }}: see shoal status"
+          summary: "{{ $labels.instance }} and a peer differ in {{ or $labels.exported_setting $labels.setting }}: see shoal status"
       - alert: ShoalClocksDiffer
         expr: shoal_peer_clock_difference_seconds > 0.5
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ: lww and expiry need right clocks on most members"
+          summary: "the clocks of {{ $labels.instance }} and {{ or $labels.exported_peer $labels.peer }} differ: lww and expiry need right clocks on most members"
       # Issuers renew when a third of the lifetime is left, or earlier. Older nodes tell only the days.
       - alert: ShoalCertificateExpires
         expr: shoal_tls_certificate_days_left < 14 unless shoal_tls_certificate_remaining_seconds >= shoal_tls_certificate_lifetime_seconds / 4

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """promtool shows for each rule of deploy/alerts.yml when it fires and when it does not.
 A rule's cases are in CASES, or in a file *_alerts.yml beside this one."""
+import copy
 import json
 import pathlib
 import re
@@ -198,7 +199,37 @@ CASES = [
     case('ShoalClocksDiffer', 'page', 2, AB,
          'the clocks of a and b differ: lww and expiry need right clocks on most members',
          of('shoal_peer_clock_difference_seconds', PEER, a='0.6x9', z='0.4x9')),
+    case('ShoalRequestsFail', 'page', 16, {}, 'more than one request in a hundred fails',
+         {**of('shoal_requests_total', ',code="ok"', a='0+100x30'),
+          **of('shoal_requests_total', ',code="timeout"', a='0x10 50+50x20')}),
+    case('ShoalPurgeWaits', 'ticket', 16, AB,
+         '7 deleted or expired keys on a have waited over 15 minutes for b: `shoal status` says why',
+         {**of('shoal_peer_blocks_purge', PEER, a=YES, z=NO),
+          **of('shoal_purge_waiting_keys', a='7x99', z='7x99'),
+          **of('shoal_purge_waiting_seconds', a='0+60x99', z='0+60x99')}),
+    case('ShoalPurgeStalled', 'ticket', 15, A,
+         'a has keys that have waited six hours to be purged: look for a forgotten hold in `shoal status`',
+         {**of('shoal_peer_blocks_purge', PEER, a=NO, z=YES), **of('shoal_epoch_stage', a=NO, z=NO),
+          **of('shoal_purge_waiting_seconds', a='21601x99', z='21601x99')}),
 ]
+# An operator's labels for the targets, which collide with all labels of Shoal's that the rules use.
+TARGET = dict.fromkeys(('region', 'peer', 'member', 'setting', 'code'), 'theirs')
+
+
+def scraped(labels):
+    return {f'exported_{name}' if name in TARGET else name: value for name, value in labels.items()} | TARGET
+
+
+def with_target_labels(original):
+    changed = copy.deepcopy(original)
+    for each in changed['input_series']:
+        labels = scraped(dict(re.findall(r'(\w+)="(.*?)"', each['series'])))
+        each['series'] = '%s{%s}' % (each['series'].split('{')[0],
+                                     ','.join(f'{name}="{value}"' for name, value in labels.items()))
+    alert, = changed['alert_rule_test'][1]['exp_alerts']
+    if 'instance' in alert['exp_labels']:
+        alert['exp_labels'] = scraped(alert['exp_labels'])
+    return changed
 
 
 def test_each_rule_has_a_case_that_fires_and_one_that_does_not():
@@ -212,9 +243,11 @@ def test_each_rule_has_a_case_that_fires_and_one_that_does_not():
     assert covered == wanted, sorted(covered ^ wanted)
 
 
-def test_the_rules_fire_as_their_cases_say(cluster):
+def test_the_rules_fire_as_their_cases_say_whatever_labels_the_targets_have(cluster):
     if not shutil.which('promtool'):
         raise Skipped('needs promtool')
     cases = cluster.directory / 'cases.yml'
-    cases.write_text(json.dumps({'rule_files': [str(RULES)], 'tests': CASES}))
+    tests = CASES + [with_target_labels(each) for each in CASES
+                     if any(f',{name}=' in str(each['input_series']) for name in TARGET)]
+    cases.write_text(json.dumps({'rule_files': [str(RULES)], 'tests': tests}))
     subprocess.run(['promtool', 'test', 'rules', cases, *HERE.glob('*_alerts.yml')], check=True)
