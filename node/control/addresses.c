@@ -93,8 +93,8 @@ void control_call_absent(struct control *control)
         return;
     control->calls = false;
     if (!control->gossip || (!control->layout && !control->agreement.returns_from) ||
-        control->has_duplicate || control->gave_way || control->agreement.removed_in ||
-        control->phase >= STOPPING)
+        control->has_duplicate || control->standing == STANDING_GAVE_WAY ||
+        control->agreement.removed_in || control->phase >= STOPPING)
         return;
     if (control->layout && control_note_addresses(control))
         control_persist(control);

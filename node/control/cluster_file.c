@@ -79,7 +79,7 @@ static void append_return(struct buffer *file, const struct control *control)
 void control_persist(struct control *control)
 {
     bool moving = control_has_moved(control);
-    const bool is_member = control->epoch && !control->returns;
+    const bool is_member = control->epoch && control->standing != STANDING_RETURNING;
     CLEANUP(buffer_fini) struct buffer file = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0};
 
@@ -89,7 +89,7 @@ void control_persist(struct control *control)
         layout_encode(control->layout, &layout);
     small_file_begin(&file, CLUSTER_MAGIC);
     buffer_append_u64(&file, control->incarnation);
-    buffer_append_u8(&file, control->formed && !control->returns);
+    buffer_append_u8(&file, control->formed && control->standing != STANDING_RETURNING);
     buffer_append_u32(&file, (uint32_t)layout.size);
     buffer_append(&file, layout.data, layout.size);
     append_address(&file, moving ? &control->served_at : &control->config.node_address);

@@ -140,8 +140,9 @@ static int run_command(struct control *control, const struct note *note,
         return RPC_E_REFUSED;
     if (control->phase != SERVING) {
         return rpc_refuse(ret_refusal, RPC_NOT_READY, "%s",
-                          control->is_out ? control->forming
-                                          : "this node does not serve: ask a member that does");
+                          control_is_left_behind(control)
+                              ? control->forming
+                              : "this node does not serve: ask a member that does");
     }
     if (request->method == RPC_PACE)
         return control_set_pace(control, request, answer, ret_refusal);

@@ -66,13 +66,41 @@ struct capacity control_room(const struct control *control, uint64_t id)
         .free_bytes = meta->room_bytes, .spare_bytes = meta->room_bytes / 2, .known = true};
 }
 
+void control_set_standing(struct control *control, enum control_standing standing)
+{
+    switch (standing) {
+    case STANDING_GOOD:
+        assert(false);
+        break;
+    case STANDING_GAVE_WAY:
+        assert(control->standing == STANDING_GOOD);
+        break;
+    case STANDING_LEFT_BEHIND: /* A node with old data may then learn that it was removed too. */
+        assert(control->standing != STANDING_RETURNING);
+        assert(control->standing != STANDING_LEFT_BEHIND || control->agreement.removed_in);
+        break;
+    case STANDING_RETURNING:
+        assert(control->standing == STANDING_LEFT_BEHIND && control->agreement.removed_in);
+        break;
+    }
+    control->standing = standing;
+    if (control->phase == SERVING)
+        control->phase = JOINING;
+}
+
+bool control_is_left_behind(const struct control *control)
+{
+    return control->standing == STANDING_LEFT_BEHIND || control->standing == STANDING_RETURNING;
+}
+
 void control_tell_state(struct control *control)
 {
     const struct note note = {.kind = NOTE_STATE,
-                              .flags = (control->phase == SERVING ? NOTE_SERVING : 0) |
-                                       (control->has_duplicate ? NOTE_DUPLICATE : 0) |
-                                       (control->is_out ? NOTE_OUT : 0) |
-                                       (control->gave_way ? NOTE_OUT | NOTE_GAVE_WAY : 0)};
+                              .flags =
+                                  (control->phase == SERVING ? NOTE_SERVING : 0) |
+                                  (control->has_duplicate ? NOTE_DUPLICATE : 0) |
+                                  (control->standing != STANDING_GOOD ? NOTE_OUT : 0) |
+                                  (control->standing == STANDING_GAVE_WAY ? NOTE_GAVE_WAY : 0)};
 
     assert(control->phase != SERVING || control->epoch);
     control_tell_all(control, &note, bytes_of_string(control->forming));
@@ -186,9 +214,11 @@ static void take_hello(struct control *control, struct loop_facts *loop, const s
 
 /* --- the end --------------------------------------------------------------------------------- */
 
-void control_stop(struct control *control)
+/* An operator's stop overrules a restart that is under way, but never the other way round. */
+void control_stop(struct control *control, enum control_sequel sequel)
 {
-    control->restarts = false;
+    assert(sequel == SEQUEL_EXIT || control->phase < STOPPING);
+    control->sequel = sequel;
     if (control->phase >= STOPPING)
         return;
     control->phase = STOPPING;
@@ -216,7 +246,7 @@ static void check_stop(struct control *control)
         control->phase = STOPPED;
         effects_log(control->effects, LOG_INFO, "stopped clean=%s",
                     all_say(control, NOTE_CLEAN) ? "yes" : "no");
-        effects_signal(control->effects, EFFECT_STOPPED, control->restarts);
+        effects_signal(control->effects, EFFECT_STOPPED, control->sequel == SEQUEL_RESTART);
     }
 }
 
@@ -390,7 +420,7 @@ void control_step(struct control *control, const struct event *event, struct eff
         take_loop_note(control, event);
         break;
     case EVENT_STOP:
-        control_stop(control);
+        control_stop(control, SEQUEL_EXIT);
         break;
     default:
         assert(false); /* the loops' */

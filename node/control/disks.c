@@ -33,6 +33,5 @@ void control_restart_if_mended(struct control *control)
     effects_log(control->effects, LOG_WARNING,
                 "disk-recovered hint=\"the disk works again and has all writes; this node restarts "
                 "to use it\"");
-    control_stop(control);
-    control->restarts = true;
+    control_stop(control, SEQUEL_RESTART);
 }

@@ -133,7 +133,8 @@ void control_commit(struct control *control)
     const struct agreement *agreement = &control->agreement;
     bool entered = agreement->epoch != control->epoch;
 
-    if (control->epoch && (control->is_out || agreement->removed_in || !agreement->certain)) {
+    if (control->epoch &&
+        (control_is_left_behind(control) || agreement->removed_in || !agreement->certain)) {
         control_stay_out(control);
         return;
     }
@@ -260,7 +261,7 @@ static void feed_agreement(struct control *control)
     struct agreement *agreement = &control->agreement;
     bool ignoring = true;
 
-    assert(control->epoch && !control->is_out);
+    assert(control->epoch && !control_is_left_behind(control));
     for (unsigned i = 0; i < control->config.loops; i++)
         ignoring &= control->loops[i].ignore_serial == control->ignore_serial;
     if (ignoring)
@@ -296,7 +297,7 @@ void control_run_epochs(struct control *control)
     }
     agreement_step(agreement);
     control_commit(control);
-    if (control->formed && !control->is_out && !control->gave_way)
+    if (control->formed && control->standing == STANDING_GOOD)
         own = agreement_announcement(agreement);
     own.room = control_room(control, control->config.node_id);
     if (control->phase == SERVING)

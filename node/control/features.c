@@ -26,8 +26,8 @@ bool control_gain_features(struct control *control)
 {
     uint32_t gained;
 
-    if (control->features == FEATURES_KNOWN || !control->epoch || control->is_out ||
-        control->gave_way || control->has_duplicate)
+    if (control->features == FEATURES_KNOWN || !control->epoch ||
+        control->standing != STANDING_GOOD || control->has_duplicate)
         return false;
     gained = shown_features(control) & ~control->features;
     control->features |= gained;

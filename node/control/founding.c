@@ -57,7 +57,7 @@ void control_ask_seeds(struct control *control)
 {
     const struct gossip_effects effects = control_gossip_effects(control);
 
-    if (!control->gossip || control->has_duplicate || control->gave_way ||
+    if (!control->gossip || control->has_duplicate || control->standing == STANDING_GAVE_WAY ||
         control->phase >= STOPPING || (control->epoch && !control->on_probation) ||
         control->now_ms < control->ask_seeds_ms)
         return;
@@ -142,9 +142,7 @@ static bool claims(const struct control *control, uint64_t id)
 
 static void give_way(struct control *control)
 {
-    control->gave_way = true;
-    if (control->phase == SERVING)
-        control->phase = JOINING;
+    control_set_standing(control, STANDING_GAVE_WAY);
     (void)snprintf(control->forming, sizeof(control->forming),
                    "this node formed a new cluster, but the cluster of %s has a member of its "
                    "name: keep its data_dir if it took writes, start it with an empty one, and run "
@@ -158,7 +156,7 @@ static void give_way(struct control *control)
 
 void control_check_claims(struct control *control)
 {
-    if (!control->gossip || control->has_duplicate || control->gave_way ||
+    if (!control->gossip || control->has_duplicate || control->standing != STANDING_GOOD ||
         control->phase >= STOPPING || (control->layout && control->layout->version > 1))
         return;
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {

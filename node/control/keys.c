@@ -124,7 +124,7 @@ bool control_allows_keys(const struct control *control, const uint32_t *ids, uns
         safe = has_key_id(ids, count, control->key_ids[i]);
     if (safe)
         return true;
-    if (control->is_out && !control->agreement.removed_in) {
+    if (control_is_left_behind(control) && !control->agreement.removed_in) {
         (void)snprintf(ret_why, NODE_ERROR_SIZE,
                        "the keys stay, as this node runs on an old copy of its data_dir and does "
                        "not know the members yet");

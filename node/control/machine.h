@@ -18,6 +18,20 @@ enum { JOINERS_MS = 1000 }; /* nodes that start together join in one change */
 
 enum control_phase { OPENING, JOINING, SERVING, STOPPING, ENDING, STOPPED };
 
+/* How the node stands with its cluster in this run. Only a restart leads back to STANDING_GOOD.
+ * control_set_standing asserts the transitions. */
+enum control_standing {
+    STANDING_GOOD, /* It is a member, or may become one. */
+    /* It formed a cluster by mistake, and then met the one that it had lost (founding.c). */
+    STANDING_GAVE_WAY,
+    STANDING_LEFT_BEHIND, /* It was removed, or its data directory is an old copy (outdated.c). */
+    /* It was given up, and its next start is without the epoch and the store (returning.c). */
+    STANDING_RETURNING,
+};
+
+/* What the driver does when the phase STOPPED is reached. */
+enum control_sequel { SEQUEL_EXIT, SEQUEL_RESTART };
+
 struct loop_facts {
     bool said_hello;
     uint32_t flags; /* enum note_flag */
@@ -71,6 +85,8 @@ struct control {
     uint32_t key_ids[CLUSTER_KEYS_MAX]; /* the primary first; none if insecure */
     unsigned key_count;
     enum control_phase phase;
+    enum control_standing standing;
+    enum control_sequel sequel;
     struct effects *effects;
     uint64_t now_ms, wall_ms, started_ms, stopping_until_ms, tick_ms;
     int64_t time_offset_ms; /* as a loop told it last: with it, `wall_ms` is the cluster's time */
@@ -98,7 +114,6 @@ struct control {
 
     /* founding.c; the first is kept in the cluster file */
     bool on_probation; /* it has formed a cluster, and has not served in it for a minute yet */
-    bool gave_way;     /* to the cluster that it had lost: it serves no more in this run */
     char claimant[NODE_NAME_SIZE_MAX + 1]; /* a member of that cluster; "": none was met */
     uint64_t ask_seeds_ms, serving_since_ms;
 
@@ -128,8 +143,6 @@ struct control {
     uint64_t linking_until_ms; /* it waits for links to new nodes until then; 0: it does not */
     uint64_t first_epoch;      /* of this run; its age is not known */
     bool told_all_announced;
-    bool is_out, restarts; /* outdated.c */
-    bool returns;          /* returning.c: the next start is without the epoch and the store */
     struct epoch_progress progress;      /* as last told */
     uint64_t progress_ms;                /* it is not told again before */
     uint64_t cancel_ms, cancel_until_ms; /* the next and the last check after a cancel */
@@ -155,7 +168,9 @@ bool control_some_say(const struct control *control, uint32_t flag); /* enum not
 /* Of this node or a peer. A new node's first announcement may come after its record. */
 struct capacity control_room(const struct control *control, uint64_t id);
 void control_tell_state(struct control *control);
-void control_stop(struct control *control);
+void control_set_standing(struct control *control, enum control_standing standing);
+bool control_is_left_behind(const struct control *control); /* Also true while it returns. */
+void control_stop(struct control *control, enum control_sequel sequel);
 bool control_is_stray(const struct control *control, uint64_t id); /* the layout leaves it out */
 /* The layout's member at `index`, if it is another node and gossip has not shown it since this one
  * started; else NULL. Such a member is probably down. */

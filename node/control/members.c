@@ -167,7 +167,7 @@ static void note_forming(struct control *control, const char *why, bool conflict
 
 static void set_serving(struct control *control)
 {
-    assert(control->layout && !control->is_out);
+    assert(control->layout && control->standing == STANDING_GOOD);
     if (control->phase != JOINING)
         return;
     control->phase = SERVING;
@@ -219,7 +219,7 @@ void control_form(struct control *control)
     char text[FORMATION_WHY_SIZE];
     const char *doubt;
 
-    if (control->has_duplicate || control->is_out || control->gave_way || control->phase != JOINING)
+    if (control->has_duplicate || control->standing != STANDING_GOOD || control->phase != JOINING)
         return;
     doubt = control_identity_doubt(control);
     if (!control->epoch && control->agreement.returns_from)
@@ -434,7 +434,7 @@ static bool gossip_keeps(void *context, uint64_t id)
     const struct control *control = context;
 
     /* The loops of an outdated node have an older member table than the control. */
-    return control->is_out || !control_is_stray(control, id);
+    return control_is_left_behind(control) || !control_is_stray(control, id);
 }
 
 static void gossip_forgets(void *context, uint64_t id)

@@ -16,10 +16,7 @@ static void stop_serving(struct control *control)
     bool drained = agreement->removed_in && control->epoch->goals[self].leaving &&
                    control->layout->members[self].weight == 0;
 
-    assert(!control->is_out || agreement->removed_in);
-    control->is_out = true;
-    if (control->phase == SERVING)
-        control->phase = JOINING;
+    control_set_standing(control, STANDING_LEFT_BEHIND);
     if (control_told_to_return(control)) {
         (void)snprintf(control->forming, sizeof(control->forming),
                        "the other members gave this node up while it was away: it restarts with "
@@ -81,7 +78,7 @@ void control_stay_out(struct control *control)
     const struct agreement *agreement = &control->agreement;
 
     assert(control->epoch);
-    if (agreement_notice_removal(&control->agreement) || !control->is_out)
+    if (agreement_notice_removal(&control->agreement) || !control_is_left_behind(control))
         stop_serving(control);
     if (control_told_to_return(control) && control->phase < STOPPING)
         control_begin_return(control);
@@ -100,6 +97,5 @@ void control_stay_out(struct control *control)
     /* The stores now look older than the file, so they compare before they vote. */
     control->incarnation += control->layout->owner_count > 1;
     control_persist(control);
-    control_stop(control);
-    control->restarts = true;
+    control_stop(control, SEQUEL_RESTART);
 }

@@ -37,13 +37,11 @@ bool control_told_to_return(const struct control *control)
 
 void control_begin_return(struct control *control)
 {
-    assert(control->is_out && control->agreement.removed_in);
-    control->returns = true;
+    control_set_standing(control, STANDING_RETURNING);
     control->agreement.returns_from = control->agreement.removed_in;
     control->on_probation = false;
     control_persist(control);
-    control_stop(control);
-    control->restarts = true;
+    control_stop(control, SEQUEL_RESTART);
 }
 
 /* --- at the members -------------------------------------------------------------------------- */

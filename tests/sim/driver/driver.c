@@ -322,7 +322,7 @@ static bool step_part(struct driver *driver, struct driver_part *part, struct ev
     part->machine->store_harmed |=
         event->kind == EVENT_SYNC_FAILED || event->kind == EVENT_WRITE_FAILED;
     /* A node that was given up starts anew, also if it had never served and so has no old store. */
-    part->machine->store_harmed |= part->control && part->control->returns;
+    part->machine->store_harmed |= part->control && part->control->standing == STANDING_RETURNING;
     if (part->node && part->node->replica.votes.catching_up && !part->machine->store_harmed &&
         part->machine->index < driver->config.nodes)
         driver->hooks.broken(driver->hooks.context, "node %u is catching up, and nothing was lost",
