@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Hints that arrive: an owner gives their senders credit, and a fallback counts them. */
+ * Hints that arrive: an owner gives their senders credit, and a fallback limits and counts them. */
 #include "node/replica/private.h"
 
 #include <inttypes.h>
 
-enum { REFUSED_LOG_MS = 10000 };
+enum {
+    REFUSED_LOG_MS = 10000,
+    SPARE_PART = 16, /* of the keys' memory, which hints may take that no quorum needs */
+};
 
 void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,
                         struct message *reply)
@@ -22,6 +25,15 @@ void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes 
     reply->pause_ms = credit.pause_ms;
 }
 
+/* A hint takes four times the memory of a tombstone, and stays until its owner returns. Without a
+ * limit, hints would fill the nodes long before tombstones do while a whole zone is away. A hint
+ * that replaces an older one needs no more memory, and may be a delete that frees the disk. */
+bool hint_intake_declines(const struct replica *replica, const struct store_key *key)
+{
+    return store_hint_memory(replica->store) > replica->env->limits.key_bytes / SPARE_PART &&
+           store_size(replica->store, key) == 0;
+}
+
 void hint_intake_count(struct replica *replica, enum message_outcome outcome)
 {
     const char *why = "kept_bytes_max is reached, or this node is overloaded";
@@ -30,7 +42,7 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome)
     if (outcome == MESSAGE_DISK_FULL)
         why = "the disk is nearly full";
     else if (outcome == MESSAGE_MEMORY_FULL)
-        why = "memory_max is reached";
+        why = "hints have used their share of memory_max";
     else if (outcome != MESSAGE_OVERLOADED)
         return;
     replica->env->counters.hints_refused++;

@@ -102,6 +102,8 @@ struct after replica_after(const struct replica *replica, bool synced);
 uint32_t replica_outcome(const struct replica *replica, int outcome);
 /* This node was asked to keep a hint: counts the outcome, and logs a refusal now and then. */
 void hint_intake_count(struct replica *replica, enum message_outcome outcome);
+/* Whether this fallback has no memory to spare for a hint that no quorum needs. */
+bool hint_intake_declines(const struct replica *replica, const struct store_key *key);
 
 /* --- limits --- */
 

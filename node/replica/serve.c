@@ -293,6 +293,8 @@ static enum message_outcome check_request(const struct replica *replica,
     if (message->kind == MESSAGE_APPLY && message->target != 0 && !store_may_hint(replica->store) &&
         message->object.size > store_size(replica->store, key))
         return MESSAGE_DISK_FULL;
+    if (message->flags & MESSAGE_SPARE && hint_intake_declines(replica, key))
+        return MESSAGE_MEMORY_FULL;
     if (message->kind != MESSAGE_READ && message->target == 0 && !mine)
         return MESSAGE_STALE;
     if (message->kind == MESSAGE_APPLY && message->target != 0 &&

@@ -86,6 +86,28 @@ void write_quorum_init(struct write_quorum *write, const struct write_options *o
     }
 }
 
+/* Whether `quorum` can be met by its owners that have the write or are expected to take it. */
+static bool owners_suffice(const struct write_quorum *write, const struct owner_set *quorum)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < write->owner_count; i++) {
+        const struct write_target *target = &write->targets[i];
+
+        count += quorum->owners >> i & 1 && (target->state == WRITE_ACKED ||
+                                             (target->state != WRITE_REFUSED && !target->down));
+    }
+    return count >= MAX(quorum->w, quorum->dw);
+}
+
+/* A hint that the quorum does not need is "spare". It only saves anti-entropy some work, so a
+ * fallback that is short of memory may decline it. */
+static bool needs_hints(const struct write_quorum *write)
+{
+    return !write->answered && (write->late || !owners_suffice(write, &write->quorum) ||
+                                !owners_suffice(write, &write->options.other));
+}
+
 static void send_copy(struct write_quorum *write, unsigned target, int stands_for, uint64_t now_us,
                       struct write_effects *effects)
 {
@@ -94,6 +116,7 @@ static void send_copy(struct write_quorum *write, unsigned target, int stands_fo
     write->targets[target].asked_us = now_us;
     if (stands_for >= 0) {
         write->targets[target].stands_for = (uint8_t)stands_for;
+        write->targets[target].spare = !needs_hints(write);
         write->targets[stands_for].stood_in = true;
     }
     if (target == write->self)
@@ -151,8 +174,24 @@ static void on_failed(struct write_quorum *write, const struct write_event *even
     target->answered_us = event->now_us;
     if (!target->owner)
         write->targets[owner].stood_in = false;
-    if (!write->targets[owner].stood_in)
+    if (target->spare && event->outcome == MESSAGE_MEMORY_FULL) {
+        target->state = WRITE_UNASKED; /* it may still take a hint that is needed */
+        write->spared |= UINT32_C(1) << owner;
+    } else if (!write->targets[owner].stood_in) {
         stand_in(write, owner, event->now_us, effects);
+    }
+}
+
+/* An owner has failed or is slow, so the hints that were declined as spare are needed after all. */
+static void ask_for_spared(struct write_quorum *write, uint64_t now_us,
+                           struct write_effects *effects)
+{
+    for (; write->spared; write->spared &= write->spared - 1) {
+        const unsigned owner = (unsigned)__builtin_ctz(write->spared);
+
+        if (!write->targets[owner].stood_in)
+            stand_in(write, owner, now_us, effects);
+    }
 }
 
 /* The next fallback takes the copy, be it from an owner or from its stand-in. */
@@ -195,6 +234,7 @@ static void apply_put_event(struct write_quorum *write, const struct write_event
         on_down(write, event->target, event->now_us, effects);
         break;
     case WRITE_HALF:
+        write->late = true;
         for (unsigned i = 0; i < write->owner_count; i++) {
             if (write->targets[i].state == WRITE_ASKED && !write->targets[i].stood_in &&
                 i != write->self)
@@ -324,6 +364,8 @@ void write_quorum_step(struct write_quorum *write, const struct write_event *eve
     ret_effects->ask_count = 0;
     ret_effects->answer = false;
     apply_put_event(write, event, ret_effects);
+    if (write->spared && event->kind != WRITE_DEADLINE && needs_hints(write))
+        ask_for_spared(write, event->now_us, ret_effects);
     if ((event->kind == WRITE_DOWN || event->kind == WRITE_FAILED) && !write->answered)
         give_up_on_silent(write);
     if (!write->answered)

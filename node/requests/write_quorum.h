@@ -28,6 +28,7 @@ struct write_target {
     bool down;
     bool stood_in;      /* owners: a fallback was asked to take its copy */
     bool durable;       /* its ack says: synced */
+    bool spare;         /* fallbacks: it was told that the quorum does not need its hint */
     uint8_t state;      /* enum write_state */
     uint8_t outcome;    /* WRITE_REFUSED: enum message_outcome */
     uint8_t stands_for; /* fallbacks: index of the owner */
@@ -51,6 +52,8 @@ struct write_quorum {
     struct owner_set quorum;           /* of the owners that reads ask */
     unsigned count, owner_count, self; /* self: this node's index in the list */
     bool answered, finished;
+    bool late;       /* half of the time is gone */
+    uint32_t spared; /* the owners whose spare hint a fallback has declined, by bit */
     enum write_outcome outcome;
     struct {
         unsigned owners, fallbacks; /* that have it; fallbacks: for owners that do not */

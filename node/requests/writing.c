@@ -471,6 +471,8 @@ static bool write_there(struct requests *requests, struct request *request, unsi
     cluster_stamp(request->place.epoch, &message);
     if (request->writing.replaces_damage)
         message.flags |= MESSAGE_REPAIR;
+    if (request->write_quorum.targets[target].spare)
+        message.flags |= MESSAGE_SPARE;
     if (stands_for >= 0)
         message.target = place_member(&request->place, stands_for)->id;
     request->write_calls[target] =

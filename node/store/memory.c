@@ -10,6 +10,11 @@ uint64_t store_key_memory(const struct store *store)
            (sizeof(struct candidates_range) << store->candidates.bits);
 }
 
+uint64_t store_hint_memory(const struct store *store)
+{
+    return store_hints_memory(&store->hints) + store->hints.count * sizeof(struct entry);
+}
+
 /* A small index has no table, and grows shard by shard. */
 uint64_t store_keys_until_growth(const struct store *store)
 {

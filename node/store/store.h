@@ -349,7 +349,8 @@ void store_status(const struct store *store, struct store_status *ret_status);
 /* What it takes in memory, about: the index, the keys of hints, unsynced writes and compaction's
  * buffer. */
 uint64_t store_memory(const struct store *store);
-uint64_t store_key_memory(const struct store *store); /* only the first two */
+uint64_t store_key_memory(const struct store *store);  /* only the first two */
+uint64_t store_hint_memory(const struct store *store); /* the hints' part of that */
 /* So many keys can be added before the index grows by an eighth. */
 uint64_t store_keys_until_growth(const struct store *store);
 /* Call it between steps: it may free the record that store_read showed last. */

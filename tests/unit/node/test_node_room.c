@@ -173,6 +173,33 @@ static void test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_delete
     assert_in_range(node_rig_number(&f->rig, request, "bytes", NULL), 0, 9 * VALUE / 2);
 }
 
+static void test_spare_hints_get_a_sixteenth_of_the_memory_and_repair_brings_the_rest(void **state)
+{
+    enum { KEYS = 400 };
+    static const unsigned owners[] = {0, 1, 2};
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+    uint64_t hints;
+
+    node_rig_init(&f->rig, 4, 3);
+    f->rig.machines[3].memory_max = 1 << 20;
+    node_rig_form(&f->rig);
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 100);
+    for (unsigned i = 0; i < KEYS; i++) {
+        node_rig_key(&f->rig, owners, 3, i, key);
+        assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
+    }
+    hints = node_hint_count(f->rig.machines[3].node);
+    assert_in_range(hints, 50, KEYS / 2);
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_ALL);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("w"), &f->options)), "");
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), hints + 1);
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, 10000);
+    assert_int_equal(node_rig_number(&f->rig, node_rig_status(&f->rig, 2), "keys", NULL), KEYS);
+}
+
 /* It needs no more room than the other owners, who took these puts. */
 static void test_own_keys_are_repaired_below_the_limit_for_puts_but_not_to_the_reserve(void **state)
 {
@@ -253,6 +280,7 @@ int main(void)
         TEST(test_repair_resumes_as_soon_as_there_is_room),
         TEST(test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_deleted),
         TEST(test_own_keys_are_repaired_below_the_limit_for_puts_but_not_to_the_reserve),
+        TEST(test_spare_hints_get_a_sixteenth_of_the_memory_and_repair_brings_the_rest),
         TEST(test_past_memory_max_only_new_keys_are_refused),
         TEST(test_large_values_are_repaired_where_little_may_be_under_way),
     };

@@ -290,6 +290,83 @@ static void test_it_waits_for_one_silent_owner_that_it_needs(void **state)
     assert_int_equal(f->put.outcome, WRITE_OK);
 }
 
+static void decline(struct fixture *f, unsigned target)
+{
+    write_quorum_step(&f->put,
+                      &(struct write_event){
+                          .kind = WRITE_FAILED, .target = target, .outcome = MESSAGE_MEMORY_FULL},
+                      &f->effects);
+}
+
+static void check_asks_for_needed_hint(const struct fixture *f, unsigned ask, int owner)
+{
+    assert_in_range(ask + 1, 1, f->effects.ask_count);
+    assert_int_equal(f->effects.asks[ask].stands_for, owner);
+    assert_false(f->put.targets[f->effects.asks[ask].target].spare);
+}
+
+static void test_a_declined_spare_hint_goes_to_no_other_fallback(void **state)
+{
+    struct fixture *f = *state;
+
+    f->down[2] = true;
+    start(f, 0);
+    assert_true(f->put.targets[3].spare);
+    decline(f, 3);
+    assert_int_equal(f->effects.ask_count, 0);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_ACK, 1);
+    assert_int_equal(f->put.outcome, WRITE_OK);
+    assert_true(f->put.finished);
+}
+
+static void test_a_hint_that_w_or_dw_needs_is_not_spare(void **state)
+{
+    struct fixture *f = *state;
+    const struct write_options options[] = {{.w = 3, .sloppy = true},
+                                            {.w = 1, .dw = 3, .sloppy = true}};
+
+    f->down[2] = true;
+    for (unsigned i = 0; i < ARRAY_SIZE(options); i++) {
+        f->options = options[i];
+        start(f, 0);
+        check_asks_for_needed_hint(f, 1, 2);
+    }
+}
+
+static void test_a_hint_that_the_new_owners_need_is_not_spare(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.other = (struct owner_set){.owners = 1 << 1 | 1 << 2, .w = 2};
+    f->down[2] = true;
+    start(f, 0);
+    check_asks_for_needed_hint(f, 1, 2);
+}
+
+/* With one fallback, the declined hint is the only way to the quorum. */
+static void test_a_declined_hint_is_sent_again_when_it_is_needed(void **state)
+{
+    const int troubles[] = {WRITE_FAILED, WRITE_DOWN, WRITE_HALF};
+    struct fixture *f = *state;
+
+    f->down[2] = f->down[4] = true;
+    for (unsigned i = 0; i < 2 * ARRAY_SIZE(troubles); i++) {
+        start(f, 0);
+        step(f, WRITE_ACK, 0);
+        if (i % 2)
+            decline(f, 3);
+        step(f, troubles[i / 2], 1);
+        if (!(i % 2))
+            decline(f, 3);
+        assert_false(f->put.answered);
+        check_asks_for_needed_hint(f, 0, i % 2 ? 1 : 2);
+        step(f, WRITE_ACK, 3);
+        assert_true(f->effects.answer);
+        assert_int_equal(f->put.outcome, WRITE_OK);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -310,6 +387,10 @@ int main(void)
         TEST(test_a_coordinating_fallback_covers_any_one_owner),
         TEST(test_it_gives_up_early_when_all_others_are_silent),
         TEST(test_it_waits_for_one_silent_owner_that_it_needs),
+        TEST(test_a_declined_spare_hint_goes_to_no_other_fallback),
+        TEST(test_a_hint_that_w_or_dw_needs_is_not_spare),
+        TEST(test_a_hint_that_the_new_owners_need_is_not_spare),
+        TEST(test_a_declined_hint_is_sent_again_when_it_is_needed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
