@@ -517,6 +517,10 @@ export class ShoalError extends Error {
   readonly code: string;
   /** If false, the request has changed nothing and never will. */
   readonly mayApply: boolean;
+  /** The bucket of the request that has failed, if it was for one key. */
+  readonly bucket?: string;
+  /** Its key. It is not enumerable, so that a logged error does not show it. */
+  readonly key?: Buffer;
   /** Of a call for many keys: the result or the error of each. */
   readonly results?: (Read<unknown> | Written<unknown> | ShoalError)[];
   readonly details: Record<string, unknown>;

@@ -2,6 +2,7 @@
 // The scenarios of test_node_registers.py in which an ordinary mistake or a crowd must do no harm.
 import { deepStrictEqual as equal, ok, rejects, throws } from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { Client, Conflict, Unavailable } from '../../../proto/client/node/lib/client.js';
@@ -187,8 +188,28 @@ async function refusalsThatPassSoon() {
   });
 }
 
+async function errorsNameTheirCaller() {
+  await db.put('b', 'session-id', 'v');
+  await registers.put('b', 'session-id', 'v');
+  async function count() { await db.add('b', 'session-id'); }
+  async function claim() { await registers.put('b', 'session-id', 'w', { ifAbsent: true }); }
+  async function read() { await db.bucket('b').get('session-id', { r: 9 }); }
+  async function expire() {
+    await intercepting((method) => method === 'get', async () => { await db.get('b', 'session-id', { timeoutMs: 20 }); });
+  }
+  const { send } = Connection.prototype;
+  for (const caller of [count, claim, read, expire]) {
+    await rejects(caller(), (error) => {
+      ok(error.stack.includes(caller.name), error.stack);
+      equal([error.bucket, String(error.key)], ['b', 'session-id']);
+      return !inspect(error).includes('session-id');
+    });
+  }
+  Connection.prototype.send = send;
+}
+
 const scenarios = {
-  silence: [surplusArguments, listedVersions, missingConditions, repeatedKeys, endingAWatch],
+  silence: [surplusArguments, listedVersions, missingConditions, repeatedKeys, endingAWatch, errorsNameTheirCaller],
   contention: [turns, anotherClientGetsItsTurn, leavingTheLine, refusalsThatPassSoon, forgottenLocks, renewalsGoFirst],
 
   /** Prints what a watch tells, while the test kills and wipes the node. */

@@ -55,6 +55,26 @@ export function asShoalError(cause) {
   return Object.assign(errorOf('malformed', 'the answer is not what the protocol says'), { cause });
 }
 
+/**
+ * Rejects with a copy of the error whose stack names the functions that await the request. The
+ * original was made in a callback of a socket or a timer, and several requests may share it. V8 finds
+ * the callers by following the chain of promises, so a request that succeeds pays nothing for this.
+ * @param {ShoalError} error @param {boolean} mayApply @param {Buffer[]?} names bucket and key
+ * @returns {Promise<never>}
+ */
+export async function failInCaller(error, mayApply, names) {
+  // The promise of this function becomes a link of that chain only after the first of these steps.
+  await null;
+  await null;
+  const copy = Object.assign(errorOf(error.code, error.message, error.details), error, { mayApply });
+  Error.captureStackTrace(copy, failInCaller);
+  if (names) {
+    // Loggers print what is enumerable, and a key may be a secret, such as the id of a session.
+    Object.defineProperties(copy, { bucket: { value: String(names[0]), enumerable: true }, key: { value: names[1] } });
+  }
+  throw copy;
+}
+
 /** Whether a repeat may succeed some time. @param {ShoalError} error */
 export function isTemporary({ code, details }) {
   return TEMPORARY.includes(code) && !details?.other_cluster;

@@ -3,7 +3,7 @@
 import { randomFillSync } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
-import { asShoalError, errorOf } from './errors.js';
+import { asShoalError, errorOf, failInCaller } from './errors.js';
 import { registerName } from './layout.js';
 import { URGENT, checkTimeout, splitOptions, toBytes } from './options.js';
 
@@ -88,7 +88,7 @@ export class Request {
   #node;
   /** Of the first attempt of a get. @type {Connection | undefined} */
   #connection;
-  /** @type {{work?(): Promise<any>, resolve(result: any): void, reject(error: Error): void} | undefined} */
+  /** @type {{work?(): Promise<any>, resolve(result: any): void} | undefined} */
   #task;
 
   /**
@@ -252,8 +252,8 @@ export class Request {
   /** @template T @param {string} method @param {() => Promise<T>} [work] @returns {Promise<T>} */
   #run(method, work) {
     this.#method = method;
-    return new Promise((resolve, reject) => {
-      this.#task = { work, resolve, reject };
+    return new Promise((resolve) => {
+      this.#task = { work, resolve };
       if (this.#registerWrite) this.#registerWrite.begin(this, this.#place, this.#schedule);
       else this.#schedule.add(this);
       this.#adding = false;
@@ -274,8 +274,7 @@ export class Request {
   #end(result, error) {
     if (this.done) return;
     this.done = true;
-    if (error) this.#task?.reject(Object.assign(error, { mayApply: this.#mayApply }));
-    else this.#task?.resolve(result);
+    this.#task?.resolve(error ? failInCaller(error, this.#mayApply, this.#key) : result);
     this.#task = undefined;
     this.#schedule.remove(this);
     this.#registerWrite?.end();
