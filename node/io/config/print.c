@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LINE_SIZE = 8192, ORIGIN_COLUMN = 52 };
+enum { LINE_SIZE = 8192, ORIGIN_COLUMN = 52, HELP_COLUMN = 33, HELP_WIDTH = 100 };
 
 __attribute__((format(printf, 2, 3))) static void print(struct buffer *text, const char *format,
                                                         ...)
@@ -97,71 +97,117 @@ void config_print(const struct config *config, struct buffer *text)
 
 static void help_default(const struct setting *setting, struct buffer *text)
 {
-    const uint64_t number = setting->by_default.number;
     char value[VALUE_TEXT_SIZE];
 
     if (setting->by_default.text) {
         print(text, " (%s)", setting->by_default.text);
-    } else if (setting->kind == SETTING_DURATION) {
-        print(text, " (%g s)", (double)number / 1000);
-    } else if (setting_is_number(setting) && setting->kind != SETTING_BOOLEAN) {
-        number_text(setting->kind, number, value);
+    } else if (setting_is_number(setting) &&
+               (setting->kind != SETTING_BOOLEAN || setting->by_default.number)) {
+        number_text(setting->kind, setting->by_default.number, value);
         print(text, " (%s)", value);
     }
 }
 
+static const char *value_name(const struct setting *setting)
+{
+    static const char *const names[] = {[SETTING_NAME] = " NAME",
+                                        [SETTING_NAMES] = " NAME",
+                                        [SETTING_PATH] = " FILE",
+                                        [SETTING_HOST_PORT] = " HOST:PORT",
+                                        [SETTING_HOST_PORTS] = " HOST:PORT",
+                                        [SETTING_NUMBER] = " NUMBER",
+                                        [SETTING_SIZE] = " SIZE",
+                                        [SETTING_DURATION] = " TIME",
+                                        [SETTING_PERCENT] = " PERCENT",
+                                        [SETTING_BOOLEAN] = "",
+                                        [SETTING_LEVEL] = " LEVEL",
+                                        [SETTING_TLS] = " MODE"};
+
+    if (strstr(setting->key, "_dir"))
+        return " DIR";
+    return setting->kind < ARRAY_SIZE(names) && names[setting->kind] ? names[setting->kind]
+                                                                     : " VALUE";
+}
+
+/* Goes on with a line that has reached HELP_COLUMN, and breaks it between words. */
+static void help_wrapped(const char *words, struct buffer *text)
+{
+    while (strlen(words) > HELP_WIDTH - HELP_COLUMN) {
+        const char *space = memrchr(words, ' ', HELP_WIDTH - HELP_COLUMN + 1);
+
+        assert(space);
+        print(text, "%.*s\n%*s", (int)(space - words), words, HELP_COLUMN, "");
+        words = space + 1;
+    }
+    print(text, "%s\n", words);
+}
+
 static void help_setting(const struct setting *setting, struct buffer *text)
 {
+    CLEANUP(buffer_fini) struct buffer words = {0};
     const char *help = setting->help;
     char flag[VALUE_TEXT_SIZE];
-    const char *sample = "VALUE";
 
     if (*help == '=') {
         const char *end = strchr(help, '\n');
 
-        print(text, "\n%.*s\n", (int)(end - help - 1), help + 1);
+        print(text, "\n%.*s:\n", (int)(end - help - 1), help + 1);
         help = end + 1;
     }
-    if (setting->kind == SETTING_HOST_PORT || setting->kind == SETTING_HOST_PORTS)
-        sample = "HOST:PORT";
-    (void)snprintf(flag, sizeof(flag), "--%s%s%s", setting->key,
-                   setting->kind == SETTING_BOOLEAN ? "" : " ",
-                   setting->kind == SETTING_BOOLEAN ? "" : sample);
+    (void)snprintf(flag, sizeof(flag), "--%s%s", setting->key, value_name(setting));
     for (char *at = flag; *at; at++)
         *at = *at == '_' ? '-' : *at;
-    print(text, "%c %-30s %s", setting->change == SETTING_LIVE ? '*' : ' ', flag, help);
-    help_default(setting, text);
-    print(text, "\n");
+    print(text, "%c %-*s ", setting->change == SETTING_LIVE ? '*' : ' ', HELP_COLUMN - 3, flag);
+    print(&words, "%s", help);
+    help_default(setting, &words);
+    buffer_append_u8(&words, 0);
+    help_wrapped((const char *)words.data, text);
 }
+
+/* clang-format off */
+static const char help_introduction[] =
+    "usage: shoald [--config FILE] [flags]\n"
+    "Runs a node of Shoal, a replicated key-value store.\n"
+    "\n"
+    "Examples:\n"
+    "  shoald --data-dir /tmp/shoal --insecure     a single node to try things with\n"
+    "  shoald --config /etc/shoal/shoald.conf      a node of a cluster\n"
+    "\n"
+    "You can give each setting in three ways: as a flag (--data-dir DIR), as a variable\n"
+    "(SHOAL_DATA_DIR=DIR), or as a line of the file (data_dir = DIR). A flag overrides a variable,\n"
+    "and a variable overrides the file. After you have edited the file, `shoal reload` or SIGHUP\n"
+    "applies the settings marked * and the sections of buckets. The others need a restart.\n"
+    "\n"
+    "A SIZE is written like 64MiB, a TIME like 500ms, 30s, 10min, 2h or 3d, and a PERCENT like 10%.\n"
+    "A flag without a value switches something on, and --flag=false switches it off. Defaults are\n"
+    "in parentheses.\n"
+    "\n"
+    "Flags:\n"
+    "  --config FILE                  read the settings from this file (SHOAL_CONFIG)\n"
+    "  --print-config                 check the settings, print each with its origin, and exit\n"
+    "  --make-key FILE                write a new cluster key into this file, and exit\n"
+    "  --make-token NAME              make an access token for a client, print the line to add to\n"
+    "                                 client_auth_file, and exit\n"
+    "    --token-file FILE            write the token into this new file (standard error)\n"
+    "    --allow read|write|admin|operate  what the token may do; operate manages the cluster, but\n"
+    "                                 has no access to data (read)\n"
+    "    --exact-bucket NAME          limit the token to this bucket; may be repeated\n"
+    "    --bucket PREFIX              limit it to buckets with this prefix; may be repeated\n"
+    "    --requests-per-s NUMBER      limit its requests on each node; each key of a batch counts\n"
+    "    --bytes-per-s SIZE           limit the bytes of its requests and answers on each node\n"
+    "  --check DIR                    check the store of a stopped node for damage, and exit\n"
+    "  --trust-store                  promise, for this start only, that the data directory is not\n"
+    "                                 an old copy. Registers then do not wait for all other owners.\n"
+    "                                 If it is an old copy, registers can lose writes\n"
+    "  --version, --help              print the version, or this text (also -V, -h)\n";
+/* clang-format on */
 
 void config_help(struct buffer *text)
 {
-    print(text,
-          "usage: shoald [--config FILE] [--SETTING VALUE ...]\n"
-          "\n"
-          "Runs a node of Shoal, a replicated key-value store. Each setting below is a flag,\n"
-          "a line `setting = value` of the file, with underscores, and a variable\n"
-          "SHOAL_SETTING; the flag goes before the variable, that before the file.\n"
-          "SIGHUP and `shoal reload` apply the file's settings marked *, and its buckets.\n"
-          "\n"
-          "  --config FILE                  read settings from FILE (SHOAL_CONFIG)\n"
-          "  --print-config                 check the settings; show values and origins\n"
-          "  --make-key FILE                make a new cluster key in FILE\n"
-          "  --make-token NAME              draw a token for clients: prints a line for\n"
-          "                                 client_auth_file, and on standard error the token\n"
-          "    --allow read|write|admin|operate  what it is for (read). operate allows\n"
-          "                                 commands to the cluster, and no data\n"
-          "    --exact-bucket NAME          only for this bucket; may be repeated\n"
-          "    --bucket PREFIX              only for buckets that begin so; may be repeated\n"
-          "    --requests-per-s NUMBER      at most so many keys and calls on each node\n"
-          "    --bytes-per-s SIZE           at most so much of requests and answers, likewise\n"
-          "  --check DIR                    read the store of a stopped node\n"
-          "  --trust-store                  for this start: the store is no restored copy, so\n"
-          "                                 registers need not wait for all other owners.\n"
-          "                                 On an older copy they can lose writes\n"
-          "  --version, --help\n");
+    print(text, "%s", help_introduction);
     for (unsigned i = 0; setting_at(i); i++)
         help_setting(setting_at(i), text);
-    print(text, "\nDefaults of a bucket's requests (r, w, n, lww, ...) have a section of the\n"
-                "file: [bucket NAME].\n");
+    print(text,
+          "\nTo set the defaults of a bucket's requests, such as r, w and lww, add a section\n"
+          "[bucket NAME] to the file. The sample shoald.conf explains every setting.\n");
 }
