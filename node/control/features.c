@@ -24,6 +24,7 @@ static uint32_t shown_features(const struct control *control)
 
 bool control_gain_features(struct control *control)
 {
+    enum log_level level;
     uint32_t gained;
 
     if (control->features == FEATURES_KNOWN || !control->epoch ||
@@ -31,9 +32,11 @@ bool control_gain_features(struct control *control)
         return false;
     gained = shown_features(control) & ~control->features;
     control->features |= gained;
+    /* A new cluster has all features from its start. Only after an upgrade are they news. */
+    level = gained == FEATURES_KNOWN ? LOG_DEBUG : LOG_INFO;
     for (unsigned feature = 0; feature < FEATURE_COUNT; feature++) {
         if (gained & feature_bit(feature))
-            effects_log(control->effects, LOG_INFO, "feature-on name=%s", feature_name(feature));
+            effects_log(control->effects, level, "feature-on name=%s", feature_name(feature));
     }
     return gained != 0;
 }
