@@ -202,9 +202,8 @@ bool clients_allow(struct clients *clients, struct client *client,
     token = client_token(clients, client);
     if (!token) {
         deny(clients, client, request, "token",
-             client->token_name[0]
-                 ? "this connection's token was revoked"
-                 : "this node asks for a token: send hello with the option 'token' first");
+             client->token_name[0] ? "this connection's token was revoked"
+                                   : "this node asks for a token, and got none");
         return false;
     }
     if (request->method == RPC_NO_METHOD)

@@ -3,6 +3,7 @@
 
 #include "node/env/settings.h"
 #include "proto/base/memory.h"
+#include "proto/base/words.h"
 #include "proto/wire/rpc_options.h"
 
 #include <stdarg.h>
@@ -81,5 +82,6 @@ int node_refuse(char ret_error[static NODE_ERROR_SIZE], const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
     va_end(arguments);
+    words_hide_secrets(ret_error);
     return NODE_E_CONFIG;
 }

@@ -5,28 +5,37 @@
 #include "deploy/tool/cli/lines.h"
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
+#include "proto/base/words.h"
 #include "proto/client/lib/endpoint.h"
 #include "proto/wire/rpc.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#define NODE_DEFAULT "127.0.0.1:7401"
+#define NODE_DEFAULT "127.0.0.1"
+#define PORT_DEFAULT ":7401"
 
+enum { COMPLAINT_SIZE = 1024 };
 enum { OPTIONAL_MAX = 4 }; /* arguments that a command reads without asking for their number */
+
+/* The command that has been read so far, whose help a complaint points to. */
+static enum command complaints_about;
 
 /* Returns false. */
 __attribute__((format(printf, 1, 2))) static bool complain(const char *format, ...)
 {
+    const char *command = help_commands[complaints_about].name;
+    char text[COMPLAINT_SIZE];
     va_list arguments;
 
-    (void)fputs("shoal: ", stderr);
     va_start(arguments, format);
-    (void)vfprintf(stderr, format, arguments);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    (void)fputs("; see shoal --help\n", stderr);
+    words_hide_secrets(text);
+    (void)fprintf(stderr, "shoal: %s; see shoal %s%s--help\n", text, command, *command ? " " : "");
     return false;
 }
 
@@ -94,18 +103,32 @@ static bool parse_quorum(const struct flag *flag, const char *text, int32_t *ret
     return true;
 }
 
+static bool lacks_port(const char *node)
+{
+    const char *bracket = strrchr(node, ']');
+
+    return !strchr(bracket ? bracket : node, ':');
+}
+
 static bool add_node(struct arguments *arguments, const char *node)
 {
+    char address[2 * SHOAL_NODE_SIZE];
+
     if (arguments->node_count == SHOAL_NODES_MAX)
         return complain("more than %d nodes are named", SHOAL_NODES_MAX);
     node = endpoint_without_scheme(node, &arguments->tls);
-    if (!endpoint_address_valid(node)) {
-        return complain("a node is named HOST:PORT or [IPv6]:PORT, not '%s'%s", node,
+    if (strchr(node, '@') || words_hold_secret(node)) {
+        return complain("the address of a node must not hold a token: put the token into a file, "
+                        "and name that with --token-file or SHOAL_TOKEN_FILE");
+    }
+    (void)snprintf(address, sizeof(address), "%s%s", node, lacks_port(node) ? PORT_DEFAULT : "");
+    if (!endpoint_address_valid(address) || strpbrk(address, ",;/?")) {
+        return complain("a node is named HOST[:PORT] or [IPv6][:PORT], not '%s'%s", node,
                         strpbrk(node, ", ;")
                             ? "; for several nodes, repeat --node or use a comma in SHOAL_NODES"
                             : "");
     }
-    arguments->nodes[arguments->node_count++] = node;
+    arguments->nodes[arguments->node_count++] = mem_string(address);
     return true;
 }
 
@@ -231,6 +254,22 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     return set_value(arguments, flag, value);
 }
 
+static bool complain_of_command(const char *word)
+{
+    static const char *const synonyms[][2] = {{"ls", "list"}, {"rm", "del"}};
+    const char *meant = NULL;
+    unsigned distance = UINT_MAX;
+
+    for (unsigned i = 1; i < help_command_count; i++)
+        meant =
+            word_is_closer(word, help_commands[i].name, &distance) ? help_commands[i].name : meant;
+    for (unsigned i = 0; i < ARRAY_SIZE(synonyms); i++)
+        meant = strcmp(word, synonyms[i][0]) == 0 ? synonyms[i][1] : meant;
+    if (meant)
+        return complain("there is no command '%s', but there is '%s'", word, meant);
+    return complain("there is no command '%s'", word);
+}
+
 static bool parse_word(struct arguments *arguments, const char *word)
 {
     const struct command_text *command = &help_commands[arguments->command];
@@ -246,7 +285,8 @@ static bool parse_word(struct arguments *arguments, const char *word)
             if (strcmp(help_commands[i].name, word) == 0)
                 arguments->command = (enum command)i;
         }
-        return arguments->command != COMMAND_NONE || complain("there is no command '%s'", word);
+        complaints_about = arguments->command;
+        return arguments->command != COMMAND_NONE || complain_of_command(word);
     }
     if (arguments->positional_count == command->max) {
         return complain("'%s' is one argument too many (at most %u): shoal %s%s%s", word,
@@ -301,6 +341,10 @@ static bool check(struct arguments *arguments, struct seen seen)
         if ((seen.again & (flag_set)1 << i) && !check_repeated(arguments->command, flag))
             return false;
     }
+    if (arguments->positional_count == 0 &&
+        (arguments->command == COMMAND_LIST || arguments->command == COMMAND_SCAN))
+        return complain("usage: shoal %s %s; shoal buckets prints the buckets", command->name,
+                        command->arguments);
     if (arguments->positional_count < command->min ||
         (arguments->command == COMMAND_LOCK && !arguments->program))
         return complain("usage: shoal %s %s", command->name, command->arguments);
@@ -324,8 +368,10 @@ static bool check(struct arguments *arguments, struct seen seen)
 /* host:port,host:port: cuts a copy up in place. */
 static bool add_nodes(struct arguments *arguments, const char *text)
 {
-    char *rest = arguments->nodes_text = mem_string(text);
+    CLEANUP(mem_freep) char *copy = mem_string(text);
+    char *rest = copy;
 
+    arguments->nodes_from_variable = true;
     for (char *at; (at = strsep(&rest, ","));) {
         const struct bytes node = line_trim(bytes_of_string(at));
 
@@ -393,6 +439,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
     struct seen seen = {0};
 
     set_defaults(arguments);
+    complaints_about = COMMAND_NONE;
     arguments->positional = mem_alloc(((size_t)argc + OPTIONAL_MAX) * sizeof(const char *));
     for (int i = 1; i < argc; i++) {
         const bool flag = !flags_over && looks_like_flag(arguments, argv[i]);
@@ -426,6 +473,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
 void arguments_fini(struct arguments *arguments)
 {
     mem_free(arguments->positional);
-    mem_free(arguments->nodes_text);
+    for (unsigned i = 0; i < arguments->node_count; i++)
+        mem_free((void *)arguments->nodes[i]);
     buffer_fini(&arguments->context);
 }

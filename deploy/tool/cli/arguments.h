@@ -45,7 +45,7 @@ struct arguments {
 
     const char *nodes[SHOAL_NODES_MAX];
     unsigned node_count;
-    char *nodes_text; /* what SHOAL_NODES held, cut up; `nodes` looks into it */
+    bool nodes_from_variable; /* SHOAL_NODES has named them, and not --node */
     bool json, verbose, no_route, help, version;
     const char *region, *failover; /* NULL: not given */
     bool tls;

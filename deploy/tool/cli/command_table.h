@@ -283,7 +283,7 @@ COMMAND(REPLACE, tool_change, 0, "replace", "OLD NEW", 2, 2, "seconds wait plan 
     "replace node2 node5 --wait",
     "Switch OLD off, and start NEW as for add. Both may have the same name.\n" CHANGE_MORE)
 COMMAND(IDENTITY, tool_identity, 0, "identity", "NAME", 1, 1, "force",
-    "prints the file with which a new machine becomes a lost member",
+    "prints the file that lets a new machine take the place of a lost member",
     "identity node2 >identity",
     "Put the file into the empty data_dir of a new node with the member's name, zone\n"
     "and region. That node refills from its peers. Unlike replace, this also works\n"

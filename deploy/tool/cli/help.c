@@ -65,7 +65,7 @@ const struct flag help_flags[] = {
     {"version", FLAG_ON, ARGUMENT(version), 0, 0, 0, NULL, "the version of the tool (also -V)"},
 
     {"n", FLAG_NUMBER32, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
-     "the number of replicas that quorum and all refer to"},
+     "use only so many owners for the quorums; all owners still get a copy"},
     {"r", FLAG_QUORUM, OPTION(r), SHOAL_OPTION_R, 1, COPIES_MAX, "QUORUM",
      "how many nodes must answer a read"},
     {"w", FLAG_QUORUM, OPTION(w), SHOAL_OPTION_W, 1, COPIES_MAX, "QUORUM",
@@ -330,9 +330,10 @@ static void print_overview(void)
     print_flags(connection_flags, "");
     puts("\nGeneral flags:");
     print_flags(general_flags, "");
-    puts("\nSHOAL_NODES has the form [shoals://]HOST:PORT,HOST:PORT,...\n"
-         "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
-         "4 conflict (register). A command's help names any others that it has.");
+    puts(
+        "\nSHOAL_NODES has the form [shoals://]HOST:PORT,HOST:PORT,...; the default port is 7401.\n"
+        "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
+        "4 conflict (register). A command's help names any others that it has.");
 }
 
 void arguments_help(enum command command)

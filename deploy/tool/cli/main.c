@@ -229,7 +229,7 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
     if (strchr(tool->token, '.') && !strpbrk(tool->token, " \t"))
         return TOOL_OK;
     return tool_complain(
-        "%s holds no token, as 'shoald --make-token NAME' prints it on standard error", path);
+        "%s holds no token, as 'shoald --make-token NAME --token-file FILE' writes it", path);
 }
 
 /* The variables are for commands that route. The others ask the named nodes, in any region. */

@@ -150,6 +150,9 @@ static void print_result(const json_t *result)
         printf("took the changed token file; ");
     if (!applied)
         printf("has read its keys and tokens, but its version takes settings only at a start");
+    else if (json_array_size(applied) == 0 &&
+             json_array_size(json_object_get(result, "needs_restart")) > 0)
+        printf("has applied nothing yet");
     else if (json_array_size(applied) == 0)
         printf("no setting has changed");
     tool_print_settings("applied ", applied, "");

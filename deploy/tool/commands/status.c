@@ -130,7 +130,7 @@ static void print_flag(const char *flag, const char *value)
 /* With these, a pasted command reaches the same cluster as this one did. */
 static void print_connection_flags(const struct arguments *arguments)
 {
-    for (unsigned i = 0; !arguments->nodes_text && i < arguments->node_count; i++)
+    for (unsigned i = 0; !arguments->nodes_from_variable && i < arguments->node_count; i++)
         print_flag("--node", arguments->nodes[i]);
     print_flag("--token-file", arguments->token_file);
     if (!arguments->tls)

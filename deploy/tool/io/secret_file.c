@@ -2,6 +2,7 @@
 #include "deploy/tool/io/secret_file.h"
 
 #include "proto/base/secret_mode.h"
+#include "proto/base/words.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -52,6 +53,9 @@ int secret_file_load(const char *path, struct buffer *content,
     int r;
 
     (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0); /* a core dump would hold the secret */
+    if (fd < 0 && words_hold_secret(path))
+        return unusable(ret_error, "a secret was given in place of the name of its file: put it "
+                                   "into a file, and name that");
     if (fd < 0)
         return unusable(ret_error, "%.400s cannot be opened: %s", path, strerror(errno));
     if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&

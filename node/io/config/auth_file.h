@@ -15,6 +15,7 @@ MUST_CHECK int auth_file_read(const char *path, struct buffer *text,
 /* The arguments of `shoald --make-token`. */
 struct auth_file_order {
     const char *name;
+    const char *file;  /* for the token; NULL: standard error */
     const char *allow; /* NULL: "read" */
     unsigned bucket_count;
     const char *buckets[AUTH_PREFIXES_MAX];

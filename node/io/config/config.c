@@ -28,6 +28,10 @@ int config_invalid(char *errors, const char *format, ...)
     va_start(arguments, format);
     size = vsnprintf(errors + from, CONFIG_ERROR_SIZE - from, format, arguments);
     va_end(arguments);
+    if (from + (size_t)size < CONFIG_ERROR_SIZE) {
+        words_hide_secrets(errors + from);
+        size = (int)strlen(errors + from);
+    }
     odd = lookalike_find(errors + from); /* the reader would not see it in the message either */
     if (odd.at && from + (size_t)size < CONFIG_ERROR_SIZE) {
         size += snprintf(errors + from + size, CONFIG_ERROR_SIZE - from - (size_t)size,
@@ -192,7 +196,7 @@ static void describe(const struct setting *setting, char *text, size_t size)
     case SETTING_DURATION:
         value_duration_text(setting->min, min);
         if (setting->max == DURATION_NEVER) {
-            (void)snprintf(text, size, "a time from %s to 49 days, in ms, s, min or h, or never",
+            (void)snprintf(text, size, "a time from %s to 49 d, in ms, s, min, h or d, or never",
                            min);
             return;
         }

@@ -284,7 +284,7 @@ static const struct {
     {"trust_store", ACTION_RUN, false},  {"make_token", ACTION_MAKE_TOKEN, true},
     {"allow", ACTION_RUN, true},         {"bucket", ACTION_RUN, true},
     {"exact_bucket", ACTION_RUN, true},  {"requests_per_s", ACTION_RUN, true},
-    {"bytes_per_s", ACTION_RUN, true},
+    {"bytes_per_s", ACTION_RUN, true},   {"token_file", ACTION_RUN, true},
 };
 
 /* One flag and its value, wherever that is. */
@@ -401,6 +401,8 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
             read.trust_store = true;
         } else if (strcmp(flag.key, "allow") == 0) {
             read.token.allow = flag.value;
+        } else if (strcmp(flag.key, "token_file") == 0) {
+            read.token.file = flag.value;
         } else if (strcmp(flag.key, "requests_per_s") == 0) {
             read.token.per_s[AUTH_REQUESTS] = flag.value;
         } else if (strcmp(flag.key, "bytes_per_s") == 0) {
@@ -417,11 +419,11 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
     }
     if (ret_error[0])
         return CONFIG_E_INVALID;
-    if ((read.token.allow || read.token.bucket_count > 0 || read.token.per_s[AUTH_REQUESTS] ||
-         read.token.per_s[AUTH_BYTES]) &&
+    if ((read.token.allow || read.token.file || read.token.bucket_count > 0 ||
+         read.token.per_s[AUTH_REQUESTS] || read.token.per_s[AUTH_BYTES]) &&
         read.action != ACTION_MAKE_TOKEN)
-        return config_invalid(ret_error,
-                              "--allow, buckets and rates say what --make-token is to make");
+        return config_invalid(
+            ret_error, "--token-file, --allow, buckets and rates say what --make-token is to make");
     read.token.name = read.argument;
     *ret_arguments = read;
     return 0;

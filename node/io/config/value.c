@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { WORD_SIZE_MAX = 64, MISSPELT_MAX = 3 };
-
 struct unit {
     const char *name;
     uint64_t size;
@@ -18,7 +16,7 @@ struct unit {
 static const struct unit size_units[] = {
     {"B", 1}, {"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", UINT64_C(1) << 40}};
 static const struct unit duration_units[] = {
-    {"ms", 1}, {"s", 1000}, {"min", 60000}, {"h", 3600000}};
+    {"ms", 1}, {"s", 1000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000}};
 
 /* Takes digits off *text. */
 static bool take_number(const char **text, uint64_t *ret_number)
@@ -129,7 +127,8 @@ void value_size_text(uint64_t bytes, char ret_text[static VALUE_TEXT_SIZE])
 
 void value_duration_text(uint64_t ms, char ret_text[static VALUE_TEXT_SIZE])
 {
-    unit_text(ms, duration_units, ARRAY_SIZE(duration_units), ret_text);
+    /* Not in days: a node before 0.6 could not read the output of --print-config. */
+    unit_text(ms, duration_units, ARRAY_SIZE(duration_units) - 1, ret_text);
 }
 
 void value_percent_text(uint64_t per_million, char ret_text[static VALUE_TEXT_SIZE])
@@ -144,36 +143,4 @@ void value_percent_text(uint64_t per_million, char ret_text[static VALUE_TEXT_SI
     if (ret_text[size - 1] == '.')
         size--;
     memcpy(ret_text + size, " %", 3);
-}
-
-unsigned word_distance(const char *a, const char *b)
-{
-    unsigned row[WORD_SIZE_MAX + 1];
-    size_t columns = MIN(strlen(b), (size_t)WORD_SIZE_MAX);
-
-    for (unsigned j = 0; j <= columns; j++)
-        row[j] = j;
-    for (unsigned i = 1; a[i - 1] != '\0'; i++) {
-        unsigned diagonal = row[0];
-
-        row[0] = i;
-        for (unsigned j = 1; j <= columns; j++) {
-            unsigned replaced = diagonal + (a[i - 1] != b[j - 1]);
-
-            diagonal = row[j];
-            row[j] = MIN(replaced, MIN(row[j], row[j - 1]) + 1);
-        }
-    }
-    return row[columns];
-}
-
-bool word_is_closer(const char *text, const char *word, unsigned *distance)
-{
-    unsigned found = word_distance(text, word);
-    bool is_part = strstr(word, text) && strlen(text) * 2 >= strlen(word);
-
-    if (found >= *distance || (!is_part && (found > MISSPELT_MAX || found * 2 >= strlen(word))))
-        return false;
-    *distance = found;
-    return true;
 }

@@ -4,13 +4,14 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/base/words.h"
 
 enum { VALUE_TEXT_SIZE = 64 };
 
 /* Each is true for text that is one such value, and nothing else. */
 MUST_CHECK bool value_number(const char *text, uint64_t *ret_number);
 MUST_CHECK bool value_size(const char *text, uint64_t *ret_bytes);  /* B, KiB, MiB, GiB, TiB */
-MUST_CHECK bool value_duration(const char *text, uint64_t *ret_ms); /* ms, s, min, h */
+MUST_CHECK bool value_duration(const char *text, uint64_t *ret_ms); /* ms, s, min, h, d */
 MUST_CHECK bool value_percent(const char *text, uint64_t *ret_per_million); /* "0.5 %" */
 MUST_CHECK bool value_boolean(const char *text, bool *ret_boolean);         /* true, false */
 
@@ -18,9 +19,3 @@ MUST_CHECK bool value_boolean(const char *text, bool *ret_boolean);         /* t
 void value_size_text(uint64_t bytes, char ret_text[static VALUE_TEXT_SIZE]);
 void value_duration_text(uint64_t ms, char ret_text[static VALUE_TEXT_SIZE]);
 void value_percent_text(uint64_t per_million, char ret_text[static VALUE_TEXT_SIZE]);
-
-/* How many letters must change to make one word of the other. */
-unsigned word_distance(const char *a, const char *b);
-/* Whether `text` may be `word` misspelt or cut short, and is closer to it than *distance, which it
- * then sets. */
-bool word_is_closer(const char *text, const char *word, unsigned *distance);

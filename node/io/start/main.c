@@ -31,11 +31,14 @@ static bool errors_are_hidden;
 /* It reads the arguments by itself, so that it also works if they are refused. */
 static bool hides_errors(int count, char **values)
 {
+    bool makes_token = false;
+
     for (int i = 1; i < count; i++) {
-        if (strncmp(values[i], "--make-t", strlen("--make-t")) == 0)
-            return !isatty(STDERR_FILENO);
+        if (strncmp(values[i], "--token-file", strlen("--token-file")) == 0)
+            return false;
+        makes_token |= strncmp(values[i], "--make-t", strlen("--make-t")) == 0;
     }
-    return false;
+    return makes_token && !isatty(STDERR_FILENO);
 }
 
 static int fail(const char *error)
@@ -84,7 +87,24 @@ static int make_key(const char *path)
     return EXIT_SUCCESS;
 }
 
-/* The token goes to standard error, so that it does not end up in the file beside its line. */
+/* The line is printed only once the token is safe in its file, which is never overwritten. */
+static int save_token(const char *path, struct buffer *token, struct buffer *line)
+{
+    char error[NODE_ERROR_SIZE];
+    int r;
+
+    buffer_append(token, "\n", 1);
+    r = secret_file_create(AT_FDCWD, path, buffer_bytes(token));
+    explicit_bzero(token->data, token->size);
+    if (r >= 0)
+        return print_text(line);
+    (void)snprintf(error, sizeof(error), "--token-file %.300s: %s%s", path, strerror(-r),
+                   r == -EEXIST ? ": a token may be in use and is never overwritten" : "");
+    return fail(error);
+}
+
+/* Without a file of its own, the token goes to standard error, so that it does not end up in the
+ * file beside its line. */
 static int make_token(const struct auth_file_order *order)
 {
     CLEANUP(buffer_fini) struct buffer token = {0};
@@ -93,6 +113,8 @@ static int make_token(const struct auth_file_order *order)
 
     if (auth_file_make(order, &line, &token, error) != 0)
         return fail(error);
+    if (order->file)
+        return save_token(order->file, &token, &line);
     (void)fprintf(stderr, "# the token of %s, which is not shown again:\n%.*s\n", order->name,
                   (int)token.size, (const char *)token.data);
     explicit_bzero(token.data, token.size);

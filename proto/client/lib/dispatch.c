@@ -258,9 +258,14 @@ static void fail_hopeless(struct client_turn *turn)
             fail(turn, pending, -1, "unknown",
                  "the node broke off and none can be reached now; the last tried, %s, %s",
                  last->address, last->reason);
+        } else if (last->unauthorized || last->cause == REASON_TLS ||
+                   last->cause == REASON_CERTIFICATE) {
+            /* The node was reached, so the network is not the cause. */
+            fail(turn, pending, -1, last->unauthorized ? "unauthorized" : "unreachable", "%s %s",
+                 last->address, last->reason);
         } else {
-            fail(turn, pending, -1, last->unauthorized ? "unauthorized" : "unreachable",
-                 "no node can be reached; the last tried, %s, %s", last->address, last->reason);
+            fail(turn, pending, -1, "unreachable", "no node can be reached; the last tried, %s, %s",
+                 last->address, last->reason);
         }
     }
 }

@@ -2,6 +2,7 @@
 #include "proto/client/lib/endpoint.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/words.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,6 +44,9 @@ bool endpoint_address_valid(const char *address)
         if (*at <= ' ' || *at > '~')
             return false;
     }
+    /* A token must reach neither a name server nor a message. */
+    if (strchr(address, '@') || words_hold_secret(address))
+        return false;
     if (!colon || colon == address || strlen(address) >= SHOAL_NODE_SIZE)
         return false;
     if (colon[1] < '0' || colon[1] > '9')

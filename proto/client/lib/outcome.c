@@ -8,7 +8,8 @@ const char *shoal_outcome_text(int outcome)
 {
     static const char *const texts[] = {
         [0] = "done",
-        [SHOAL_E_NODES] = "a node is written HOST:PORT or [IPv6]:PORT, and there are 1 to 64",
+        [SHOAL_E_NODES] =
+            "a node is written HOST:PORT or [IPv6]:PORT, without a token, and there are 1 to 64",
         [SHOAL_E_FULL] = "too many requests (32,768), or too large ones (64 MiB together), are "
                          "under way or not taken yet",
         [SHOAL_E_SIZE] = "a bucket has 1 to 255 bytes, a key 1 to 1024, a value at most 8 MiB",

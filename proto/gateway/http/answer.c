@@ -257,7 +257,7 @@ void http_fail(struct http_request *request, const struct shoal_reply *reply)
     json_t *failure = http_json_failure(request, reply);
     const unsigned status = status_of(request, reply);
 
-    /* For a wrong token, libshoal would say that no node can be reached. */
+    /* libshoal's message about a token names a node, and does not say how HTTP sends one. */
     if (status == 401 && !*shoal_reason_of(reply))
         json_object_set_new(failure, "message", json_string(HTTP_TOKEN_ADVICE));
     if (status == 401)

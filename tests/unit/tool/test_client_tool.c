@@ -67,6 +67,12 @@ static void test_nodes_come_from_flags_then_the_variable_then_the_default(void *
     arguments_fini(&neither);
     assert_true(PARSE(&neither, "", "status")); /* empty means unset */
     assert_string_equal(neither.nodes[0], "127.0.0.1:7401");
+    arguments_fini(&neither);
+    assert_true(PARSE(&neither, "shoal://db1,[::1]", "status"));
+    assert_string_equal(neither.nodes[0], "db1:7401");
+    assert_string_equal(neither.nodes[1], "[::1]:7401");
+    REFUSES("status", "--node", "a,b");
+    REFUSES("status", "--node", "::1");
 }
 
 static void test_commands_name_only_flags_that_exist(void **state)

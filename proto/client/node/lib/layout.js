@@ -1,8 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which nodes own a key, and their addresses (deploy/manual/reference/client-protocol.md, "Routing").
 
+/**
+ * Whether a token or a cluster key was pasted into it. After a slash, such digits name a directory.
+ * @param {string} text
+ */
+export function holdsSecret(text) {
+  return /(?<![/\da-f])[\da-f]{40}/i.test(text);
+}
+
 /** @param {string} address */
 export function splitAddress(address) {
+  // A token must reach neither a name server nor a message.
+  if (holdsSecret(address)) throw new TypeError('the address of a node must not hold a token');
   const match = /^(?:\[([\w:.%-]+)\]|([\w.-]+)):(\d{1,5})$/.exec(address);
   const port = Number(match?.[3]);
   if (!match || port < 1 || port > 65535) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a client's settings from its arguments, a URL or the environment.
 import { closeSync, openSync, readSync } from 'node:fs';
-import { splitAddress } from './layout.js';
+import { holdsSecret, splitAddress } from './layout.js';
 
 const PORT = 7401;
 const REGIONS_MAX = 5;
@@ -101,6 +101,9 @@ export function defaultToken() {
     if (/^[!-~]{1,63}\.[!-~]+$/.test(token)) return token;
     throw new Error("it holds no token, as 'shoald --make-token NAME' prints it");
   } catch (error) {
+    if (holdsSecret(path)) {
+      throw new TypeError('SHOAL_TOKEN_FILE must name a file that holds the token, not the token itself');
+    }
     throw new TypeError(`SHOAL_TOKEN_FILE: ${path}: ${/** @type {Error} */ (error).message}`);
   }
 }

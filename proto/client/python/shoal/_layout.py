@@ -10,7 +10,14 @@ _RECENT_KEYS_MAX = 4096
 _ADDRESS = re.compile(r'(?:\[([\w:.%-]+)\]|([\w.-]+)):(\d{1,5})', re.ASCII)
 
 
+def holds_secret(text: str) -> bool:
+    """Whether a token or a cluster key was pasted into it. After a slash, such digits name a directory."""
+    return bool(re.search('(?<![/0-9a-f])[0-9a-f]{40}', text, re.IGNORECASE))
+
+
 def split_address(address: str) -> tuple[str, int]:
+    if holds_secret(address):  # it must reach neither a name server nor a message
+        raise ValueError('the address of a node must not hold a token')
     match = _ADDRESS.fullmatch(address)
     if not match or not 0 < int(match[3]) < 65536:
         raise ValueError(f'a node is written HOST:PORT or [IPv6]:PORT, not {address!r}')

@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote
 
 from ._cluster import Regions, log
-from ._layout import split_address
+from ._layout import holds_secret, split_address
 
 File = str | os.PathLike[str]
 
@@ -111,6 +111,8 @@ def default_token(required: bool) -> str | None:
         return _read_token(path) if path else None
     except (OSError, ValueError) as error:
         message = f'SHOAL_TOKEN_FILE: {path}: {getattr(error, "strerror", error)}'
+        if holds_secret(path or ''):
+            message = 'SHOAL_TOKEN_FILE must name a file that holds the token, not the token itself'
         if required:
             raise ValueError(message) from None
         log.warning('%s', message)

@@ -512,6 +512,8 @@ static void test_values_have_one_reading(void **state)
     assert_false(value_percent("100.1 %", &value));
     assert_false(value_percent("10", &value));
     assert_false(value_percent("1. %", &value));
+    assert_true(value_duration("3d", &value));
+    assert_int_equal(value, 3 * 86400000);
     assert_true(value_duration("2 min", &value));
     assert_int_equal(value, 120000);
     assert_false(value_duration("2", &value));

@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Messages about a user's mistake name its cause, and never repeat a secret."""
+import re
+import subprocess
+import sys
+
+import pytest
+
+from harness.client_rules import CLIENTS
+from harness.cluster import SLOW_S, environment, free_port, shoal, shoald, wait_whole
+
+pytestmark = pytest.mark.quick
+
+SECRET = '5a' * 32
+TOKEN = f'app.{SECRET}'
+MISPLACED = [{'SHOAL_NODES': f'shoal://{TOKEN}@127.0.0.1:1'}, {'SHOAL_NODES': f'shoals://{TOKEN}'},
+             {'SHOAL_NODES': f'127.0.0.1:1,{TOKEN}:1'},
+             {'SHOAL_NODES': '127.0.0.1:1', 'SHOAL_TOKEN_FILE': TOKEN}]
+
+
+def refuses_silently(done):
+    return done.returncode != 0 and done.stderr and SECRET[:16] not in done.stdout + done.stderr
+
+
+def test_the_tool_and_the_gateway_do_not_repeat_a_misplaced_token():
+    for variables in MISPLACED:
+        done = shoal('get', 'b', 'k', variables=variables)
+        assert refuses_silently(done) and 'into a file' in done.stderr, done
+    assert refuses_silently(shoal('gateway', '--http', f'127.0.0.1:{free_port()}', variables=MISPLACED[0]))
+    for word in f'--token={TOKEN}', f'--node={TOKEN}@127.0.0.1:1', f'--token-file={TOKEN}', TOKEN:
+        assert refuses_silently(shoal('status', '--node=127.0.0.1:1', word)), word
+
+
+def test_the_libraries_do_not_repeat_a_misplaced_token():
+    script = f'import {{ Client }} from "{(CLIENTS / "node/lib/client.js").as_uri()}"; new Client();'
+    for program in [sys.executable, '-Bc', 'import shoal; shoal.Client()'], \
+            ['node', '--input-type=module', '-e', script]:
+        for variables in MISPLACED:
+            done = subprocess.run(program, cwd=CLIENTS / 'python', env={**environment(), **variables},
+                                  capture_output=True, text=True, timeout=SLOW_S)
+            assert refuses_silently(done) and 'SHOAL_' in done.stderr, done
+
+
+def test_a_node_does_not_repeat_a_secret_that_is_given_in_place_of_its_file(cluster):
+    start = '--data-dir', cluster.directory / 'data', '--print-config'
+    for flags in (('--cluster-key-file', SECRET), ('--insecure', '--client-auth-file', TOKEN), (TOKEN,)):
+        done = shoald(*start, *flags)
+        assert done.returncode != 0 and '[hidden]' in done.stderr and SECRET[:16] not in done.stderr, done
+    docker = f'/nowhere/volumes/{SECRET}/cluster.key'
+    assert docker in shoald(*start, '--cluster-key-file', docker).stderr
+
+
+def test_a_token_is_made_into_its_file_and_its_absence_is_named(cluster):
+    clients, token = cluster.directory / 'clients', cluster.directory / 'token'
+    made = shoald('--make-token', 'app', '--token-file', token)
+    kept = token.read_text()
+    assert made.returncode == 0 and not made.stderr and token.stat().st_mode & 0o077 == 0, made
+    again = shoald('--make-token', 'app', '--token-file', token)
+    assert again.returncode != 0 and not again.stdout and token.read_text() == kept, again
+    clients.touch(0o600)
+    clients.write_text(made.stdout)
+    node = cluster.add('a', client_auth_file=clients).start()
+    node.token = kept.strip()
+    wait_whole([node])
+    assert shoal('get', 'b', 'k', '--node', node.address, '--token-file', token).returncode == 1
+    said = shoal('get', 'b', 'k', '--node', node.address).stderr
+    assert 'asks for a token' in said and '--token-file' in said, said
+    assert not re.search('reached|hello', said), said
+    assert 'feature-on' not in node.log()
+
+
+def test_a_mistake_of_usage_points_to_what_was_meant():
+    for words, said in (('stauts', "there is 'status'; see shoal --help"), ('ls', "there is 'list'"),
+                        ('list', 'shoal buckets'), ('get b', 'see shoal get --help')):
+        done = shoal(*words.split())
+        assert done.returncode == 2 and said in done.stderr, done
+
+
+def test_the_help_of_shoald_fits_and_names_the_kind_of_each_value():
+    text = shoald('--help').stdout
+    assert max(map(len, text.splitlines())) <= 100 and 'VALUE' not in text
+    for flag in '--data-dir DIR', '--memory-max SIZE', '--give-up-after TIME', '--cluster-key-file FILE':
+        assert flag in text
