@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/segments.h"
 
+#include "node/store/log/log.h"
 #include "proto/base/memory.h"
 
 #include <dirent.h>
@@ -93,17 +94,39 @@ int segments_list(int directory, struct store_segment **ret_segments, unsigned *
     return 0;
 }
 
+/* Up to which segment the log was synced when this one was begun. 0: that is not known. */
+static uint64_t synced_before(int fd, uint64_t id)
+{
+    uint8_t header[LOG_CHUNK_SIZE];
+
+    if (pread(fd, header, sizeof(header), 0) != sizeof(header))
+        return 0;
+    return log_chunk_synced_segment(id, header);
+}
+
+/* After a failed write-back, Linux keeps the pages in its cache and calls them clean, so a later
+ * sync succeeds without writing them. Dropping them makes recovery read what is really on the disk.
+ * Segments that the log itself shows to be synced stay cached. So do checkpoints: their root is
+ * written after all the rest is synced. */
 int segments_sync(int directory, const struct store_segment *segments, unsigned count,
                   char ret_name[static SEGMENT_NAME_SIZE])
 {
-    for (unsigned i = 0; i < count; i++) {
+    uint64_t synced_below = 0;
+
+    for (unsigned i = count; i-- > 0;) {
+        const uint64_t id = segments[i].id;
+        const bool is_log = id < STORE_CHECKPOINT;
         int fd, r;
 
-        segment_name(segments[i].id, ret_name);
+        segment_name(id, ret_name);
         fd = openat(directory, ret_name, O_RDONLY | O_CLOEXEC);
         if (fd < 0)
             return -errno;
         r = fdatasync(fd) < 0 ? -errno : 0;
+        if (is_log && synced_below == 0)
+            synced_below = synced_before(fd, id);
+        if (r == 0 && (is_log ? id >= synced_below : id >= STORE_DICTIONARY))
+            r = -posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
         (void)close(fd);
         if (r < 0)
             return r;

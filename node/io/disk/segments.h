@@ -54,8 +54,8 @@ void segments_init(struct segments *segments, int directory, uint64_t size);
 MUST_CHECK int segments_list(int directory, struct store_segment **ret_segments,
                              unsigned *ret_count);
 
-/* Makes sure that what a process before this one wrote, and the names, are on the disk. -errno:
- * ret_name is the file that cannot be opened or synced; empty: it is the directory. */
+/* Makes sure that what a process before this one wrote, and the names, are on the disk, and that
+ * reads show nothing else. The files must be ordered by id. -errno: ret_name is the file that cannot be opened or synced; empty: it is the directory. */
 MUST_CHECK int segments_sync(int directory, const struct store_segment *segments, unsigned count,
                              char ret_name[static SEGMENT_NAME_SIZE]);
 

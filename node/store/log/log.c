@@ -140,6 +140,16 @@ bool log_chunk_is_stale(struct log_place place, struct bytes bytes)
     return log_decode_chunk(place, bytes, &chunk) == 0;
 }
 
+uint64_t log_chunk_synced_segment(uint64_t segment, const uint8_t header[static LOG_CHUNK_SIZE])
+{
+    const uint64_t synced = load_integer(header + CHUNK_SYNCED_SEGMENT, 8);
+
+    if (memcmp(header + CHUNK_MAGIC, magic, sizeof(magic)) != 0 ||
+        bytes_load32(header + CHUNK_GENERATION) != (uint32_t)segment || synced > segment)
+        return 0;
+    return synced;
+}
+
 static void checksum_header(uint8_t *bytes, struct log_place place, size_t header_size)
 {
     struct bytes covered = bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);

@@ -49,10 +49,15 @@ int fdatasync(int fildes)
 }
 
 static atomic_uint reads_ahead;
+static void (*on_cache_drop)(int fd);
 
 int posix_fadvise(int fd, off_t offset, off_t len, int advise)
 {
-    (void)fd;
+    if (advise == POSIX_FADV_DONTNEED && on_cache_drop) {
+        assert_true(offset == 0 && len == 0);
+        on_cache_drop(fd);
+        return 0;
+    }
     assert(offset <= INT64_MAX - len && advise == POSIX_FADV_WILLNEED); /* on any thread */
     reads_ahead += offset > 0;
     return 0;

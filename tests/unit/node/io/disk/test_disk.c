@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/log/log.h"
 #include "tests/unit/node/io/disk/disk_rig.h"
 
 static void test_a_write_is_told_and_can_be_read(void **state)
@@ -370,6 +371,54 @@ static void test_only_segments_are_listed_by_id(void **state)
     mem_free(segments);
 }
 
+static unsigned dropped_files; /* a bit for each file, which is known by its size */
+
+static void note_drop(int fd)
+{
+    dropped_files |= 1U << (lseek(fd, 0, SEEK_END) - LOG_CHUNK_SIZE);
+}
+
+/* Syncs files that begin with a chunk. Returns those whose cached pages were dropped. */
+static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_segments[static 4])
+{
+    const struct store_segment files[] = {{.id = 1}, {.id = 2}, {.id = 3}, {.id = 4},
+                                          {.id = STORE_CHECKPOINT}, {.id = STORE_DICTIONARY}};
+    char name[SEGMENT_NAME_SIZE];
+
+    for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
+        uint8_t bytes[LOG_CHUNK_SIZE + ARRAY_SIZE(files)] = {0};
+        int fd;
+
+        log_encode_chunk(bytes, (struct log_place){.segment = files[i].id},
+                         &(struct log_chunk){.synced_segment = i < 4 ? synced_segments[i] : 0});
+        segment_name(files[i].id, name);
+        fd = openat(fixture->directory, name, O_WRONLY | O_CREAT, 0600);
+        assert_int_equal(write(fd, bytes, LOG_CHUNK_SIZE + i), LOG_CHUNK_SIZE + i);
+        (void)close(fd);
+    }
+    dropped_files = 0;
+    on_cache_drop = note_drop;
+    assert_int_equal(segments_sync(fixture->directory, files, ARRAY_SIZE(files), name), 0);
+    for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
+        segment_name(files[i].id, name);
+        assert_int_equal(unlinkat(fixture->directory, name, 0), 0);
+    }
+    return dropped_files;
+}
+
+static void test_a_start_drops_cached_pages_that_are_not_known_to_be_synced(void **state)
+{
+    enum { DICTIONARY = 1 << 5 };
+
+    assert_int_equal(dropped_by_start(*state, (uint64_t[]){0, 1, 2, 3}), DICTIONARY | 0xc);
+    /* Segments 3 and 4 repeat writes whose sync has failed in segment 2. */
+    assert_int_equal(dropped_by_start(*state, (uint64_t[]){0, 1, 2, 2}), DICTIONARY | 0xe);
+    /* The first segment of a run does not know how far the log is synced. */
+    assert_int_equal(dropped_by_start(*state, (uint64_t[]){0, 1, 2, 0}), DICTIONARY | 0xe);
+    /* A damaged header proves nothing. */
+    assert_int_equal(dropped_by_start(*state, (uint64_t[]){0, 0, 0, 9}), DICTIONARY | 0xf);
+}
+
 /* As if a write had just been slow. */
 static void use_write_helper(struct fixture *fixture)
 {
@@ -441,6 +490,7 @@ int main(void)
         TEST(test_a_segment_may_be_unlinked_before_it_is_read),
         TEST(test_only_who_reads_on_is_read_ahead_for),
         TEST(test_only_segments_are_listed_by_id),
+        TEST(test_a_start_drops_cached_pages_that_are_not_known_to_be_synced),
         TEST(test_writes_that_wait_for_the_helper_are_joined),
         TEST(test_writes_that_were_dropped_after_a_failed_sync_are_not_reported),
 #undef TEST
