@@ -91,8 +91,10 @@ static void follow_store(struct replica *replica)
         effects_log(
             replica->env->effects, LOG_ERROR,
             "disk-failed data_dir=\"%s\" hint=\"this node takes no writes, keeps trying the "
-            "disk, and restarts by itself when that works; if the disk is broken, copy "
-            "what is readable to a new one\"",
+            "disk, and restarts by itself when that works. If the errors go on although the device "
+            "works again, the file system has turned read-only or shut down: stop the node, "
+            "unmount the file system and mount it again. If the device is broken, copy what is "
+            "readable to a new one\"",
             disk_watch_name(replica).text);
         disk_watch_judge(replica);
     }

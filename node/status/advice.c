@@ -297,7 +297,9 @@ static void advise_on_disk(struct adviser *adviser, unsigned index)
     }
     advise(adviser, (struct subject){"disk", member->name, true}, "",
            "the disk of %s reports errors or hangs, so that node takes no writes. It goes on by "
-           "itself when the disk works again; otherwise see manual/operate/disks.md",
+           "itself when the errors end. If they outlast the fault of the device, the file system "
+           "has turned read-only: stop the node, and mount the file system again. See "
+           "manual/operate/disks.md",
            member->name);
 }
 

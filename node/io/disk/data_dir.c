@@ -69,7 +69,9 @@ static const char *open_advice(int error, bool create)
     case ENOTDIR:
         return ": there is a file in its place";
     case EROFS:
-        return ": it must be where shoald can write";
+        return ": it must be where shoald can write; " DATA_DIR_REMOUNT;
+    case EIO:
+        return ": check the disk; " DATA_DIR_REMOUNT;
     default:
         return "";
     }

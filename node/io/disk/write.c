@@ -95,6 +95,8 @@ static void report_failure(struct disk *disk, const struct write *write)
 
     if (lacks_space(r))
         hint = " hint=\"make room on this disk: writes then go on\"";
+    else if (r == -EROFS)
+        hint = " hint=\"" DATA_DIR_REMOUNT "\"";
     else if (r == -EFBIG)
         hint = " hint=\"raise the file size limit (ulimit -f, LimitFSIZE)\"";
     if (!disk->write_failed || !lacks_space(r)) /* not for each new attempt */
