@@ -5,12 +5,16 @@
 #include "proto/base/hash.h"
 
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum {
     NS_PER_US = 1000,
     US_PER_S = 1000000,
-    SAME_CHANGE_US = 20000, /* one system call may set a file's two times a few ticks apart */
+    MARK_PERIOD_S = 1000000, /* a mark in the seconds sets the time back by up to 12 days */
+    SAME_CHANGE_US = 20000,  /* one system call may set a file's two times a few ticks apart */
 };
 
 static bool examine(int directory, const char *name, struct statx *ret_status)
@@ -33,23 +37,52 @@ static uint32_t mark_ns(const struct statx *status)
     return (uint32_t)(1 + digest64(bytes_of(inode, sizeof(inode))) % (US_PER_S - 1)) * NS_PER_US;
 }
 
+/* Where times have whole seconds, as in ext4 with small inodes, there is no time of birth either.
+ * The inode's generation number then tells two uses of one inode number apart. */
+static int64_t mark_s(int fd, const struct statx *status)
+{
+    uint64_t inode[] = {status->stx_ino, 0};
+
+    (void)ioctl(fd, FS_IOC_GETVERSION, &inode[1]);
+    return (int64_t)(digest64(bytes_of(inode, sizeof(inode))) % MARK_PERIOD_S);
+}
+
+static bool has_mark(int fd)
+{
+    struct statx status;
+
+    if (!examine(fd, "", &status))
+        return false;
+    if (status.stx_mtime.tv_nsec != 0)
+        return status.stx_mtime.tv_nsec == mark_ns(&status);
+    return status.stx_mtime.tv_sec % MARK_PERIOD_S == mark_s(fd, &status);
+}
+
 /* The time is set back, because tar and make complain about times in the future. */
 void originals_mark(int fd)
 {
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}};
     struct statx status;
+    int64_t past_s;
 
     if (!examine(fd, "", &status))
         return;
-    times[1] = (struct timespec){status.stx_mtime.tv_sec - 1, mark_ns(&status)};
+    past_s = status.stx_mtime.tv_sec - 1;
+    times[1] = (struct timespec){past_s, mark_ns(&status)};
+    if (futimens(fd, times) < 0 || has_mark(fd))
+        return;
+    times[1] = (struct timespec){.tv_sec = past_s - (past_s - mark_s(fd, &status)) % MARK_PERIOD_S};
     (void)futimens(fd, times);
 }
 
 bool originals_state_copied(int directory)
 {
-    struct statx status;
+    const int fd = openat(directory, "state", O_RDONLY | O_CLOEXEC);
+    const bool copied = fd < 0 || !has_mark(fd);
 
-    return !examine(directory, "state", &status) || status.stx_mtime.tv_nsec != mark_ns(&status);
+    if (fd >= 0)
+        (void)close(fd);
+    return copied;
 }
 
 /* A write sets the time of change and the time of modification alike. */

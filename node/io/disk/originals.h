@@ -7,7 +7,8 @@
 #include "node/store/store.h"
 
 /* Call it after the last write to a new file. Its time of modification then holds a hash of its
- * inode number and time of birth, which no copy shares. If that fails, it counts as a copy. */
+ * inode number and time of birth, which no copy shares. The hash lies in the microseconds, or in
+ * the seconds if the file system keeps no more. If that fails, it counts as a copy. */
 void originals_mark(int fd);
 
 /* Whether `state` in this store directory lacks its mark. */
