@@ -134,6 +134,7 @@ function check_system_include(path,    library, homes) {
         return
     }
     if (path ~ /^(sys.mman|malloc)[.]h$/ && FILENAME == "proto/base/memory.c") return # where pages come from
+    if (path == "sys/auxv.h" && FILENAME == "node/store/log/crc32c.c") return # which instructions the processor has
     if (path !~ pure && layer !~ /\/io$/ && FILENAME !~ /^proto\/io\//) breach(path " outside the folders called io")
 }
 FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^deploy\/local\/|^tests\/(cluster|bench)\// }

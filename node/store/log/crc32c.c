@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/log/crc32c.h"
 
+#ifdef __aarch64__
+#include <sys/auxv.h>
+#endif
+
 enum { TABLES = 8 };
 
 static uint32_t tables[TABLES][256];
@@ -40,9 +44,48 @@ uint32_t crc32c_table(uint32_t crc, struct bytes bytes)
     return ~crc;
 }
 
-#ifdef __x86_64__
-/* The instruction takes three cycles, but a new one can begin in each. So long input is taken in
- * blocks of four stripes, whose checksums are computed side by side and then combined. */
+#if defined(__x86_64__)
+#define INSTRUCTION       __attribute__((target("sse4.2")))
+#define add64             __builtin_ia32_crc32di
+#define add32             __builtin_ia32_crc32si
+#define add8              __builtin_ia32_crc32qi
+#define has_instruction() __builtin_cpu_supports("sse4.2")
+#elif defined(__aarch64__)
+/* The instruction is optional before ARMv8.1. This is assembly because the intrinsics need a target
+ * attribute that GCC and Clang spell differently. */
+#define INSTRUCTION
+
+static uint64_t add64(uint64_t crc, uint64_t value)
+{
+    __asm__ volatile(".arch_extension crc\ncrc32cx %w0, %w0, %x1" : "+r"(crc) : "r"(value));
+    return crc;
+}
+
+static uint32_t add32(uint32_t crc, uint32_t value)
+{
+    __asm__ volatile(".arch_extension crc\ncrc32cw %w0, %w0, %w1" : "+r"(crc) : "r"(value));
+    return crc;
+}
+
+static uint32_t add8(uint32_t crc, uint32_t value)
+{
+    __asm__ volatile(".arch_extension crc\ncrc32cb %w0, %w0, %w1" : "+r"(crc) : "r"(value));
+    return crc;
+}
+
+static bool has_crc32;
+
+__attribute__((constructor(101))) static void detect_instruction(void)
+{
+    has_crc32 = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+}
+
+#define has_instruction() has_crc32
+#endif
+
+#ifdef INSTRUCTION
+/* The instruction takes up to three cycles, but a new one can begin in each. So long input is taken
+ * in blocks of four stripes, whose checksums are computed side by side and then combined. */
 enum { STRIPE = 1000, BLOCK = 4 * STRIPE };
 
 static uint32_t stripe_tables[4][256]; /* what STRIPE zero bytes make of each byte of a checksum */
@@ -65,21 +108,20 @@ static uint64_t skip_stripe(uint64_t crc)
            stripe_tables[2][crc >> 16 & 0xff] ^ stripe_tables[3][crc >> 24];
 }
 
-__attribute__((target("sse4.2"))) static uint64_t add_block(uint64_t a, const uint8_t *data)
+INSTRUCTION static uint64_t add_block(uint64_t a, const uint8_t *data)
 {
     uint64_t b = 0, c = 0, d = 0;
 
     for (size_t at = 0; at < STRIPE; at += 8) {
-        a = __builtin_ia32_crc32di(a, bytes_load64(data + at));
-        b = __builtin_ia32_crc32di(b, bytes_load64(data + at + STRIPE));
-        c = __builtin_ia32_crc32di(c, bytes_load64(data + at + STRIPE + STRIPE));
-        d = __builtin_ia32_crc32di(d, bytes_load64(data + at + BLOCK - STRIPE));
+        a = add64(a, bytes_load64(data + at));
+        b = add64(b, bytes_load64(data + at + STRIPE));
+        c = add64(c, bytes_load64(data + at + STRIPE + STRIPE));
+        d = add64(d, bytes_load64(data + at + BLOCK - STRIPE));
     }
     return skip_stripe(skip_stripe(skip_stripe(a) ^ b) ^ c) ^ d;
 }
 
-__attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t crc,
-                                                                     struct bytes bytes)
+INSTRUCTION static uint32_t crc32c_instruction(uint32_t crc, struct bytes bytes)
 {
     const uint8_t *data = bytes.data;
     size_t size = bytes.size;
@@ -88,21 +130,21 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t cr
     for (; size >= BLOCK; size -= BLOCK, data += BLOCK)
         wide = add_block(wide, data);
     for (; size >= 8; size -= 8, data += 8)
-        wide = __builtin_ia32_crc32di(wide, bytes_load64(data));
+        wide = add64(wide, bytes_load64(data));
     crc = (uint32_t)wide;
     if (size >= 4) {
-        crc = __builtin_ia32_crc32si(crc, bytes_load32(data));
+        crc = add32(crc, bytes_load32(data));
         size -= 4;
         data += 4;
     }
     for (; size > 0; size--, data++)
-        crc = __builtin_ia32_crc32qi(crc, *data);
+        crc = add8(crc, *data);
     return ~crc;
 }
 
 uint32_t crc32c(uint32_t crc, struct bytes bytes)
 {
-    if (__builtin_cpu_supports("sse4.2"))
+    if (has_instruction())
         return crc32c_instruction(crc, bytes);
     return crc32c_table(crc, bytes);
 }
