@@ -132,7 +132,7 @@ enum event_kind {
     EVENT_DISK_READ,    /* from = tag, bytes, error (0 or errno; short = end of file), took_us */
     EVENT_SEEDS,        /* bytes = array of struct address: what the seeds resolve to now;
                            error = how many names have no address */
-    EVENT_DISK_SPACE,   /* free_bytes, total_bytes of the store's file system */
+    EVENT_DISK_SPACE,   /* free_bytes; total_bytes: those and the node's own files */
     EVENT_KEYS,         /* bytes = the cluster's keys now, the primary first: they changed */
     EVENT_TOKENS,   /* bytes = content of client_auth_file now; with error: why it is unusable */
     EVENT_RELOADED, /* from, write = `to` and `offset` of RELOAD; bytes = why a file cannot be

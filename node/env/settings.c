@@ -119,6 +119,8 @@ static const struct setting table[] = {
      "the most bytes a second that repair fetches from other regions; 0 means no limit"},
     {"segment_bytes", START, SETTING_SIZE, AT(store.segment_bytes), MIB, 1 << 30,
      {.number = SEGMENT_SIZE_DEFAULT}, "=Storage\nthe size of one file of the log"},
+    {"disk_free_min", LIVE, SETTING_SIZE, AT(store.disk_free_min), 0, TIB, {0},
+     "refuse puts when less disk space is free; 0 means a ninth of the size of the store"},
     {"unsynced_bytes_max", LIVE, SETTING_SIZE, AT(store.unsynced_bytes_max), MIB, TIB,
      {.number = STORE_UNSYNCED_BYTES_DEFAULT},
      "the most data that may be written but not yet synced to disk"},

@@ -70,8 +70,9 @@ enum request_next request_fail_for_room(struct requests *requests, struct reques
                             percent(store.dead_bytes, store_own_bytes(own)),
                             purge_waits_for(requests).text);
     }
-    return request_fail(requests, request, error, details,
-                        "the disks of the nodes that may coordinate this write are nearly full "
-                        "(less than 10 %% is free, or less than their reserve); make room (deletes "
-                        "still work)");
+    return request_fail(
+        requests, request, error, details,
+        "the disks of the nodes that may coordinate this write are nearly full "
+        "(less is free than disk_free_min, or than their reserve); make room (deletes "
+        "still work)");
 }

@@ -41,6 +41,7 @@ void store_set_limits(struct store *store, const struct store_options *options)
     assert(options->unsynced_bytes_max > 0 && options->hint_bytes_max > 0);
     store->options.unsynced_bytes_max = options->unsynced_bytes_max;
     store->options.hint_bytes_max = options->hint_bytes_max;
+    store->options.disk_free_min = options->disk_free_min;
     store->options.compression = options->compression;
     store->compaction.look = true;
 }

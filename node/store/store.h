@@ -104,6 +104,7 @@ struct store_options {
     uint64_t segment_bytes;      /* 0: SEGMENT_SIZE_DEFAULT */
     uint64_t unsynced_bytes_max; /* 0: the default */
     uint64_t hint_bytes_max;     /* past it a fallback refuses new hints; 0: the default */
+    uint64_t disk_free_min;      /* SPACE_LIMIT_CLIENT; 0: a tenth of the node's part of the disk */
     struct store_memory_limits memory;
     uint64_t checkpoint_bytes; /* of log that a checkpoint may be behind; 0: see checkpoint.h */
     unsigned partitions;
@@ -312,10 +313,11 @@ bool store_hints_targets(const struct store *store, struct store_record *record)
  * (STORE_E_FULL) only in RESERVE, and there neither erasures nor what is essential. */
 enum store_space_limit {
     SPACE_LIMIT_NONE,
-    SPACE_LIMIT_CLIENT,  /* below 10 %: no puts of clients */
-    SPACE_LIMIT_REPLICA, /* below 5 %: no repair of missing keys */
+    SPACE_LIMIT_CLIENT,  /* below `disk_free_min`: no puts of clients */
+    SPACE_LIMIT_REPLICA, /* below half of that: no repair of missing keys */
     SPACE_LIMIT_RESERVE, /* below the reserve: only writes that make room */
 };
+/* `total_bytes` is the node's part of the disk: its own files and the free space. */
 void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes);
 /* Unused bytes in files that the driver has allocated for this log: nobody else can take them. */
 void store_set_allocated(struct store *store, uint64_t bytes);
@@ -355,8 +357,8 @@ uint64_t store_hint_memory(const struct store *store); /* the hints' part of tha
 uint64_t store_keys_until_growth(const struct store *store);
 /* Call it between steps: it may free the record that store_read showed last. */
 void store_limit_memory(struct store *store, struct store_memory_limits limits);
-/* Takes only `unsynced_bytes_max`, `hint_bytes_max` and `compression`. What exceeds the limits
- * already stays. */
+/* Takes only `unsynced_bytes_max`, `hint_bytes_max`, `disk_free_min` and `compression`. What
+ * exceeds the limits already stays. */
 void store_set_limits(struct store *store, const struct store_options *options);
 /* True: so much is unsynced that further writes should wait for the sync, which is under way. */
 bool store_is_crowded(const struct store *store);

@@ -9,8 +9,11 @@
 #include "node/node.h"
 #include "proto/crypto/identity.h"
 
-/* After an error of its device, ext4 and btrfs turn read-only, and XFS answers every call with EIO. */
-#define DATA_DIR_REMOUNT "after an error of its device, a file system takes no writes until it is unmounted and mounted again"
+/* After an error of its device, ext4 and btrfs turn read-only, and XFS answers every call with EIO.
+ */
+#define DATA_DIR_REMOUNT                                                                           \
+    "after an error of its device, a file system takes no writes until it is unmounted and "       \
+    "mounted again"
 
 struct data_dir {
     const char *path; /* the caller's */

@@ -130,15 +130,13 @@ void disk_unlink(struct disk *disk, const struct effect *effect)
 {
     struct unlink_job *unlinking = mem_alloc(sizeof(*unlinking));
     struct segment *held = hold_for_closer(disk, effect->file);
-    bool again = segments_forget(&disk->segments, effect->file) &&
-                 effect->file < STORE_CHECKPOINT && disk_wants_spare(disk);
+    const bool sound = segments_forget(&disk->segments, effect->file);
 
-    *unlinking =
-        (struct unlink_job){.job = {.run = run_unlink, .done = done_unlink},
-                            .disk = disk,
-                            .id = effect->file,
-                            .held = held,
-                            .slot = again ? segment_pool_reserve(&disk->segments.spares) : -1};
+    *unlinking = (struct unlink_job){.job = {.run = run_unlink, .done = done_unlink},
+                                     .disk = disk,
+                                     .id = effect->file,
+                                     .held = held,
+                                     .slot = disk_give_up_file(disk, effect->file, sound)};
     worker_add(&disk->syncer, &unlinking->job);
     /* Compaction drops records because this file is gone. The next sync runs behind this job, and
      * syncs the directory first. */

@@ -74,6 +74,9 @@ struct disk {
     uint64_t usable_bytes; /* what the core is told: spares may count as free */
     uint64_t told_at_bytes;     /* counters.write_bytes when it was told */
     uint64_t log_file, log_end; /* of the last write to the log */
+    uint64_t closed_bytes;      /* the files of all other segments */
+    uint64_t busy_at_bytes,
+        busy_at_us; /* counters.write_bytes and the time, when it was last busy */
     uint64_t turn_reads, turn_read_bytes;
     struct coming_reads coming;
     struct read_job *first_read, *last_read; /* waiting for the helper */
@@ -102,7 +105,10 @@ void disk_unlink(struct disk *disk, const struct effect *effect);
 /* Only for disk.c (space.c). */
 void disk_prepare_file(struct disk *disk); /* before its first write */
 void disk_tell_space(struct disk *disk);   /* and makes spares */
-bool disk_wants_spare(struct disk *disk);  /* of a segment that is given up */
+void disk_prepare_write(const struct disk *disk, struct segment *segment, bool took_spare_space);
+void disk_note_log_end(struct disk *disk, uint64_t file, uint64_t end);
+/* A file is given up. Returns the slot of the spare that it becomes, or -1. */
+int disk_give_up_file(struct disk *disk, uint64_t file, bool sound);
 
 /* Only for disk.c and write.c. */
 void disk_sync_soon(struct disk *disk);

@@ -14,22 +14,35 @@ static void spare_name(int slot, char ret_name[static SPARE_NAME_SIZE])
     (void)snprintf(ret_name, SPARE_NAME_SIZE, "spare-%d", slot);
 }
 
-static bool fits(const struct segment_pool *pool, const char *name)
+/* 0: the file is missing, or cannot be a spare. */
+static uint64_t usable_size(const struct segment_pool *pool, const char *name)
 {
     struct stat status;
 
-    return fstatat(pool->directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
-           S_ISREG(status.st_mode) && (uint64_t)status.st_size == pool->size;
+    if (fstatat(pool->directory, name, &status, AT_SYMLINK_NOFOLLOW) < 0 ||
+        !S_ISREG(status.st_mode) || (uint64_t)status.st_size > pool->size)
+        return 0;
+    return (uint64_t)status.st_size;
+}
+
+/* Any thread may remove a spare, so only the file system knows whether it is still there. */
+static uint64_t size_in(const struct segment_pool *pool, int slot)
+{
+    char name[SPARE_NAME_SIZE];
+
+    spare_name(slot, name);
+    return usable_size(pool, name);
 }
 
 void segment_pool_init(struct segment_pool *pool, int directory, uint64_t size)
 {
     *pool = (struct segment_pool){.directory = directory, .size = size};
     for (int slot = 0; size > 0 && slot < SPARES_MAX; slot++) {
+        const uint64_t found = size_in(pool, slot);
         char name[SPARE_NAME_SIZE];
 
         spare_name(slot, name);
-        if (fits(pool, name) && segment_pool_make(pool, slot) == 0)
+        if (found > 0 && segment_pool_make(pool, slot, found) == 0)
             pool->at[slot] = SPARE_READY;
         else
             (void)unlinkat(directory, name, 0);
@@ -41,32 +54,35 @@ unsigned segment_pool_count(struct segment_pool *pool)
     unsigned count = 0;
 
     for (int slot = 0; slot < SPARES_MAX; slot++) {
-        char name[SPARE_NAME_SIZE];
-
-        spare_name(slot, name);
-        if (pool->at[slot] == SPARE_READY && !fits(pool, name))
+        if (pool->at[slot] == SPARE_READY && size_in(pool, slot) == 0)
             pool->at[slot] = SPARE_NONE;
         count += pool->at[slot] != SPARE_NONE;
     }
     return count;
 }
 
-static int find_slot_in(const struct segment_pool *pool, enum spare_state state)
+int segment_pool_reserve(struct segment_pool *pool)
 {
     for (int slot = 0; pool->size > 0 && slot < SPARES_MAX; slot++) {
-        if (pool->at[slot] == state)
+        if (pool->at[slot] == SPARE_NONE) {
+            pool->at[slot] = SPARE_RESERVED;
             return slot;
+        }
     }
     return -1;
 }
 
-int segment_pool_reserve(struct segment_pool *pool)
+int segment_pool_reserve_unfit(struct segment_pool *pool, uint64_t size_min, uint64_t size_max)
 {
-    int slot = find_slot_in(pool, SPARE_NONE);
+    for (int slot = 0; slot < SPARES_MAX; slot++) {
+        const uint64_t size = pool->at[slot] == SPARE_READY ? size_in(pool, slot) : size_min;
 
-    if (slot >= 0)
-        pool->at[slot] = SPARE_RESERVED;
-    return slot;
+        if (size < size_min || size > size_max) {
+            pool->at[slot] = SPARE_RESERVED;
+            return slot;
+        }
+    }
+    return -1;
 }
 
 void segment_pool_done(struct segment_pool *pool, int slot, bool ready)
@@ -79,7 +95,7 @@ int segment_pool_keep(const struct segment_pool *pool, int slot, const char *nam
 {
     char spare[SPARE_NAME_SIZE];
 
-    if (!fits(pool, name))
+    if (usable_size(pool, name) == 0)
         return SPARES_E_UNFIT;
     spare_name(slot, spare);
     if (renameat(pool->directory, name, pool->directory, spare) < 0 || fsync(pool->directory) < 0)
@@ -87,35 +103,65 @@ int segment_pool_keep(const struct segment_pool *pool, int slot, const char *nam
     return 0;
 }
 
-int segment_pool_make(const struct segment_pool *pool, int slot)
+/* ZFS reports success for fallocate, but makes a sparse file, which reserves nothing. */
+static int allocate(int fd, uint64_t size)
+{
+    struct stat status;
+
+    if (fallocate(fd, 0, 0, (off_t)size) < 0 || fstat(fd, &status) < 0)
+        return -errno;
+    return (uint64_t)status.st_blocks * S_BLKSIZE < size / 2 ? -EOPNOTSUPP : 0;
+}
+
+int segment_pool_make(const struct segment_pool *pool, int slot, uint64_t size)
 {
     char name[SPARE_NAME_SIZE];
-    int fd, r = 0;
+    int fd, r;
 
     spare_name(slot, name);
     fd = openat(pool->directory, name, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    if (fallocate(fd, 0, 0, (off_t)pool->size) < 0)
-        r = -errno;
+    r = allocate(fd, size);
     (void)close(fd);
     if (r < 0)
         (void)unlinkat(pool->directory, name, 0);
     return r;
 }
 
-int segment_pool_take(struct segment_pool *pool, const char *name)
+/* -1: no spare is ready. */
+static int find_largest(const struct segment_pool *pool, uint64_t *ret_size)
 {
-    int slot, r = -ENOENT;
+    int largest = -1;
 
-    while (r == -ENOENT && (slot = find_slot_in(pool, SPARE_READY)) >= 0) {
+    *ret_size = 0;
+    for (int slot = 0; slot < SPARES_MAX; slot++) {
+        const uint64_t size = pool->at[slot] == SPARE_READY ? size_in(pool, slot) : 0;
+
+        if (size > *ret_size) {
+            *ret_size = size;
+            largest = slot;
+        }
+    }
+    return largest;
+}
+
+uint64_t segment_pool_take(struct segment_pool *pool, const char *name)
+{
+    uint64_t size;
+    int slot;
+
+    while ((slot = find_largest(pool, &size)) >= 0) {
         char spare[SPARE_NAME_SIZE];
 
         pool->at[slot] = SPARE_NONE;
         spare_name(slot, spare);
-        r = renameat(pool->directory, spare, pool->directory, name) < 0 ? -errno : 0;
+        if (renameat(pool->directory, spare, pool->directory, name) == 0)
+            return size;
+        if (errno != ENOENT)
+            break;
     }
-    return r;
+    return 0;
 }
 
 bool segment_pool_drop(int directory)
@@ -150,6 +196,11 @@ static uint64_t bytes_in(int directory)
             bytes += (uint64_t)status.st_size;
     }
     return bytes;
+}
+
+uint64_t segment_pool_bytes(const struct segment_pool *pool)
+{
+    return bytes_in(pool->directory);
 }
 
 uint64_t segment_pool_node_bytes(int store, int directory)

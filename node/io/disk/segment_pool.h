@@ -3,7 +3,7 @@
  * Files for future segments, named `spare-<n>` in the store directory. They are recycled segments,
  * which sync faster, or new files that were allocated in advance. On a full disk they still take
  * deletes and compaction's copies. Their old contents are harmless, because a header is valid only
- * under the id of its own segment.
+ * under the id of its own segment. A spare may be smaller than a segment; space.c chooses the size.
  *
  * A power loss that takes the name of a new segment frees its id, and makes its file a spare again.
  * So the directory is synced before anything in a new segment is, and a start empties the spares.
@@ -22,30 +22,35 @@ enum {
 
 struct segment_pool { /* private */
     int directory;    /* descriptor of the store directory, the caller's */
-    uint64_t size;    /* of a segment; 0: there are no spares */
+    uint64_t size;    /* of a segment, which no spare exceeds; 0: there are no spares */
     enum spare_state { SPARE_NONE, SPARE_RESERVED, SPARE_READY } at[SPARES_MAX];
 };
 
 /* Takes over those that there are, and empties them: a power loss may have undone the renaming of
- * one whose content lived on, and the number it was written under comes again. One of another size
- * is removed. */
+ * one whose content lived on, and the number it was written under comes again. One that is larger
+ * than a segment is removed. */
 void segment_pool_init(struct segment_pool *pool, int directory, uint64_t size);
 unsigned
 segment_pool_count(struct segment_pool *pool); /* ready or about to be; forgets those dropped */
 
+uint64_t segment_pool_bytes(const struct segment_pool *pool); /* of their files */
+
 /* A slot for one more, or -1. */
 int segment_pool_reserve(struct segment_pool *pool);
+/* The slot of a spare whose size lies outside these bounds, so that it can be replaced; or -1. */
+int segment_pool_reserve_unfit(struct segment_pool *pool, uint64_t size_min, uint64_t size_max);
 void segment_pool_done(struct segment_pool *pool, int slot, bool ready);
 
-/* Renames a file to the slot's and syncs the directory. 0; -errno; SPARES_E_UNFIT: it is not of the
- * usual size. */
+/* Renames a file to the slot's and syncs the directory. 0; -errno; SPARES_E_UNFIT: it is empty, or
+ * larger than a segment. */
 enum segment_pool_outcome { SPARES_E_UNFIT = 1 };
 MUST_CHECK int segment_pool_keep(const struct segment_pool *pool, int slot, const char *name);
-/* Allocates a new file for the slot: 0 or -errno. */
-MUST_CHECK int segment_pool_make(const struct segment_pool *pool, int slot);
+/* Allocates a new file for the slot: 0 or -errno. -EOPNOTSUPP: the file system reserves no space.
+ */
+MUST_CHECK int segment_pool_make(const struct segment_pool *pool, int slot, uint64_t size);
 
-/* Renames one that is ready to this name: 0; -ENOENT: there is none; -errno. */
-MUST_CHECK int segment_pool_take(struct segment_pool *pool, const char *name);
+/* Renames the largest spare that is ready to this name. Returns its size; 0: there is none. */
+uint64_t segment_pool_take(struct segment_pool *pool, const char *name);
 /* Of all loops of a node, but only on the file system of `directory`. `store` is a descriptor of
  * the directory `store`. Any thread may call these, at any time. */
 uint64_t segment_pool_node_bytes(int store, int directory);

@@ -137,7 +137,8 @@ int segments_sync(int directory, const struct store_segment *segments, unsigned 
 
 void segments_init(struct segments *segments, int directory, uint64_t size)
 {
-    *segments = (struct segments){.directory = directory, .size = size};
+    *segments = (struct segments){
+        .directory = directory, .size = size, .step = MIN(size, (uint64_t)SEGMENTS_STEP_MIN)};
     segment_pool_init(&segments->spares, directory, size);
 }
 
@@ -153,8 +154,10 @@ static struct segment *add(struct segments *segments, uint64_t id, int fd)
     unsigned at = position(segments, id);
 
     *segment = (struct segment){.id = id, .fd = fd};
-    if (id < STORE_CHECKPOINT)
+    if (id < STORE_CHECKPOINT) {
+        segment->size_max = segments->size;
         mapped_segment_open(&segment->window, fd, segments->size);
+    }
     if (segments->count == segments->capacity) {
         segments->capacity = MAX(16U, segments->capacity * 2);
         segments->at = mem_resize(segments->at, segments->capacity, sizeof(struct segment *));
@@ -166,15 +169,16 @@ static struct segment *add(struct segments *segments, uint64_t id, int fd)
     return segment;
 }
 
-/* A segment with its blocks allocated syncs faster, and cannot run out of room half written. A
- * checkpoint is not preallocated, because its size is unknown. */
-static int create_file(struct segments *segments, uint64_t id, const char *name, bool *ret_spare)
+/* A segment with its blocks allocated syncs faster, and still takes deletes when the disk is full.
+ * A checkpoint is not preallocated, because its size is unknown. */
+static int create_file(struct segments *segments, uint64_t id, const char *name,
+                       uint64_t *ret_spare_size)
 {
+    const bool takes_spare = id < STORE_CHECKPOINT && segments->space != SEGMENTS_SHORT;
     int fd, r;
 
-    *ret_spare = id < STORE_CHECKPOINT && segments->space != SEGMENTS_SHORT &&
-                 segment_pool_take(&segments->spares, name) == 0;
-    if (*ret_spare) {
+    *ret_spare_size = takes_spare ? segment_pool_take(&segments->spares, name) : 0;
+    if (*ret_spare_size > 0) {
         fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
         return fd < 0 ? -errno : fd;
     }
@@ -183,7 +187,7 @@ static int create_file(struct segments *segments, uint64_t id, const char *name,
         return -errno;
     if (id >= STORE_CHECKPOINT || segments->space != SEGMENTS_AMPLE)
         return fd;
-    if (fallocate(fd, 0, 0, (off_t)segments->size) == 0 || errno == EOPNOTSUPP)
+    if (fallocate(fd, 0, 0, (off_t)segments->step) == 0 || errno == EOPNOTSUPP)
         return fd;
     r = -errno;
     (void)close(fd);
@@ -210,7 +214,8 @@ int segments_open(struct segments *segments, uint64_t id, bool create, struct se
 {
     char name[SEGMENT_NAME_SIZE];
     unsigned at = position(segments, id);
-    bool created = false, spare = false;
+    uint64_t spare_size = 0;
+    bool created = false;
     int fd;
 
     if (at < segments->count && segments->at[at]->id == id) {
@@ -223,7 +228,7 @@ int segments_open(struct segments *segments, uint64_t id, bool create, struct se
     segment_name(id, name);
     fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT && create) {
-        fd = create_file(segments, id, name, &spare);
+        fd = create_file(segments, id, name, &spare_size);
         if (fd < 0)
             return fd;
         created = true;
@@ -231,7 +236,8 @@ int segments_open(struct segments *segments, uint64_t id, bool create, struct se
     if (fd < 0)
         return -errno;
     *ret_segment = add(segments, id, fd);
-    (*ret_segment)->spare_size = spare ? segments->size : 0;
+    (*ret_segment)->allocated_to = (*ret_segment)->spare_size = spare_size;
+    (*ret_segment)->step = segments->space == SEGMENTS_AMPLE ? segments->step : 0;
     *ret_created = created;
     return 0;
 }
@@ -259,10 +265,33 @@ static ssize_t write_padded(int fd, struct bytes bytes, size_t padding, uint64_t
     return pwritev(fd, parts, ARRAY_SIZE(parts), (off_t)offset);
 }
 
+/* Keeps at least half a step allocated behind `end`. If that fails, a write may still fit. */
+static void allocate_ahead(struct segment *segment, uint64_t end)
+{
+    const uint64_t from = segment->allocated_to;
+
+    if (segment->step == 0 || MIN(end + segment->step / 2, segment->size_max) <= from)
+        return;
+    segment->allocated_to = MIN(end + segment->step, segment->size_max);
+    (void)fallocate(segment->fd, 0, (off_t)from, (off_t)(segment->allocated_to - from));
+}
+
+/* All stale bytes go, because a part of them might lack the chunk header that marks them as stale.
+ */
+void segment_trim(struct segment *segment, uint64_t end)
+{
+    if (ftruncate(segment->fd, (off_t)end) < 0)
+        return;
+    segment->spare_size = 0;
+    segment->allocated_to = end;
+    allocate_ahead(segment, end);
+}
+
 int segment_write(struct segment *segment, uint64_t offset, struct bytes bytes)
 {
     const size_t padding = claim_padding(segment, offset + bytes.size);
 
+    allocate_ahead(segment, offset + bytes.size);
     while (bytes.size > 0) {
         const ssize_t written = write_padded(segment->fd, bytes, padding, offset);
 

@@ -3,12 +3,18 @@
  * The free space of disk.h, which all loops of a node share, and the spares that are made of it.
  *
  *   free segments       a new segment                          a segment that is given up
- *   loops + 7 or more   takes a spare, or is allocated whole   becomes a spare
+ *   loops + 7 or more   takes a spare, or is allocated ahead   becomes a spare
  *   fewer               grows as it is written                 is removed
  *   less than one       takes a spare if the loop has one      becomes a spare if the loop has none
  *
  * So a restart on a nearly full disk costs no space. A write that finds no space removes spares of
- * any loop. */
+ * any loop.
+ *
+ * Space is allocated in *steps* that grow with the log, from 2 MiB for an empty node to a whole
+ * segment. A new spare has the size of one step, and the open segment is allocated one step ahead.
+ * A busy store also keeps the whole files that compaction gives up, because they sync faster. When
+ * it has become quiet, it cuts them down to a step. */
+#include "node/io/clock.h"
 #include "node/io/disk/disk.h"
 #include "node/io/log.h"
 #include "proto/base/memory.h"
@@ -19,10 +25,16 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+enum {
+    LOG_PER_STEP = 24,    /* a step is the smallest doubling that reaches this part of the log */
+    BUSY_BYTES = 1 << 20, /* a store is quiet if it has written less than this ... */
+    QUIET_US = 10000000,  /* ... for so long */
+};
+
 struct spare_job {
     struct job job;
     struct disk *disk;
-    uint64_t free_bytes_min;
+    uint64_t size, free_bytes_min;
     int slot, error;
 };
 
@@ -32,10 +44,47 @@ static unsigned reserve_count(const struct disk *disk)
     return disk->loops + 3;
 }
 
-/* From so much free space on, whole files are allocated. */
+/* From so much free space on, space is allocated in advance. */
 static uint64_t ample_bytes(const struct disk *disk)
 {
     return (reserve_count(disk) + SPARES_READY) * disk->segments.size;
+}
+
+static uint64_t file_bytes(const struct disk *disk, uint64_t file)
+{
+    char name[SEGMENT_NAME_SIZE];
+    struct stat status;
+
+    segment_name(file, name);
+    return fstatat(disk->store, name, &status, 0) == 0 ? (uint64_t)status.st_size : 0;
+}
+
+void disk_note_log_end(struct disk *disk, uint64_t file, uint64_t end)
+{
+    if (file != disk->log_file)
+        disk->closed_bytes += file_bytes(disk, disk->log_file);
+    disk->log_file = file;
+    disk->log_end = end;
+}
+
+static void choose_step(struct disk *disk)
+{
+    uint64_t step = SEGMENTS_STEP_MIN / disk->loops;
+
+    while (step < (disk->closed_bytes + disk->log_end) / LOG_PER_STEP)
+        step *= 2;
+    disk->segments.step = MIN(step, disk->segments.size);
+}
+
+static bool is_quiet(struct disk *disk)
+{
+    const uint64_t now_us = clock_us();
+
+    if (disk->counters.write_bytes - disk->busy_at_bytes >= BUSY_BYTES) {
+        disk->busy_at_bytes = disk->counters.write_bytes;
+        disk->busy_at_us = now_us;
+    }
+    return disk->busy_at_us == 0 || now_us >= disk->busy_at_us + QUIET_US;
 }
 
 static void run_spare(struct job *job)
@@ -48,7 +97,7 @@ static void run_spare(struct job *job)
         status.f_bavail * status.f_frsize < spare->free_bytes_min)
         spare->error = ENOSPC;
     else
-        spare->error = -segment_pool_make(&spare->disk->segments.spares, spare->slot);
+        spare->error = -segment_pool_make(&spare->disk->segments.spares, spare->slot, spare->size);
 }
 
 static void done_spare(struct job *job)
@@ -56,29 +105,54 @@ static void done_spare(struct job *job)
     struct spare_job *spare = CONTAINER_OF(job, struct spare_job, job);
 
     segment_pool_done(&spare->disk->segments.spares, spare->slot, spare->error == 0);
-    spare->disk->segment_pool_refused = spare->error == EOPNOTSUPP;
+    if (spare->error == EOPNOTSUPP && !spare->disk->segment_pool_refused) {
+        spare->disk->segment_pool_refused = true;
+        log_write(LOG_WARNING,
+                  "disk-reserves-nothing hint=\"this file system cannot allocate space in advance, "
+                  "so deletes fail if another program fills it; give the node a volume of its own, "
+                  "or on ZFS a dataset with a reservation\"");
+    }
     mem_free(spare);
 }
 
-static void make_spares(struct disk *disk)
+/* Makes the missing spares, and replaces those of the wrong size. */
+static void make_spares(struct disk *disk, bool quiet)
 {
     struct segments *segments = &disk->segments;
+    struct segment_pool *pool = &segments->spares;
 
-    while (!disk->segment_pool_refused && segment_pool_count(&segments->spares) < SPARES_READY &&
-           disk->free_bytes >= ample_bytes(disk)) {
-        int slot = segment_pool_reserve(&segments->spares);
+    while (!disk->segment_pool_refused && disk->free_bytes >= ample_bytes(disk)) {
+        const int slot = segment_pool_count(pool) < SPARES_READY
+                             ? segment_pool_reserve(pool)
+                             : segment_pool_reserve_unfit(pool, segments->step,
+                                                          quiet ? segments->step : segments->size);
         struct spare_job *spare;
 
         if (slot < 0)
             return;
-        disk->free_bytes -= segments->size;
+        disk->free_bytes -= segments->step;
         spare = mem_alloc(sizeof(*spare));
         *spare = (struct spare_job){.job = {.run = run_spare, .done = done_spare},
                                     .disk = disk,
+                                    .size = segments->step,
                                     .free_bytes_min = ample_bytes(disk),
                                     .slot = slot};
         worker_add(&disk->syncer, &spare->job);
     }
+}
+
+/* The open segment may have begun in a whole file while the store was busy. */
+static void trim_open_segment(struct disk *disk)
+{
+    struct segment *segment;
+    bool created;
+
+    if (disk->segments.space != SEGMENTS_AMPLE || disk->writes.first || disk->write_failed ||
+        disk->in_doubt || file_bytes(disk, disk->log_file) <= disk->log_end + disk->segments.step ||
+        segments_open(&disk->segments, disk->log_file, false, &segment, &created) < 0)
+        return;
+    segment->step = disk->segments.step;
+    segment_trim(segment, disk->log_end);
 }
 
 /* On a small disk the spares of many loops take most of the space: they count as free, up to what
@@ -88,6 +162,7 @@ static bool measure(struct disk *disk)
     const uint64_t ample = ample_bytes(disk);
     struct statvfs status;
 
+    choose_step(disk);
     if (fstatvfs(disk->store, &status) < 0) {
         log_write(LOG_WARNING, "disk-space-unknown error=\"%s\"", strerror(errno));
         return false;
@@ -115,55 +190,108 @@ void disk_prepare_file(struct disk *disk)
         (void)!data_dir_make_room(disk->data, disk->store);
 }
 
-/* The rest of the open segment, and this loop's spares unless they were counted as free. */
-static uint64_t allocated_bytes(struct disk *disk)
+/* Whatever has filled the disk may also take the space of a removed spare. So a segment that was
+ * begun in a small file claims that space at once. */
+void disk_prepare_write(const struct disk *disk, struct segment *segment, bool took_spare_space)
 {
-    char name[SEGMENT_NAME_SIZE];
-    struct stat status;
-    uint64_t bytes = 0;
+    const struct segments *segments = &disk->segments;
+    const bool claims = took_spare_space && segments->step < segments->size;
 
-    segment_name(disk->log_file, name);
-    if (fstatat(disk->store, name, &status, 0) == 0 && (uint64_t)status.st_size > disk->log_end)
-        bytes = (uint64_t)status.st_size - disk->log_end;
-    if (disk->segments.space == SEGMENTS_EXHAUSTED)
-        bytes += segment_pool_count(&disk->segments.spares) * disk->segments.size;
-    return bytes;
+    if (claims)
+        segment->allocated_to = segment->id == disk->log_file ? disk->log_end : 0;
+    segment->step = claims || segments->space == SEGMENTS_AMPLE ? segments->step : 0;
+}
+
+/* The rest of the open segment, and this loop's spares unless they were counted as free. */
+static uint64_t allocated_bytes(const struct disk *disk)
+{
+    const uint64_t rest = MAX(file_bytes(disk, disk->log_file), disk->log_end) - disk->log_end;
+
+    return disk->segments.space == SEGMENTS_EXHAUSTED
+               ? rest + segment_pool_bytes(&disk->segments.spares)
+               : rest;
+}
+
+/* The part of the file system that is this node's to use: its log and spares, as if all loops had
+ * as much as this one, and the free space. The store's limits are fractions of it. So they depend
+ * on how much the node stores, and not on the files of other programs. */
+static uint64_t own_part_bytes(const struct disk *disk)
+{
+    const uint64_t files = disk->closed_bytes + file_bytes(disk, disk->log_file) +
+                           segment_pool_bytes(&disk->segments.spares);
+    const uint64_t bytes = MAX(files * disk->loops + disk->free_bytes, disk->usable_bytes);
+
+    return MIN(MAX(bytes, UINT64_C(1)), disk->counters.total_bytes); /* 0 would mean "unknown" */
 }
 
 /* On a disk so small that its spares are used up before copying stops, all of them count as free.
  */
-static uint64_t reported_bytes(const struct disk *disk)
+static uint64_t reported_bytes(const struct disk *disk, uint64_t own_part)
 {
-    if (disk->segments.space != SEGMENTS_AMPLE || !disk->data ||
-        disk->counters.total_bytes / 8 >= ample_bytes(disk))
+    if (disk->segments.space != SEGMENTS_AMPLE || !disk->data || own_part / 8 >= ample_bytes(disk))
         return disk->usable_bytes;
-    return MIN(disk->free_bytes + data_dir_spare_bytes(disk->data), disk->counters.total_bytes);
+    return MIN(disk->free_bytes + data_dir_spare_bytes(disk->data), own_part);
 }
 
 void disk_tell_space(struct disk *disk)
 {
+    const bool quiet = is_quiet(disk);
+    uint64_t own_part;
+
     disk->told_at_bytes = disk->counters.write_bytes;
     if (!measure(disk))
         return;
+    if (quiet)
+        trim_open_segment(disk);
+    own_part = own_part_bytes(disk);
     feed_event(disk->feed, (struct event){.kind = EVENT_DISK_SPACE,
-                                          .free_bytes = reported_bytes(disk),
-                                          .total_bytes = disk->counters.total_bytes,
+                                          .free_bytes = reported_bytes(disk, own_part),
+                                          .total_bytes = own_part,
                                           .allocated_bytes = allocated_bytes(disk)});
-    make_spares(disk);
+    make_spares(disk, quiet);
 }
 
-/* Whatever exhausted the disk may take freed space, too: so a loop keeps one file to go on with. */
-bool disk_wants_spare(struct disk *disk)
+int disk_give_up_file(struct disk *disk, uint64_t file, bool sound)
 {
-    if (disk->segments.space == SEGMENTS_EXHAUSTED)
-        return segment_pool_count(&disk->segments.spares) == 0;
-    return disk->segments.space == SEGMENTS_AMPLE;
+    struct segment_pool *pool = &disk->segments.spares;
+    const uint64_t size = file < STORE_CHECKPOINT ? file_bytes(disk, file) : 0;
+    int slot;
+
+    if (file == disk->log_file)
+        disk->log_file = disk->log_end = 0;
+    else
+        disk->closed_bytes -= MIN(disk->closed_bytes, size);
+    if (!sound || size < disk->segments.step || size > disk->segments.size ||
+        disk->segments.space == SEGMENTS_SHORT)
+        return -1;
+    /* Whatever exhausted the disk may take freed space, too: so a loop keeps one file to go on
+     * with. */
+    if (disk->segments.space == SEGMENTS_EXHAUSTED && segment_pool_count(pool) > 0)
+        return -1;
+    slot = segment_pool_reserve(pool);
+    return slot >= 0 ? slot : segment_pool_reserve_unfit(pool, size / 2, disk->segments.size);
+}
+
+/* If the directory cannot be listed, the log counts as smaller than it is. */
+static void count_closed_segments(struct disk *disk)
+{
+    CLEANUP(mem_freep) struct store_segment *files = NULL;
+    unsigned count = 0;
+
+    if (segments_list(disk->store, &files, &count) < 0)
+        return;
+    disk->closed_bytes = 0;
+    for (unsigned i = 0; i < count; i++) {
+        if (files[i].id < STORE_CHECKPOINT && files[i].id != disk->log_file)
+            disk->closed_bytes += files[i].size;
+    }
 }
 
 void disk_start(struct disk *disk)
 {
     const struct disk_counters *counters = &disk->counters;
 
+    count_closed_segments(disk);
     ev_timer_start(disk->loop, &disk->space);
     disk_tell_space(disk);
     if (counters->total_bytes > 0 &&

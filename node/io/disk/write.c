@@ -28,7 +28,8 @@ struct write {
     struct bytes bytes;
     struct segment *segment; /* NULL: not opened, or there are no bytes */
     bool created;
-    int result; /* 0 or -errno */
+    bool took_spare_space; /* a spare was removed to make room for it */
+    int result;            /* 0 or -errno */
     uint64_t took_us;
 };
 
@@ -56,6 +57,8 @@ static void open_file(struct disk *disk, struct write *write)
     disk->directory_unsynced |= created;
     if (write->result == 0 && write->segment->sync_failed)
         write->result = -EIO;
+    if (write->result == 0)
+        disk_prepare_write(disk, write->segment, write->took_spare_space);
 }
 
 /* The only step that may run on the helper thread. */
@@ -71,10 +74,11 @@ static bool lacks_space(int r)
 }
 
 /* The log may take the space of any loop's spares. A checkpoint can be done without. */
-static bool made_room(const struct disk *disk, const struct write *write)
+static bool made_room(const struct disk *disk, struct write *write)
 {
-    return lacks_space(write->result) && write->file < STORE_CHECKPOINT && disk->data &&
-           data_dir_make_room(disk->data, disk->store);
+    write->took_spare_space = lacks_space(write->result) && write->file < STORE_CHECKPOINT &&
+                              disk->data && data_dir_make_room(disk->data, disk->store);
+    return write->took_spare_space;
 }
 
 static void note_duration(struct disk *disk, uint64_t took_us)
@@ -121,10 +125,8 @@ static void note_in_segment(struct disk *disk, const struct write *write)
     if (write->result < 0)
         return;
     mapped_segment_note(&segment->window, write->offset, write->bytes.size);
-    if (write->file < STORE_CHECKPOINT) {
-        disk->log_file = write->file;
-        disk->log_end = write->offset + write->bytes.size;
-    }
+    if (write->file < STORE_CHECKPOINT)
+        disk_note_log_end(disk, write->file, write->offset + write->bytes.size);
 }
 
 /* The core may emit further writes before this returns. */

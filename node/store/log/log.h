@@ -85,8 +85,8 @@ void log_move_record(uint8_t *bytes, struct log_place place);
 MUST_CHECK int log_decode_chunk(struct log_place place, struct bytes bytes,
                                 struct log_chunk *ret_chunk);
 
-/* The `synced_segment` of a chunk header of this segment, for a caller that lacks the store's id and
- * so cannot verify the checksum. 0: the bytes are no such header. */
+/* The `synced_segment` of a chunk header of this segment, for a caller that lacks the store's id
+ * and so cannot verify the checksum. 0: the bytes are no such header. */
 uint64_t log_chunk_synced_segment(uint64_t segment, const uint8_t header[static LOG_CHUNK_SIZE]);
 
 /* Whether this is a chunk of an earlier segment, whose file was used again. */

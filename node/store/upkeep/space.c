@@ -42,6 +42,14 @@ static uint64_t reserve_of(const struct store *store)
     return (2 + loops) * segment + MAX(segment, loops * store_checkpoint_bytes(store));
 }
 
+/* Below this, puts are refused. The space is for the copies, repairs and compaction that still
+ * come, all of which grow with the node's data. On a full disk, the default is a ninth of that
+ * data. */
+static uint64_t margin_of(const struct store *store)
+{
+    return store->options.disk_free_min ? store->options.disk_free_min : store->total_bytes / 10;
+}
+
 enum store_space_limit store_space_limit(const struct store *store)
 {
     if (store_stalled(store))
@@ -50,19 +58,20 @@ enum store_space_limit store_space_limit(const struct store *store)
         return SPACE_LIMIT_NONE;
     if (store->free_bytes < reserve_of(store))
         return SPACE_LIMIT_RESERVE;
-    if (store->free_bytes < store->total_bytes / 20)
+    if (store->free_bytes < margin_of(store) / 2)
         return SPACE_LIMIT_REPLICA;
-    return store->free_bytes < store->total_bytes / 10 ? SPACE_LIMIT_CLIENT : SPACE_LIMIT_NONE;
+    return store->free_bytes < margin_of(store) ? SPACE_LIMIT_CLIENT : SPACE_LIMIT_NONE;
 }
 
-/* The margin is for the writes of clients, and for a segment that is allocated whole. */
+/* The gap to the limit for puts is for the writes of clients, and for a segment that is allocated
+ * whole. */
 static uint64_t copy_space_limit(const struct store *store)
 {
-    return MAX(store->total_bytes / 10, reserve_of(store)) +
-           MAX(store->total_bytes / 40, store->writer.segment_bytes);
+    return MAX(margin_of(store), reserve_of(store)) +
+           MAX(margin_of(store) / 4, store->writer.segment_bytes);
 }
 
-/* Copying can fill the margin before the disk is measured again. So new data counts at once, as if
+/* Copying can fill that gap before the disk is measured again. So new data counts at once, as if
  * all loops had stored as much. */
 static bool is_above(const struct store *store, uint64_t space_limit)
 {
@@ -76,7 +85,7 @@ static bool is_above(const struct store *store, uint64_t space_limit)
 /* Copying never goes below this, not even for tombstones. */
 static uint64_t spare_space_limit(const struct store *store)
 {
-    return MAX(store->total_bytes / 20, reserve_of(store));
+    return MAX(margin_of(store) / 2, reserve_of(store));
 }
 
 /* A new owner needs the tombstones, or an older value could win on it. If they counted as data, a
@@ -101,7 +110,7 @@ bool store_may_hint(const struct store *store)
 bool store_may_repair(const struct store *store)
 {
     const uint64_t usual =
-        MAX(store->total_bytes / 20, reserve_of(store) + store->writer.segment_bytes);
+        MAX(margin_of(store) / 2, reserve_of(store) + store->writer.segment_bytes);
 
     return is_above(store, without_tombstones(store, usual));
 }
@@ -159,7 +168,7 @@ uint64_t store_spare_bytes(const struct store *store)
 
 uint64_t store_client_room_bytes(const struct store *store)
 {
-    return room_above(store, MAX(store->total_bytes / 10, reserve_of(store)));
+    return room_above(store, MAX(margin_of(store), reserve_of(store)));
 }
 
 uint64_t store_kept_bytes(const struct store *store)

@@ -11,7 +11,8 @@ import pytest
 from harness.cluster import (Refused, located, mounted, obey_modes, refused, shoal, shoald, wait_until,
                              wait_whole)
 from harness.faults import Faults
-from harness.full_disks import BUCKET, fill_up
+from harness.full_disks import BUCKET, failures, fill_up
+from harness.soak_faults import in_bursts
 
 KEYS = [f'key{i}' for i in range(100)]
 VALUE = b'a value of some length ' * 10
@@ -247,6 +248,46 @@ def test_a_full_disk_takes_deletes_and_space_returns(cluster):
         assert node.call('get', BUCKET, taken[0])['values'] == []
         wait_until('it logs that space is back', lambda: 'disk-space-ok' in node.log())
         print(f'# {len(taken)} values of 200 kB in 48 MiB')
+        node.stop()
+
+
+def disk_usage(node):
+    return sum(path.stat().st_blocks * 512 for path in (node.data / 'store').rglob('*'))
+
+
+def fill_completely(path):
+    free = shutil.disk_usage(path.parent).free
+    with path.open('ab') as file:
+        if free:
+            os.posix_fallocate(file.fileno(), file.tell(), free)
+
+
+@pytest.mark.parametrize('loops', [1, 4])
+def test_files_grow_with_the_data(cluster, loops):
+    node, = cluster.start('a', segment_bytes=None, loops=loops)
+    wait_until('it has made its spares', lambda: len(list(node.data.rglob('spare-*'))) == 4 * loops)
+    assert disk_usage(node) < 16e6
+    assert not failures(node, BUCKET, 5000, b'v' * 10000, quorum=1)
+    node.stop()
+    assert 50e6 < disk_usage(node) < 100e6
+
+
+def test_a_small_store_on_a_shared_disk_takes_puts_and_at_last_deletes(cluster):
+    with mounted(cluster.directory / 'shared', '-t', 'tmpfs', '-o', 'size=800m', 'none') as place:
+        node = cluster.add('a', segment_bytes='4 MiB', loops=1, data_dir=place / 'data')
+        with (place / 'photos').open('wb') as photos:
+            os.posix_fallocate(photos.fileno(), 0, 740 * MIB)  # less than a tenth stays free
+        wait_until('it serves', node.start().serves)
+        keys = [f'{number:01000}' for number in range(5000)]  # their tombstones take several steps
+        assert not any(isinstance(answer, Refused)
+                       for answer in in_bursts(node, [('put', BUCKET, key, b'v') for key in keys]))
+        wait_until('it has made its spares', lambda: len(list(node.data.rglob('spare-*'))) >= 4)
+        for first in range(0, len(keys), 100):
+            fill_completely(place / 'photos')  # this also takes the space of removed spares
+            answers = in_bursts(node, [('delete', BUCKET, key) for key in keys[first:first + 100]])
+            assert not any(isinstance(answer, Refused) for answer in answers), (first, answers)
+        wait_until('it knows that the disk is full', lambda: node.status()['disk_full'])
+        assert 'write-failed' not in node.log()
         node.stop()
 
 

@@ -19,6 +19,7 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
         'inflight_bytes_max': '8 MiB', 'client_requests_max': 7, 'client_bytes_max': '1 MiB',
         'waiting_requests_max': 1, 'read_repair_chance': '0 %', 'memory_max': '200 MiB',
         'repair_bytes_per_second': '1 MiB', 'wan_rate': '1 MiB', 'unsynced_bytes_max': '4 MiB',
+        'disk_free_min': '1 MiB',
         'hint_bytes_max': '1 MiB', 'log_level': 'error', 'slow_request': '1 ms', 'stop_timeout': '20 s',
         'compression': 'true', 'give_up_after': '2 h', 'seed': None}
 

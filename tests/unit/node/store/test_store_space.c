@@ -79,6 +79,31 @@ static void test_a_stalled_store_shows_only_what_is_written(void **state)
     rig_fini(&rig);
 }
 
+static void test_a_setting_moves_all_limits_but_the_reserve(void **state)
+{
+    struct store_options options = {
+        .unsynced_bytes_max = DISK, .hint_bytes_max = DISK, .disk_free_min = 40 * SEGMENT};
+
+    (void)state;
+    start(1);
+    store_set_limits(rig.store, &options);
+    store_set_space(rig.store, 50 * SEGMENT, DISK);
+    assert_true(store_may_copy(rig.store));
+    store_set_space(rig.store, 40 * SEGMENT, DISK);
+    assert_false(store_may_copy(rig.store));
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
+    store_set_space(rig.store, 20 * SEGMENT, DISK);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_CLIENT);
+    store_set_space(rig.store, 4 * SEGMENT, DISK);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_REPLICA);
+    options.disk_free_min = 1;
+    store_set_limits(rig.store, &options);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
+    store_set_space(rig.store, 4 * SEGMENT - 1, DISK);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_RESERVE);
+    rig_fini(&rig);
+}
+
 static void test_the_reserve_is_for_all_loops(void **state)
 {
     (void)state;
@@ -165,6 +190,7 @@ int main(void)
         cmocka_unit_test(test_any_write_may_find_no_space_for_a_while),
         cmocka_unit_test(test_a_stalled_store_shows_only_what_is_written),
         cmocka_unit_test(test_the_reserve_is_for_all_loops),
+        cmocka_unit_test(test_a_setting_moves_all_limits_but_the_reserve),
         cmocka_unit_test(test_compaction_copies_no_more_than_its_share_of_the_space),
         cmocka_unit_test(test_a_store_that_refuses_puts_compacts_for_a_few_percent),
         cmocka_unit_test(test_copies_count_before_the_disk_is_measured_again),

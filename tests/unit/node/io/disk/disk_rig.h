@@ -34,6 +34,7 @@ struct fixture {
     char path[64];
     int directory;
     unsigned count, seen, spaces;
+    struct event space; /* the last EVENT_DISK_SPACE */
     struct event events[EVENTS_MAX];
 };
 
@@ -73,6 +74,7 @@ int fsync(int fd)
 }
 
 static atomic_int allocation_error;
+static atomic_bool allocates_sparsely; /* as ZFS does */
 
 int fallocate(int fd, int mode, off_t offset, off_t len)
 {
@@ -80,7 +82,10 @@ int fallocate(int fd, int mode, off_t offset, off_t len)
     if (errno)
         return -1;
     assert_int_equal(mode, 0);
-    return ftruncate(fd, offset + len);
+    if (atomic_load(&allocates_sparsely))
+        return ftruncate(fd, offset + len);
+    errno = posix_fallocate(fd, offset, len);
+    return errno ? -1 : 0;
 }
 
 static void on_event(struct feed *feed, struct event *event)
@@ -91,6 +96,7 @@ static void on_event(struct feed *feed, struct event *event)
     if (event->kind == EVENT_DISK_SPACE) {
         assert_in_range(event->free_bytes, 0, event->total_bytes);
         fixture->spaces++;
+        fixture->space = *event;
         return;
     }
     assert_true(fixture->count++ < EVENTS_MAX);
@@ -98,11 +104,16 @@ static void on_event(struct feed *feed, struct event *event)
     kept->bytes.data = mem_copy(event->bytes.data, event->bytes.size);
 }
 
-static void start(struct fixture *fixture)
+static void start_with(struct fixture *fixture, uint64_t segment_size)
 {
     assert_int_equal(
-        disk_init(&fixture->disk, fixture->directory, SEGMENT_SIZE, fixture->loop, &fixture->feed),
+        disk_init(&fixture->disk, fixture->directory, segment_size, fixture->loop, &fixture->feed),
         0);
+}
+
+static void start(struct fixture *fixture)
+{
+    start_with(fixture, SEGMENT_SIZE);
 }
 
 static int setup(void **state)
@@ -121,6 +132,7 @@ static int setup(void **state)
     reads_ahead = 0;
     atomic_store(&directory_error, 0);
     atomic_store(&allocation_error, 0);
+    atomic_store(&allocates_sparsely, false);
     start(fixture);
     *state = fixture;
     return 0;

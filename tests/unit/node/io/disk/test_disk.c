@@ -381,8 +381,12 @@ static void note_drop(int fd)
 /* Syncs files that begin with a chunk. Returns those whose cached pages were dropped. */
 static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_segments[static 4])
 {
-    const struct store_segment files[] = {{.id = 1}, {.id = 2}, {.id = 3}, {.id = 4},
-                                          {.id = STORE_CHECKPOINT}, {.id = STORE_DICTIONARY}};
+    const struct store_segment files[] = {{.id = 1},
+                                          {.id = 2},
+                                          {.id = 3},
+                                          {.id = 4},
+                                          {.id = STORE_CHECKPOINT},
+                                          {.id = STORE_DICTIONARY}};
     char name[SEGMENT_NAME_SIZE];
 
     for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {

@@ -177,6 +177,119 @@ static void test_a_file_of_another_size_is_not_kept(void **state)
     assert_true(fixture->disk.segment_pool_refused);
 }
 
+static void test_a_sparse_file_does_not_count_as_a_spare(void **state)
+{
+    struct fixture *fixture = *state;
+
+    atomic_store(&allocates_sparsely, true);
+    write_at(fixture, 1, 1, "a");
+    expect(fixture, EVENT_WRITTEN, 1);
+    expect_spares(fixture, 0);
+    assert_true(fixture->disk.segment_pool_refused);
+}
+
+/* --- Segments that are larger than a step --- */
+
+enum { MIB = 1 << 20, LARGE_SEGMENT = 16 * MIB, STEP = SEGMENTS_STEP_MIN };
+
+static uint64_t size_of(const struct fixture *fixture, uint64_t file)
+{
+    char name[SEGMENT_NAME_SIZE];
+    struct stat status;
+
+    segment_name(file, name);
+    assert_int_equal(fstatat(fixture->directory, name, &status, 0), 0);
+    return (uint64_t)status.st_size;
+}
+
+static uint64_t settled_spare_bytes(struct fixture *fixture)
+{
+    ev_invoke(fixture->loop, &fixture->disk.space, EV_TIMER);
+    while (segment_pool_busy(fixture))
+        (void)ev_run(fixture->loop, EVRUN_ONCE);
+    return segment_pool_bytes(&fixture->disk.segments.spares);
+}
+
+/* Starts again, on a log of so many full segments. */
+static void restart_with_log(struct fixture *fixture, unsigned segments)
+{
+    assert_true(disk_fini(&fixture->disk));
+    for (uint64_t file = 1; file <= segments; file++) {
+        char name[SEGMENT_NAME_SIZE];
+        int fd;
+
+        segment_name(file, name);
+        fd = openat(fixture->directory, name, O_WRONLY | O_CREAT, 0600);
+        assert_int_equal(ftruncate(fd, LARGE_SEGMENT), 0);
+        (void)close(fd);
+    }
+    start_with(fixture, LARGE_SEGMENT);
+    disk_start(&fixture->disk);
+}
+
+static void append(struct fixture *fixture, uint64_t file, uint64_t offset, size_t size)
+{
+    static uint8_t bytes[MIB];
+    const struct effect effect = {.kind = EFFECT_DISK_WRITE,
+                                  .write = fixture->disk.taken + 1,
+                                  .file = file,
+                                  .offset = offset};
+
+    memset(bytes, 'x', size);
+    disk_write(&fixture->disk, &effect, bytes_of(bytes, size));
+    expect(fixture, EVENT_WRITTEN, effect.write);
+}
+
+static void test_files_grow_with_the_log(void **state)
+{
+    struct fixture *fixture = *state;
+
+    restart_with_log(fixture, 0);
+    assert_int_equal(settled_spare_bytes(fixture), SPARES_READY * STEP);
+    for (uint64_t end = MIB; end <= LARGE_SEGMENT; end += MIB) {
+        append(fixture, 1, end - MIB, MIB);
+        assert_in_range(size_of(fixture, 1), MIN(end + STEP / 2, (uint64_t)LARGE_SEGMENT),
+                        MIN(end + STEP, (uint64_t)LARGE_SEGMENT));
+    }
+    restart_with_log(fixture, 4);
+    assert_int_equal(settled_spare_bytes(fixture), SPARES_READY * 2 * STEP);
+    restart_with_log(fixture, 13);
+    assert_int_equal(settled_spare_bytes(fixture), SPARES_READY * LARGE_SEGMENT);
+    append(fixture, 14, 0, 1);
+    assert_int_equal(size_of(fixture, 14), LARGE_SEGMENT);
+}
+
+static void test_a_small_store_keeps_whole_files_only_while_it_is_busy(void **state)
+{
+    struct fixture *fixture = *state;
+
+    restart_with_log(fixture, 3);
+    append(fixture, 4, 0, MIB);
+    assert_int_equal(settled_spare_bytes(fixture), SPARES_READY * 2 * STEP);
+    for (uint64_t file = 1; file <= 3; file++) /* the third one replaces a small spare */
+        unlink_file(fixture, file);
+    assert_int_equal(settled_spare_bytes(fixture), 3 * LARGE_SEGMENT + 3 * 2 * STEP);
+    append(fixture, 5, 0, 5);
+    assert_int_equal(size_of(fixture, 5), LARGE_SEGMENT);
+    fixture->disk.busy_at_us = 0;
+    assert_int_equal(settled_spare_bytes(fixture), (SPARES_MAX - 1) * STEP);
+    assert_int_equal(size_of(fixture, 5), 5 + STEP);
+    read_at(fixture, 5, 0, 5);
+    expect_read(fixture, "xxxxx");
+}
+
+static void test_the_files_of_other_programs_are_no_part_of_the_space(void **state)
+{
+    struct fixture *fixture = *state;
+
+    restart_with_log(fixture, 2);
+    (void)settled_spare_bytes(fixture);
+    (void)settled_spare_bytes(fixture);
+    assert_int_equal(fixture->space.total_bytes,
+                     MIN(fixture->space.free_bytes + 2 * LARGE_SEGMENT + SPARES_READY * STEP,
+                         fixture->disk.counters.total_bytes));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -188,6 +301,10 @@ int main(void)
         TEST(test_a_file_that_could_not_be_synced_is_not_used_again),
         TEST(test_a_number_that_comes_again_finds_nothing_of_its_first_use),
         TEST(test_a_file_of_another_size_is_not_kept),
+        TEST(test_a_sparse_file_does_not_count_as_a_spare),
+        TEST(test_files_grow_with_the_log),
+        TEST(test_a_small_store_keeps_whole_files_only_while_it_is_busy),
+        TEST(test_the_files_of_other_programs_are_no_part_of_the_space),
 #undef TEST
     };
 
