@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/segments.h"
 
+#include "node/io/disk/unsaved_pages.h"
 #include "node/store/log/log.h"
 #include "proto/base/memory.h"
 
@@ -104,10 +105,9 @@ static uint64_t synced_before(int fd, uint64_t id)
     return log_chunk_synced_segment(id, header);
 }
 
-/* After a failed write-back, Linux keeps the pages in its cache and calls them clean, so a later
- * sync succeeds without writing them. Dropping them makes recovery read what is really on the disk.
- * Segments that the log itself shows to be synced stay cached. So do checkpoints: their root is
- * written after all the rest is synced. */
+/* A sync may have failed before this start, and then this one proves nothing (unsaved_pages.h).
+ * That does not concern segments which the log itself shows to be synced. Nor does it concern
+ * checkpoints: their root is written after all the rest is synced. */
 int segments_sync(int directory, const struct store_segment *segments, unsigned count,
                   char ret_name[static SEGMENT_NAME_SIZE])
 {
@@ -126,7 +126,7 @@ int segments_sync(int directory, const struct store_segment *segments, unsigned 
         if (is_log && synced_below == 0)
             synced_below = synced_before(fd, id);
         if (r == 0 && (is_log ? id >= synced_below : id >= STORE_DICTIONARY))
-            r = -posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+            r = unsaved_pages_save(directory, ret_name, fd);
         (void)close(fd);
         if (r < 0)
             return r;

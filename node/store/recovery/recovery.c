@@ -298,7 +298,8 @@ static void retry_read(struct store *store, uint64_t file, uint64_t offset, int 
     recovery->told_ms = MAX(store->now_ms, UINT64_C(1));
     effects_log(effects, LOG_ERROR,
                 "store-refused segment=%llu offset=%llu error=\"%s\" hint=\"the disk refuses to "
-                "read this part of the log: the store stays closed until it does\"",
+                "read this part of the log: the store stays closed until it does. After a failed "
+                "write, that may need a new mount of the file system\"",
                 (unsigned long long)file, (unsigned long long)offset, strerror(error));
 }
 

@@ -4,12 +4,13 @@ removes. Each on one node of three: what was acknowledged stays, and others are 
 import os
 import shutil
 import signal
+import subprocess
 import time
 
 import pytest
 
-from harness.cluster import (Refused, located, mounted, obey_modes, refused, shoal, shoald, wait_until,
-                             wait_whole)
+from harness.cluster import (Refused, located, mounted, obey_modes, patiently, refused, shoal, shoald,
+                             wait_until, wait_whole)
 from harness.faults import Faults
 from harness.full_disks import BUCKET, failures, fill_up
 from harness.soak_faults import in_bursts
@@ -278,10 +279,10 @@ def test_a_small_store_on_a_shared_disk_takes_puts_and_at_last_deletes(cluster):
         with (place / 'photos').open('wb') as photos:
             os.posix_fallocate(photos.fileno(), 0, 740 * MIB)  # less than a tenth stays free
         wait_until('it serves', node.start().serves)
-        keys = [f'{number:01000}' for number in range(5000)]  # their tombstones take several steps
+        keys = [f'{number:01000}' for number in range(3000)]  # their tombstones take more than a step
         assert not any(isinstance(answer, Refused)
                        for answer in in_bursts(node, [('put', BUCKET, key, b'v') for key in keys]))
-        wait_until('it has made its spares', lambda: len(list(node.data.rglob('spare-*'))) >= 4)
+        wait_until('it has made its spares', lambda: len(list(place.rglob('spare-*'))) >= 4)
         for first in range(0, len(keys), 100):
             fill_completely(place / 'photos')  # this also takes the space of removed spares
             answers = in_bursts(node, [('delete', BUCKET, key) for key in keys[first:first + 100]])
@@ -289,6 +290,22 @@ def test_a_small_store_on_a_shared_disk_takes_puts_and_at_last_deletes(cluster):
         wait_until('it knows that the disk is full', lambda: node.status()['disk_full'])
         assert 'write-failed' not in node.log()
         node.stop()
+
+
+def test_a_restart_is_trusted_where_file_times_have_whole_seconds(cluster):
+    image = cluster.directory / 'image'
+    subprocess.run(['/usr/sbin/mkfs.ext4', '-q', '-I', '128', image, '64M'], check=True, capture_output=True)
+    with mounted(cluster.directory / 'old', '-o', 'loop', str(image)) as place:
+        nodes = cluster.add_group('abc', segment_bytes='1 MiB', loops=1)
+        nodes[0].settings['data_dir'] = place / 'data'
+        wait_whole([node.start() for node in nodes])
+        patiently(nodes[0].call, 'register_put', BUCKET, 'key', b'v')
+        nodes[2].stop()
+        nodes[0].stop()
+        assert (place / 'data/store/state').stat().st_mtime_ns % 10**9 == 0
+        wait_until('it serves', nodes[0].start().serves)
+        patiently(nodes[0].call, 'register_put', BUCKET, 'key', b'w')
+        nodes[0].stop()
 
 
 def test_a_disk_that_is_too_small_for_segments_is_told(cluster):

@@ -55,10 +55,11 @@ static void (*on_cache_drop)(int fd);
 int posix_fadvise(int fd, off_t offset, off_t len, int advise)
 {
     if (advise == POSIX_FADV_DONTNEED && on_cache_drop) {
-        assert_true(offset == 0 && len == 0);
         on_cache_drop(fd);
         return 0;
     }
+    if (advise == POSIX_FADV_RANDOM)
+        return 0;
     assert(offset <= INT64_MAX - len && advise == POSIX_FADV_WILLNEED); /* on any thread */
     reads_ahead += offset > 0;
     return 0;

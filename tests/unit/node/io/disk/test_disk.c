@@ -373,12 +373,20 @@ static void test_only_segments_are_listed_by_id(void **state)
 
 static unsigned dropped_files; /* a bit for each file, which is known by its size */
 
+/* The first byte was only in the cache. */
 static void note_drop(int fd)
 {
+    char path[32];
+    int writable;
+
+    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    writable = open(path, O_WRONLY);
+    assert_int_equal(write(writable, "", 1), 1);
+    (void)close(writable);
     dropped_files |= 1U << (lseek(fd, 0, SEEK_END) - LOG_CHUNK_SIZE);
 }
 
-/* Syncs files that begin with a chunk. Returns those whose cached pages were dropped. */
+/* Syncs files that begin with a chunk. Returns those that were compared with the disk. */
 static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_segments[static 4])
 {
     const struct store_segment files[] = {{.id = 1},
@@ -404,13 +412,19 @@ static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_
     on_cache_drop = note_drop;
     assert_int_equal(segments_sync(fixture->directory, files, ARRAY_SIZE(files), name), 0);
     for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
+        uint8_t first = 0;
+        int fd;
+
         segment_name(files[i].id, name);
+        fd = openat(fixture->directory, name, O_RDONLY);
+        assert_true(read(fd, &first, 1) == 1 && first != 0);
+        (void)close(fd);
         assert_int_equal(unlinkat(fixture->directory, name, 0), 0);
     }
     return dropped_files;
 }
 
-static void test_a_start_drops_cached_pages_that_are_not_known_to_be_synced(void **state)
+static void test_a_start_saves_cached_pages_that_are_not_known_to_be_synced(void **state)
 {
     enum { DICTIONARY = 1 << 5 };
 
@@ -494,7 +508,7 @@ int main(void)
         TEST(test_a_segment_may_be_unlinked_before_it_is_read),
         TEST(test_only_who_reads_on_is_read_ahead_for),
         TEST(test_only_segments_are_listed_by_id),
-        TEST(test_a_start_drops_cached_pages_that_are_not_known_to_be_synced),
+        TEST(test_a_start_saves_cached_pages_that_are_not_known_to_be_synced),
         TEST(test_writes_that_wait_for_the_helper_are_joined),
         TEST(test_writes_that_were_dropped_after_a_failed_sync_are_not_reported),
 #undef TEST

@@ -225,6 +225,7 @@ static void restart_with_log(struct fixture *fixture, unsigned segments)
     }
     start_with(fixture, LARGE_SEGMENT);
     disk_start(&fixture->disk);
+    (void)settled_spare_bytes(fixture);
 }
 
 static void append(struct fixture *fixture, uint64_t file, uint64_t offset, size_t size)
@@ -283,7 +284,6 @@ static void test_the_files_of_other_programs_are_no_part_of_the_space(void **sta
     struct fixture *fixture = *state;
 
     restart_with_log(fixture, 2);
-    (void)settled_spare_bytes(fixture);
     (void)settled_spare_bytes(fixture);
     assert_int_equal(fixture->space.total_bytes,
                      MIN(fixture->space.free_bytes + 2 * LARGE_SEGMENT + SPARES_READY * STEP,

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * After a failed write-back, Linux keeps the pages in its cache and calls them clean. A later sync
+ * then succeeds without writing them, and their contents are gone after the next mount. */
+#pragma once
+
+#include "proto/base/base.h"
+
+/* Compares what the page cache has of a synced file with what the disk has, and writes and syncs
+ * the parts that differ. `fd` is the file `name`, open for reading. 0 or -errno. */
+MUST_CHECK int unsaved_pages_save(int directory, const char *name, int fd);
