@@ -45,11 +45,24 @@ uint32_t crc32c_table(uint32_t crc, struct bytes bytes)
 }
 
 #if defined(__x86_64__)
-#define INSTRUCTION       __attribute__((target("sse4.2")))
-#define add64             __builtin_ia32_crc32di
-#define add32             __builtin_ia32_crc32si
-#define add8              __builtin_ia32_crc32qi
-#define has_instruction() __builtin_cpu_supports("sse4.2")
+#define INSTRUCTION __attribute__((target("sse4.2")))
+
+INSTRUCTION static uint64_t add64(uint64_t crc, uint64_t value)
+{
+    return __builtin_ia32_crc32di(crc, value);
+}
+
+INSTRUCTION static uint32_t add32(uint32_t crc, uint32_t value)
+{
+    return __builtin_ia32_crc32si(crc, value);
+}
+
+INSTRUCTION static uint32_t add8(uint32_t crc, uint8_t value)
+{
+    return __builtin_ia32_crc32qi(crc, value);
+}
+
+#define HAS_INSTRUCTION __builtin_cpu_supports("sse4.2")
 #elif defined(__aarch64__)
 /* The instruction is optional before ARMv8.1. This is assembly because the intrinsics need a target
  * attribute that GCC and Clang spell differently. */
@@ -80,7 +93,7 @@ __attribute__((constructor(101))) static void detect_instruction(void)
     has_crc32 = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
 }
 
-#define has_instruction() has_crc32
+#define HAS_INSTRUCTION has_crc32
 #endif
 
 #ifdef INSTRUCTION
@@ -144,7 +157,7 @@ INSTRUCTION static uint32_t crc32c_instruction(uint32_t crc, struct bytes bytes)
 
 uint32_t crc32c(uint32_t crc, struct bytes bytes)
 {
-    if (has_instruction())
+    if (HAS_INSTRUCTION)
         return crc32c_instruction(crc, bytes);
     return crc32c_table(crc, bytes);
 }
