@@ -85,7 +85,8 @@ static uint32_t progress_flags(struct node *node)
     /* Each start adds a share to counters, and makes the epoch's age count from 0 again. */
     if (purge.hurry ||
         (purge.may_hurry &&
-         (replica->crowded_in == epoch->number || headroom_wants_purge(replica))) ||
+         (replica->crowded_in == epoch->number || headroom_wants_purge(replica) ||
+          compact_steps_hurry(&node->background.compact_steps))) ||
         (!node->cluster.previous && replica->unfolded_in == epoch->number))
         flags |= NOTE_PURGE_MANY;
     /* cluster_settled needs one more epoch after a change to survive restarts. */

@@ -111,6 +111,22 @@ static void begin_repair(struct node *node, struct client_call *call)
     pack_map(result_of(call), 0);
 }
 
+static void answer_compact(struct node *node, struct client_call *call)
+{
+    const bool begins = bytes_equal(call->request->value, bytes_of_string("\xc3"));
+
+    if (!begins && !bytes_equal(call->request->value, bytes_of_string("\xc2"))) {
+        rpc_error_encode(&call->answer, call->request->id, RPC_BAD_REQUEST,
+                         "compact takes true to begin, or false to report", &RPC_NO_DETAILS);
+    } else if (node->cluster.is_out || node->env.phase != NODE_SERVING) {
+        answer_not_ready(call, "this node does not serve");
+    } else {
+        if (begins)
+            compact_lead_begin(&node->background);
+        compact_lead_pack(&node->background, result_of(call));
+    }
+}
+
 static void answer_hello(struct node *node, struct client_call *call)
 {
     status_pack_hello(node, call->client, result_of(call));

@@ -194,6 +194,16 @@ static void end_indexes_get(struct node *node, const struct arrival *end)
     sorted_peer_answered(&node->replica, end);
 }
 
+static void serve_compact(struct node *node, uint64_t link, const struct message *request)
+{
+    compact_steps_serve(&node->background, link, request);
+}
+
+static void end_compact(struct node *node, const struct arrival *end)
+{
+    compact_lead_answered(&node->background, end);
+}
+
 #define HANDLERS(name, link, feature, request, reply)                                              \
     [MESSAGE_KIND_OF request] = {serve_##name, end_##name},
 static const struct {

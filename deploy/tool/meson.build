@@ -74,6 +74,7 @@ tool_program_sources = files(
   'commands/bench.c',
   'commands/buckets.c',
   'commands/cluster_key.c',
+  'commands/compact.c',
   'commands/gateway.c',
   'commands/get_put.c',
   'commands/identity.c',

@@ -74,6 +74,7 @@ void background_tick(struct background *background, uint64_t gap_ms, uint64_t wo
     reclaiming_wake(background); /* begins a search; background_wake only continues one */
     scrub(background);
     repair_status_tick(background);
+    compact_lead_tick(background);
 }
 
 uint64_t background_wake_ms(const struct background *background)
@@ -120,5 +121,6 @@ void background_fini(struct background *background)
     reclaiming_fini(background);
     rescue_fini(background);
     repair_status_fini(background);
+    mem_free(background->compact_lead.members);
     mem_free(background->partners);
 }

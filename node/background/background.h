@@ -6,6 +6,7 @@
  * that carry it out. node/node.c and receive_peer.c call it. */
 #pragma once
 
+#include "node/background/compacting.h"
 #include "node/background/rescue.h"
 #include "node/base/countdown.h"
 #include "node/replica/replica.h"
@@ -108,6 +109,8 @@ struct background {
     uint64_t purged_ms; /* its last tick */
     struct reclaiming reclaiming;
     struct rescue rescue;
+    struct compact_steps compact_steps;
+    struct compact_lead compact_lead;
 };
 
 void background_init(struct background *background, struct replica *replica,

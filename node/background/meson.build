@@ -2,6 +2,8 @@
 background_lib = static_library('background',
   'anti_entropy.c',
   'background.c',
+  'compact_lead.c',
+  'compact_steps.c',
   'handover.c',
   'hint_delivery.c',
   'hint_redirect.c',

@@ -62,6 +62,7 @@ void reclaiming_fini(struct background *background);
 void time_left_report(struct background *background); /* completes the loop's new report */
 
 void repair_status_tick(struct background *background);
+void repair_status_demand_here(struct background *background); /* a `repair` of this node alone */
 void repair_status_fini(struct background *background);
 /* The bits of repair_report.h from this loop's survey or the member's last pong; NULL: unknown. */
 const struct buffer *repair_status_bits(const struct background *background, unsigned member,

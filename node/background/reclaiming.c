@@ -31,7 +31,8 @@ static struct purge_cut reclaim_cut(const struct background *background)
     struct purge_cut cut = purge_delayed_cut(background->purge);
 
     cut.wall_ms = MIN(cut.wall_ms, env_passed_ms(background->env));
-    if (!background->peers->time.some_away && !disk_is_short(background))
+    if (!background->peers->time.some_away && !disk_is_short(background) &&
+        !compact_steps_hurry(&background->compact_steps))
         cut.wall_ms -= MIN(cut.wall_ms, purge_ms);
     return cut;
 }

@@ -224,6 +224,11 @@ static void demand_here(struct background *background, bool gives_up)
         background->reporting.give_up_ms = background->reporting.demanded_ms;
 }
 
+void repair_status_demand_here(struct background *background)
+{
+    demand_here(background, false);
+}
+
 static void follow_giving_up(struct background *background)
 {
     uint64_t last_ms = background->reporting.give_up_ms;

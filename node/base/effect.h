@@ -28,6 +28,11 @@
  * A write that found no space is emitted again later, for the same place. A write without bytes
  * touches no file.
  *
+ * DISK_INSPECT serves a full compaction. From then on, the files of segments up to `file` are not
+ * used again; with UINT64_MAX, the spare files are removed as well. The driver answers with
+ * DISK_READ when earlier unlinks are durable. If it has an error, its bytes name a file that should
+ * be gone. EEXIST means that the node keeps an old store there.
+ *
  * FILE_REPLACE is carried out when the driver meets it in the list, wholly (written new,
  * synced, renamed, directory synced) and before any effect behind it; it has no number and no
  * answer. If it fails, the driver says why and, unless the core gave up on the disk, ends the
@@ -73,6 +78,7 @@ enum effect_kind {
     EFFECT_DISK_WRITE,   /* write, file = segment, offset, bytes */
     EFFECT_DISK_READ,    /* to = tag, file = segment, offset, size: answer with DISK_READ */
     EFFECT_DISK_UNLINK,  /* file = segment, after */
+    EFFECT_DISK_INSPECT, /* to = tag, file = segment: see above */
     EFFECT_DISK_SYNC,    /* after: nothing but that its write be synced soon */
     EFFECT_FILE_REPLACE, /* file = enum node_file, bytes */
     EFFECT_DISK_FAILED,  /* drop all effects that wait for the disk */

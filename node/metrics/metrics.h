@@ -5,6 +5,7 @@
  * struct metrics. The admin port sums these copies and calls metrics_text. */
 #pragma once
 
+#include "node/metrics/compact_report.h"
 #include "node/metrics/counters.h"
 #include "node/metrics/repair_report.h"
 #include "node/metrics/token_counts.h"
@@ -58,6 +59,8 @@ struct loop_status {
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     struct loop_report reporting;
+    struct compact_order compact_order;
+    struct compact_report compact_report;
     uint8_t damaged_keys[2048]; /* node/status/damaged_keys.c; the longest name fits */
 };
 

@@ -433,3 +433,8 @@ void requests_fini(struct requests *requests)
     context_fini(&requests->shown);
     context_fini(&requests->replaced);
 }
+
+uint64_t requests_oldest_us(const struct requests *requests)
+{
+    return TAILQ_EMPTY(&requests->all) ? UINT64_MAX : TAILQ_FIRST(&requests->all)->begun_us;
+}

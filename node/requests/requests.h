@@ -108,3 +108,4 @@ void requests_durable(struct requests *requests); /* the disk has written or syn
 void requests_written(struct requests *requests);
 void requests_wake(struct requests *requests); /* timers are due */
 uint64_t requests_wake_ms(const struct requests *requests);
+uint64_t requests_oldest_us(const struct requests *requests); /* its start; UINT64_MAX: none */

@@ -141,6 +141,8 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->unsynced = node->replica.appended - MIN(node->replica.synced, node->replica.appended);
     status->copies = node->background.reporting.own.copies;
     status->reporting = node->background.reporting.own;
+    status->compact_order = node->background.compact_steps.order;
+    status->compact_report = node->background.compact_steps.report;
     status->memory_max = node->env.config.memory_max;
     status->disk_slow = node->replica.disk.health == DISK_SLOW;
     status->disk_failed = node->replica.disk.health == DISK_FAILED;

@@ -10,7 +10,7 @@ store_lib = static_library('store',
   'recovery/check.c', 'recovery/checkpoint.c', 'recovery/checkpoint_read.c', 'recovery/copy.c',
   'recovery/recovery.c', 'recovery/scan.c', 'recovery/torn_or_corrupt.c',
   'sorted/log_pass.c', 'sorted/saved.c', 'sorted/sets.c',
-  'upkeep/compaction.c', 'upkeep/expired.c', 'upkeep/failure.c',
+  'upkeep/compaction.c', 'upkeep/expired.c', 'upkeep/failure.c', 'upkeep/full_compaction.c',
   'upkeep/held.c', 'upkeep/mend.c', 'upkeep/pace.c',
   'upkeep/scrub.c', 'upkeep/space.c', 'upkeep/victims.c',
   dependencies: [base_dep, repair_dep, dep_zstd])

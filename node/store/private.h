@@ -19,6 +19,7 @@
 #include "node/store/sorted/store_sorted.h"
 #include "node/store/upkeep/compaction.h"
 #include "node/store/upkeep/failure.h"
+#include "node/store/upkeep/full_compaction.h"
 #include "node/store/upkeep/mend.h"
 #include "node/store/upkeep/scrub.h"
 #include "proto/base/map.h"
@@ -48,6 +49,7 @@ struct store {
     struct store_hints hints;
     struct store_recovery *recovery; /* NULL: the store is open */
     struct store_compaction compaction;
+    struct store_full full;
     struct store_checkpoint checkpoint;
     struct store_scrub scrub;
     struct store_failure failure;

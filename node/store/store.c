@@ -353,6 +353,8 @@ bool store_step(struct store *store, const struct event *event, struct effects *
         store_probe_read(store, event);
     else if (event->kind == EVENT_DISK_READ && event->from == store->dictionaries.tag)
         store_dictionaries_feed(store, event, effects);
+    else if (event->kind == EVENT_DISK_READ && event->from == store->full.tag)
+        store_full_inspected(store, event);
     else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TAG_OWN))
         store_compaction_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ)

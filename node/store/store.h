@@ -236,6 +236,36 @@ void store_note_ended(struct store *store, const struct store_record *record);
 /* Whether a smaller copy of a record, with an object of this size, fits without a stall. */
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size);
 
+/* Moves *position past the records that hold no value which may have expired by `wall_ms`, among
+ * `work` entries at most. True: it has reached the end of the ring. */
+bool store_skip_unexpired(const struct store *store, uint64_t *position, uint64_t wall_ms,
+                          unsigned work);
+/* Whether a record that had expired by `wall_ms` was stored since store_watch_expired. */
+bool store_has_stored_expired(const struct store *store, uint64_t wall_ms);
+void store_watch_expired(struct store *store);
+
+/* A full compaction erases all that is dead at its beginning (upkeep/full_compaction.h). */
+enum { STORE_FILE_NAME_SIZE = 64 };
+struct store_full_status {
+    uint64_t left_bytes; /* 0: it is done */
+    enum store_full_obstacle {
+        STORE_FULL_NONE,
+        STORE_FULL_OLD_STORE, /* in `file` */
+        STORE_FULL_FILE,      /* `file` is still there: `error` */
+        STORE_FULL_SPACE,
+        STORE_FULL_DAMAGE,
+    } obstacle;
+    int error;
+    const char *file;
+};
+/* Both end the one that is under way. The first only looks for obstacles among the files. */
+void store_full_look(struct store *store, struct effects *effects);
+void store_full_begin(struct store *store, struct effects *effects);
+/* Call it now and then. Returns how many bytes it has handed to compaction, so that the caller can
+ * set the pace. */
+uint64_t store_full_advance(struct store *store, struct effects *effects);
+struct store_full_status store_full_status(const struct store *store);
+
 /* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk. */
 void store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects);
 

@@ -197,7 +197,8 @@ enum shoal_method {
     SHOAL_REGION,  /* adds, changes or removes a region; `value` is packed, as for SHOAL_ADD */
     SHOAL_SCAN,    /* for struct shoal_scan_request only (shoal_scan.h) */
     SHOAL_CHANGES, /* finds changed keys for backups; `value` is packed, as for SHOAL_ADD */
-    SHOAL_BUCKETS  /* the sizes and requests of the buckets of one loop */
+    SHOAL_BUCKETS, /* the sizes and requests of the buckets of one loop */
+    SHOAL_COMPACT  /* erases deleted values; `value` is packed: true begins, false only reports */
 };
 
 /* A view of bytes that belong to somebody else. */

@@ -96,7 +96,11 @@ enum {
     /* The payload names the buckets for which the peer has a sorted index. */                     \
     ROW(indexes_get, INTERACTIVE, 1 << 10,                                                         \
         (INDEXES_GET, 31, F(id), 0),                                                               \
-        (INDEXES, 32, F(id), F(payload)))
+        (INDEXES, 32, F(id), F(payload)))                                                          \
+    /* The payloads are a step of `shoal compact`, and how far the receiving node has come. */     \
+    ROW(compact, INTERACTIVE, 1 << 11,                                                             \
+        (COMPACT, 33, F(id) | F(cluster_id) | F(payload), 0),                                      \
+        (COMPACTED, 34, F(id), F(payload)))
 /* clang-format on */
 
 #define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),

@@ -80,7 +80,8 @@ enum rpc_trait {
     X(REGISTER_GET_MANY,    "register_get_many",    READ,  KEYS, RPC_BATCH,     begin_batch)       \
     X(REGISTER_PUT_MANY,    "register_put_many",    WRITE, KEYS, RPC_BATCH,     begin_batch)       \
     X(REGISTER_DELETE_MANY, "register_delete_many", WRITE, KEYS, RPC_BATCH,     begin_batch)       \
-    X(CHANGES, "changes", READ,  PACKED,        RPC_PAGED,                       begin_changes)
+    X(CHANGES, "changes", READ,  PACKED,        RPC_PAGED,                       begin_changes)    \
+    X(COMPACT, "compact", OPERATE, PACKED,      RPC_OPERATES | RPC_NEEDS_LAYOUT, answer_compact)
 /* clang-format on */
 
 enum rpc_method {

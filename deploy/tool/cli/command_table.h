@@ -341,6 +341,16 @@ COMMAND(REPAIR, tool_repair, 0, "repair", "[--wait | --pace PACE]", 0, 0, "secon
     "\"not found\". Use it while all members are up.\n"
     "Exit code 0: begun, or with --wait done; 2: error, not done in --seconds, or\n"
     "damaged keys are left.\n")
+COMMAND(COMPACT, tool_compact, 0, "compact", "[status] [--wait]", 0, 1, "seconds wait",
+    "erases deleted values from the files of all nodes",
+    "compact --wait",
+    "When it is done, no file of any member holds a value that was deleted, replaced\n"
+    "or expired before it began. Each node rewrites all its data for that, at the pace\n"
+    "of background work. It fails if a member is away, runs a release before 0.6, or\n"
+    "keeps an old store. It does not change backups: see manual/operate/erasing.md.\n"
+    "'compact status' begins nothing, and shows the last run that this node has led.\n"
+    "A token must be for admin or operate.\n"
+    "Exit code 0: running or done, with --wait done; 2: failed, or not done in --seconds.\n")
 COMMAND(RELOAD, tool_reload, 0, "reload", "", 0, 0, "", "makes all members read their files again",
     "reload",
     "Each member reads its own settings, keys, tokens and certificate, as on SIGHUP.\n"

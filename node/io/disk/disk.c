@@ -103,6 +103,8 @@ static void done_unlink(struct job *job)
     if (unlinking->slot >= 0)
         segment_pool_done(&unlinking->disk->segments.spares, unlinking->slot, unlinking->kept);
     if (unlinking->error) {
+        unlinking->disk->unlink_failed = unlinking->id;
+        unlinking->disk->unlink_error = unlinking->error;
         log_write(LOG_ERROR, "unlink-failed segment=%" PRIx64 " error=\"%s\"", unlinking->id,
                   strerror(unlinking->error));
     }

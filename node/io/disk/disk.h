@@ -76,7 +76,10 @@ struct disk {
     uint64_t log_file, log_end; /* of the last write to the log */
     uint64_t closed_bytes;      /* the files of all other segments */
     uint64_t busy_at_bytes,
-        busy_at_us; /* counters.write_bytes and the time, when it was last busy */
+        busy_at_us;         /* counters.write_bytes and the time, when it was last busy */
+    uint64_t reused_above;  /* the files of segments up to this one do not become spares */
+    uint64_t unlink_failed; /* the last file that could not be removed, ... */
+    int unlink_error;       /* ... and why */
     uint64_t turn_reads, turn_read_bytes;
     struct coming_reads coming;
     struct read_job *first_read, *last_read; /* waiting for the helper */
@@ -101,6 +104,7 @@ void disk_read(struct disk *disk, const struct effect *effect);
  * call. */
 MUST_CHECK bool disk_next_read(struct disk *disk, bool all, struct event *ret_event);
 void disk_unlink(struct disk *disk, const struct effect *effect);
+void disk_inspect(struct disk *disk, const struct effect *effect);
 
 /* Only for disk.c (space.c). */
 void disk_prepare_file(struct disk *disk); /* before its first write */

@@ -151,7 +151,7 @@ uint64_t segment_pool_take(struct segment_pool *pool, const char *name)
     uint64_t size;
     int slot;
 
-    while ((slot = find_largest(pool, &size)) >= 0) {
+    while (pool->withheld == 0 && (slot = find_largest(pool, &size)) >= 0) {
         char spare[SPARE_NAME_SIZE];
 
         pool->at[slot] = SPARE_NONE;

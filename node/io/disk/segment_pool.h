@@ -20,9 +20,10 @@ enum {
     SPARE_NAME_SIZE = 16,
 };
 
-struct segment_pool { /* private */
-    int directory;    /* descriptor of the store directory, the caller's */
-    uint64_t size;    /* of a segment, which no spare exceeds; 0: there are no spares */
+struct segment_pool {  /* private */
+    int directory;     /* descriptor of the store directory, the caller's */
+    uint64_t size;     /* of a segment, which no spare exceeds; 0: there are no spares */
+    unsigned withheld; /* the caller raises it while it removes the spares: none is taken */
     enum spare_state { SPARE_NONE, SPARE_RESERVED, SPARE_READY } at[SPARES_MAX];
 };
 

@@ -261,8 +261,8 @@ int disk_give_up_file(struct disk *disk, uint64_t file, bool sound)
         disk->log_file = disk->log_end = 0;
     else
         disk->closed_bytes -= MIN(disk->closed_bytes, size);
-    if (!sound || size < disk->segments.step || size > disk->segments.size ||
-        disk->segments.space == SEGMENTS_SHORT)
+    if (!sound || file <= disk->reused_above || size < disk->segments.step ||
+        size > disk->segments.size || disk->segments.space == SEGMENTS_SHORT)
         return -1;
     /* Whatever exhausted the disk may take freed space, too: so a loop keeps one file to go on
      * with. */

@@ -104,6 +104,9 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
     case EFFECT_DISK_UNLINK:
         disk_unlink(&loop->disk, effect);
         return;
+    case EFFECT_DISK_INSPECT:
+        disk_inspect(&loop->disk, effect);
+        return;
     case EFFECT_FILE_REPLACE:
         replace_or_end(loop, effect, bytes);
         return;

@@ -92,7 +92,35 @@ struct dictionary *store_dictionaries_current(const struct store *store)
 {
     struct dictionary_slot *newest = store->dictionaries.newest;
 
-    return store->options.compression && newest && newest->saved ? &newest->dictionary : NULL;
+    return store->options.compression && newest && newest->saved && !newest->retired
+               ? &newest->dictionary
+               : NULL;
+}
+
+void store_dictionaries_retire(struct store *store)
+{
+    for (unsigned i = 0; i < DICTIONARY_SLOTS; i++)
+        store->dictionaries.slots[i].retired = store->dictionaries.slots[i].sequence != 0;
+}
+
+uint32_t store_dictionaries_retired(const struct store *store)
+{
+    uint32_t retired = 0;
+
+    for (unsigned i = 0; i < DICTIONARY_SLOTS; i++)
+        retired |= (uint32_t)store->dictionaries.slots[i].retired << i;
+    return retired;
+}
+
+bool store_dictionaries_has_leftovers(const struct store *store)
+{
+    const struct store_dictionaries *dictionaries = &store->dictionaries;
+
+    for (unsigned i = 0; i < dictionaries->file_count; i++) {
+        if (find_slot(dictionaries, dictionary_id_of(&dictionaries->files[i])) == DICTIONARY_SLOTS)
+            return true;
+    }
+    return store_dictionaries_retired(store) != 0;
 }
 
 bool store_decompress(const struct store *store, struct codec *codec, struct log_record *record)
@@ -321,7 +349,7 @@ static uint32_t find_needed(const struct store *store)
 
     for (unsigned i = 0; i < store->segments.count; i++)
         needed |= store->segments.at[i].dictionaries;
-    if (store->options.compression && dictionaries->newest)
+    if (store->options.compression && dictionaries->newest && !dictionaries->newest->retired)
         needed |= UINT32_C(1) << (dictionaries->newest - dictionaries->slots);
     return needed;
 }
@@ -338,6 +366,9 @@ static void remove_unneeded(struct store *store, struct effects *effects)
         if (slot->sequence == 0 || (needed & UINT32_C(1) << i))
             continue;
         remove_files(store, slot->dictionary.id, 0, dictionaries->file_count, effects);
+        /* A probe may have failed because it made the same dictionary, or found no free slot. */
+        for (unsigned at = 0; slot->retired && at < store->segments.count; at++)
+            store->segments.at[at].probed = 0;
         dictionary_fini(&slot->dictionary);
         *slot = (struct dictionary_slot){0};
         dictionaries->count--;

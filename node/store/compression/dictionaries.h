@@ -25,6 +25,7 @@ struct dictionary_slot { /* all zeroes: free */
     struct dictionary dictionary;
     uint64_t sequence; /* the newest dictionary has the highest */
     unsigned copies;   /* files that were whole when they were last read or written */
+    bool retired;      /* it may have excerpts of values that must be erased */
     bool saved;        /* this run has synced its files */
 };
 
@@ -79,6 +80,12 @@ void store_dictionaries_tick(struct store *store, struct effects *effects);
 MUST_CHECK bool store_dictionaries_add(struct store *store, struct dictionary *dictionary);
 /* The dictionary with which records may be compressed now; NULL: none. */
 struct dictionary *store_dictionaries_current(const struct store *store);
+
+/* No more is compressed with the present dictionaries, and compaction frees the records of them. */
+void store_dictionaries_retire(struct store *store);
+uint32_t store_dictionaries_retired(const struct store *store); /* a bit for each */
+/* Whether files of a retired dictionary are left, or of one that could not be loaded. */
+bool store_dictionaries_has_leftovers(const struct store *store);
 
 /* Replaces the object of a compressed record with the original, which lies in the codec until its
  * next use. `record->compressed` and `record->size` stay. False: the record cannot be read. */

@@ -40,6 +40,9 @@ static bool is_due(const struct store *store, const struct segment *segment)
         return false;
     if (!store_writer_has_closed(&store->writer, segment->id))
         return eager || store->idle;
+    /* Until there is a new dictionary, a full compaction makes the store grow. */
+    if (store->dictionaries.newest && store->dictionaries.newest->retired)
+        return true;
     return eager || store->idle || store_space_is_short(store) ||
            store->now_ms >= segment->closed_ms + AGE_MS;
 }
@@ -216,7 +219,8 @@ static void judge_on(struct store *store, struct segment *segment, struct effect
     struct dictionary_slot *newest = store->dictionaries.newest;
 
     if (probe->state == PROBE_TEST_CURRENT) {
-        if (test_on(store, newest ? &newest->dictionary : NULL, &probe->current_size))
+        if (test_on(store, newest && !newest->retired ? &newest->dictionary : NULL,
+                    &probe->current_size))
             probe->state = PROBE_TRAIN;
     } else if (probe->state == PROBE_TRAIN) {
         if (store->dictionaries.count < DICTIONARIES_MAX &&

@@ -26,7 +26,19 @@ bool store_rewrite_wants(const struct store *store, const struct segment *segmen
 {
     if (store->options.compression)
         return segment->shrinks && store_dictionaries_current(store);
-    return segment->saved > 0 && store_rewrite_expands(store);
+    if (store->segments.saved > 0)
+        return segment->saved > 0 && store_rewrite_expands(store);
+    /* Its dead records keep a dictionary alive. With all bits set, the scrub has yet to tell. */
+    return segment->dictionaries != 0 && segment->dictionaries != UINT32_MAX;
+}
+
+static bool must_expand(const struct store *store, const struct log_record *copy, size_t plain_size)
+{
+    if (store->compaction.expands)
+        return true;
+    return (store_dictionaries_retired(store) &
+            store_dictionaries_bit(store, copy->record.object)) &&
+           store_space_allows_growth(store, plain_size);
 }
 
 void store_rewrite_record(struct store *store, const struct entry *entry, struct bytes plain,
@@ -36,10 +48,11 @@ void store_rewrite_record(struct store *store, const struct entry *entry, struct
     struct bytes compressed;
 
     assert(copy->kind == LOG_PUT);
-    if (copy->compressed && store->compaction.expands) {
+    if (copy->compressed && must_expand(store, copy, plain.size)) {
         copy->record.object = plain;
         copy->compressed = copy->keeps_crc = false;
-    } else if (!copy->compressed && dictionary && entry_is_compressible(entry)) {
+    }
+    if (!copy->compressed && dictionary && entry_is_compressible(entry)) {
         compressed = store_compress_object(store, dictionary, plain);
         if (compressed.size == 0)
             return;

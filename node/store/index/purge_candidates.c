@@ -7,7 +7,6 @@ enum {
     RANGE_ENTRIES_MAX = 64, /* on average */
     RANGE_ENTRIES_MIN = 16,
     STRIP_GAIN = 64,      /* an object is written again only to save this part of it */
-    TOGETHER_MS = 60000,  /* siblings that expire within this time are purged together */
     TICK_ENTRIES = 32768, /* that a pass visits at a time */
     ENTRIES_PER_MS = 32,  /* a pass rests for a millisecond for so many that it visited */
     REST_MS_MAX = 20000,
@@ -48,7 +47,7 @@ static void describe_register(struct entry *entry, struct bytes object)
     if (!register_outlook(object, &outlook))
         return;
     if (outlook.end_ms < never_ms &&
-        (outlook.deleted || outlook.end_ms - outlook.expiry_ms <= TOGETHER_MS)) {
+        (outlook.deleted || outlook.end_ms - outlook.expiry_ms <= CANDIDATES_TOGETHER_MS)) {
         entry->flags |= outlook.deleted ? ENTRY_DEAD_REGISTER : ENTRY_EXPIRING_REGISTER;
         entry->due_s = (uint32_t)((outlook.end_ms + 999) / 1000);
     } else if (outlook.expiry_ms < never_ms) {
@@ -79,7 +78,7 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
     else if (!hint && outlook.surplus * STRIP_GAIN >= object.size)
         entry->flags |= ENTRY_SURPLUS;
     due_ms = MIN(outlook.expiry_ms, outlook.end_ms);
-    if (outlook.end_ms - due_ms <= TOGETHER_MS) {
+    if (outlook.end_ms - due_ms <= CANDIDATES_TOGETHER_MS) {
         entry->flags |= ENTRY_ENDS;
         due_ms = outlook.end_ms;
     }
@@ -172,6 +171,7 @@ void store_candidates_count(struct store *store, const struct entry *entry, bool
     }
     if (added && entry->due_s != NEVER && awaits_expiry(entry)) {
         range->due_s = MIN(range->due_s, entry->due_s);
+        candidates->added_due_s = MIN(candidates->added_due_s, entry->due_s);
         candidates->due_s = MIN(candidates->due_s, entry->due_s);
     }
 }

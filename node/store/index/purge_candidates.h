@@ -11,6 +11,9 @@
 
 struct store;
 
+/* Siblings that expire within this time are purged together, and `due_s` is that of the last. */
+enum { CANDIDATES_TOGETHER_MS = 60000 };
+
 /* Of a range of the ring. It may promise too much, until a search corrects it. */
 struct candidates_range {
     uint32_t due_s; /* no entry becomes ENTRY_DUE earlier */
@@ -39,8 +42,9 @@ struct store_candidates {
     struct candidates_range *ranges; /* 2^bits */
     struct candidates_shard *shards; /* PURGE_SHARDS; NULL: nothing was ever held */
     uint64_t waiting[PURGE_KINDS];
-    uint64_t dead_bytes; /* of the records that wait for PURGE_ERASE */
-    uint32_t wall_s;     /* the latest time by which entries were judged */
+    uint64_t dead_bytes;  /* of the records that wait for PURGE_ERASE */
+    uint32_t wall_s;      /* the latest time by which entries were judged */
+    uint32_t added_due_s; /* the earliest expiry that was added since store_watch_expired */
     /* A pass marks the entries whose time has come. */
     uint32_t due_s;   /* none is needed earlier */
     uint64_t left;    /* ranges; 0: no pass is under way */

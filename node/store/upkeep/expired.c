@@ -167,3 +167,34 @@ bool store_has_room_to_reclaim(const struct store *store, uint64_t size)
            store_space_share(store) >=
                size + store_writer_unsynced(&store->writer) + for_compaction;
 }
+
+/* A key that has expired as a whole counts as deleted, but keeps its items until its purge. The
+ * index cannot tell it from the tombstone of an `lww` key. Other tombstones have no time. */
+static bool may_hold_expired(const struct entry *entry, uint64_t wall_ms)
+{
+    return entry->due_s > 0 && entry->due_s <= (wall_ms + CANDIDATES_TOGETHER_MS + 999) / 1000 &&
+           (entry->flags & (ENTRY_EXPIRING_REGISTER | ENTRY_ENDS)) != ENTRY_DEAD_REGISTER;
+}
+
+bool store_skip_unexpired(const struct store *store, uint64_t *position, uint64_t wall_ms,
+                          unsigned work)
+{
+    struct index_cursor cursor = store_index_from(&store->index, *position);
+
+    for (const struct entry *entry; (entry = store_index_next(&store->index, &cursor));) {
+        *position = entry->position;
+        if (work-- == 0 || may_hold_expired(entry, wall_ms))
+            return false;
+    }
+    return true;
+}
+
+bool store_has_stored_expired(const struct store *store, uint64_t wall_ms)
+{
+    return store->candidates.added_due_s <= wall_ms / 1000;
+}
+
+void store_watch_expired(struct store *store)
+{
+    store->candidates.added_due_s = UINT32_MAX;
+}

@@ -48,7 +48,7 @@ static bool is_urgent(const struct store *store, const struct segment *segment)
            (segment_has_damage(segment) && segment->live <= store_space_share(store));
 }
 
-static bool must_stay(const struct store *store, const struct segment *segment)
+bool store_victims_must_stay(const struct store *store, const struct segment *segment)
 {
     return (segment->lost_keys && !store->forgiven) || (segment->stuck && segment->live > 0) ||
            segment->rests_until_ms > store->now_ms;
@@ -111,10 +111,11 @@ static unsigned find_candidates(const struct store *store, bool sweep,
 
         if (!store_writer_has_closed(&store->writer, segment->id))
             break;
-        sweep &= segment->id <= store->compaction.sweep_to && !must_stay(store, segment) &&
+        sweep &= segment->id <= store->compaction.sweep_to &&
+                 !store_victims_must_stay(store, segment) &&
                  segment->live <= store_space_share(store);
         candidate.swept = sweep;
-        if (must_stay(store, segment) || !is_worth_it(store, &candidate, pressed))
+        if (store_victims_must_stay(store, segment) || !is_worth_it(store, &candidate, pressed))
             continue;
         if (!found)
             found = mem_resize(NULL, store->segments.count - i, sizeof(*found));

@@ -15,6 +15,7 @@ struct store_victims {
 };
 
 struct store;
+struct segment;
 
 /* `debt`: bytes that the log has grown by, and that compaction has yet to give back. */
 void store_victims_choose(const struct store *store, uint64_t debt,
@@ -22,3 +23,5 @@ void store_victims_choose(const struct store *store, uint64_t debt,
 /* A sweep compacts the oldest segments, however much of them is live, so that removals can go. This
  * begins one if removals take too much of the log, or if some may be damaged. */
 void store_victims_plan_sweep(struct store *store);
+/* Whether damage or a read error keeps compaction away from the segment for now. */
+bool store_victims_must_stay(const struct store *store, const struct segment *segment);

@@ -162,7 +162,7 @@ void driver_disk_effect(struct driver *driver, struct driver_part *part,
 
     if (effect->kind == EFFECT_DISK_WRITE) {
         add_write(driver, part, effect, bytes);
-    } else if (effect->kind == EFFECT_DISK_READ) {
+    } else if (effect->kind == EFFECT_DISK_READ || effect->kind == EFFECT_DISK_INSPECT) {
         job = mem_alloc(sizeof(*job));
         *job = (struct read_job){effect->to, effect->file, effect->offset, effect->size,
                                  driver->heap->now_us};
@@ -347,7 +347,9 @@ static void on_read(struct driver *driver, struct driver_part *part, const struc
         .kind = EVENT_DISK_READ, .from = job->tag, .took_us = driver->heap->now_us - job->begun_us};
     CLEANUP(mem_freep) uint8_t *copy = NULL;
 
-    if (disk_read(&part->disk, job->file, job->offset, job->size, &event.bytes)) {
+    if (job->size == 0) {
+        event.took_us = 0; /* an inspection, which finds nothing */
+    } else if (disk_read(&part->disk, job->file, job->offset, job->size, &event.bytes)) {
         copy = mem_copy(event.bytes.data, event.bytes.size); /* its end is seen by ASan */
         event.bytes.data = copy;
     } else {

@@ -191,6 +191,7 @@ void driver_carry_out(struct driver *driver, struct driver_part *part, const str
     case EFFECT_DISK_WRITE:
     case EFFECT_DISK_READ:
     case EFFECT_DISK_UNLINK:
+    case EFFECT_DISK_INSPECT:
     case EFFECT_DISK_FAILED:
         driver_disk_effect(driver, part, effect, bytes);
         break;

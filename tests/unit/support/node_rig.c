@@ -104,6 +104,9 @@ static void carry_out(struct node_rig *rig, unsigned index, const struct effect 
     case EFFECT_DISK_READ:
         rig_enqueue(&machine->inbox, read_result(machine, effect));
         break;
+    case EFFECT_DISK_INSPECT:
+        rig_enqueue(&machine->inbox, (struct event){.kind = EVENT_DISK_READ, .from = effect->to});
+        break;
     case EFFECT_DISK_UNLINK:
         disk_unlink(&machine->disk, effect->file);
         break;

@@ -152,6 +152,8 @@ static void pump(struct rig *rig)
                 failed = !carry_out_write(rig, effect, bytes);
             else if (effect->kind == EFFECT_DISK_READ)
                 carry_out_read(rig, effect);
+            else if (effect->kind == EFFECT_DISK_INSPECT && !rig->dead)
+                feed(rig, &(struct event){.kind = EVENT_DISK_READ, .from = effect->to});
             else if (effect->kind == EFFECT_DISK_UNLINK)
                 add_unlink(rig, effect);
             else if (effect->kind == EFFECT_DISK_FAILED)

@@ -233,6 +233,73 @@ static void test_switching_off_decompresses_when_there_is_room(void **state)
     rig_fini(&rig);
 }
 
+/* The segment is not worth compacting, and none of its live records is compressed. */
+static void test_switching_off_removes_a_dictionary_that_only_dead_records_need(void **state)
+{
+    (void)state;
+    start_compressed();
+    for (unsigned key = 0; key < KEYS; key++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, key, 300), 0);
+    set_compression(false);
+    wait_s(30);
+    assert_int_equal(list_dictionaries(), 0);
+    assert_fine(rig_check(&rig));
+    rig_fini(&rig);
+}
+
+static struct store_full_status compact_fully(unsigned seconds)
+{
+    store_full_begin(rig.store, &rig.effects);
+    for (unsigned i = 0; i < seconds && !rig.dead && store_full_status(rig.store).left_bytes; i++) {
+        (void)store_full_advance(rig.store, &rig.effects);
+        wait_s(1);
+    }
+    return store_full_status(rig.store);
+}
+
+static void test_a_full_compaction_replaces_every_file_when_there_is_room(void **state)
+{
+    static struct store_segment before[DISK_FILES_MAX];
+    unsigned count;
+
+    (void)state;
+    start_compressed();
+    stop(true);
+    rig_open(&rig);
+    assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
+    wait_s(1);
+    count = list_files(0, UINT64_MAX, before);
+    store_set_space(rig.store, DISK / 8, DISK);
+    assert_int_equal(compact_fully(20).obstacle, STORE_FULL_SPACE);
+    store_set_space(rig.store, DISK, DISK);
+    assert_int_equal(compact_fully(60).left_bytes, 0);
+    for (unsigned i = 0; i < count; i++)
+        assert_int_equal(list_files(before[i].id, before[i].id + 1, files), 0);
+    wait_s(30);
+    assert_int_equal(count_compressed(), KEYS - 1);
+    assert_fine(rig_check(&rig));
+    rig_fini(&rig);
+}
+
+static void test_a_full_compaction_survives_its_end_at_every_step(void **state)
+{
+    bool died = true;
+
+    (void)state;
+    for (unsigned step = 1; died; step++) {
+        start_compressed();
+        assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
+        rig.dies_at = rig.steps + step;
+        (void)compact_fully(60);
+        died = rig.dead;
+        rig.dies_at = 0;
+        rig_end(&rig, (enum rig_crash)(step % RIG_CRASHES));
+        rig_open(&rig);
+        assert_fine(rig_check_opened(&rig));
+        rig_fini(&rig);
+    }
+}
+
 /* A replay that could not decompress a dead record would report damage. */
 static void test_a_dictionary_stays_while_dead_records_need_it(void **state)
 {
@@ -521,6 +588,9 @@ int main(void)
         cmocka_unit_test(test_values_that_do_not_shrink_are_read_once_and_never_copied),
         cmocka_unit_test(test_hints_and_large_records_stay_plain),
         cmocka_unit_test(test_switching_off_decompresses_when_there_is_room),
+        cmocka_unit_test(test_switching_off_removes_a_dictionary_that_only_dead_records_need),
+        cmocka_unit_test(test_a_full_compaction_replaces_every_file_when_there_is_room),
+        cmocka_unit_test(test_a_full_compaction_survives_its_end_at_every_step),
         cmocka_unit_test(test_a_dictionary_stays_while_dead_records_need_it),
         cmocka_unit_test(test_one_damaged_copy_of_a_dictionary_loses_nothing),
         cmocka_unit_test(test_a_running_store_replaces_both_copies),

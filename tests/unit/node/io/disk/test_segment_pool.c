@@ -188,6 +188,33 @@ static void test_a_sparse_file_does_not_count_as_a_spare(void **state)
     assert_true(fixture->disk.segment_pool_refused);
 }
 
+static int inspect(struct fixture *fixture, uint64_t last_segment)
+{
+    const unsigned count = fixture->count;
+
+    disk_inspect(&fixture->disk, &(struct effect){.to = 1, .file = last_segment});
+    while (fixture->count == count)
+        (void)ev_run(fixture->loop, EVRUN_ONCE);
+    return fixture->events[fixture->seen++].error;
+}
+
+static void test_files_that_must_be_erased_are_not_used_again(void **state)
+{
+    struct fixture *fixture = *state;
+
+    for (uint64_t file = 1; file <= 2; file++) {
+        write_at(fixture, file, file, "secret");
+        expect(fixture, EVENT_WRITTEN, file);
+    }
+    unlink_file(fixture, 1);
+    assert_int_equal(inspect(fixture, UINT64_MAX), 0);
+    assert_int_equal(spare_files(fixture), 0);
+    assert_int_equal(inspect(fixture, 2), EBUSY);
+    unlink_file(fixture, 2);
+    assert_int_equal(inspect(fixture, 2), 0);
+    assert_int_equal(spare_files(fixture), 0);
+}
+
 /* --- Segments that are larger than a step --- */
 
 enum { MIB = 1 << 20, LARGE_SEGMENT = 16 * MIB, STEP = SEGMENTS_STEP_MIN };
@@ -302,6 +329,7 @@ int main(void)
         TEST(test_a_number_that_comes_again_finds_nothing_of_its_first_use),
         TEST(test_a_file_of_another_size_is_not_kept),
         TEST(test_a_sparse_file_does_not_count_as_a_spare),
+        TEST(test_files_that_must_be_erased_are_not_used_again),
         TEST(test_files_grow_with_the_log),
         TEST(test_a_small_store_keeps_whole_files_only_while_it_is_busy),
         TEST(test_the_files_of_other_programs_are_no_part_of_the_space),

@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The work of one loop for `shoal compact` (compacting.h). */
+#include "node/background/private.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { BOOKED_BYTES = 1 << 20, RING_PARTS_BITS = 10 };
+
+static void __attribute__((format(printf, 3, 4)))
+hinder(struct compact_report *report, bool is_final, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(report->obstacle, sizeof(report->obstacle), format, arguments);
+    va_end(arguments);
+    report->is_final = is_final;
+    report->left = MAX(report->left, UINT64_C(1));
+}
+
+/* --- the steps --- */
+
+static void report_store(const struct background *background, struct compact_report *report)
+{
+    const struct store_full_status status = store_full_status(background->replica->store);
+
+    report->left = status.left_bytes;
+    switch (status.obstacle) {
+    case STORE_FULL_NONE:
+        break;
+    case STORE_FULL_OLD_STORE:
+        hinder(report, true,
+               "keeps an old store in %s of its data_dir; see manual/operate/erasing.md",
+               status.file);
+        break;
+    case STORE_FULL_FILE:
+        hinder(report, false, "cannot remove the file %s of its store: %s", status.file,
+               strerror(status.error));
+        break;
+    case STORE_FULL_SPACE:
+        hinder(report, false, "has too little free disk space to rewrite its files");
+        break;
+    case STORE_FULL_DAMAGE:
+        hinder(report, false, "has a file that is damaged or cannot be read; see shoal status");
+        break;
+    }
+}
+
+static void report_comparison(const struct background *background, struct compact_report *report)
+{
+    const struct repair_report repair = repair_status_of_loop(background);
+
+    report->left = background->reporting.own.valid ? repair.of[REPORT_UNCOMPARED] : 1;
+    if (report->left > 0 && repair.of[REPORT_WAITS_FOR])
+        hinder(report, false, "has no link to another owner of its partitions");
+    else if (report->left > 0 && repair.of[REPORT_FAILED])
+        hinder(report, false, "cannot store what repair fetches; check its disk and memory_max");
+}
+
+/* If a purge has reached only some owners, anti-entropy brings the record back to the others. */
+static bool expired_value_came_back(const struct background *background)
+{
+    return store_has_stored_expired(background->replica->store,
+                                    background->compact_steps.order.begun_wall_ms);
+}
+
+static void begin_search(struct background *background)
+{
+    store_watch_expired(background->replica->store);
+    background->compact_steps.position = 0;
+    background->compact_steps.searched = false;
+}
+
+/* Reclaiming and purging remove the values. This only waits for them. */
+static void search_expired(struct background *background, struct compact_report *report)
+{
+    struct compact_steps *steps = &background->compact_steps;
+
+    if (expired_value_came_back(background))
+        begin_search(background);
+    steps->searched =
+        steps->searched || store_skip_unexpired(background->replica->store, &steps->position,
+                                                steps->order.begun_wall_ms, BUDGET_SEARCH_WORK);
+    report->left = steps->searched ? 0 : (~steps->position >> (64 - RING_PARTS_BITS)) + 1;
+}
+
+static void begin_step(struct background *background)
+{
+    struct compact_steps *steps = &background->compact_steps;
+
+    steps->begun_us = background->env->now_us;
+    if (steps->order.step == COMPACT_CHECK)
+        store_full_look(background->replica->store, background->env->effects);
+    else if (steps->order.step == COMPACT_EXPIRED)
+        begin_search(background);
+    else if (steps->order.step == COMPACT_REWRITE)
+        store_full_begin(background->replica->store, background->env->effects);
+}
+
+static void report_step(struct background *background, uint64_t oldest_request_us,
+                        struct compact_report *report)
+{
+    const struct compact_steps *steps = &background->compact_steps;
+
+    switch ((enum compact_step)report->step) {
+    case COMPACT_CHECK:
+        report_store(background, report);
+        break;
+    case COMPACT_HINTS:
+    case COMPACT_LATER_HINTS:
+        report->left = store_hints_count(background->replica->store, 0) +
+                       (background->handover.done ? 0 : handover_keys(background));
+        break;
+    case COMPACT_COMPARE:
+        report_comparison(background, report);
+        break;
+    case COMPACT_REQUESTS:
+        report->left = oldest_request_us <= steps->begun_us;
+        break;
+    case COMPACT_EXPIRED:
+        search_expired(background, report);
+        break;
+    case COMPACT_REWRITE:
+    case COMPACT_CONFIRM:
+        report_store(background, report);
+        if (!steps->searched || expired_value_came_back(background))
+            hinder(report, true, "has received an expired value meanwhile; run the command again");
+        break;
+    case COMPACT_STEPS:
+        assert(false);
+        break;
+    }
+}
+
+static void report_health(const struct background *background, struct compact_report *report)
+{
+    struct store_status store;
+
+    store_status(background->replica->store, &store);
+    report->dead_keys = store.dead_keys;
+    if (report->is_final)
+        return;
+    if (background->replica->disk_failed)
+        hinder(report, true, "has a failed disk");
+    else if (store_space_limit(background->replica->store) == SPACE_LIMIT_RESERVE)
+        hinder(report, false, "has a full disk");
+    else if (store.lost_keys || store.unconfirmed > 0)
+        hinder(report, false, "is still repairing a damaged or outdated store");
+}
+
+/* The store takes whole segments at a time. They are booked in small parts, so that other
+ * background work gets its turns. */
+static void rewrite_on(struct background *background)
+{
+    struct compact_steps *steps = &background->compact_steps;
+    struct env *env = background->env;
+
+    if (steps->owed_bytes == 0)
+        steps->owed_bytes = store_full_advance(background->replica->store, env->effects);
+    while (steps->owed_bytes > 0 && env->now_ms >= steps->next_ms) {
+        const uint64_t bytes = MIN(steps->owed_bytes, (uint64_t)BOOKED_BYTES);
+
+        steps->owed_bytes -= bytes;
+        steps->next_ms = env->now_ms + budget_spend_locally(&env->budget, env->now_ms, 0, bytes);
+    }
+}
+
+/* --- all loops of this node --- */
+
+static void take_latest_order(struct background *background)
+{
+    struct compact_order *own = &background->compact_steps.order;
+
+    for (unsigned loop = 0; loop < background->env->config.loops; loop++) {
+        if (background->loops[loop].compact_order.taken_ms > own->taken_ms)
+            *own = background->loops[loop].compact_order;
+    }
+}
+
+void compact_steps_tick(struct background *background, uint64_t oldest_request_us)
+{
+    struct compact_steps *steps = &background->compact_steps;
+
+    take_latest_order(background);
+    if (steps->order.run == 0 || background->env->phase != NODE_SERVING)
+        return;
+    if (steps->report.run != steps->order.run || steps->report.step != steps->order.step)
+        begin_step(background);
+    steps->report = (struct compact_report){.run = steps->order.run, .step = steps->order.step};
+    rewrite_on(background);
+    report_step(background, oldest_request_us, &steps->report);
+    report_health(background, &steps->report);
+}
+
+static void add_report(struct compact_report *sum, const struct compact_report *part)
+{
+    if (part->run != sum->run || part->step != sum->step) {
+        sum->left++; /* that loop has not begun */
+        return;
+    }
+    sum->left += part->left;
+    sum->dead_keys += part->dead_keys;
+    if (part->obstacle[0] && !sum->is_final)
+        hinder(sum, part->is_final, "%s", part->obstacle);
+}
+
+struct compact_report compact_steps_follow(struct background *background,
+                                           const struct compact_order *order)
+{
+    struct compact_steps *steps = &background->compact_steps;
+    struct compact_report sum = {.run = order->run, .step = order->step};
+
+    take_latest_order(background);
+    if (order->run != steps->order.run && order->step != COMPACT_CHECK) {
+        hinder(&sum, true, "%s",
+               steps->order.run ? "has begun another shoal compact, which replaces this one"
+                                : "has restarted; run the command again");
+    } else if (background->env->phase != NODE_SERVING || background->cluster->is_out) {
+        hinder(&sum, false, "is starting or stopping");
+    } else if (order->run != steps->order.run || order->step > steps->order.step) {
+        const uint64_t taken_ms = MAX(background->env->now_ms, steps->order.taken_ms + 1);
+
+        steps->order = *order;
+        steps->order.taken_ms = taken_ms;
+        if (order->step == COMPACT_COMPARE)
+            repair_status_demand_here(background);
+    }
+    for (unsigned loop = 0; loop < background->env->config.loops; loop++) {
+        add_report(&sum, loop == background->env->config.loop
+                             ? &steps->report
+                             : &background->loops[loop].compact_report);
+    }
+    return sum;
+}
+
+void compact_steps_serve(struct background *background, uint64_t link,
+                         const struct message *request)
+{
+    struct reader reader = {.rest = request->payload};
+    struct buffer *payload = &background->env->scratch;
+    struct compact_order order = {.run = reader_u64(&reader)};
+
+    order.step = reader_u8(&reader);
+    order.begun_wall_ms = reader_u64(&reader);
+    buffer_clear(payload);
+    if (!reader.failed && order.run != 0 && order.step < COMPACT_STEPS &&
+        background->cluster->epoch && request->cluster_id == background->cluster->epoch->cluster) {
+        const struct compact_report report = compact_steps_follow(background, &order);
+
+        buffer_append_u64(payload, report.run);
+        buffer_append_u8(payload, (uint8_t)report.step);
+        buffer_append_u64(payload, report.left);
+        buffer_append_u64(payload, report.dead_keys);
+        buffer_append_u8(payload, (uint8_t)report.is_final);
+        buffer_append_u8(payload, (uint8_t)strlen(report.obstacle));
+        buffer_append(payload, report.obstacle, strlen(report.obstacle));
+    }
+    peers_send(background->peers, link,
+               &(struct message){
+                   .kind = MESSAGE_COMPACTED, .id = request->id, .payload = buffer_bytes(payload)},
+               (struct after){0});
+}

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/upkeep/full_compaction.h"
+
+#include "node/store/private.h"
+#include "node/store/upkeep/space.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+enum { RETRY_MS = 500, PORTION_BYTES = 32 << 20 };
+
+static void inspect(struct store *store, struct effects *effects)
+{
+    struct store_full *full = &store->full;
+
+    full->tag = STORE_TAG_OWN | ++store->next_tag;
+    effects_add(
+        effects,
+        &(struct effect){.kind = EFFECT_DISK_INSPECT, .to = full->tag, .file = full->last_segment},
+        bytes_of(NULL, 0));
+}
+
+void store_full_look(struct store *store, struct effects *effects)
+{
+    store->full = (struct store_full){.state = FULL_INSPECTING};
+    inspect(store, effects);
+}
+
+void store_full_begin(struct store *store, struct effects *effects)
+{
+    assert(!store->recovery);
+    store->full = (struct store_full){
+        .state = FULL_DROPPING, .last_segment = UINT64_MAX, .write = store->writer.last_number};
+    store_probe_fini(&store->probe); /* its samples may be dead by now */
+    store_dictionaries_retire(store);
+    inspect(store, effects);
+}
+
+void store_full_inspected(struct store *store, const struct event *event)
+{
+    struct store_full *full = &store->full;
+
+    assert(event->from == full->tag);
+    full->tag = 0;
+    if (full->state != FULL_DROPPING && full->state != FULL_INSPECTING)
+        return;
+    full->error = event->error;
+    full->retry_ms = store->now_ms + RETRY_MS;
+    (void)snprintf(full->file, sizeof(full->file), "%.*s", (int)event->bytes.size,
+                   event->bytes.size > 0 ? (const char *)event->bytes.data : "");
+    if (full->state == FULL_INSPECTING && full->error == 0)
+        full->state = FULL_IDLE;
+}
+
+/* How many segments must go, from the oldest on. A newer segment needs a retired dictionary if
+ * there was no room to decompress a record. */
+static unsigned count_to_sweep(const struct store *store)
+{
+    const uint32_t retired = store_dictionaries_retired(store);
+    unsigned count = store->segments.count;
+
+    while (count > 0 && store->segments.at[count - 1].id > store->full.last_segment &&
+           !(store->segments.at[count - 1].dictionaries & retired))
+        count--;
+    return count;
+}
+
+static enum store_full_obstacle obstacle_of(const struct store *store,
+                                            const struct segment *segment)
+{
+    if (store_victims_must_stay(store, segment))
+        return STORE_FULL_DAMAGE;
+    if (segment->live > store_space_share(store) ||
+        (segment->saved > 0 && !store_space_allows_growth(store, segment->saved)))
+        return STORE_FULL_SPACE;
+    return STORE_FULL_NONE;
+}
+
+/* Hands the next segments to compaction, once it has finished the former ones. */
+static uint64_t sweep_on(struct store *store, unsigned count)
+{
+    uint64_t bytes = 0;
+
+    assert(count > 0);
+    if (store->segments.at[count - 1].id == store->writer.segment)
+        store_writer_close_segment(&store->writer);
+    if (store->segments.at[0].id <= store->compaction.sweep_to)
+        return 0;
+    for (unsigned i = 0; i < count && bytes < PORTION_BYTES; i++) {
+        const struct segment *segment = &store->segments.at[i];
+
+        if (obstacle_of(store, segment) != STORE_FULL_NONE)
+            break;
+        store->compaction.sweep_to = segment->id;
+        store->compaction.look = true;
+        bytes += segment->size + segment->saved;
+    }
+    return bytes;
+}
+
+static void end_sweep(struct store *store)
+{
+    if (store_dictionaries_has_leftovers(store) || store->checkpoint.state != CHECKPOINT_IDLE)
+        return;
+    store->checkpoint.outdated |= store->checkpoint.former != 0;
+    store->full.state = FULL_SAVING;
+}
+
+uint64_t store_full_advance(struct store *store, struct effects *effects)
+{
+    struct store_full *full = &store->full;
+    const bool synced = full->write <= store->writer.synced;
+
+    if (full->state == FULL_IDLE || full->tag || store->failed || store_stalled(store))
+        return 0;
+    if (full->error != 0 || full->state == FULL_INSPECTING) {
+        if (store->now_ms >= full->retry_ms)
+            inspect(store, effects);
+    } else if (full->state == FULL_DROPPING && synced) {
+        /* A write that is not synced could be repeated in a later segment. */
+        full->last_segment = store->writer.next_segment - 1;
+        full->state = FULL_SWEEPING;
+        inspect(store, effects); /* later segments may become spares again */
+    } else if (full->state == FULL_SWEEPING && count_to_sweep(store) > 0) {
+        return sweep_on(store, count_to_sweep(store));
+    } else if (full->state == FULL_SWEEPING) {
+        end_sweep(store);
+    } else if (full->state == FULL_SAVING && !store->checkpoint.outdated) {
+        full->write = store->writer.last_number;
+        full->state = FULL_SYNCING;
+    } else if (full->state == FULL_SYNCING && synced) {
+        /* By the next call, the driver has begun those unlinks. */
+        full->state = FULL_INSPECTING;
+        full->retry_ms = 0;
+    }
+    return 0;
+}
+
+struct store_full_status store_full_status(const struct store *store)
+{
+    const struct store_full *full = &store->full;
+    const bool sweeps = full->state == FULL_DROPPING || full->state == FULL_SWEEPING;
+    const unsigned count = sweeps ? count_to_sweep(store) : 0;
+    struct store_full_status status = {
+        .left_bytes = full->state != FULL_IDLE, .error = full->error, .file = full->file};
+
+    for (unsigned i = 0; i < count; i++)
+        status.left_bytes += store->segments.at[i].size;
+    if (full->error != 0)
+        status.obstacle = full->error == EEXIST ? STORE_FULL_OLD_STORE : STORE_FULL_FILE;
+    else if (count > 0)
+        status.obstacle = obstacle_of(store, &store->segments.at[0]);
+    return status;
+}

@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`shoal compact` on real nodes. The judge is a search through every byte of every file."""
+import pytest
+
+from harness.changes import command
+from harness.cluster import patiently, wait_until, wait_whole
+from harness.compression import document, put_documents, wait_compressed
+from harness.soak_faults import in_bursts
+
+SECRET = b'PRIVATE-TO-ACME'
+
+
+def holders(nodes):
+    def holds(path):
+        try:
+            return SECRET in path.read_bytes()
+        except (FileNotFoundError, IsADirectoryError):
+            return False
+    return [path for node in nodes for path in node.data.rglob('*') if holds(path)]
+
+
+def send(node, requests):
+    answers = list(in_bursts(node, requests))
+    assert all(isinstance(answer, dict) for answer in answers), answers
+    return answers
+
+
+def put_secrets(node, keys, **options):
+    send(node, [('put', 'b', key, SECRET * 700, {'timeout_ms': 20000, **options}) for key in keys])
+
+
+@pytest.mark.parametrize('loops', [1, 2])
+def test_no_file_keeps_a_deleted_or_replaced_value(cluster, loops):
+    nodes = first, *_, last = cluster.start('abcd', segment_bytes='1 MiB', loops=loops)
+    keys = [str(number) for number in range(600)]  # enough to leave secrets in spare files
+    put_secrets(first, keys, w=3)
+    patiently(first.call, 'register_put', 'b', 'register', SECRET)
+    last.stop()  # it misses the deletes, and the others keep hints for it
+    put_secrets(first, ['hinted'], w=3)
+    send(first, [('delete', 'b', key) for key in ['hinted', *keys[100:]]])
+    send(first, [('put', 'b', key, b'public', {'overwrite': True}) for key in keys[:100]])
+    patiently(first.call, 'register_put', 'b', 'register', b'public')
+    if loops == 1:
+        assert 'node d is down' in command(first, 'compact', code=2)
+    last.start()
+    assert holders(nodes)
+    told = command(first, 'compact --wait')
+    assert not holders(nodes)
+    assert 'rewriting the files' in told and 'tombstones still hold the names' in told
+    assert command(first, 'compact status --json')['state'] == 'done'
+    for node in nodes:
+        node.kill()
+    wait_whole([node.start() for node in nodes])
+    answers = send(first, [('get', 'b', key, {'r': 3}) for key in keys])
+    assert [answer['values'] for answer in answers] == [[b'public']] * 100 + [[]] * 500
+
+
+def test_an_owner_that_missed_a_delete_and_got_no_hint_loses_the_value(cluster):
+    nodes = first, _, last = cluster.start('abc', segment_bytes='1 MiB', loops=1)
+    keys = [str(number) for number in range(10)]
+    put_secrets(first, keys, w=3)
+    last.stop()
+    send(first, [('delete', 'b', key) for key in keys])
+    last.settings['repair_bytes_per_second'] = '16 KiB'  # slower than the rewriting
+    last.start()
+    command(first, 'compact --wait')
+    assert not holders(nodes)
+
+
+def test_expired_values_are_erased(cluster):
+    nodes = first, *_ = cluster.start('abc', segment_bytes='1 MiB', purge_delay='2 s', loops=1)
+    put_secrets(first, ['plain'], w=3, ttl_ms=100)
+    put_secrets(first, ['lww'], w=3, ttl_ms=100, lww=True)
+    put_secrets(first, ['siblings'], w=3, ttl_ms=100)
+    send(first, [('put', 'b', 'siblings', b'public', {'w': 3})])
+    patiently(first.call, 'register_put', 'b', 'register', SECRET, {'ttl_ms': 100})
+    command(first, 'set add b set PRIVATE-TO-ACME --key-ttl-ms 100')
+    wait_until('the last one has expired', lambda: first.status()['purge']['waiting'] >= 3)
+    assert holders(nodes)
+    command(first, 'compact --wait')
+    assert not holders(nodes)
+    assert first.call('get', 'b', 'siblings')['values'] == [b'public']
+
+
+def test_dictionaries_are_replaced(cluster):
+    nodes = first, *_ = cluster.start('abc', compression='true', loops=1, segment_bytes='1 MiB')
+    keys = [f'acme{number}' for number in range(1200)]
+    send(first, [('put', 'orders', key, SECRET + document(number), {'w': 3})
+                 for number, key in enumerate(keys)])
+    put_documents(first, 1200)
+    wait_compressed(nodes)
+    assert any(path.suffix == '.dict' for path in holders(nodes))
+    send(first, [('delete', 'orders', key) for key in keys])
+    command(first, 'compact --wait')
+    assert not holders(nodes)
+    assert first.call('get', 'orders', '7', {'r': 3})['values'] == [document(7)]
+
+
+def test_an_old_store_makes_it_fail(cluster):
+    first, second = cluster.start('ab', segment_bytes='1 MiB', loops=2)
+    assert 'has not led a shoal compact' in command(first, 'compact status', code=2)
+    (second.data / 'store/loop1/aside.7').mkdir()
+    assert 'node b keeps an old store in store/loop1/aside.7' in command(first, 'compact', code=2)
+    assert 'keeps an old store' in command(first, 'compact status', code=2)
+    (second.data / 'store/loop1/aside.7').rmdir()
+    put_secrets(first, ['soon'], ttl_ms=30000)  # the run has to wait for this one
+    assert 'the nodes go on by themselves' in command(first, 'compact')
+    second.kill()
+    second.start()
+    assert 'node b has restarted' in command(first, 'compact status --wait', code=2)
