@@ -396,6 +396,7 @@ static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_
                                           {.id = STORE_CHECKPOINT},
                                           {.id = STORE_DICTIONARY}};
     char name[SEGMENT_NAME_SIZE];
+    unsigned whole = 0;
 
     for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
         uint8_t bytes[LOG_CHUNK_SIZE + ARRAY_SIZE(files)] = {0};
@@ -417,10 +418,11 @@ static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_
 
         segment_name(files[i].id, name);
         fd = openat(fixture->directory, name, O_RDONLY);
-        assert_true(read(fd, &first, 1) == 1 && first != 0);
+        whole += read(fd, &first, 1) == 1 && first != 0;
         (void)close(fd);
         assert_int_equal(unlinkat(fixture->directory, name, 0), 0);
     }
+    assert_int_equal(whole, ARRAY_SIZE(files));
     return dropped_files;
 }
 

@@ -184,7 +184,9 @@ static void test_a_sparse_file_does_not_count_as_a_spare(void **state)
     atomic_store(&allocates_sparsely, true);
     write_at(fixture, 1, 1, "a");
     expect(fixture, EVENT_WRITTEN, 1);
-    expect_spares(fixture, 0);
+    while (segment_pool_busy(fixture))
+        (void)ev_run(fixture->loop, EVRUN_ONCE);
+    assert_int_equal(spare_files(fixture), 0);
     assert_true(fixture->disk.segment_pool_refused);
 }
 
