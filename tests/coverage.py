@@ -14,7 +14,6 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-PRODUCT = 'deploy/tool', 'gossip', 'node', 'proto', 'repair', 'ring'
 KINDS = 'lines', 'branches'
 
 
@@ -40,7 +39,7 @@ def main() -> None:
     build = pathlib.Path(sys.argv[1]).resolve()
     profile = build / 'coverage.profdata'
     llvm('llvm-profdata', 'merge', '--sparse', '--failure-mode=all', build / 'profiles', '-o', profile)
-    arguments = [f'--instr-profile={profile}', *programs(build), *(str(ROOT / top) for top in PRODUCT)]
+    arguments = [f'--instr-profile={profile}', '--ignore-filename-regex=^/usr/', *programs(build)]
     (build / 'coverage.txt').write_text(llvm('llvm-cov', 'show', *arguments))
     folders: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
     for file in json.loads(llvm('llvm-cov', 'export', '--summary-only', *arguments))['data'][0]['files']:

@@ -16,6 +16,8 @@ import subprocess
 import tempfile
 import threading
 
+import pytest
+
 from harness.c_programs import CC, FLAGS, SANITIZE, run_program
 from harness.certificates import Authority, use_tls
 from harness.cluster import SLOW_S, environment, free_port, wait_until
@@ -24,6 +26,9 @@ HERE = pathlib.Path(__file__).parent
 ROOT = HERE.parents[2]
 CLIENT = ROOT / 'proto' / 'client'
 STRICT = ['-Wall', '-Wextra', '-pedantic', '-Wshadow', '-Werror']
+
+without_coverage = pytest.mark.skipif('LLVM_PROFILE_FILE' in os.environ,
+                                      reason='measuring coverage adds symbols and counters to the library')
 
 
 class Installed:
@@ -80,6 +85,7 @@ def symbols(*command):
             if len(line.split()) == 3}
 
 
+@without_coverage
 def test_the_api_is_exported_and_nothing_else():
     library = installed().libraries / 'libshoal.so'
     assert symbols('-D', '--defined-only', library) == declared()
@@ -88,6 +94,7 @@ def test_the_api_is_exported_and_nothing_else():
     assert re.search(r'SONAME.*\[libshoal\.so\.\d+\.\d+\]', dynamic), dynamic
 
 
+@without_coverage
 def test_the_library_has_no_state_of_its_own():
     listed = run_program('nm', '-f', 'sysv', installed().libraries / 'libshoal.a').stdout
     rows = [[cell.strip() for cell in line.split('|')] for line in listed.splitlines()]
