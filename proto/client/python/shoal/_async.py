@@ -3,7 +3,7 @@
 import asyncio
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from typing import Any, Self, Unpack, cast
+from typing import Any, cast
 
 from ._base import BaseClient
 from ._batches import many
@@ -22,6 +22,7 @@ from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
+from ._typing import Self, Unpack
 from ._update import Update
 from ._watch import Changes
 

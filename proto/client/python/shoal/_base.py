@@ -3,7 +3,7 @@
 import os
 import time
 from collections.abc import Iterable, Mapping
-from typing import Any, Self
+from typing import Any
 
 from ._cluster import Cluster, log
 from ._data_types import TypedRequest
@@ -16,6 +16,7 @@ from ._system import now
 from ._tls import Tls
 from ._turns import Lines, TaskTurn, ThreadTurn, Turn
 from ._types import Data, Hook, Report
+from ._typing import Self
 
 
 class BaseClient:

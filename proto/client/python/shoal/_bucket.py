@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from ._batches.many import triples
 from ._data_types import convert_fields
@@ -14,6 +14,7 @@ from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DecodedTypedRe
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions,
                      PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions, TypedValue, UpdateOptions,
                      WatchOptions, WriteOptions, Written)
+from ._typing import Unpack
 from ._watch import map_async
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 """Requests for counters, sets and maps, and how the rules for repeating them differ. It does no I/O."""
 import itertools
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Self, TypeVar
+from typing import Any, TypeVar
 
 import msgpack
 
@@ -12,6 +12,7 @@ from ._link import Link
 from ._options import split_options, to_amount, to_bytes
 from ._request import Call, Plan, Request
 from ._types import Answer, ChangedMap, Data, Fields, Names, Typed, value_of
+from ._typing import Self
 
 _ITEMS_MAX = 8192
 _BYTES_MAX = 8 << 20

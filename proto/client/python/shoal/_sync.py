@@ -2,7 +2,7 @@
 """The blocking client."""
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Self, Unpack, cast
+from typing import Any, cast
 
 from ._base import BaseClient
 from ._batches import many
@@ -20,6 +20,7 @@ from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data,
                      Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
+from ._typing import Self, Unpack
 from ._update import Update
 from ._watch import Changes
 

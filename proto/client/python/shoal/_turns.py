@@ -9,11 +9,11 @@ import contextlib
 import math
 import weakref
 from collections.abc import Hashable
-from typing import Self
 
 from ._errors import Timeout, Unavailable
 from ._steps import Returned, Steps
 from ._system import now
+from ._typing import Self
 
 STALL_S = 1.0  # after which a turn that runs a user's function passes to the next in line
 

@@ -2,11 +2,11 @@
 """The rules of `update`, shared by both clients."""
 import random
 from collections.abc import Iterator, Mapping
-from typing import Self
 
 from ._errors import ShoalError
 from ._options import check_options, split_options
 from ._types import Written
+from ._typing import Self
 
 _ROUNDS = 8
 

@@ -2,7 +2,7 @@
 """`registers` of a bucket handle, with its default expiry and timeout, and with decoded values."""
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from .._batches.registers import rows
 from .._errors import ShoalError, warn
@@ -11,6 +11,7 @@ from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
                       RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
                       RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
+from .._typing import Unpack
 from .._watch import map_async
 from .calls import ALL, AsyncRegisters, Given, Registers
 

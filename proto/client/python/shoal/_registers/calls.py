@@ -2,7 +2,7 @@
 """`db.registers` of both clients."""
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Unpack, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from .._base import BaseClient
 from .._batches import registers as many
@@ -16,6 +16,7 @@ from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
                       RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
                       RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
+from .._typing import Unpack
 from .._watch import Changes
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import contextlib
 import sys
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any
 
 from .._base import BaseClient
 from .._cluster import log
@@ -14,6 +14,7 @@ from .._errors import ShoalError, error_of
 from .._options import check_options, to_bytes
 from .._steps import Steps, follow, follow_async
 from .._types import Data
+from .._typing import Self
 from .calls import Given, RegisterCalls
 from .lease import Lease
 
