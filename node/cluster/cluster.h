@@ -54,9 +54,11 @@ struct place {
     uint64_t position;
     unsigned partition;
     unsigned region;
-    int self;              /* this node's index in the list, or -1 */
-    unsigned writers;      /* the owners of both layouts */
-    uint32_t other_owners; /* those of the other layout, by bit; 0: the partition does not move */
+    int self;         /* This node's index in the list, or -1. */
+    unsigned writers; /* How many owners the two layouts have together. A write goes to all. */
+    /* Bit i is set if entry i of the list is an owner in the other layout. It is 0 if the partition
+     * does not move. */
+    uint32_t other_owners;
     struct preflist list;
 };
 

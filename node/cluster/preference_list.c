@@ -1,10 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the owners and fallbacks of a key: hashes it to a partition, and looks that up in the
- * epoch's layouts. ring/placement/placement.c has assigned the partitions to the members. */
+ * Preference lists. A key's preference list names the nodes that store it, in the order in which a
+ * coordinator turns to them: first the N owners, and then the fallbacks, which take hints while an
+ * owner is down. Every node computes the same list from the same epoch, so any node can coordinate
+ * any request without asking another where the key is.
+ *
+ * Consistent hashing maps the key to a partition of the ring, and the layout holds a ready list for
+ * each partition (ring/layout.h). Dynamo finds the list by walking the ring clockwise instead. Ours
+ * is a table, so that ring/placement/placement.c can balance the load and spread the owners over
+ * zones.
+ *
+ * While the members change, an epoch has an old and a new layout. The list then has the owners of
+ * both, so that a write reaches whichever of them later reads will ask. The result is a
+ * `struct place`, which cluster.h describes.
+ *
+ * Source: sections 4.2, 4.3 and 6.2 of the Dynamo paper. */
 #include "node/cluster/cluster.h"
 #include "proto/model/register.h"
 
+/* Appends the member unless the list has it already. Returns its index in the list, or PREFLIST_MAX
+ * if there was no space for it. */
 static unsigned list_add(struct preflist *list, uint16_t member)
 {
     unsigned at = 0;
@@ -17,6 +32,8 @@ static unsigned list_add(struct preflist *list, uint16_t member)
     return at;
 }
 
+/* The place has the list of the layout that reads ask. This inserts the other layout's owners after
+ * its owners, and appends the other layout's fallbacks. */
 static void add_other_layout(struct place *place, const struct layout *other)
 {
     const struct preflist read = place->list;
@@ -25,7 +42,7 @@ static void add_other_layout(struct place *place, const struct layout *other)
     assert(place->epoch->stage != EPOCH_STABLE);
     static_assert(2 * LAYOUT_OWNERS_MAX <= PREFLIST_MAX, "the owners of both layouts fit");
     layout_preflist(other, place->region, place->partition, &more);
-    if (read.owner_count == 0) {
+    if (read.owner_count == 0) { /* Only the other layout has owners in this region. */
         place->list = more;
         place->writers = more.owner_count;
         return;
@@ -34,7 +51,7 @@ static void add_other_layout(struct place *place, const struct layout *other)
     for (unsigned i = 0; i < more.owner_count; i++)
         place->other_owners |= UINT32_C(1) << list_add(&place->list, more.member[i]);
     if (place->other_owners == (UINT32_C(1) << read.owner_count) - 1)
-        place->other_owners = 0;
+        place->other_owners = 0; /* Both layouts have the same owners, so nothing moves. */
     place->writers = place->list.count;
     for (unsigned i = read.owner_count; i < read.count; i++)
         (void)list_add(&place->list, read.member[i]);
@@ -55,7 +72,8 @@ unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *
     for (unsigned i = 0; i < epoch->to->region_count; i++)
         if (from[i].owner_count > 0 && to[i].owner_count > 0)
             return i;
-    while (to[staying].owner_count == 0) /* all regions that had the data were given up */
+    /* All regions that had the data were given up, so take the first one that gets owners. */
+    while (to[staying].owner_count == 0)
         staying++;
     return staying;
 }
@@ -99,6 +117,7 @@ void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct by
     ret_place->partition = layout_partition(layout, ret_place->position);
     ret_place->region = present ? cluster->home_region : cluster_home_region(cluster, epoch);
     fill_list(ret_place, layout, self);
+    assert(ret_place->list.owner_count > 0);
 }
 
 void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region)

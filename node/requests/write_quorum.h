@@ -1,18 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The write quorum: counts the acks of one write, finds stand-ins for owners that give none, and
- * says when the request may be answered. The object was made and written by the
- * coordinator's own replica before this machine starts.
+ * The write quorum, W in Dynamo's N, R and W, and the sloppy quorum. A write goes to all owners of
+ * its key, but the client need not wait for the slowest. The write succeeds when `w` nodes have
+ * acknowledged it, of which `pw` must be owners, and `dw` must have synced it to their disks.
  *
- * Pure, like read_quorum.h. It goes on after the answer until every owner that is not down, or
- * its stand-in, has the write. See deploy/manual/reference/node-protocol.md. */
+ * A strict quorum would fail while too many owners are down. A sloppy quorum sends the copy of such
+ * an owner to the next fallback in the preference list, and counts the fallback's acknowledgement
+ * towards `w`. We say that the fallback stands in for the owner. It keeps the copy as a hint, and
+ * delivers it when the owner is back (repair/hinted_handoff.h). The price is that a read can miss
+ * the write until then, unless `pw` and `pr` together exceed N.
+ *
+ * This state machine follows one write, which the coordinator's own replica has begun to store
+ * already. It does no I/O. The caller (writing.c) passes in one event at a time, sends the copies
+ * that the effects list, and answers the client when `answered` becomes true. The machine goes on
+ * after that, so that an owner which fails late still gets a hint. The caller frees it when
+ * `finished` becomes true.
+ *
+ * Source: sections 4.5 and 4.6 of the Dynamo paper. deploy/manual/reference/node-protocol.md has
+ * the messages. */
 #pragma once
 
 #include "ring/layout.h"
 
 enum write_outcome {
     WRITE_OK = 0,
-    WRITE_E_UNAVAILABLE, /* too few nodes can take it; some may have it */
+    WRITE_E_UNAVAILABLE, /* Too few nodes can take the write, but some may have stored it. */
     WRITE_E_TIMEOUT,
 };
 
@@ -20,47 +32,53 @@ enum write_state {
     WRITE_UNASKED = 0,
     WRITE_ASKED,
     WRITE_ACKED,
-    WRITE_REFUSED, /* believed down before it was asked, or it said no, or its link broke */
+    WRITE_REFUSED, /* It was believed down from the start, it said no, or its link broke. */
 };
 
+/* One node of the preference list. */
 struct write_target {
     bool owner;
     bool down;
-    bool stood_in;      /* owners: a fallback was asked to take its copy */
-    bool durable;       /* its ack says: synced */
-    bool spare;         /* fallbacks: it was told that the quorum does not need its hint */
-    uint8_t state;      /* enum write_state */
-    uint8_t outcome;    /* WRITE_REFUSED: enum message_outcome */
-    uint8_t stands_for; /* fallbacks: index of the owner */
+    bool stood_in;      /* A fallback was asked to take this owner's copy. */
+    bool durable;       /* It has acknowledged that the write is synced to its disk. */
+    bool spare;         /* This fallback was told that the quorum does not need its hint. */
+    uint8_t state;      /* An enum write_state. */
+    uint8_t outcome;    /* Why it is WRITE_REFUSED, as an enum message_outcome. */
+    uint8_t stands_for; /* The index of the owner for which this fallback stands in. */
     uint64_t asked_us, answered_us;
 };
 
-/* What must hold in one set of owners. */
+/* A set of owners, and the quorums that the write must reach among them. While a partition moves,
+ * there are two such sets, its old and its new owners, and the write must satisfy both. */
 struct owner_set {
-    uint32_t owners; /* indexes in the list, by bit */
+    uint32_t owners; /* Bit i is set if entry i of the preference list is in the set. */
     unsigned w, pw, dw;
 };
 
 struct write_options {
     unsigned w, pw, dw;
     bool sloppy;
-    struct owner_set other; /* while owners change: those that reads do not ask; else all zeroes */
+    /* While the partition moves, the set that reads do not ask. At other times it is all zeroes. */
+    struct owner_set other;
 };
 
 struct write_quorum {
     struct write_options options;
-    struct owner_set quorum;           /* of the owners that reads ask */
-    unsigned count, owner_count, self; /* self: this node's index in the list */
+    struct owner_set quorum; /* The set that reads ask. */
+    unsigned count;          /* The length of the preference list. */
+    unsigned owner_count;    /* The owners of both sets, which come first in the list. */
+    unsigned self;           /* This node's index in the list. */
     bool answered, finished;
-    bool late;       /* half of the time is gone */
-    uint32_t spared; /* the owners whose spare hint a fallback has declined, by bit */
+    bool late;       /* Half of the request's time has passed. */
+    uint32_t spared; /* Bit i is set if a fallback has declined a spare hint for owner i. */
     enum write_outcome outcome;
+    /* The acknowledgements at the time of the answer, which the client is told. A fallback counts
+     * only if its owner has not acknowledged the write as well. */
     struct {
-        unsigned owners, fallbacks; /* that have it; fallbacks: for owners that do not */
-        unsigned durable;
-    } acks; /* as of the answer */
-    /* Answered, but not WRITE_OK: the quorum that was not met, and how many took the write in time
-     * (WRITE_E_TIMEOUT) or can take it. */
+        unsigned owners, fallbacks, durable;
+    } acks;
+    /* After a failure, these give the error message its figures: which quorum was missed, how many
+     * nodes it needed, and how many took the write in time or could still have taken it. */
     enum { WRITE_LACKS_W, WRITE_LACKS_PW, WRITE_LACKS_DW } lacks;
     unsigned needed, got;
     struct write_target targets[PREFLIST_MAX];
@@ -68,11 +86,11 @@ struct write_quorum {
 
 struct write_event {
     enum {
-        WRITE_START,  /* the local write is on its way */
-        WRITE_ACK,    /* target, durable; the coordinator's own copy too */
-        WRITE_FAILED, /* target, outcome */
-        WRITE_DOWN,   /* target: now believed down; it may still ack */
-        WRITE_HALF,   /* half of the time is gone: silent owners get stand-ins */
+        WRITE_START,  /* The coordinator's own replica has begun to store the write. */
+        WRITE_ACK,    /* `target`, which may be the coordinator itself, has stored it. */
+        WRITE_FAILED, /* `target` has not stored it, for the reason in `outcome`. */
+        WRITE_DOWN,   /* `target` is now believed down, but may still acknowledge. */
+        WRITE_HALF,   /* Half of the time has passed, so silent owners get stand-ins. */
         WRITE_DEADLINE,
     } kind;
     unsigned target;
@@ -81,15 +99,17 @@ struct write_event {
     uint64_t now_us;
 };
 
+/* What the caller must do after an event: send these copies, and perhaps answer the client. */
 struct write_effects {
     unsigned ask_count;
     struct {
         unsigned target;
-        int stands_for; /* index of the owner whose copy it is to keep; -1: its own */
+        int stands_for; /* The index of the owner for which it keeps a hint, or -1 for an owner. */
     } asks[PREFLIST_MAX];
     bool answer;
 };
 
+/* `down` says for each entry of the list whether this node believes it to be down. */
 void write_quorum_init(struct write_quorum *write, const struct write_options *options,
                        const struct preflist *list, unsigned self, const bool *down);
 void write_quorum_step(struct write_quorum *write, const struct write_event *event,
