@@ -152,8 +152,8 @@ def test_errors_are_told_and_end_with_two(cluster):
     assert 'client port' in nobody(ERROR, 'get', 'b', 'k', '--timeout-ms', '500').stderr
     nobody.nodes = f'127.0.0.1:{nodes[0].node_port}'
     assert 'client port' in nobody(ERROR, 'get', 'b', 'k').stderr
-    nobody.nodes = 'localhost'
-    assert "'localhost'" in nobody(ERROR, 'get', 'b', 'k').stderr
+    nobody.nodes = 'localhost:'
+    assert "'localhost:'" in nobody(ERROR, 'get', 'b', 'k').stderr
     nobody.nodes = '127.0.0.1:1 127.0.0.1:2'
     assert 'a comma in SHOAL_NODES' in nobody(ERROR, 'get', 'b', 'k').stderr
     # Nobody who listens may be sent the cluster's key in place of a token.
