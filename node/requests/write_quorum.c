@@ -3,10 +3,13 @@
 
 #include "proto/wire/message.h"
 
-/* Copies that are there, or that may come: those that w, pw and dw ask for. */
+/* How many copies of the write exist for one set of owners. Each quorum is compared with one of
+ * these counts. */
 struct copies {
-    unsigned all, owners, durable;
-    unsigned for_pw; /* of the owners */
+    unsigned all;     /* Copies on owners and hints on fallbacks, which count towards `w`. */
+    unsigned owners;  /* Copies on owners. */
+    unsigned durable; /* Copies and hints that are synced, which count towards `dw`. */
+    unsigned for_pw;  /* The copies on owners that count towards `pw`; see count_copies. */
 };
 
 /* While a partition moves, few nodes may be left as fallbacks. So an owner outside the other set
@@ -33,7 +36,8 @@ static void add_outsiders(const struct write_quorum *write, uint32_t uncovered, 
 
 /* An owner is covered by its own copy or by a hint for it. Both together count once, because the
  * hint is removed on delivery. A coordinating fallback keeps a hint for all owners, and covers any
- * one of them. With `hoped`, outstanding acks count too. */
+ * one of them. With `hoped`, nodes that have not answered yet count as if they had acknowledged,
+ * which gives the best result that is still possible. */
 static struct copies count_copies(const struct write_quorum *write, uint32_t owners, bool hoped)
 {
     const unsigned owner_count = (unsigned)__builtin_popcount(owners);
@@ -58,8 +62,9 @@ static struct copies count_copies(const struct write_quorum *write, uint32_t own
         durably |= acked && !target->durable ? 0 : owner;
         copies.owners += target->owner;
     }
-    /* An owner that has lost its disk finds every write that it acknowledged at the
-     * write's coordinator, but only if that is an owner. */
+    /* An owner that has lost its disk gets its acknowledged writes back from the other owners. That
+     * is only certain if the coordinator, which stores the write first, is an owner too. So with a
+     * fallback as the coordinator, at most one owner counts towards `pw`. */
     copies.for_pw = write->self < write->owner_count ? copies.owners : MIN(copies.owners, 1U);
     copies.all = MIN((unsigned)__builtin_popcount(covered), owner_count);
     copies.durable = MIN((unsigned)__builtin_popcount(durably), owner_count);
@@ -120,7 +125,7 @@ static void send_copy(struct write_quorum *write, unsigned target, int stands_fo
         write->targets[stands_for].stood_in = true;
     }
     if (target == write->self)
-        return; /* its write is under way already */
+        return; /* The coordinator's own replica is storing the write already. */
     effects->asks[effects->ask_count].target = target;
     effects->asks[effects->ask_count++].stands_for = stands_for;
 }
@@ -144,7 +149,7 @@ static void stand_in(struct write_quorum *write, unsigned owner, uint64_t now_us
 static void on_start(struct write_quorum *write, uint64_t now_us, struct write_effects *effects)
 {
     assert(effects->ask_count == 0);
-    /* A coordinating fallback keeps the write for every owner, and stands for one. */
+    /* A fallback that coordinates keeps a hint for every owner, but counts as only one copy. */
     send_copy(write, write->self, write->self < write->owner_count ? -1 : 0, now_us, effects);
     for (unsigned i = 0; i < write->owner_count; i++) {
         if (write->targets[i].state != WRITE_UNASKED)
@@ -175,7 +180,7 @@ static void on_failed(struct write_quorum *write, const struct write_event *even
     if (!target->owner)
         write->targets[owner].stood_in = false;
     if (target->spare && event->outcome == MESSAGE_MEMORY_FULL) {
-        target->state = WRITE_UNASKED; /* it may still take a hint that is needed */
+        target->state = WRITE_UNASKED; /* It may still take a hint that is needed. */
         write->spared |= UINT32_C(1) << owner;
     } else if (!write->targets[owner].stood_in) {
         stand_in(write, owner, event->now_us, effects);
@@ -194,7 +199,8 @@ static void ask_for_spared(struct write_quorum *write, uint64_t now_us,
     }
 }
 
-/* The next fallback takes the copy, be it from an owner or from its stand-in. */
+/* A node whose answer is awaited is now believed down. Whether it is an owner or was standing in
+ * for one, the next fallback is asked to take its copy. */
 static void on_down(struct write_quorum *write, unsigned index, uint64_t now_us,
                     struct write_effects *effects)
 {
@@ -255,7 +261,8 @@ static bool satisfied(const struct owner_set *options, const struct copies *copi
            copies->durable >= options->dw;
 }
 
-/* `best` includes outstanding acks. After the deadline there are none. */
+/* Records which quorum cannot be reached, for the error message. `best` counts the nodes that may
+ * still answer too; after the deadline there are none. */
 static void name_lack(struct write_quorum *write, const struct owner_set *options,
                       const struct copies *best)
 {
@@ -276,6 +283,7 @@ static void name_lack(struct write_quorum *write, const struct owner_set *option
     }
 }
 
+/* Whether the quorum would be missed even if all nodes that were asked acknowledged the write. */
 static bool is_hopeless(struct write_quorum *write, const struct owner_set *quorum)
 {
     const struct copies best = count_copies(write, quorum->owners, true);
@@ -286,7 +294,8 @@ static bool is_hopeless(struct write_quorum *write, const struct owner_set *quor
     return true;
 }
 
-/* Marks the copies that are awaited as refused: those on silent nodes, or those on all others. */
+/* Stops waiting for the nodes that are believed down, or with `for_all` for all other nodes, by
+ * treating them as if they had refused the write. */
 static void stop_waiting(struct write_quorum *write, bool for_all)
 {
     for (unsigned i = 0; i < write->count; i++) {
@@ -331,8 +340,8 @@ static unsigned owners_without(const struct owner_set *quorum, const struct copi
     return (unsigned)__builtin_popcount(quorum->owners) - copies->owners;
 }
 
-/* Whether the client can be told how it ends: w, pw and dw hold in both sets of owners, or cannot
- * hold in one of them any more. */
+/* Returns whether the client can be answered now, and sets the outcome. That is so when w, pw and
+ * dw are reached in both sets of owners, or can no longer be reached in one of them. */
 static bool decide(struct write_quorum *write, const struct write_event *event)
 {
     const struct owner_set *other = &write->options.other;
@@ -344,6 +353,7 @@ static bool decide(struct write_quorum *write, const struct write_event *event)
         owners_without(other, &there) > owners_without(&write->quorum, &now) ? &there : &now;
 
     assert(!write->answered);
+    assert(told->owners <= told->all);
     write->acks.owners = told->owners;
     write->acks.fallbacks = told->all - told->owners;
     write->acks.durable = told->durable;
