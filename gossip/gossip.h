@@ -28,8 +28,8 @@ enum {
     GOSSIP_PAYLOAD_SIZE_MAX = 640,
     GOSSIP_MEMBERS_MAX = 1024,
     GOSSIP_SEEDS_MAX = 32,
-    /* When a dead node that is not kept leaves the table. This is much longer than the news of its
-     * death takes to spread. */
+    /* How long a dead node stays in the table, unless the callback `keeps` wants it to stay. This
+     * is much longer than the news of its death takes to spread. */
     GOSSIP_FORGET_MS = 60000,
 };
 

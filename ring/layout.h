@@ -68,7 +68,8 @@ struct layout_member {
 };
 
 struct layout_parameters {
-    unsigned n_max;      /* The number of replicas of each key, N in the paper. */
+    /* The number of replicas of each key, N in the paper. With regions, each has its `copies`. */
+    unsigned n_max;
     unsigned partitions; /* The number of partitions, Q in the paper. */
     uint8_t ring_seed[HASH_KEY_SIZE];
     uint8_t tree_key[HASH_KEY_SIZE];
@@ -79,10 +80,9 @@ struct layout_region {
     char name[REGION_NAME_SIZE_MAX + 1];
     /* The number of replicas that the region should have, from 1 to LAYOUT_OWNERS_MAX. */
     unsigned copies;
-    unsigned owner_first,
-        /* The region's columns in each row of the layout's `owners`. There are fewer than `copies`
-         * if the region has too few members with weight. */
-        owner_count;
+    /* The region's columns in each row of the layout's `owners`. There are fewer than `copies` if
+     * the region has too few members with weight. */
+    unsigned owner_first, owner_count;
     unsigned order_first, order_count; /* The region's columns in each row of `order`. */
 };
 

@@ -115,7 +115,8 @@ static void remove_delivered(void *owner, struct replica_op *op, int outcome,
     item_end(background, item, r != 0);
 }
 
-/* Only another owner's copy replaces a damaged record, and the hint may be the last copy. */
+/* The owner cannot take this hint, because its record is damaged and only another owner's copy can
+ * replace that. The hint may be the last copy, so it goes to the other owners. */
 static void give_to_other_owners(struct background *background, const struct store_key *key)
 {
     const struct cluster *cluster = background->cluster;

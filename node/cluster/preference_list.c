@@ -32,8 +32,8 @@ static unsigned list_add(struct preflist *list, uint16_t member)
     return at;
 }
 
-/* The place has the list of the layout that reads ask. This inserts the other layout's owners after
- * its owners, and appends the other layout's fallbacks. */
+/* On entry, the place has the list of the layout that reads ask. Afterwards, its list has that
+ * layout's owners, the other layout's owners, and then the fallbacks of both in the same order. */
 static void add_other_layout(struct place *place, const struct layout *other)
 {
     const struct preflist read = place->list;

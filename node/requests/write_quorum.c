@@ -311,7 +311,8 @@ static void stop_waiting(struct write_quorum *write, bool for_all)
 /* A silent node may only be paused, so its ack is normally awaited until the deadline. But if the
  * silent owners could make the quorum among themselves, this node is probably the one that is cut
  * off, for example because its large packets are lost. Then the client needs the rest of its time
- * to try another node. Each further fallback would cost a second, so two silent ones are enough. */
+ * to try another node. It stops after two silent fallbacks, because finding one silent takes
+ * about a second. */
 static void give_up_on_silent(struct write_quorum *write)
 {
     const struct owner_set *quorum = &write->quorum;

@@ -32,7 +32,7 @@ enum write_state {
     WRITE_UNASKED = 0,
     WRITE_ASKED,
     WRITE_ACKED,
-    WRITE_REFUSED, /* It was believed down from the start, it said no, or its link broke. */
+    WRITE_REFUSED, /* It was believed down, said no, lost its link, or missed the deadline. */
 };
 
 /* One node of the preference list. */
