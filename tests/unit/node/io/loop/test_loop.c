@@ -150,9 +150,9 @@ static int setup(void **state)
     (void)snprintf(fixture->path, sizeof(fixture->path), "/tmp/shoal-test-loop-XXXXXX");
     assert_non_null(mkdtemp(fixture->path));
     assert_int_equal(data_dir_open(&fixture->data, fixture->path, true, error), 0);
+    fixture->post = (struct post){2, {&fixture->control, &fixture->loop.mailbox}};
     assert_int_equal(loop_init(&fixture->loop, &options, error), 0);
     mailbox_init(&fixture->control, fixture->loop.ev, NULL); /* nobody takes it out */
-    fixture->post = (struct post){2, {&fixture->control, &fixture->loop.mailbox}};
     fixture->node.loop = &fixture->loop;
     fixture->node.client = connect_client(&fixture->loop);
     assert_int_equal(send(fixture->node.client, ping, sizeof(ping), 0), sizeof(ping));
