@@ -4,6 +4,7 @@ import asyncio
 import collections
 import contextlib
 import gc
+import inspect
 import itertools
 import json
 import pickle
@@ -110,7 +111,8 @@ def check_warnings(registers, b):
         registers.put(b, 'n', '1', if_match=None, if_absent=None, ttl_ms=None)
         assert registers.add(b, 'n', min=None, max=None, if_exists=None).value == 2
         assert registers.drop(b, prefix=None) == 2 and registers.drop(b) == 0
-    assert [str(each.message).partition('=')[0] for each in said if each.filename == __file__] == [
+    caller = inspect.getfile(Awaiting) if isinstance(registers, Awaiting) else __file__
+    assert [str(each.message).partition('=')[0] for each in said if each.filename == caller] == [
         'if_match', 'if_absent', 'min', 'max', 'if_exists', 'prefix']
 
 
