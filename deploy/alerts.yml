@@ -256,6 +256,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} cannot use the files of its certificate: `shoal status` says why"
+      - alert: ShoalGroupNearlyFull
+        expr: shoal_fullest_group_percent >= 80
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a group of keys is nearly full: `shoal status` at {{ $labels.instance }} names it"
       # For a backup every ten minutes. Nodes forget the age when they restart; hence the second part.
       - alert: ShoalBackupOld
         expr: min(shoal_backup_age_seconds) > 3600 or (absent(shoal_backup_age_seconds) and count(last_over_time(shoal_backup_age_seconds[7d])) > 0)

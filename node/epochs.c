@@ -14,7 +14,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
 
     cluster_enter(&node->cluster, epoch);
     replica_enter_epoch(&node->replica);
-    node->epochs.ended = node->epochs.copied = (struct sync_wait){0};
+    node->epochs.ended = node->epochs.copied = node->epochs.searched = (struct sync_wait){0};
     if (changed) {
         node->requests.leaving = false;
         (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
@@ -73,6 +73,7 @@ static uint32_t progress_flags(struct node *node)
     const struct purge_status purge = purging_status(&node->background);
     const bool copied =
         epoch->stage == EPOCH_COPYING && replica->votes.repair && votes_copied(replica);
+    const enum bucket_verdict bucket = bucket_search_verdict(replica);
     uint32_t flags = 0;
 
     assert(replica->open);
@@ -80,6 +81,11 @@ static uint32_t progress_flags(struct node *node)
         return NOTE_RESCUING;
     if (holds_durably(replica, &node->epochs.copied, copied))
         flags |= NOTE_COPIED;
+    /* A crash must not bring back a record that was erased before the search. */
+    if (holds_durably(replica, &node->epochs.searched, bucket == BUCKET_EMPTY))
+        flags |= NOTE_BUCKET_EMPTY;
+    if (bucket == BUCKET_NOT_EMPTY)
+        flags |= NOTE_BUCKET_NOT_EMPTY;
     if (has_drained(node))
         flags |= NOTE_HANDED_OVER;
     /* Each start adds a share to counters, and makes the epoch's age count from 0 again. */

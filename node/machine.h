@@ -46,7 +46,7 @@ struct node {
     struct {
         struct note told; /* the last NOTE_EPOCH_FACTS */
         uint64_t serial;  /* of the last NOTE_IGNORE */
-        struct sync_wait ended, copied;
+        struct sync_wait ended, copied, searched;
         struct buffer held;     /* peers' requests that wait until this loop enters their epoch */
         uint64_t later_told_ms; /* of the last NOTE_LATER_EPOCH */
         uint64_t join_until_ms; /* a new member holds requests so long; 0: none has come */

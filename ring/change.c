@@ -18,6 +18,8 @@ static int compare(const struct change *a, const struct change *b)
     names = strcmp(a->name, b->name);
     if (names == 0)
         names = strcmp(a->zone, b->zone);
+    if (names == 0)
+        names = memcmp(&a->bucket, &b->bucket, sizeof(a->bucket));
     return names != 0 ? names : strcmp(a->region, b->region);
 }
 
@@ -42,6 +44,8 @@ static void append_change(struct buffer *buffer, const struct change *change)
     buffer_append_text(buffer, change->zone);
     if (change->region[0])
         buffer_append_text(buffer, change->region);
+    if (change_names_bucket(change))
+        grouped_bucket_encode(&change->bucket, buffer);
 }
 
 /* The digest of a set is the sum of these. */
@@ -58,6 +62,8 @@ static bool is_valid(const struct change *change)
     if (change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE)
         return change->id != 0 && (change->kind == CHANGE_ADD || change->value != 0) &&
                change->name[0] != '\0';
+    if (change_names_bucket(change))
+        return change->bucket.size > 0;
     if (change->kind == CHANGE_REGION)
         return change->value <= LAYOUT_OWNERS_MAX;
     return change->kind >= CHANGE_ADD && change->kind <= CHANGE_KEEP;
@@ -107,6 +113,11 @@ void changes_subtract(struct changes *changes, const struct changes *other)
 uint64_t changes_next_rev(const struct changes *changes)
 {
     return changes->count > 0 ? changes->at[changes->count - 1].rev + 1 : 1;
+}
+
+bool change_names_bucket(const struct change *change)
+{
+    return change->kind == CHANGE_GROUP || change->kind == CHANGE_NOT_EMPTY;
 }
 
 bool change_removes(const struct change *change)
@@ -165,6 +176,8 @@ void changes_read(struct reader *reader, struct changes *changes)
         reader_text(reader, change.zone, ZONE_SIZE_MAX);
         if (kind & HAS_REGION)
             reader_text(reader, change.region, REGION_NAME_SIZE_MAX);
+        if (change_names_bucket(&change))
+            change.bucket = grouped_bucket_read(reader);
         reader->failed |= !is_valid(&change);
         reader->failed |=
             changes->count > 0 && compare(&changes->at[changes->count - 1], &change) >= 0;

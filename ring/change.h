@@ -4,6 +4,7 @@
  * epoch. Sets join by union and have one order, so all members apply them alike (table.h). */
 #pragma once
 
+#include "proto/model/groups.h"
 #include "ring/layout.h"
 
 enum change_kind {
@@ -16,10 +17,12 @@ enum change_kind {
     /* id: it is given up at once, and need not agree. value = 0 if an operator asks for that, and
      * otherwise the Unix time in ms: then the member may return (given_up.h). */
     CHANGE_REMOVE,
-    CHANGE_HOLD,   /* value = Unix time in ms until which the epoch must not end */
-    CHANGE_FULL,   /* id; value 1: it gets no new partitions in this change. 0: it does again */
-    CHANGE_REGION, /* region, which may be new; value = its copies. 0: all its members DRAIN */
-    CHANGE_KEEP,   /* id: its earlier removals in this set do not count (agreement_may_keep) */
+    CHANGE_HOLD,      /* value = Unix time in ms until which the epoch must not end */
+    CHANGE_FULL,      /* id; value 1: it gets no new partitions in this change. 0: it does again */
+    CHANGE_REGION,    /* region, which may be new; value = its copies. 0: all its members DRAIN */
+    CHANGE_KEEP,      /* id: its earlier removals in this set do not count (agreement_may_keep) */
+    CHANGE_GROUP,     /* bucket: the declaration of its groups begins (declaration.h) */
+    CHANGE_NOT_EMPTY, /* bucket: a member has a record of it, which ends the declaration */
 };
 
 struct change {
@@ -31,6 +34,7 @@ struct change {
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
     char region[REGION_NAME_SIZE_MAX + 1]; /* "": the default one */
+    struct grouped_bucket bucket;
 };
 
 /* All zeroes is the empty set. */
@@ -46,7 +50,8 @@ void changes_join(struct changes *changes, const struct changes *other);
 void changes_subtract(struct changes *changes, const struct changes *other);
 uint64_t changes_next_rev(const struct changes *changes);
 
-bool change_removes(const struct change *change); /* REMOVE or REPLACE */
+bool change_names_bucket(const struct change *change); /* GROUP or NOT_EMPTY */
+bool change_removes(const struct change *change);      /* REMOVE or REPLACE */
 /* Whether the change at this index is a removal that no later one takes back. */
 bool changes_remove_at(const struct changes *changes, unsigned index);
 bool changes_remove(const struct changes *changes, uint64_t id);

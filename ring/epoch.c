@@ -13,6 +13,7 @@ enum {
     /* The same with GOAL_FULL. A version that ignored this flag would choose other owners. */
     EPOCH_FORMAT_FULL = 2,
     EPOCH_FORMAT_REGIONS = 3, /* the goals are followed by the copies of each region */
+    EPOCH_FORMAT_GROUPS = 4,  /* those are followed by the groups and the declaration */
 };
 
 const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switching"};
@@ -44,6 +45,7 @@ void epoch_free(struct epoch *epoch)
     layout_free(epoch->to);
     mem_free(epoch->goals);
     changes_fini(&epoch->changes);
+    groups_fini(&epoch->groups);
     mem_free(epoch);
 }
 
@@ -243,8 +245,12 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
     next->cluster = epoch->cluster;
     next->digest = epoch_next_digest(epoch, changes->digest);
     changes_join(&next->changes, changes);
-    if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch)) {
+    /* A declaration makes new layouts too, because clients then fetch the layout with its groups.
+     */
+    if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch) ||
+        epoch->declaration.stage != DECLARATION_NONE) {
         change_table(next, epoch);
+        declaration_advance(next, epoch);
         return next;
     }
     if (epoch->stage == EPOCH_COPYING)
@@ -252,6 +258,7 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
     else
         next->changed = epoch->changed;
     next->given_up = epoch->given_up;
+    next->groups = groups_copy(&epoch->groups);
     next->from = layout_ref(epoch->from);
     next->to = layout_ref(epoch->to);
     next->goals = mem_copy(epoch->goals, epoch->to->member_count * sizeof(*epoch->goals));
@@ -272,6 +279,8 @@ static void append_layout(struct buffer *buffer, const struct layout *layout)
 
 static uint8_t format_of(const struct epoch *epoch)
 {
+    if (epoch_uses_groups(epoch))
+        return EPOCH_FORMAT_GROUPS;
     if (epoch_uses_regions(epoch))
         return EPOCH_FORMAT_REGIONS;
     return epoch_has_full(epoch) ? EPOCH_FORMAT_FULL : EPOCH_FORMAT;
@@ -299,8 +308,12 @@ void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
                                            (goal->full ? GOAL_FULL : 0)));
         buffer_append_text(buffer, goal->zone);
     }
-    if (epoch_uses_regions(epoch))
+    if (format_of(epoch) >= EPOCH_FORMAT_REGIONS)
         buffer_append(buffer, epoch->goal_copies, epoch->to->region_count);
+    if (epoch_uses_groups(epoch)) {
+        groups_encode(&epoch->groups, buffer);
+        declaration_encode(&epoch->declaration, buffer);
+    }
     changes_encode(&epoch->changes, buffer);
     given_up_encode(&epoch->given_up, buffer);
 }
@@ -309,7 +322,7 @@ static uint64_t read_number(struct reader *reader)
 {
     const unsigned format = reader_u8(reader);
 
-    return format >= EPOCH_FORMAT && format <= EPOCH_FORMAT_REGIONS ? reader_u64(reader) : 0;
+    return format >= EPOCH_FORMAT && format <= EPOCH_FORMAT_GROUPS ? reader_u64(reader) : 0;
 }
 
 uint64_t epoch_encoded_number(struct bytes bytes)
@@ -373,10 +386,14 @@ int epoch_decode(struct bytes bytes, const struct epoch *known, struct epoch **r
         reader.failed |= goal->weight > 0 && (goal->leaving || epoch->from->members[i].removed);
     }
     want_present_copies(epoch);
-    for (unsigned i = 0; bytes.data[0] == EPOCH_FORMAT_REGIONS && i < epoch->to->region_count;
+    for (unsigned i = 0; bytes.data[0] >= EPOCH_FORMAT_REGIONS && i < epoch->to->region_count;
          i++) {
         epoch->goal_copies[i] = reader_u8(&reader);
         reader.failed |= epoch->goal_copies[i] < 1 || epoch->goal_copies[i] > LAYOUT_OWNERS_MAX;
+    }
+    if (bytes.data[0] == EPOCH_FORMAT_GROUPS) {
+        groups_read(&reader, &epoch->groups);
+        epoch->declaration = declaration_read(&reader);
     }
     changes_read(&reader, &epoch->changes);
     given_up_read(&reader, &epoch->given_up);

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "ring/change.h"
+#include "ring/declaration.h"
 #include "ring/given_up.h"
 
 enum epoch_stage { EPOCH_STABLE, EPOCH_COPYING, EPOCH_SWITCHING, EPOCH_STAGES };
@@ -51,6 +52,8 @@ struct epoch {
     uint8_t goal_copies[REGIONS_MAX]; /* what operators asked for each region */
     struct changes changes;           /* that led here from the epoch before */
     struct given_up given_up;
+    struct groups groups; /* A bucket keeps its groups for ever. */
+    struct declaration declaration;
 };
 
 /* Each result is one reference, for one thread. epoch_free gives it up. */
@@ -73,6 +76,23 @@ uint64_t epoch_encoded_number(struct bytes bytes); /* 0: these bytes are no epoc
 
 /* The layout that reads ask and clients route by. Its version never falls from epoch to epoch. */
 struct layout *epoch_read_layout(const struct epoch *epoch);
+
+/* Whether a bucket has groups or is getting them. A node before 0.6 cannot read such an epoch. */
+static inline bool epoch_uses_groups(const struct epoch *epoch)
+{
+    return epoch->groups.count > 0 || epoch->declaration.stage != DECLARATION_NONE;
+}
+
+/* Where a key lies on the ring. */
+static inline uint64_t epoch_position(const struct epoch *epoch, struct bytes bucket,
+                                      struct bytes key)
+{
+    const struct layout_parameters *ring = &epoch->from->parameters;
+
+    if (epoch->groups.count == 0)
+        return ring_position(ring->ring_seed, bucket, key);
+    return groups_position(&epoch->groups, ring->ring_seed, ring->partitions, bucket, key);
+}
 
 /* In either layout. */
 static inline bool epoch_owns(const struct epoch *epoch, unsigned partition, unsigned member)

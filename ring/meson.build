@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 ring_lib = static_library('ring',
   'agreement.c', 'change.c', 'epoch.c', 'formation.c', 'given_up.c', 'layout.c', 'capacity.c', 'table.c',
+  'declaration.c',
   'placement/cost.c', 'placement/diversion.c', 'placement/matching.c', 'placement/placement.c',
   'placement/rebalance.c', 'placement/tables.c', 'placement/water_fill.c',
   'plan/fit.c', 'plan/loss.c', 'plan/plan.c', 'plan/plan_loss.c', 'plan/plan_regions.c',

@@ -222,6 +222,8 @@ static void apply(struct table *table, const struct change *change)
         break;
     case CHANGE_LEAVE: /* comes last: another change may keep the member */
     case CHANGE_KEEP:
+    case CHANGE_GROUP:
+    case CHANGE_NOT_EMPTY:
         break;
     }
 }

@@ -75,6 +75,7 @@ tool_program_sources = files(
   'commands/buckets.c',
   'commands/cluster_key.c',
   'commands/compact.c',
+  'commands/group.c',
   'commands/gateway.c',
   'commands/get_put.c',
   'commands/identity.c',

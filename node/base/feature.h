@@ -16,6 +16,7 @@ enum feature {
     FEATURE_KEY_TTL,
     FEATURE_RECEIPTS, /* a register may have thousands of receipts, which are packed */
     FEATURE_GIVE_UP,
+    FEATURE_GROUPS,
     FEATURE_COUNT
 };
 
@@ -28,7 +29,7 @@ static inline const char *feature_name(enum feature feature)
         [FEATURE_REGISTERS] = "registers", [FEATURE_TYPES] = "types",
         [FEATURE_REGIONS] = "regions",     [FEATURE_CANCEL_REMOVAL] = "cancel_removal",
         [FEATURE_KEY_TTL] = "key_ttl",     [FEATURE_RECEIPTS] = "receipts",
-        [FEATURE_GIVE_UP] = "give_up"};
+        [FEATURE_GIVE_UP] = "give_up",     [FEATURE_GROUPS] = "groups"};
 
     return names[feature];
 }

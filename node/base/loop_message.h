@@ -82,6 +82,9 @@ enum note_flag {
     NOTE_DISK_SLOW = 1 << 20,
     NOTE_DISK_FAILED = 1 << 21,
     NOTE_DISK_MENDED = 1 << 22, /* with NOTE_DISK_FAILED: the failed store has saved all writes */
+    /* The result of the search for the bucket whose groups are being declared. */
+    NOTE_BUCKET_EMPTY = 1 << 28,
+    NOTE_BUCKET_NOT_EMPTY = 1 << 29,
 };
 
 struct note {

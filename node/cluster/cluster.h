@@ -84,6 +84,11 @@ void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct by
 void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                             struct bytes key, struct place *ret_place);
 
+/* Whether all keys with this prefix belong to one group, and therefore lie in one partition. Their
+ * positions then agree with the prefix's own epoch_position in the group_shared_bits. */
+bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket,
+                              struct bytes prefix, unsigned *ret_partition);
+
 /* Turns a filled place into that of another region, which must have owners in some layout. */
 void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region);
 

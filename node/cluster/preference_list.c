@@ -113,11 +113,21 @@ void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct by
 
     assert(epoch);
     ret_place->epoch = epoch;
-    ret_place->position = ring_position(layout->parameters.ring_seed, bucket, key);
+    ret_place->position = epoch_position(epoch, bucket, key);
     ret_place->partition = layout_partition(layout, ret_place->position);
     ret_place->region = present ? cluster->home_region : cluster_home_region(cluster, epoch);
     fill_list(ret_place, layout, self);
     assert(ret_place->list.owner_count > 0);
+}
+
+bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket,
+                              struct bytes prefix, unsigned *ret_partition)
+{
+    if (group_of(&cluster->epoch->groups, bucket, prefix).size == 0)
+        return false;
+    *ret_partition =
+        layout_partition(cluster->layout, epoch_position(cluster->epoch, bucket, prefix));
+    return true;
 }
 
 void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region)

@@ -136,7 +136,8 @@ static int run_command(struct control *control, const struct note *note,
     CLEANUP(plan_fini) struct plan plan = {0};
     struct command_sample sample = {.bytes = note->live_bytes, .copy_ms = note->copy_ms};
 
-    if (request->method != RPC_PACE && command_decode(request, command, ret_refusal) != 0)
+    if (rpc_method_is(request->method, RPC_PLANNED) &&
+        command_decode(request, command, ret_refusal) != 0)
         return RPC_E_REFUSED;
     if (control->phase != SERVING) {
         return rpc_refuse(ret_refusal, RPC_NOT_READY, "%s",
@@ -144,6 +145,8 @@ static int run_command(struct control *control, const struct note *note,
                               ? control->forming
                               : "this node does not serve: ask a member that does");
     }
+    if (request->method == RPC_GROUP)
+        return control_group(control, request, answer, ret_refusal);
     if (request->method == RPC_PACE)
         return control_set_pace(control, request, answer, ret_refusal);
     control_make_plan(control, command, &plan);

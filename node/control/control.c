@@ -476,6 +476,7 @@ void control_free(struct control *control)
     agreement_fini(&control->agreement);
     epoch_free(control->epoch);
     changes_fini(&control->wanted);
+    changes_fini(&control->refused_declarations);
     mem_free(control->give_up.watches);
     buffer_fini(&control->expect);
     node_config_fini(&control->config);

@@ -148,8 +148,10 @@ void control_commit(struct control *control)
         return;
     }
     assert(agreement->epoch->number == control->epoch->number + entered);
-    if (entered)
+    if (entered) {
         control_log_given_up(control, control->epoch);
+        control_note_declaration(control, control->epoch);
+    }
     control_take_agreed(control);
     control_persist(control); /* before loops and members hear of it */
     if (entered) {
@@ -199,6 +201,8 @@ static bool epoch_may_end(struct control *control)
     /* A restart repeats the rescue, so no rescued value may be purged before it has ended. */
     if (count_loops(control, NOTE_RESCUING) > 0)
         return false;
+    if (epoch->declaration.stage != DECLARATION_NONE)
+        return all_loops(control, NOTE_BUCKET_EMPTY);
     if (epoch->stage == EPOCH_COPYING)
         return all_loops(control, NOTE_COPIED);
     if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch))
@@ -273,6 +277,8 @@ static void feed_agreement(struct control *control)
         return;
     }
     agreement->ready = epoch_may_end(control) ? control->epoch->number : 0;
+    if (count_loops(control, NOTE_BUCKET_NOT_EMPTY) > 0)
+        control_refuse_declaration(control);
     leave_if_drained(control);
     control_add_joiners(control);
     control_admit_returned(control);

@@ -165,7 +165,7 @@ static bool members_change(const struct control *control, unsigned absent)
     const bool returns = given_up_find(&epoch->given_up, epoch->from->members[absent].id);
 
     for (unsigned i = 0; i < wanted->count; i++)
-        if (wanted->at[i].kind != CHANGE_HOLD)
+        if (wanted->at[i].kind != CHANGE_HOLD && !change_names_bucket(&wanted->at[i]))
             return true;
     for (unsigned i = 0; i < epoch->from->member_count; i++) {
         const struct layout_member *from = &epoch->from->members[i], *to = &epoch->to->members[i];

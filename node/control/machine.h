@@ -153,6 +153,10 @@ struct control {
     struct give_up give_up; /* absences.c, give_up.c */
     uint64_t admit_ms;      /* returning.c: no returned member is admitted before */
 
+    /* grouping.c */
+    struct changes refused_declarations; /* that no client has been told of yet */
+    uint64_t declaring_until_ms;         /* until then, a client may ask for the result */
+
     /* identity.c; the first two are kept in the cluster file */
     struct address served_at;       /* where this node last settled; port 0: unknown */
     struct gate_addresses banned;   /* seeds that belong to another copy of this cluster */
@@ -283,6 +287,12 @@ const char *control_identity_doubt(const struct control *control);
 void control_meet_duplicate(struct control *control, const struct address *duplicate,
                             bool may_give_way);
 void control_gate_refused(void *context, const struct gate_refusal *refusal);
+
+/* grouping.c */
+MUST_CHECK int control_group(struct control *control, const struct rpc_request *request,
+                             struct buffer *answer, struct rpc_refusal *ret_refusal);
+void control_refuse_declaration(struct control *control); /* A loop has a record of the bucket. */
+void control_note_declaration(struct control *control, const struct epoch *before);
 
 /* pace.c */
 void control_see_pace(struct control *control, const struct member_meta *meta); /* of any member */

@@ -69,6 +69,8 @@ struct node_config {
     uint32_t loops, loop_port_step, connections_max;
 
     uint32_t siblings_max, client_requests_max, waiting_requests_max, read_repair_chance;
+    uint32_t group_keys_max;
+    uint64_t group_bytes_max;
     uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
     uint64_t memory_max; /* the daemon replaces 0 by its own limit; to the core, 0 is no limit */
     uint64_t repair_bytes_per_second;

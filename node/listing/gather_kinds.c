@@ -67,7 +67,8 @@ static struct scan_query scan_query_of(struct bytes question, struct bytes parti
     const bool decoded = scan_query_decode(question, &query);
 
     assert(decoded); /* this node has made it */
-    query.partitions = partitions;
+    if (partitions.size > 0)
+        query.partitions = partitions;
     return query;
 }
 
@@ -145,7 +146,8 @@ struct gather_scope gather_scope_of(const struct listing *listing, const struct 
         const struct scan_query query = scan_query_of(message->payload, bytes_of(NULL, 0));
 
         return (struct gather_scope){query.probes ? &probe_kind : &scan_kind, query.r,
-                                     GATHER_WHOLE_LOOP};
+                                     query.in_group ? (int)partitions_next(query.partitions, 0)
+                                                    : GATHER_WHOLE_LOOP};
     }
     const struct slice_query query = slice_query_of(message->payload);
 

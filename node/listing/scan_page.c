@@ -2,7 +2,7 @@
  *
  * Fills the page of a `scan`. In each round, all loops of this node gather the next keys of their
  * partitions, and the range shrinks by the keys that the merged result covers. The cursor is the
- * last key that was covered.
+ * last key that was covered. A range within one group needs only one partition, and so one loop.
  *
  * After a round that met deleted keys, the next one lets owners skip their tombstones. A key that
  * only some owners have sent may then be deleted at the others. So that round ends before such a
@@ -14,8 +14,9 @@
 struct scan_page {
     struct buffer low, high; /* what is left of the range, as in struct scan_query */
     struct buffer cursor;
-    bool skips_deleted; /* in the present round */
-    unsigned waiting;
+    bool skips_deleted;            /* in the present round */
+    struct buffer group_partition; /* as a set; empty if the range is not within one group */
+    unsigned part_count, waiting;
     uint64_t charged; /* in env->request_bytes */
     struct call *calls[LOOPS_MAX];
     struct buffer parts[LOOPS_MAX];
@@ -87,8 +88,24 @@ void scan_page_free(struct listing *listing, struct page *page)
     buffer_fini(&scan->low);
     buffer_fini(&scan->high);
     buffer_fini(&scan->cursor);
+    buffer_fini(&scan->group_partition);
     mem_free(scan);
     listing->scan_pages--;
+}
+
+/* Returns how many calls it has made. */
+static unsigned ask_loops(struct listing *listing, struct page *page,
+                          const struct scan_query *query)
+{
+    const struct call_for what = {.kind = CALL_SCAN_PAGE, .owner = page};
+    struct message message = {.kind = MESSAGE_SCAN};
+
+    if (!query->in_group)
+        return page_hop_to_all(listing, what, query, page->scan->calls);
+    scan_query_encode(query, &listing->env->scratch);
+    message.payload = buffer_bytes(&listing->env->scratch);
+    page->scan->calls[0] = page_hop(listing, what, &message);
+    return page->scan->calls[0] != NULL;
 }
 
 /* A further round means that some keys were deleted, so it asks for more than the page lacks. */
@@ -104,19 +121,47 @@ static void begin_round(struct listing *listing, struct page *page)
                                      .skips_deleted = scan->skips_deleted,
                                      .bucket = page->query.bucket,
                                      .low = buffer_bytes(&scan->low),
-                                     .high = buffer_bytes(&scan->high)};
+                                     .high = buffer_bytes(&scan->high),
+                                     .in_group = scan->group_partition.size > 0,
+                                     .partitions = buffer_bytes(&scan->group_partition)};
 
     assert(scan->waiting == 0 && room > 0);
-    scan->waiting = page_hop_to_all(
-        listing, (struct call_for){.kind = CALL_SCAN_PAGE, .owner = page}, &query, scan->calls);
-    if (scan->waiting < listing->env->config.loops)
+    scan->waiting = ask_loops(listing, page, &query);
+    if (scan->waiting < scan->part_count)
         page_finish(listing, page);
+}
+
+/* The longest beginning that the options demand of all keys. */
+static struct bytes common_prefix(const struct rpc_options *options)
+{
+    const struct bytes after = options->after, before = options->before;
+    size_t size = 0;
+
+    while (size < MIN(after.size, before.size) && after.data[size] == before.data[size])
+        size++;
+    return size > options->prefix.size ? bytes_of(after.data, size) : options->prefix;
+}
+
+static void choose_partitions(const struct listing *listing, struct page *page, struct bytes prefix)
+{
+    struct scan_page *scan = page->scan;
+    unsigned partition;
+
+    scan->part_count = listing->env->config.loops;
+    if (!cluster_prefix_partition(listing->cluster, page->query.bucket, prefix, &partition))
+        return;
+    scan->part_count = 1;
+    partitions_init(&scan->group_partition, listing->env->config.partitions);
+    partitions_add(&scan->group_partition, partition);
+    page->query.first =
+        merkle_partition(listing->cluster->layout, partition).first; /* for page_hop */
 }
 
 void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options)
 {
     page->scan = mem_alloc(sizeof(*page->scan));
     listing->scan_pages++;
+    choose_partitions(listing, page, common_prefix(options));
     keep_prefix(page->scan, options->prefix);
     keep_after(page->scan, options->after);
     keep_before(page->scan, options->before);
@@ -177,7 +222,7 @@ static bool take_parts(struct listing *listing, struct page *page)
     const struct node_config *config = &listing->env->config;
     struct scan_part parts[LOOPS_MAX];
     const struct merge_parts all = {.at = parts,
-                                    .count = config->loops,
+                                    .count = page->scan->part_count,
                                     .partitions = config->partitions,
                                     .reverse = page->request.options.reverse};
     CLEANUP(buffer_fini) struct buffer merged = {0};

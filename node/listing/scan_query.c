@@ -6,7 +6,8 @@ enum {
     QUERY_REVERSE = 2,
     QUERY_PROBES = 4,
     QUERY_REGISTERS = 8,
-    QUERY_SKIPS = 16
+    QUERY_SKIPS = 16,
+    QUERY_IN_GROUP = 32
 };
 
 static void append_sized(struct buffer *buffer, struct bytes bytes)
@@ -74,7 +75,8 @@ void scan_query_encode(const struct scan_query *query, struct buffer *bytes)
     buffer_append_u8(
         bytes, (query->values ? QUERY_VALUES : 0) | (query->reverse ? QUERY_REVERSE : 0) |
                    (query->probes ? QUERY_PROBES : 0) | (query->registers ? QUERY_REGISTERS : 0) |
-                   (query->skips_deleted ? QUERY_SKIPS : 0));
+                   (query->skips_deleted ? QUERY_SKIPS : 0) |
+                   (query->in_group ? QUERY_IN_GROUP : 0));
     append_sized(bytes, query->bucket);
     append_sized(bytes, query->low);
     append_sized(bytes, query->high);
@@ -93,6 +95,7 @@ bool scan_query_decode(struct bytes bytes, struct scan_query *ret_query)
     ret_query->values = flags & QUERY_VALUES;
     ret_query->reverse = flags & QUERY_REVERSE;
     ret_query->skips_deleted = flags & QUERY_SKIPS;
+    ret_query->in_group = flags & QUERY_IN_GROUP;
     ret_query->probes = flags & QUERY_PROBES;
     ret_query->registers = flags & QUERY_REGISTERS;
     ret_query->bucket = read_sized(&reader);

@@ -14,11 +14,12 @@ struct scan_query {
     unsigned records_max; /* in all partitions of the ring; an owner sends about its share */
     int32_t r;            /* a number or an enum rpc_quorum; owners ignore it */
     bool values, reverse;
-    bool skips_deleted;      /* owners may leave out tombstones; nodes before 0.4 do not */
+    bool skips_deleted; /* owners may leave out tombstones; nodes before 0.4 do not */
+    bool in_group;      /* All keys of the range lie in the one partition that `partitions` has. */
     bool probes, registers;  /* `low` of a probe is the first partition to look at, as a u16 */
     struct bytes bucket;     /* empty, in a probe: any */
     struct bytes low, high;  /* low <= key < high; an empty `high` is no bound */
-    struct bytes partitions; /* a bit for each; empty between local loops */
+    struct bytes partitions; /* a bit for each; between local loops, only with `in_group` */
 };
 
 struct scan_part {

@@ -111,7 +111,7 @@ static void begin_ops(struct listing *listing, struct owner_read *read, struct s
 {
     struct replica *replica = listing->replica;
     const unsigned count = partitions_count(buffer_bytes(&read->partitions));
-    const unsigned all = listing->env->config.partitions;
+    const unsigned all = query->in_group ? 1 : listing->env->config.partitions;
     const unsigned wanted = records_wanted(query, count, all);
     const uint64_t bytes_max = MIN(2 * (uint64_t)count, (uint64_t)all) * SLICE_BYTES / all;
     struct names_cursor cursor = first_place(&index->set.names, query);

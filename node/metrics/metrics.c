@@ -37,6 +37,10 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
     sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
     sum->memory_left_ms = loop_status_sooner(sum->memory_left_ms, part->memory_left_ms);
     sum->disk_left_ms = loop_status_sooner(sum->disk_left_ms, part->disk_left_ms);
+    if (part->group_percent > sum->group_percent) {
+        sum->group_percent = part->group_percent;
+        memcpy(sum->group_name, part->group_name, sizeof(sum->group_name));
+    }
     sum->threat_ms = loop_status_sooner(sum->threat_ms, part->threat_ms);
     for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++) {
         sum->region_lag_ms[i] = MAX(sum->region_lag_ms[i], part->region_lag_ms[i]);
@@ -327,6 +331,9 @@ static void load_text(const struct loop_status *l, struct buffer *text)
     gauge(text, "shoal_sorted_indexes", "Sorted indexes for scans: one for each bucket and loop.",
           l->sorted_indexes);
     gauge(text, "shoal_sorted_index_bytes", "Their part of shoal_memory_bytes.", l->sorted_bytes);
+    gauge(text, "shoal_fullest_group_percent",
+          "The share of its limits that the fullest group has reached; 0 below 80.",
+          l->group_percent);
     gauge(text, "shoal_store_keys", "Live keys of this node's own partitions.", l->keys);
     gauge(text, "shoal_store_live_bytes", "Log bytes of records that are current.", l->live_bytes);
     gauge(text, "shoal_store_uncompressed_bytes", "What those would take without compression.",

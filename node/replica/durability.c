@@ -166,6 +166,8 @@ void replica_tick(struct replica *replica)
     store_tick(replica->store, replica->env->now_ms, replica->env->effects);
     damaged_names_tick(replica);
     sorted_tick(replica);
+    bucket_search_tick(replica);
+    large_groups_tick(replica);
     late_retries_tick(replica);
     disk_watch_judge(replica);
     note_writes_at_risk(replica);

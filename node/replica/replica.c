@@ -116,6 +116,8 @@ void replica_fini(struct replica *replica)
         serve_free_ops(replica_list_take(&replica->starting));
     serve_free_ops(TAKE(replica->free_op));
     sorted_fini(replica);
+    mem_free(replica->bucket_search.reads);
+    large_groups_fini(&replica->large_groups);
     map_fini(&replica->reads);
     map_fini(&replica->locks);
     map_fini(&replica->damage.recovering_peers);

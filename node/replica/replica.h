@@ -9,6 +9,8 @@
 
 #include "node/replica/damage/markers.h"
 #include "node/replica/disk_watch.h"
+#include "node/replica/groups/bucket_search.h"
+#include "node/replica/groups/large_groups.h"
 #include "node/replica/join.h"
 #include "node/replica/lag.h"
 #include "node/replica/records.h"
@@ -74,6 +76,8 @@ struct replica {
     uint64_t hint_log_ms; /* not before */
 
     struct disk_watch disk;
+    struct bucket_search bucket_search;
+    struct large_groups large_groups;
     struct votes votes;
     struct trust trust;
     struct headroom headroom;

@@ -8,12 +8,18 @@ enum {
 
 int replica_write(struct replica *replica, const struct store_record *record)
 {
+    const struct epoch *epoch = replica->cluster->epoch;
     const bool delivered = record->key.space == STORE_HINT && record->target_count == 0;
     uint64_t write = 0;
-    int r = delivered ? store_erase(replica->store, &record->key, &write)
-                      : store_put(replica->store, record, &write);
+    int r;
 
     assert(record->key.space == STORE_HINT || record->target_count == 0);
+    if (declaration_closes(&epoch->declaration, record->key.bucket) && !delivered)
+        return REPLICA_E_OVERLOADED;
+    if (epoch->groups.count > 0)
+        replica_need_feature(replica, FEATURE_GROUPS);
+    r = delivered ? store_erase(replica->store, &record->key, &write)
+                  : store_put(replica->store, record, &write);
     if (r == 0 && write)
         replica->appended = write;
     if (replica->subscriptions.count > 0)

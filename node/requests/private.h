@@ -138,3 +138,11 @@ void explain_text(const struct requests *requests, const struct request *request
 /* slow_log.c: counts an answered request, and logs it if it was slow */
 void slow_log_request_end(struct requests *requests, const struct request *request,
                           enum rpc_error code);
+
+/* grouped.c */
+/* Whether the request cannot be served, because the groups of its bucket are just being declared.
+ */
+bool grouped_is_unplaced(struct requests *requests, const struct request *request);
+/* Fails a write that would enlarge a full group, and returns whether it has done so. */
+bool grouped_fail_if_full(struct requests *requests, struct request *request, bool is_new,
+                          bool is_larger);

@@ -194,6 +194,20 @@ static bool needs_first_links(const struct requests *requests, const struct requ
            (request->writes && lacks_links(requests, request, request->place.other_owners, needed));
 }
 
+/* The declaration of groups takes only a moment, unless a member fails just then. */
+static enum request_next await_groups(struct requests *requests, struct request *request)
+{
+    const uint64_t again_ms = requests->env->now_ms + LINKING_CHECK_MS;
+
+    if (again_ms < request->half_ms && !other_loop_for(requests->peers, request->place.partition))
+        return request_pause(requests, request, again_ms);
+    if (request->forwarded_here && !request->in_doubt)
+        return request_refuse(requests, request, MESSAGE_NOT_READY);
+    return request_fail(requests, request, RPC_NOT_READY,
+                        &RPC_RETRY_AFTER(RETRY_SOON_MS, request->options.retry),
+                        "the groups of this bucket are being declared, which needs all members");
+}
+
 static enum request_next route(struct requests *requests, struct request *request)
 {
     const struct cluster_time *time = &requests->peers->time;
@@ -208,6 +222,8 @@ static enum request_next route(struct requests *requests, struct request *reques
     if (!options_resolve(requests, request) || regions_refuse(requests, request))
         return REQUEST_ENDS;
     request->paused = false;
+    if (epoch_uses_groups(epoch) && grouped_is_unplaced(requests, request))
+        return await_groups(requests, request);
     if (needs_first_links(requests, request))
         return request_pause(requests, request, requests->env->now_ms + LINKING_CHECK_MS);
     if (time->disputed_ms && stores_time(request)) { /* a wrong time would outlast the dispute */

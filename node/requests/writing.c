@@ -80,7 +80,9 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
                      object_value_bytes(object), config->object_bytes_max);
         return true;
     }
-    return false;
+    return requests->replica->large_groups.found.count > 0 &&
+           grouped_fail_if_full(requests, request, count_before == 0,
+                                object_value_bytes(object) > bytes_before);
 }
 
 void writing_drop_expired(const struct requests *requests, struct object *object)

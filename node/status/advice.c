@@ -428,6 +428,16 @@ static void advise_on_given_up(struct adviser *adviser, const struct given_up_me
     }
 }
 
+static void advise_on_groups(struct adviser *adviser, const struct loop_status *sum)
+{
+    if (sum->group_percent == 0)
+        return;
+    advise(adviser, (struct subject){"group", "", false}, "",
+           "a group has reached %u %% of its limits (%s). A full group takes no new keys: delete "
+           "some of its keys, or let the application go on in a new group",
+           (unsigned)sum->group_percent, sum->group_name);
+}
+
 static void advise_on_all(struct adviser *adviser, const struct loop_status *sum)
 {
     const struct layout *layout = adviser->layout;
@@ -440,6 +450,7 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
                adviser->loss.answering, adviser->loss.members);
     }
     advise_on_registers(adviser, sum);
+    advise_on_groups(adviser, sum);
     advise_on_removal(adviser);
     advise_on_absence(adviser);
     for (unsigned i = 0; i < adviser->node->cluster.epoch->given_up.count; i++)

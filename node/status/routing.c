@@ -181,12 +181,22 @@ static void pack_other_regions(const struct node *node, struct buffer *buffer)
     pack_map_end(buffer, map);
 }
 
+static void pack_groups(const struct groups *groups, struct buffer *buffer)
+{
+    pack_entry_array(buffer, "groups", groups->count);
+    for (unsigned i = 0; i < groups->count; i++) {
+        pack_map(buffer, 2);
+        pack_entry_bin(buffer, "bucket", grouped_bucket_name(&groups->at[i]));
+        pack_entry_bin(buffer, "separator", bytes_of(&groups->at[i].separator, 1));
+    }
+}
+
 void status_pack_layout(const struct node *node, bool other_regions, struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
     const struct layout_region *region = &layout->regions[node->cluster.region];
 
-    pack_map(buffer, 9U + other_regions);
+    pack_map(buffer, 10U + other_regions);
     pack_entry_uint(buffer, "version", layout->version);
     pack_entry_uint(buffer, "digest", layout->digest);
     pack_entry_bin(buffer, "seed", bytes_of(layout->parameters.ring_seed, HASH_KEY_SIZE));
@@ -196,6 +206,7 @@ void status_pack_layout(const struct node *node, bool other_regions, struct buff
     pack_members(node, buffer);
     pack_owner_table(layout, node->cluster.region, buffer);
     pack_entry_str(buffer, "region", region->name);
+    pack_groups(&node->cluster.epoch->groups, buffer);
     if (other_regions)
         pack_other_regions(node, buffer);
 }

@@ -198,7 +198,8 @@ enum shoal_method {
     SHOAL_SCAN,    /* for struct shoal_scan_request only (shoal_scan.h) */
     SHOAL_CHANGES, /* finds changed keys for backups; `value` is packed, as for SHOAL_ADD */
     SHOAL_BUCKETS, /* the sizes and requests of the buckets of one loop */
-    SHOAL_COMPACT  /* erases deleted values; `value` is packed: true begins, false only reports */
+    SHOAL_COMPACT, /* erases deleted values; `value` is packed: true begins, false only reports */
+    SHOAL_GROUP    /* declares the groups of `bucket`; `key` is their separator */
 };
 
 /* A view of bytes that belong to somebody else. */

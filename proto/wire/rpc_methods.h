@@ -81,7 +81,8 @@ enum rpc_trait {
     X(REGISTER_PUT_MANY,    "register_put_many",    WRITE, KEYS, RPC_BATCH,     begin_batch)       \
     X(REGISTER_DELETE_MANY, "register_delete_many", WRITE, KEYS, RPC_BATCH,     begin_batch)       \
     X(CHANGES, "changes", READ,  PACKED,        RPC_PAGED,                       begin_changes)    \
-    X(COMPACT, "compact", OPERATE, PACKED,      RPC_OPERATES | RPC_NEEDS_LAYOUT, answer_compact)
+    X(COMPACT, "compact", OPERATE, PACKED,      RPC_OPERATES | RPC_NEEDS_LAYOUT, answer_compact)   \
+    X(GROUP,   "group",   OPERATE, KEY,         RPC_OPERATES,                    ask_control)
 /* clang-format on */
 
 enum rpc_method {

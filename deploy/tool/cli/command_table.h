@@ -251,6 +251,14 @@ COMMAND(BUCKETS, tool_buckets, 0, "buckets", "", 0, 0, "", "lists the buckets wi
     "settings are those of the first node that answers. A token shows only its own\n"
     "buckets.\n"
     "Exit code 0: some node answered (the others are named); 2: none did.\n")
+COMMAND(GROUP, tool_group, 0, "group", "[BUCKET SEPARATOR]", 0, 2, "seconds",
+    "keeps keys that begin alike on the same nodes",
+    "group inbox /",
+    "With the separator /, the keys ann/1 and ann/2 belong to the group ann/, and a\n"
+    "scan within that group asks only its owners. The bucket must be empty, and all\n"
+    "members must be up. Groups cannot be undone, but repeating the command is\n"
+    "harmless. Without arguments, it lists the buckets that have groups.\n"
+    "To declare groups, a token must be for admin or operate.\n")
 COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "n r w pr pw dw no-sloppy lww notfound-ok overwrite sibling ttl-ms connections depth batch "
     "seconds requests rate keys value-size gets mode runs bucket", "measures gets and puts",

@@ -34,6 +34,10 @@ MUST_CHECK int tool_open_as(const struct tool *tool, const char *token, struct s
 /* From now on the handle asks only this node. Returns an outcome of libshoal. */
 int tool_stay_with(struct tool *tool, const char *node);
 
+/* Waits until the bucket has these groups. `*ret_is_new` is false if it had them already. */
+enum exit_code tool_declare_groups(struct tool *tool, struct shoal_bytes bucket,
+                                   struct shoal_bytes separator, bool *ret_is_new);
+
 void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to reasons */
 void tool_print_time_left(const json_t *member); /* goes on with a line, if the time is known */
 void tool_print_replicas(const json_t *members); /* of a status */

@@ -36,13 +36,19 @@ void late_retries_tick(struct replica *replica)
         times->since_wall_ms = times->entered_wall_ms;
 }
 
+/* The keys of a group share the lowest bits of their positions. */
+static unsigned slot_of(uint64_t position)
+{
+    return position / GROUP_CLASSES % SLOTS;
+}
+
 void replica_note_purge(struct replica *replica, uint64_t position)
 {
     struct purge_times *times = &replica->purge_times;
 
     if (!times->slots_s)
         times->slots_s = mem_alloc(SLOTS * sizeof(*times->slots_s));
-    times->slots_s[position % SLOTS] = (uint32_t)(replica->env->now_ms / 1000 + 1);
+    times->slots_s[slot_of(position)] = (uint32_t)(replica->env->now_ms / 1000 + 1);
 }
 
 bool replica_retry_is_late(const struct replica *replica, const struct request_id *id)
@@ -61,7 +67,7 @@ bool replica_clears_retry(const struct replica *replica, const struct store_key 
     const struct purge_times *times = &replica->purge_times;
     const struct cluster *cluster = replica->cluster;
     const uint64_t sent_ms = request_id_unix_ms(id);
-    const uint64_t purged_s = times->slots_s ? times->slots_s[key->position % SLOTS] : 0;
+    const uint64_t purged_s = times->slots_s ? times->slots_s[slot_of(key->position)] : 0;
 
     assert(cluster->self_member >= 0);
     if (!layout_owns(cluster->layout, key->partition, (unsigned)cluster->self_member) ||

@@ -217,7 +217,7 @@ struct store_key sorted_key(const struct replica *replica, const struct sorted_i
                             struct bytes key)
 {
     const struct layout *layout = replica->cluster->layout;
-    const uint64_t position = ring_position(layout->parameters.ring_seed, index->set.bucket, key);
+    const uint64_t position = epoch_position(replica->cluster->epoch, index->set.bucket, key);
 
     return (struct store_key){.partition = layout_partition(layout, position),
                               .position = position,

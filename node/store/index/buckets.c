@@ -54,7 +54,7 @@ struct search {
 static bool is_searched(const struct search *search, unsigned tag)
 {
     if (search->tags)
-        return search->tags->bits[tag / 8] >> tag % 8 & 1;
+        return store_tags_have(search->tags, tag);
     return tag >= search->tag_min && tag <= search->tag_max;
 }
 

@@ -24,6 +24,11 @@ struct store_tags {
 
 void store_tags_add(struct store_tags *tags, struct bytes bucket); /* its keys and registers */
 
+static inline bool store_tags_have(const struct store_tags *tags, unsigned tag)
+{
+    return tags->bits[tag / 8] >> tag % 8 & 1;
+}
+
 struct store_selection {
     const struct store_tags *tags;    /* if it is set, it replaces the next two */
     struct bytes bucket;              /* empty: any */

@@ -100,6 +100,14 @@ static struct link *pick_open_batch(const struct client_turn *turn, const struct
     return NULL;
 }
 
+/* A request for a prefix within one group goes to the owners of that group. */
+static struct bytes routing_key(const struct route *route, const struct rpc_request *request)
+{
+    if (request->key.size > 0)
+        return request->key;
+    return group_of(&route->groups, request->bucket, request->options.prefix);
+}
+
 static struct link *pick_owner(struct client_turn *turn, const struct pending *pending,
                                enum choice choice)
 {
@@ -110,9 +118,10 @@ static struct link *pick_owner(struct client_turn *turn, const struct pending *p
 
     if (!client->routing || client->route.partitions == 0 || request->bucket.size == 0)
         return NULL;
-    owners = pending_on_register(pending)
-                 ? route_register_owners(&client->route, request->bucket, request->key)
-                 : route_owners(&client->route, request->bucket, request->key);
+    owners =
+        pending_on_register(pending)
+            ? route_register_owners(&client->route, request->bucket, request->key)
+            : route_owners(&client->route, request->bucket, routing_key(&client->route, request));
     if (pending->batched) {
         struct link *link = pick_open_batch(turn, pending, owners, choice);
 

@@ -11,6 +11,7 @@ void route_fini(struct route *route)
 {
     mem_free(route->nodes);
     mem_free(route->owners);
+    groups_fini(&route->groups);
     *route = (struct route){0};
 }
 
@@ -133,13 +134,35 @@ static bool decode_members(struct route *route, const msgpack_object *map)
            decode_owners(route, map, loops, members->via.array.size);
 }
 
+static bool decode_groups(struct route *route, const msgpack_object *groups)
+{
+    if (!groups)
+        return true;
+    if (groups->type != MSGPACK_OBJECT_ARRAY || groups->via.array.size > GROUPED_BUCKETS_MAX)
+        return false;
+    for (unsigned i = 0; i < groups->via.array.size; i++) {
+        const msgpack_object *entry = &groups->via.array.ptr[i];
+        struct grouped_bucket bucket;
+        struct bytes name, separator;
+
+        if (!unpack_bytes(unpack_find(entry, "bucket"), &name) ||
+            !unpack_bytes(unpack_find(entry, "separator"), &separator) || name.size == 0 ||
+            name.size > BUCKET_SIZE_MAX || separator.size != 1)
+            return false;
+        bucket = grouped_bucket_of(name, separator.data[0]);
+        groups_add(&route->groups, &bucket);
+    }
+    return true;
+}
+
 int route_decode(struct route *route, struct bytes result)
 {
     CLEANUP(unpacked_fini) struct unpacked unpacked;
     CLEANUP(route_fini) struct route decoded = {0};
 
     if (!unpack(&unpacked, result, &scan_answer) || !decode_numbers(&decoded, &unpacked.root) ||
-        !decode_members(&decoded, &unpacked.root))
+        !decode_members(&decoded, &unpacked.root) ||
+        !decode_groups(&decoded, unpack_find(&unpacked.root, "groups")))
         return ROUTE_E_MALFORMED;
     route_fini(route);
     *route = decoded;
@@ -153,9 +176,11 @@ const uint16_t *route_owners(const struct route *route, struct bytes bucket, str
 
     assert(route->partitions > 0);
     /* No partition bits at all: a shift by 64 would be undefined. */
-    if (route->partitions > 1)
-        partition = ring_position(route->ring_seed, bucket, key) >>
-                    (64 - (unsigned)__builtin_ctz(route->partitions));
+    if (route->partitions > 1) {
+        partition =
+            groups_position(&route->groups, route->ring_seed, route->partitions, bucket, key) >>
+            (64 - (unsigned)__builtin_ctz(route->partitions));
+    }
     assert(partition < route->partitions);
     return &route->owners[partition * route->owner_count];
 }

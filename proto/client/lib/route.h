@@ -6,6 +6,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/client/shoal.h"
+#include "proto/model/groups.h"
 
 enum {
     ROUTE_NODES_MAX = 1024,
@@ -30,6 +31,7 @@ struct route {
     unsigned node_count;
     struct route_node *nodes; /* one for each loop of each member */
     uint16_t *owners;         /* [partitions][owner_count]: indexes into nodes, best first */
+    struct groups groups;
 };
 
 /* `result` is the packed answer. On success `route` is replaced. */

@@ -28,7 +28,7 @@ static struct store_key store_key_of(const struct sim_cluster *cluster, unsigned
         return cluster->register_checker.keys[key - LEDGER_KEYS].at;
     at.bucket = ledger_bucket(key);
     at.key = ledger_key_bytes(key);
-    at.position = ring_position(cluster->ring_seed, at.bucket, at.key);
+    at.position = sim_position(cluster, at.bucket, at.key);
     at.partition = (unsigned)(at.position >> (64 - __builtin_ctz(cluster->partitions)));
     return at;
 }
@@ -236,6 +236,7 @@ static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned part
                                        partition_sum(cluster, reopened->store, partition)};
     struct merkle_sum sum = overload_read_disk(cluster, node, partition, reopened);
 
+    merkle_sum_add(&sum, sim_groups_read_disk(cluster, partition, reopened));
     merkle_sum_add(&sum, backups_read_disk(cluster, partition, reopened));
     for (unsigned key = 0; key < ALL_KEYS; key++) {
         const struct store_key at = store_key_of(cluster, key);

@@ -42,15 +42,16 @@ void cluster_on_step(void *context, const struct driver_part *part)
         return;
     if (part->node->replica.store && part->node->replica.store->segments.saved > 0)
         ((struct sim_cluster *)context)->compressed_nodes |= UINT32_C(1) << machine;
-    clocks_stepped(context, part);
-    register_checker_stepped(context, part);
-    types_checker_stepped(context);
-    regions_on_step(context, part);
-    checker->horizons[machine] = MAX(checker->horizons[machine], part->node->replica.horizon.epoch);
     for (unsigned i = 0; layout && i < layout->member_count && others == 0; i++)
         others +=
             !layout->members[i].removed && layout->members[i].id != part->node->env.config.node_id;
     checker->sole_member |= layout && others == 0;
+    clocks_stepped(context, part);
+    register_checker_stepped(context, part);
+    types_checker_stepped(context);
+    regions_on_step(context, part);
+    sim_groups_stepped(context, part);
+    checker->horizons[machine] = MAX(checker->horizons[machine], part->node->replica.horizon.epoch);
 }
 
 void cluster_on_appended(void *context, const struct driver_part *part,

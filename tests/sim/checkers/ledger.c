@@ -21,6 +21,15 @@ static const struct {
     {KEY_LWW, "latest", "a", "latest/a"},  {KEY_LWW, "latest", "b", "latest/b"},
 };
 
+/* In a run with groups, the keys a to e have these names. The last one is in no group. */
+static const char *const grouped_names[] = {"b/a", "b/b", "b/c", "c/d", "e"};
+static bool uses_groups;
+
+void ledger_use_groups(bool groups)
+{
+    uses_groups = groups;
+}
+
 enum key_class ledger_class(unsigned key)
 {
     assert(key < LEDGER_KEYS);
@@ -36,7 +45,7 @@ struct bytes ledger_bucket(unsigned key)
 struct bytes ledger_key_bytes(unsigned key)
 {
     assert(key < LEDGER_KEYS);
-    return bytes_of_string(keys[key].key);
+    return bytes_of_string(uses_groups ? grouped_names[keys[key].key[0] - 'a'] : keys[key].key);
 }
 
 const char *ledger_key_name(unsigned key)

@@ -139,6 +139,7 @@ void ledger_init(struct ledger *ledger);
 void ledger_fini(struct ledger *ledger);
 
 enum key_class ledger_class(unsigned key);
+void ledger_use_groups(bool groups); /* Chooses the names of the keys, before a run. */
 struct bytes ledger_bucket(unsigned key);
 struct bytes ledger_key_bytes(unsigned key);
 const char *ledger_key_name(unsigned key);                  /* "bucket/key" */

@@ -18,7 +18,7 @@ static unsigned machine_of(const struct sim_cluster *cluster, uint64_t id)
 
 static uint64_t position_of(const struct sim_cluster *cluster, unsigned key)
 {
-    return ring_position(cluster->ring_seed, ledger_bucket(key), ledger_key_bytes(key));
+    return sim_position(cluster, ledger_bucket(key), ledger_key_bytes(key));
 }
 
 unsigned membership_owner(const struct sim_cluster *cluster, const struct layout *layout,

@@ -63,7 +63,7 @@ void types_checker_start(struct sim_cluster *cluster)
         at->space = STORE_OWN;
         at->bucket = bytes_of_string(types_bucket);
         at->key = types_key_name(key);
-        at->position = ring_position(cluster->ring_seed, at->bucket, at->key);
+        at->position = sim_position(cluster, at->bucket, at->key);
         at->partition = layout_partition(cluster->membership.epoch->from, at->position);
     }
 }

@@ -341,8 +341,7 @@ static unsigned compare(struct sim_cluster *cluster, struct bytes incremental, s
 /* The keys of the strict class neither expire nor have a last write that wins. */
 static bool equals_get(struct sim_cluster *cluster, unsigned key)
 {
-    const uint64_t position =
-        ring_position(cluster->ring_seed, ledger_bucket(key), ledger_key_bytes(key));
+    const uint64_t position = sim_position(cluster, ledger_bucket(key), ledger_key_bytes(key));
     const struct buffer *saved = &cluster->backups.saved[position >> 60];
     const struct changes_record record = {.entry = entry_at(buffer_bytes(saved), position)};
     struct workload_order order = {
@@ -410,7 +409,7 @@ struct merkle_sum backups_read_disk(const struct sim_cluster *cluster, unsigned 
 
         (void)snprintf(name, sizeof(name), "%u", key);
         at.key = bytes_of_string(name);
-        at.position = ring_position(cluster->ring_seed, at.bucket, at.key);
+        at.position = sim_position(cluster, at.bucket, at.key);
         if (at.position >> 60 == partition && inspection_read(inspection, &at, &object) == 0) {
             merkle_sum_add(
                 &sum, (struct merkle_sum){.hash = merkle_hash(at.position, buffer_bytes(&object)),

@@ -52,7 +52,7 @@ static void on_stored(void *context, unsigned machine, const struct store_record
         register_checker_stored(cluster, machine, record, write);
         return;
     }
-    if (backups_have_key(&record->key))
+    if (backups_have_key(&record->key) || sim_groups_have_key(&record->key))
         return;
     if (overload_has_key(&record->key)) {
         overload_on_stored(cluster, machine, &record->key);
@@ -328,6 +328,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     network_init(&cluster->network, &cluster->heap, BACKUPS_ENDPOINT + 1,
                  prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
+    sim_groups_init(cluster);
     draw_driver(cluster, &config);
     regions_draw(cluster, &config);
     absences_draw(cluster, &config);
@@ -372,6 +373,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
 
     driver_fini(&cluster->driver);
     epoch_free(cluster->membership.epoch);
+    groups_fini(&cluster->groups.early);
     while (heap_pop(&cluster->heap, &event)) {
         if (!network_owns(&event))
             mem_free(event.data);
@@ -425,6 +427,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         workload_event(&cluster->workload, event);
     } else if (event->kind == CLUSTER_OPERATOR_KIND) {
         operator_event(cluster);
+    } else if (event->kind == CLUSTER_GROUPS_KIND) {
+        sim_groups_event(cluster);
     } else if (event->kind == CLUSTER_BACKUPS_KIND) {
         backups_event(cluster, event);
     } else if (event->kind >= CLUSTER_REGISTERS_KIND) {

@@ -13,6 +13,7 @@
 #include "tests/sim/waiting/waiters.h"
 #include "tests/sim/world/backups.h"
 #include "tests/sim/world/faults.h"
+#include "tests/sim/world/groups.h"
 #include "tests/sim/world/operator.h"
 #include "tests/sim/world/registers.h"
 #include "tests/sim/world/workload.h"
@@ -21,6 +22,7 @@ enum {
     CLUSTER_FAULT_KIND = WORKLOAD_KIND_END,
     CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2,
     CLUSTER_BACKUPS_KIND,
+    CLUSTER_GROUPS_KIND,
     CLUSTER_REGIONS_KIND,
     CLUSTER_WAITERS_KIND = CLUSTER_REGIONS_KIND + REGIONS_EVENTS,
     CLUSTER_TYPES_KIND = CLUSTER_WAITERS_KIND + WAITERS_EVENTS,
@@ -41,6 +43,7 @@ struct cluster_options {
     bool waiters;      /* the same for requests that wait for a change */
     bool backups;      /* a client takes backups and restores keys */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
+    bool groups;       /* most buckets have groups, and more are declared during the run */
     bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
     bool compression;  /* nodes compress their stores; otherwise the seed decides */
@@ -66,6 +69,7 @@ struct sim_cluster {
     struct types_checker types_checker;
     struct waiters waiters;
     struct sim_backups backups;
+    struct sim_groups groups;
     struct sim_regions regions;
     struct faults faults;
     struct membership membership;
@@ -85,7 +89,7 @@ struct sim_cluster {
 /* Such a key has a checker of its own, and the ledger does not know it. */
 static inline bool cluster_ignores_key(const struct store_key *key)
 {
-    return overload_has_key(key) || backups_have_key(key);
+    return overload_has_key(key) || backups_have_key(key) || sim_groups_have_key(key);
 }
 
 /* Draws everything from the seed; starts nothing. */

@@ -28,14 +28,26 @@ static void pack_command(const struct driver *driver, const struct command *comm
     }
 }
 
-void operator_send(struct sim_cluster *cluster, unsigned node, const struct command *command)
+void operator_send_request(struct sim_cluster *cluster, unsigned node,
+                           const struct rpc_request *request)
 {
     const unsigned loop =
         (unsigned)prng_below(&cluster->prng, cluster->driver.machines[node].loops);
+    CLEANUP(buffer_fini) struct buffer message = {0};
+
+    rpc_request_encode(request, &message);
+    network_write(&cluster->network,
+                  driver_connect(&cluster->driver, OPERATOR_ENDPOINT, node, loop),
+                  OPERATOR_ENDPOINT, buffer_bytes(&message));
+    cluster->admin.open++;
+    cluster->admin.sent_us = cluster->faults.changed_us = cluster->heap.now_us;
+}
+
+void operator_send(struct sim_cluster *cluster, unsigned node, const struct command *command)
+{
     struct rpc_request request = {.method = command->method,
                                   .options = {.force = true, .lost = true}};
     CLEANUP(buffer_fini) struct buffer parameter = {0};
-    CLEANUP(buffer_fini) struct buffer message = {0};
 
     if (command->lost) {
         request.options.set =
@@ -47,12 +59,7 @@ void operator_send(struct sim_cluster *cluster, unsigned node, const struct comm
     else
         pack_command(&cluster->driver, command, &parameter);
     request.value = buffer_bytes(&parameter);
-    rpc_request_encode(&request, &message);
-    network_write(&cluster->network,
-                  driver_connect(&cluster->driver, OPERATOR_ENDPOINT, node, loop),
-                  OPERATOR_ENDPOINT, buffer_bytes(&message));
-    cluster->admin.open++;
-    cluster->admin.sent_us = cluster->faults.changed_us = cluster->heap.now_us;
+    operator_send_request(cluster, node, &request);
 }
 
 void operator_network(struct sim_cluster *cluster, const struct network_event *event)

@@ -42,4 +42,6 @@ void operator_tidy(struct sim_cluster *cluster);
 bool operator_waits(const struct sim_cluster *cluster); /* a command may be on its way */
 
 void operator_event(struct sim_cluster *cluster);
+void operator_send_request(struct sim_cluster *cluster, unsigned node,
+                           const struct rpc_request *request);
 void operator_network(struct sim_cluster *cluster, const struct network_event *event);

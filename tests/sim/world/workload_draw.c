@@ -134,6 +134,8 @@ static void draw_scan(struct prng *prng, struct workload_order *order)
     options->r = quorums[prng_below(prng, ARRAY_SIZE(quorums))];
     options->prefix =
         prng_chance(prng, 100000) ? ledger_key_bytes(order->key) : bytes_of_string("");
+    if (ledger_key_bytes(order->key).size > 1 && prng_chance(prng, 600000)) /* the key's group */
+        options->prefix = bytes_of(ledger_key_bytes(order->key).data, 2);
     options->after = bytes_of_string(bounds[prng_below(prng, ARRAY_SIZE(bounds) - 2)]);
     options->before = bytes_of_string(bounds[prng_below(prng, ARRAY_SIZE(bounds))]);
     options->reverse = prng_chance(prng, 500000);

@@ -89,6 +89,11 @@ export class Cluster {
     }
   }
 
+  /** @param {Buffer} bucket @param {Buffer} prefix */
+  groupOf(bucket, prefix) {
+    return this.#layout?.group(bucket, prefix);
+  }
+
   /**
    * The best connection that is ready. It dials better owners for later requests.
    * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} time

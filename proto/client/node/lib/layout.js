@@ -90,6 +90,8 @@ export class Layout {
   /** All addresses, beginning with each in turn. @type {string[][]} */
   #rotations = [];
   #all;
+  /** The separators of the buckets that have groups. @type {Map<string, number>} */
+  #separators = new Map();
 
   /** @param {import('./connection.js').Answer} answer */
   constructor(answer) {
@@ -104,10 +106,23 @@ export class Layout {
     if (answer.seed.length !== 16 || this.#owners.some((index) => index >= this.#members.length)) {
       throw new RangeError('the layout is malformed');
     }
+    for (const { bucket, separator } of answer.groups ?? []) {
+      this.#separators.set(Buffer.from(bucket).toString('latin1'), separator[0]);
+    }
     this.addresses = new Set(this.#members.flat());
     this.#all = [...this.addresses];
     /** Each member has one loop, and owns about half of the keys or more. */
     this.small = this.#all.length === this.#members.length && this.#all.length <= 2 * this.#count;
+  }
+
+  /**
+   * The group of a key or a prefix, if it has one.
+   * @param {Buffer} bucket @param {Buffer} key
+   */
+  group(bucket, key) {
+    const separator = this.#separators.size > 0 ? this.#separators.get(bucket.toString('latin1')) : undefined;
+    const size = separator === undefined ? 0 : key.indexOf(separator) + 1;
+    return size > 0 ? key.subarray(0, size) : undefined;
   }
 
   /**
@@ -120,7 +135,8 @@ export class Layout {
       const first = (turn ?? 0) % this.#all.length;
       return this.#rotations[first] ??= [...this.#all.slice(first), ...this.#all.slice(0, first)];
     }
-    const partition = Math.floor(position(this.#seed, key[0], key[1]) * this.#partitions / 2 ** 32);
+    const name = this.group(key[0], key[1]) ?? key[1];
+    const partition = Math.floor(position(this.#seed, key[0], name) * this.#partitions / 2 ** 32);
     const count = this.#count, start = partition * count, members = this.#members;
     let first = 0;
     for (let i = 0, best = Infinity; turn !== undefined && i < count; i++) {

@@ -173,6 +173,8 @@ export class Request {
 
   /** @template T @param {string} method @param {Buffer?} bucket @param {(page: Answer) => T} resultOf */
   page(method, bucket, resultOf) {
+    const group = bucket && this.#cluster.groupOf(bucket, toBytes('prefix', this.#options.prefix ?? '', 0, 1024));
+    if (group) this.#place = [bucket, group];
     return this.#run(method, async () => {
       const page = await this.#call(method, this.#options, [bucket]);
       if (page.cursor === undefined) throw errorOf('malformed', 'a page has no cursor');
@@ -321,6 +323,10 @@ export class Request {
     }
   }
 
+  get #onRegister() {
+    return Boolean(this.#key) && this.#place !== this.#key;
+  }
+
   /** A context of no bytes covers no value. A read tells what the key has. */
   async #deleteNothing() {
     const { return_body: body, explain = false } = this.#options;
@@ -355,7 +361,7 @@ export class Request {
   async #call(method, options, params, share = 1, attempt = 1, refusals = undefined) {
     const writes = method === 'put' || method === 'delete' || method === 'change' || method === 'drop' ||
       !!this.#registerWrite;
-    const use = writes || this.#place !== this.#key ? 'write' : 'read'; // the first owner serves a register
+    const use = writes || this.#onRegister ? 'write' : 'read'; // the first owner serves a register
     for (; ; attempt++) {
       let connection = this.#cluster.ready(this.#place, use, refusals, now()) ??
         await this.#pick(use, refusals);
@@ -422,7 +428,7 @@ export class Request {
       return sleep(turnMs);
     }
     if (!REPEATABLE.includes(error.code)) throw error;
-    if ((this.#change || this.#place !== this.#key) && TOO_OLD.includes(error.code)) throw error;
+    if ((this.#change || this.#onRegister) && TOO_OLD.includes(error.code)) throw error;
     if (this.#registerWrite && 'after_ms' in error.details) throw error; // no node has the receipt
     if (error.code === 'not_ready') connection.doubtClock(); // it may have jumped past the deadline
     this.#cluster.shun(connection.node, CANNOT_WRITE.includes(error.code) ? ['write'] : ['read', 'write']);

@@ -71,6 +71,8 @@ class Layout:
         low, high = struct.unpack('<QQ', answer['seed'])
         self._seed = (low ^ 0x736f6d6570736575, high ^ 0x646f72616e646f6d,
                       low ^ 0x6c7967656e657261, high ^ 0x7465646279746573)
+        self._separators: dict[bytes, bytes] = {
+            grouped['bucket']: grouped['separator'] for grouped in answer.get('groups', ())}
         self._by_partition: dict[int, list[str]] = {}
         self._by_key: dict[bytes, list[str]] = {}  # the hash takes a third of the time of a get
         self._owners = struct.unpack(f'>{size}H', answer['owners'])
@@ -83,8 +85,15 @@ class Layout:
         self.likely_owners = sorted(self.addresses) if small else None
         self.owners_of_all = self.likely_owners if len(self._members) == self._count else None
 
+    def group(self, bucket: bytes, key: bytes) -> bytes:
+        """The group of a key or a prefix. It is empty if there is none."""
+        separator = self._separators.get(bucket)
+        return key[:key.find(separator) + 1] if separator else b''
+
     def owners(self, bucket: bytes, key: bytes) -> list[str]:
         """Their addresses, the best for writes first."""
+        if self._separators:
+            key = self.group(bucket, key) or key
         name = _BYTES[len(bucket)] + bucket + key
         if owners := self._by_key.get(name):
             return owners

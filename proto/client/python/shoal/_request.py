@@ -112,6 +112,9 @@ class Request:
 
     def scan(self, bucket: bytes, options: Options) -> 'Request':
         self._options.update(options)
+        layout = self._cluster.layout
+        if layout and (group := layout.group(bucket, options.get('prefix', b''))):
+            self._owners = layout.owners(bucket, group)
         self.plan = self._entries('scan', bucket)
         return self
 

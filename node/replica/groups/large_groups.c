@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replica/private.h"
+#include "proto/base/memory.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { PARTITIONS_PER_TICK = 64, USUAL_PARTITIONS = 1024 };
+
+/* The shards of the index that hold a group are copied whenever they grow, which stalls the loop.
+ * With more partitions, a group lies in fewer shards, so it may have fewer keys. */
+struct group_size group_limit(const struct node_config *config)
+{
+    return (struct group_size){config->group_keys_max /
+                                   MAX(config->partitions / USUAL_PARTITIONS, 1U),
+                               config->group_bytes_max};
+}
+
+unsigned group_fill_percent(const struct node_config *config, struct group_size size)
+{
+    const struct group_size limit = group_limit(config);
+
+    return (unsigned)MAX(size.keys * 100 / limit.keys, size.bytes * 100 / limit.bytes);
+}
+
+static struct group_size warning_size(const struct node_config *config)
+{
+    const struct group_size limit = group_limit(config);
+
+    return (struct group_size){(limit.keys * GROUP_WARNING_PERCENT + 99) / 100,
+                               (limit.bytes * GROUP_WARNING_PERCENT + 99) / 100};
+}
+
+static uint64_t hash_of(const struct replica *replica, struct bytes bucket, struct bytes group)
+{
+    return ring_position(replica->cluster->layout->parameters.ring_seed, bucket, group);
+}
+
+const struct large_group *large_group_of(const struct replica *replica, struct bytes bucket,
+                                         struct bytes key)
+{
+    const struct bytes group = group_of(&replica->cluster->epoch->groups, bucket, key);
+
+    if (group.size == 0)
+        return NULL;
+    return map_get(&replica->large_groups.found, map_key(hash_of(replica, bucket, group)));
+}
+
+const struct large_group *large_groups_fullest(const struct replica *replica)
+{
+    const struct node_config *config = &replica->env->config;
+    const struct large_group *fullest = NULL;
+
+    MAP_FOR_EACH (const struct large_group, group, &replica->large_groups.found) {
+        if (!fullest ||
+            group_fill_percent(config, group->size) > group_fill_percent(config, fullest->size))
+            fullest = group;
+    }
+    return fullest;
+}
+
+static struct large_group *find_or_add(struct replica *replica, struct bytes bucket,
+                                       struct bytes name)
+{
+    const uint64_t hash = hash_of(replica, bucket, name);
+    struct large_group *group = map_get(&replica->large_groups.found, map_key(hash));
+    CLEANUP(buffer_fini) struct buffer text = {0};
+
+    if (group)
+        return group;
+    group = mem_alloc(sizeof(*group));
+    group->hash = hash;
+    effects_escape(&text, bucket);
+    buffer_append(&text, " group=", strlen(" group="));
+    effects_escape(&text, name);
+    (void)snprintf(group->name, sizeof(group->name), "bucket=%.*s", (int)text.size,
+                   (const char *)text.data);
+    map_set(&replica->large_groups.found, map_key(hash), group);
+    return group;
+}
+
+static void name_group(void *owner, struct replica_op *op, int outcome,
+                       const struct store_record *found)
+{
+    struct replica *replica = owner;
+    struct large_groups *groups = &replica->large_groups;
+    const struct group_size size = groups->count->classes[groups->next_class++].size;
+    const struct group_size limit = group_limit(&replica->env->config);
+    const bool full = group_size_reaches(size, limit);
+    struct large_group *group;
+    struct bytes name;
+
+    (void)op;
+    groups->reading = false;
+    if (outcome != 0)
+        return;
+    name = group_of(&replica->cluster->epoch->groups, found->key.bucket, found->key.key);
+    if (name.size == 0)
+        return;
+    group = find_or_add(replica, found->key.bucket, name);
+    if (group->size.keys == 0 || (full && !group_size_reaches(group->size, limit))) {
+        effects_log(replica->env->effects, LOG_WARNING, "%s %s keys=%" PRIu64 " bytes=%" PRIu64,
+                    full ? "group-full" : "group-nearly-full", group->name, size.keys, size.bytes);
+    }
+    group->size = size;
+    group->round = groups->round;
+}
+
+/* Returns false if no large class is left in the partition. */
+static bool read_next_sample(struct replica *replica)
+{
+    struct large_groups *groups = &replica->large_groups;
+
+    for (; groups->next_class < GROUP_CLASSES; groups->next_class++) {
+        const struct group_class *counted = &groups->count->classes[groups->next_class];
+
+        if (!group_size_reaches(counted->size, groups->count->large))
+            continue;
+        groups->reading = true;
+        groups->read = (struct replica_op){.key = {.position = counted->sample.position,
+                                                   .fingerprint = counted->sample.fingerprint,
+                                                   .nameless = true},
+                                           .run = name_group,
+                                           .owner = replica};
+        replica_begin(replica, &groups->read);
+        return true;
+    }
+    return false;
+}
+
+/* At the end of a round, the groups that it has not found again have shrunk or moved away. */
+static void next_partition(struct large_groups *groups, unsigned partitions)
+{
+    struct map kept = {0};
+
+    if (++groups->partition < partitions)
+        return;
+    MAP_FOR_EACH (struct large_group, group, &groups->found) {
+        if (group->round == groups->round)
+            map_set(&kept, map_key(group->hash), group);
+        else
+            mem_free(group);
+    }
+    map_fini(&groups->found);
+    *groups = (struct large_groups){.found = kept, .round = groups->round + 1};
+}
+
+/* Returns false if the partition is too small for a large group. */
+static bool begin_count(struct replica *replica, struct group_size large)
+{
+    struct large_groups *groups = &replica->large_groups;
+    const struct groups *buckets = &replica->cluster->epoch->groups;
+    const struct merkle_source tree = store_merkle_source(replica->store);
+    const struct merkle_range range = merkle_partition(replica->cluster->layout, groups->partition);
+    const struct merkle_sum sum = tree.sum(tree.context, range);
+
+    if (!group_size_reaches((struct group_size){sum.count, sum.bytes}, large))
+        return false;
+    groups->count = mem_alloc(sizeof(*groups->count));
+    groups->count->large = large;
+    groups->count->position = range.first;
+    groups->count->last = merkle_last(range);
+    for (unsigned i = 0; i < buckets->count; i++)
+        store_tags_add(&groups->count->tags, grouped_bucket_name(&buckets->at[i]));
+    groups->counted = false;
+    groups->next_class = 0;
+    return true;
+}
+
+static void find_large_partition(struct replica *replica)
+{
+    const struct group_size large = warning_size(&replica->env->config);
+    struct store_status store;
+
+    store_status(replica->store, &store);
+    if (replica->large_groups.found.count == 0 &&
+        !group_size_reaches((struct group_size){store.keys, store_own_bytes(replica->store)},
+                            large))
+        return;
+    for (unsigned i = 0; i < PARTITIONS_PER_TICK && !begin_count(replica, large); i++)
+        next_partition(&replica->large_groups, replica->env->config.partitions);
+}
+
+void large_groups_tick(struct replica *replica)
+{
+    struct large_groups *groups = &replica->large_groups;
+
+    if (replica->env->phase != NODE_SERVING || replica->cluster->epoch->groups.count == 0 ||
+        groups->reading)
+        return;
+    if (!groups->count) {
+        find_large_partition(replica);
+    } else if (!groups->counted) {
+        groups->counted = !store_count_groups(replica->store, groups->count);
+    } else if (!read_next_sample(replica)) {
+        mem_free(TAKE(groups->count));
+        next_partition(groups, replica->env->config.partitions);
+    }
+}
+
+void large_groups_fini(struct large_groups *groups)
+{
+    map_free_values(&groups->found);
+    mem_free(groups->count);
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the groups that are near their limits, `group_keys_max` and `group_bytes_max`. A counter
+ * for every group would cost memory and time on each write. So the loop goes round its partitions
+ * in the background, and counts only in those that are large enough to hold such a group. It then
+ * reads one record of each large group to learn its name. */
+#pragma once
+
+#include "node/metrics/metrics.h"
+#include "node/replica/records.h"
+#include "node/store/index/group_count.h"
+
+enum { GROUP_WARNING_PERCENT = 80 };
+
+struct large_group {
+    uint64_t hash; /* the ring_position of its name */
+    struct group_size size;
+    uint64_t round;             /* The round in which it was last counted. */
+    char name[GROUP_TEXT_SIZE]; /* "bucket=... group=...", escaped for the log */
+};
+
+struct large_groups {
+    struct map found; /* by hash: struct large_group */
+    uint64_t round;
+    unsigned partition;        /* The round has come this far. */
+    struct group_count *count; /* of that partition; NULL: it is not being counted */
+    bool counted, reading;
+    unsigned next_class; /* Once it is counted, the classes before this one have been named. */
+    struct replica_op read;
+};
+
+void large_groups_tick(struct replica *replica);
+void large_groups_fini(struct large_groups *groups);
+
+struct group_size group_limit(const struct node_config *config);
+unsigned group_fill_percent(const struct node_config *config, struct group_size size);
+/* Both return NULL unless the group has reached GROUP_WARNING_PERCENT of a limit. */
+const struct large_group *large_group_of(const struct replica *replica, struct bytes bucket,
+                                         struct bytes key);
+const struct large_group *large_groups_fullest(const struct replica *replica);
