@@ -261,7 +261,7 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "a group of keys is nearly full: `shoal status` at {{ $labels.instance }} names it"
+          summary: "a group of keys is nearly full: the log of {{ $labels.instance }} names it"
       # For a backup every ten minutes. Nodes forget the age when they restart; hence the second part.
       - alert: ShoalBackupOld
         expr: min(shoal_backup_age_seconds) > 3600 or (absent(shoal_backup_age_seconds) and count(last_over_time(shoal_backup_age_seconds[7d])) > 0)

@@ -165,7 +165,7 @@ static void answer_layout(struct node *node, struct client_call *call)
     if (cluster->layout->regions[cluster->region].owner_count == 0 && !other_regions)
         answer_not_ready(call, REGION_NOT_SERVING_TEXT);
     else
-        status_pack_layout(node, other_regions, result_of(call));
+        status_pack_layout(node, call->client, other_regions, result_of(call));
 }
 
 static void answer_locate(struct node *node, struct client_call *call)

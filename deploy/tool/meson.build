@@ -51,6 +51,7 @@ tool_program_sources = files(
   'backup/backup.c',
   'backup/backups.c',
   'backup/copy.c',
+  'backup/import/groups.c',
   'backup/import/import.c',
   'backup/import/items.c',
   'backup/import/jobs.c',

@@ -18,16 +18,22 @@ struct changes_page {
 
 /* --- the request --- */
 
-/* Reads [buckets, ranges, sums, large]. The query's names look into `names`. */
+/* What the client says of itself. */
+struct asker {
+    bool allows_large;
+    uint64_t grouped; /* For so many of the buckets that it asks about, it knows their groups. */
+};
+
+/* Reads [buckets, ranges, sums, large, grouped?]. The query's names look into `names`. */
 static bool read_parameter(struct bytes packed, struct buffer *names,
-                           struct changes_query *ret_query, bool *ret_large)
+                           struct changes_query *ret_query, struct asker *ret_asker)
 {
     struct reader reader = {.rest = packed};
-    struct packed all, buckets, large;
+    struct packed all, buckets, large, grouped = {0};
     struct bytes name;
 
-    if (!packed_next(&reader, &all) || all.type != PACKED_ARRAY || all.number != 4 ||
-        !packed_next(&reader, &buckets) || buckets.type != PACKED_ARRAY ||
+    if (!packed_next(&reader, &all) || all.type != PACKED_ARRAY || all.number < 4 ||
+        all.number > 5 || !packed_next(&reader, &buckets) || buckets.type != PACKED_ARRAY ||
         buckets.number > CHANGES_BUCKETS_MAX)
         return false;
     for (uint64_t i = 0; i < buckets.number; i++) {
@@ -39,8 +45,10 @@ static bool read_parameter(struct bytes packed, struct buffer *names,
     if (!packed_bytes(&reader, &ret_query->ranges) || !packed_bytes(&reader, &ret_query->sums) ||
         !packed_next(&reader, &large) || large.type != PACKED_BOOL)
         return false;
+    if (all.number == 5 && (!packed_next(&reader, &grouped) || grouped.type != PACKED_UINT))
+        return false;
     ret_query->names = buffer_bytes(names);
-    *ret_large = large.number;
+    *ret_asker = (struct asker){large.number, grouped.number};
     return true;
 }
 
@@ -50,9 +58,9 @@ bool listing_allows_changes(struct listing *listing, struct client *client,
     CLEANUP(buffer_fini) struct buffer names = {0};
     struct changes_query query = {0};
     struct rpc_request one = *request;
-    bool large;
+    struct asker asker;
 
-    if (!read_parameter(request->value, &names, &query, &large))
+    if (!read_parameter(request->value, &names, &query, &asker))
         return true; /* it is refused as malformed */
     for (struct reader reader = {.rest = query.names}; reader.rest.size > 0;) {
         one.bucket = reader_bytes(&reader, reader_u8(&reader));
@@ -73,16 +81,38 @@ static void ask_owners(struct listing *listing, struct page *page)
         page_finish(listing, page);
 }
 
+/* A backup tool computes the positions of keys too. Without the groups it would write a backup that
+ * fails its own verification. A bucket never loses its groups, so it is enough to count them. */
+static bool knows_groups(const struct listing *listing, struct page *page, uint64_t known)
+{
+    const struct groups *groups = &listing->cluster->epoch->groups;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < groups->count; i++) {
+        const struct bytes bucket = grouped_bucket_name(&groups->at[i]);
+
+        count +=
+            changes_query_wants(&page->changes->query, bucket) && auth_sees(&page->token, bucket);
+    }
+    if (known >= count)
+        return true;
+    (void)rpc_refuse(
+        &page->failure, RPC_REFUSED,
+        "a bucket has groups that this backup does not know of; use `shoal` 0.6 or later, "
+        "or, if they were declared just now, take the backup again");
+    return false;
+}
+
 void changes_page_begin(struct listing *listing, struct page *page,
                         const struct rpc_request *request)
 {
     const struct auth_token *token = &page->token;
     struct changes_query query = {.r = request->options.r, .limited = token->prefix_count > 0};
     CLEANUP(buffer_fini) struct buffer names = {0};
-    bool large = false;
+    struct asker asker = {0};
     uint8_t *at;
 
-    if (!read_parameter(request->value, &names, &query, &large) ||
+    if (!read_parameter(request->value, &names, &query, &asker) ||
         !changes_query_fits(&query, listing->env->config.partitions) ||
         request->options.set & (RPC_OPTION_PREFIX | RPC_OPTION_CURSOR | RPC_OPTION_LIMIT)) {
         (void)rpc_refuse(
@@ -104,9 +134,12 @@ void changes_page_begin(struct listing *listing, struct page *page,
     query.ranges = bytes_place(&at, query.ranges);
     query.sums = bytes_place(&at, query.sums);
     page->changes->query = query;
-    page->changes->allows_large = large;
+    page->changes->allows_large = asker.allows_large;
     page->query.first = bytes_load64(query.ranges.data);
-    ask_owners(listing, page);
+    if (knows_groups(listing, page, asker.grouped))
+        ask_owners(listing, page);
+    else
+        page_finish(listing, page);
 }
 
 /* --- the answer --- */

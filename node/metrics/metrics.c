@@ -37,10 +37,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
     sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
     sum->memory_left_ms = loop_status_sooner(sum->memory_left_ms, part->memory_left_ms);
     sum->disk_left_ms = loop_status_sooner(sum->disk_left_ms, part->disk_left_ms);
-    if (part->group_percent > sum->group_percent) {
-        sum->group_percent = part->group_percent;
-        memcpy(sum->group_name, part->group_name, sizeof(sum->group_name));
-    }
+    sum->group_percent = MAX(sum->group_percent, part->group_percent);
     sum->threat_ms = loop_status_sooner(sum->threat_ms, part->threat_ms);
     for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++) {
         sum->region_lag_ms[i] = MAX(sum->region_lag_ms[i], part->region_lag_ms[i]);

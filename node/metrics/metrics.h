@@ -12,8 +12,6 @@
 #include "proto/metrics/exposition.h"
 #include "ring/layout.h"
 
-enum { GROUP_TEXT_SIZE = 160 };
-
 /* What must be the same on all nodes. */
 enum member_setting {
     MEMBER_PARTITIONS,
@@ -61,7 +59,6 @@ struct loop_status {
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     uint64_t group_percent; /* How full the fullest group is; 0 if none is near its limits. */
-    char group_name[GROUP_TEXT_SIZE];
     struct loop_report reporting;
     struct compact_order compact_order;
     struct compact_report compact_report;

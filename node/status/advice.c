@@ -432,10 +432,11 @@ static void advise_on_groups(struct adviser *adviser, const struct loop_status *
 {
     if (sum->group_percent == 0)
         return;
-    advise(adviser, (struct subject){"group", "", false}, "",
-           "a group has reached %u %% of its limits (%s). A full group takes no new keys: delete "
-           "some of its keys, or let the application go on in a new group",
-           (unsigned)sum->group_percent, sum->group_name);
+    advise(
+        adviser, (struct subject){"group", "", false}, "",
+        "a group of keys has reached %u %% of its limits, and the log of %s names it. A full group "
+        "takes no new keys: delete some, or let the application go on in a new group",
+        (unsigned)sum->group_percent, adviser->node->env.config.name);
 }
 
 static void advise_on_all(struct adviser *adviser, const struct loop_status *sum)

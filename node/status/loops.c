@@ -5,8 +5,6 @@
 #include "node/peers/paths.h"
 #include "node/status/status.h"
 
-#include <stdio.h>
-
 /* The members of which this loop cannot reach a loop that it needs. */
 static void mark_routed_around(const struct node *node, uint64_t *marks)
 {
@@ -79,16 +77,6 @@ static void observe_regions(const struct node *node, struct loop_status *status)
     }
 }
 
-static void observe_groups(const struct node *node, struct loop_status *status)
-{
-    const struct large_group *fullest = large_groups_fullest(&node->replica);
-
-    if (!fullest)
-        return;
-    status->group_percent = group_fill_percent(&node->env.config, fullest->size);
-    (void)snprintf(status->group_name, sizeof(status->group_name), "%s", fullest->name);
-}
-
 static void observe_store(const struct node *node, struct loop_status *status)
 {
     struct store_status store;
@@ -101,7 +89,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     assert(store.dead_keys <= store.keys);
     status->keys = store.keys - store.dead_keys;
     observe_purging(node, status);
-    observe_groups(node, status);
+    status->group_percent = large_groups_fill_percent(&node->replica);
     forecast = forecast_of(node);
     status->memory_left_ms = forecast.memory_ms;
     status->disk_left_ms = forecast.disk_ms;

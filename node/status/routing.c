@@ -181,17 +181,25 @@ static void pack_other_regions(const struct node *node, struct buffer *buffer)
     pack_map_end(buffer, map);
 }
 
-static void pack_groups(const struct groups *groups, struct buffer *buffer)
+static void pack_groups(const struct groups *groups, const struct auth_token *token,
+                        struct buffer *buffer)
 {
-    pack_entry_array(buffer, "groups", groups->count);
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < groups->count; i++)
+        count += auth_sees(token, grouped_bucket_name(&groups->at[i]));
+    pack_entry_array(buffer, "groups", count);
     for (unsigned i = 0; i < groups->count; i++) {
+        if (!auth_sees(token, grouped_bucket_name(&groups->at[i])))
+            continue;
         pack_map(buffer, 2);
         pack_entry_bin(buffer, "bucket", grouped_bucket_name(&groups->at[i]));
         pack_entry_bin(buffer, "separator", bytes_of(&groups->at[i].separator, 1));
     }
 }
 
-void status_pack_layout(const struct node *node, bool other_regions, struct buffer *buffer)
+void status_pack_layout(const struct node *node, const struct client *client, bool other_regions,
+                        struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
     const struct layout_region *region = &layout->regions[node->cluster.region];
@@ -206,7 +214,7 @@ void status_pack_layout(const struct node *node, bool other_regions, struct buff
     pack_members(node, buffer);
     pack_owner_table(layout, node->cluster.region, buffer);
     pack_entry_str(buffer, "region", region->name);
-    pack_groups(&node->cluster.epoch->groups, buffer);
+    pack_groups(&node->cluster.epoch->groups, client_token(&node->clients, client), buffer);
     if (other_regions)
         pack_other_regions(node, buffer);
 }

@@ -178,7 +178,8 @@ const char *status_state_of(const struct node *node, uint64_t id);
 bool status_routed_around(const struct node *node, const struct loop_status *sum, uint64_t id);
 
 /* routing.c: each appends one packed value. */
-void status_pack_layout(const struct node *node, bool other_regions, struct buffer *buffer);
+void status_pack_layout(const struct node *node, const struct client *client, bool other_regions,
+                        struct buffer *buffer);
 void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
                         bool of_register, struct buffer *buffer);
 

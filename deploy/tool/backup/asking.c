@@ -184,7 +184,7 @@ static bool find_part(struct run *run, struct worker *worker)
         worker->diff = mem_alloc(sizeof(*worker->diff));
         worker->diff->dir = run->dir;
         worker->diff->number = number;
-        worker->diff->partitions = run->partitions;
+        worker->diff->partitions = run->manifest.info.partitions;
         worker->diff->limited = run->limited;
         worker->diff->rechecks = run->rechecks;
         if (!after_step(run, worker, diff_begin(worker->diff, &run->manifest.parts[number])))
@@ -196,19 +196,22 @@ static bool find_part(struct run *run, struct worker *worker)
 static bool ask(struct run *run, struct worker *worker, unsigned tag)
 {
     const struct backup_scope *scope = &run->manifest.info.scope;
+    const unsigned grouped = run->manifest.info.grouped_count;
     const struct diff_question question = diff_question(worker->diff);
     struct shoal_options options = run->tool->arguments.options;
     CLEANUP(buffer_fini) struct buffer packed = {0};
     int r;
 
     options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
-    pack_array(&packed, 4);
+    pack_array(&packed, grouped > 0 ? 5 : 4); /* A node before 0.6 takes only four. */
     pack_array(&packed, scope->bucket_count);
     for (unsigned i = 0; i < scope->bucket_count; i++)
         pack_bin(&packed, backup_name_bytes(&scope->buckets[i]));
     pack_bin(&packed, question.ranges);
     pack_bin(&packed, question.sums);
     pack_bool(&packed, worker->wants_large);
+    if (grouped > 0)
+        pack_uint(&packed, grouped);
     r = shoal_submit(run->tool->shoal,
                      &(struct shoal_request){.method = SHOAL_CHANGES,
                                              .value = shoal_view(packed.data, packed.size),

@@ -6,8 +6,8 @@
 #include "deploy/tool/backup/files/damage.h"
 #include "deploy/tool/backup/report.h"
 #include "deploy/tool/backup/run.h"
+#include "deploy/tool/backup/verify.h"
 #include "deploy/tool/io/wait.h"
-#include "proto/base/base64.h"
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
@@ -68,17 +68,15 @@ static bool take_buckets(const struct arguments *arguments, struct backup_scope 
 }
 
 /* NULL: it has failed. */
-static json_t *ask_node(struct run *run, enum shoal_method method)
+static bool ask_node(struct run *run, enum shoal_method method, struct shoal_reply *ret_reply)
 {
     const struct shoal_options *given = &run->tool->arguments.options;
     const struct shoal_request request = {
         .method = method,
         .options = {.set = given->set & SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = given->timeout_ms}};
-    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
-    return run_check_reply(run, retry_call(&run->patience, run->tool, &request, &reply), &reply)
-               ? json_of_packed(reply.result)
-               : NULL;
+    return run_check_reply(run, retry_call(&run->patience, run->tool, &request, ret_reply),
+                           ret_reply);
 }
 
 /* The token's buckets say what a backup without named buckets has. If all are exact, they count as
@@ -106,22 +104,23 @@ static bool take_prefixes(const json_t *hello, struct backup_scope *scope)
 static bool ask_cluster(struct run *run)
 {
     struct backup_info *info = &run->manifest.info;
-    json_auto_t *layout = ask_node(run, SHOAL_LAYOUT);
-    json_auto_t *hello = layout ? ask_node(run, SHOAL_HELLO) : NULL;
-    const json_int_t partitions = json_get_number(layout, "partitions");
-    CLEANUP(buffer_fini) struct buffer seed = {0};
+    CLEANUP(shoal_reply_fini) struct shoal_reply of_layout = {0};
+    CLEANUP(shoal_reply_fini) struct shoal_reply of_hello = {0};
+    CLEANUP(route_fini) struct route layout = {0};
+    json_auto_t *hello = NULL;
 
-    if (!hello)
+    if (!ask_node(run, SHOAL_LAYOUT, &of_layout) || !ask_node(run, SHOAL_HELLO, &of_hello))
         return false;
-    if (!base64_decode(json_get_string(layout, "seed"), &seed) || seed.size != HASH_KEY_SIZE ||
-        partitions < PARTS || partitions > 1 << 30 || (partitions & (partitions - 1)) ||
-        !take_prefixes(hello, &info->scope))
+    hello = json_of_packed(of_hello.result);
+    if (route_decode(&layout, bytes_of(of_layout.result.data, of_layout.result.size)) != 0 ||
+        layout.partitions < PARTS || !take_prefixes(hello, &info->scope))
         return dir_fail(run->dir, "a node sent a malformed layout or hello");
-    run->partitions = (unsigned)partitions;
+    info->partitions = layout.partitions;
     run->limited = info->scope.prefix_count > 0;
     if (info->scope.bucket_count > 0)
         info->scope.prefix_count = 0;
-    memcpy(info->ring_seed, seed.data, HASH_KEY_SIZE);
+    backup_set_groups(info, &layout.groups);
+    memcpy(info->ring_seed, layout.ring_seed, HASH_KEY_SIZE);
     (void)snprintf(info->cluster_id, sizeof(info->cluster_id), "%s",
                    shoal_cluster_id(run->tool->shoal));
     info->limits = key_limits_of_json(json_object_get(hello, "limits"));
@@ -142,6 +141,12 @@ static bool adopt(struct run *run, const struct manifest *earlier)
         !scope_equal(&earlier->info.scope, &run->manifest.info.scope))
         return false;
     memcpy(run->manifest.parts, earlier->parts, sizeof(earlier->parts));
+    /* A bucket that has got groups since may have had keys before, at other positions. */
+    for (unsigned i = 0;
+         earlier->info.grouped_count != run->manifest.info.grouped_count && i < PARTS; i++) {
+        if (!verify_part_fits(run->dir, &run->manifest, i))
+            run->manifest.parts[i] = (struct part){0};
+    }
     return true;
 }
 

@@ -49,8 +49,11 @@ struct backup_info {
     uint8_t ring_seed[HASH_KEY_SIZE];
     struct key_limits limits; /* of that cluster */
     struct backup_scope scope;
-    uint64_t keys;    /* that backup_read gives whole */
-    uint64_t damaged; /* keys that the cluster could not read */
+    unsigned partitions; /* of that cluster; a manifest has it only together with groups */
+    unsigned grouped_count;
+    struct grouped_bucket grouped[GROUPED_BUCKETS_MAX]; /* those within the scope, sorted */
+    uint64_t keys;                                      /* that backup_read gives whole */
+    uint64_t damaged;                                   /* keys that the cluster could not read */
 };
 
 enum backup_fault {
@@ -96,6 +99,7 @@ MUST_CHECK bool backup_find(struct backup_dir *dir, uint64_t number, size_t *ret
 MUST_CHECK bool backup_info(struct backup_dir *dir, size_t index, struct backup_info *ret_info);
 /* Whether the backup has all keys of this bucket. Of other buckets it says nothing. */
 bool backup_covers(const struct backup_info *info, struct shoal_bytes bucket);
+struct groups backup_groups(const struct backup_info *info); /* a view, which is only for reading */
 uint64_t backup_position(const struct backup_info *info, struct shoal_bytes bucket,
                          struct shoal_bytes key, bool is_register);
 

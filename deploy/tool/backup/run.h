@@ -15,7 +15,6 @@ struct run {
     struct backup_dir *dir;
     struct patience patience;
     struct progress progress;
-    unsigned partitions;
     bool limited;  /* the token is for some buckets only */
     bool rechecks; /* see struct diff */
     struct {

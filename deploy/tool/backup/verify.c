@@ -82,6 +82,19 @@ bool verify_layer(struct backup_dir *dir, const struct backup_info *info, unsign
     return good;
 }
 
+bool verify_part_fits(struct backup_dir *dir, const struct manifest *manifest, unsigned part)
+{
+    CLEANUP(mem_freep) struct check *check = mem_alloc(sizeof(*check));
+    bool fits = true;
+
+    check->dir = dir;
+    check->manifest.info = manifest->info;
+    for (unsigned i = 0; fits && i < manifest->parts[part].layer_count; i++)
+        fits = read_layer(check, part, &manifest->parts[part].layers[i]);
+    buffer_fini(&check->entries);
+    return fits;
+}
+
 /* Makes a problem of the directory's error. 0: there are too many. */
 static uint32_t add_problem(struct check *check)
 {

@@ -13,3 +13,5 @@ MUST_CHECK bool verify_all(struct backup_dir *dir, struct progress *progress, js
 /* Checks one layer of this backup in the same way. */
 MUST_CHECK bool verify_layer(struct backup_dir *dir, const struct backup_info *info, unsigned part,
                              const struct layer *layer);
+/* Whether an earlier backup's part is valid with the groups of this backup. It notes no damage. */
+bool verify_part_fits(struct backup_dir *dir, const struct manifest *manifest, unsigned part);

@@ -241,7 +241,7 @@ static const struct {
     {"depth", "load", "requests under way on each connection (256)"},
     {"file", "get-many", "take the keys from a file, one on each line"},
     {"force", "backup", "accept that the cluster has far fewer keys than before"},
-    {"force", "restore import", "also store keys that exceed the cluster's limits"},
+    {"force", "restore import", "also store keys that exceed limits or lose their groups"},
     {"lww", "get get-many watch", "read the key as one whose last write wins"},
     {"overwrite", "restore", "also replace changed keys, but keep new ones"},
     {"overwrite", "import", "replace the values that are there"},

@@ -47,25 +47,43 @@ int retry_call(struct patience *patience, const struct tool *tool,
     }
 }
 
-bool retry_ask_limits(struct patience *patience, const struct tool *tool,
-                      struct key_limits *ret_limits)
+static bool ask(struct patience *patience, const struct tool *tool, enum shoal_method method,
+                struct shoal_reply *ret_reply)
 {
     const struct shoal_options *given = &tool->arguments.options;
     const struct shoal_request request = {
-        .method = SHOAL_HELLO,
+        .method = method,
         .options = {.set = given->set & SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = given->timeout_ms}};
-    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    json_auto_t *hello = NULL;
-    int r;
+    const int r = retry_call(patience, tool, &request, ret_reply);
 
-    r = retry_call(patience, tool, &request, &reply);
     if (r)
         (void)tool_refused(r);
-    else if (reply.failed)
-        tool_print_failure(&reply);
-    if (r || reply.failed)
+    else if (ret_reply->failed)
+        tool_print_failure(ret_reply);
+    return !r && !ret_reply->failed;
+}
+
+bool retry_ask_limits(struct patience *patience, const struct tool *tool,
+                      struct key_limits *ret_limits)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    json_auto_t *hello = NULL;
+
+    if (!ask(patience, tool, SHOAL_HELLO, &reply))
         return false;
     hello = json_of_packed(reply.result);
     *ret_limits = key_limits_of_json(json_object_get(hello, "limits"));
     return true;
+}
+
+bool retry_ask_layout(struct patience *patience, const struct tool *tool, struct route *ret_route)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    if (!ask(patience, tool, SHOAL_LAYOUT, &reply))
+        return false;
+    if (route_decode(ret_route, bytes_of(reply.result.data, reply.result.size)) == 0)
+        return true;
+    tool_complain("%s sent a malformed layout", reply.node);
+    return false;
 }

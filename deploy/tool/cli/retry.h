@@ -7,6 +7,7 @@
 #include "deploy/tool/cli/tool.h"
 #include "deploy/tool/commands/key_limits.h"
 #include "proto/client/lib/reply.h"
+#include "proto/client/lib/route.h"
 
 enum { RETRY_PAUSE_US = 200 * 1000 }; /* before each repetition */
 
@@ -26,3 +27,6 @@ MUST_CHECK int retry_call(struct patience *patience, const struct tool *tool,
 /* Asks a node for the cluster's limits. False: the cause was printed on standard error. */
 MUST_CHECK bool retry_ask_limits(struct patience *patience, const struct tool *tool,
                                  struct key_limits *ret_limits);
+/* The same for its layout. The caller zeroes the route before, and ends it with route_fini. */
+MUST_CHECK bool retry_ask_layout(struct patience *patience, const struct tool *tool,
+                                 struct route *ret_route);

@@ -26,7 +26,8 @@ struct walk {
     const char *doing; /* for the progress bar; NULL: none */
     void (*take)(struct walk *walk, const struct listed *listed); /* NULL: only count */
     struct patience patience;
-    struct key_limits limits; /* export: for the header */
+    struct key_limits limits;    /* export: for the header */
+    const struct groups *groups; /* likewise */
     struct export_totals exported;
     bool plain_follows; /* export: this is the walk through the registers */
     uint64_t count;
@@ -123,6 +124,12 @@ static enum exit_code check_names(const struct arguments *arguments)
     return TOOL_OK;
 }
 
+static void write_header(const struct walk *walk, bool registers)
+{
+    export_write_header(stdout, &walk->limits, registers, walk->groups,
+                        shoal_text(walk->tool->arguments.positional[0]));
+}
+
 /* An export begins with the registers, because its header must say whether there are any. False:
  * the walk is over. */
 static bool turn_to_plain_keys(struct walk *walk, struct progress *progress)
@@ -133,7 +140,7 @@ static bool turn_to_plain_keys(struct walk *walk, struct progress *progress)
     walk->tool->arguments.options.set &= ~(uint32_t)REGISTER_OPTIONS;
     progress->shown_us = 0; /* the bar begins again */
     if (walk->exported.keys == 0)
-        export_write_header(stdout, &walk->limits, false);
+        write_header(walk, false);
     return true;
 }
 
@@ -255,23 +262,26 @@ enum exit_code tool_drop(struct tool *tool)
 static void export_key(struct walk *walk, const struct listed *listed)
 {
     if (walk->plain_follows && walk->exported.keys == 0)
-        export_write_header(stdout, &walk->limits, true);
+        write_header(walk, true);
     export_write_key(stdout, &walk->exported, listed->entry, listed->typed, listed->key_ttl_ms);
 }
 
 enum exit_code tool_export(struct tool *tool)
 {
+    CLEANUP(route_fini) struct route layout = {0};
     struct walk walk = {.tool = tool,
                         .method = SHOAL_LIST,
                         .doing = "exporting",
                         .take = export_key,
+                        .groups = &layout.groups,
                         .plain_follows = true};
 
     tool->arguments.json = false; /* errors do not belong into the file */
     tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY | REGISTER_OPTIONS;
     tool->arguments.options.return_body = true;
     if (check_names(&tool->arguments) != TOOL_OK ||
-        !retry_ask_limits(&walk.patience, tool, &walk.limits) || walk_pages(&walk) != TOOL_OK)
+        !retry_ask_limits(&walk.patience, tool, &walk.limits) ||
+        !retry_ask_layout(&walk.patience, tool, &layout) || walk_pages(&walk) != TOOL_OK)
         return TOOL_ERROR;
     export_write_end(stdout, &walk.exported);
     if (walk.count == 0 && tool->arguments.positional_count > 0) {

@@ -3,7 +3,6 @@
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 enum { PARTITIONS_PER_TICK = 64, USUAL_PARTITIONS = 1024 };
 
@@ -14,13 +13,6 @@ struct group_size group_limit(const struct node_config *config)
     return (struct group_size){config->group_keys_max /
                                    MAX(config->partitions / USUAL_PARTITIONS, 1U),
                                config->group_bytes_max};
-}
-
-unsigned group_fill_percent(const struct node_config *config, struct group_size size)
-{
-    const struct group_size limit = group_limit(config);
-
-    return (unsigned)MAX(size.keys * 100 / limit.keys, size.bytes * 100 / limit.bytes);
 }
 
 static struct group_size warning_size(const struct node_config *config)
@@ -46,37 +38,42 @@ const struct large_group *large_group_of(const struct replica *replica, struct b
     return map_get(&replica->large_groups.found, map_key(hash_of(replica, bucket, group)));
 }
 
-const struct large_group *large_groups_fullest(const struct replica *replica)
+unsigned large_groups_fill_percent(const struct replica *replica)
 {
-    const struct node_config *config = &replica->env->config;
-    const struct large_group *fullest = NULL;
+    const struct group_size limit = group_limit(&replica->env->config);
+    uint64_t percent = 0;
 
     MAP_FOR_EACH (const struct large_group, group, &replica->large_groups.found) {
-        if (!fullest ||
-            group_fill_percent(config, group->size) > group_fill_percent(config, fullest->size))
-            fullest = group;
+        percent = MAX(percent, group->size.keys * 100 / limit.keys);
+        percent = MAX(percent, group->size.bytes * 100 / limit.bytes);
     }
-    return fullest;
+    return (unsigned)percent;
 }
 
-static struct large_group *find_or_add(struct replica *replica, struct bytes bucket,
-                                       struct bytes name)
+static struct large_group *find_or_add(struct large_groups *groups, uint64_t hash)
 {
-    const uint64_t hash = hash_of(replica, bucket, name);
-    struct large_group *group = map_get(&replica->large_groups.found, map_key(hash));
+    struct large_group *group = map_get(&groups->found, map_key(hash));
+
+    if (!group) {
+        group = mem_alloc(sizeof(*group));
+        group->hash = hash;
+        map_set(&groups->found, map_key(hash), group);
+    }
+    return group;
+}
+
+/* Only the log names a group. Every token may read the status, and the name is a part of keys. */
+static void log_group(struct replica *replica, const char *event, struct bytes bucket,
+                      struct bytes name, struct group_size size)
+{
     CLEANUP(buffer_fini) struct buffer text = {0};
 
-    if (group)
-        return group;
-    group = mem_alloc(sizeof(*group));
-    group->hash = hash;
     effects_escape(&text, bucket);
     buffer_append(&text, " group=", strlen(" group="));
     effects_escape(&text, name);
-    (void)snprintf(group->name, sizeof(group->name), "bucket=%.*s", (int)text.size,
-                   (const char *)text.data);
-    map_set(&replica->large_groups.found, map_key(hash), group);
-    return group;
+    effects_log(replica->env->effects, LOG_WARNING,
+                "%s bucket=%.*s keys=%" PRIu64 " bytes=%" PRIu64, event, (int)text.size,
+                (const char *)text.data, size.keys, size.bytes);
 }
 
 static void name_group(void *owner, struct replica_op *op, int outcome,
@@ -97,11 +94,10 @@ static void name_group(void *owner, struct replica_op *op, int outcome,
     name = group_of(&replica->cluster->epoch->groups, found->key.bucket, found->key.key);
     if (name.size == 0)
         return;
-    group = find_or_add(replica, found->key.bucket, name);
-    if (group->size.keys == 0 || (full && !group_size_reaches(group->size, limit))) {
-        effects_log(replica->env->effects, LOG_WARNING, "%s %s keys=%" PRIu64 " bytes=%" PRIu64,
-                    full ? "group-full" : "group-nearly-full", group->name, size.keys, size.bytes);
-    }
+    group = find_or_add(groups, hash_of(replica, found->key.bucket, name));
+    if (group->size.keys == 0 || (full && !group_size_reaches(group->size, limit)))
+        log_group(replica, full ? "group-full" : "group-nearly-full", found->key.bucket, name,
+                  size);
     group->size = size;
     group->round = groups->round;
 }

@@ -6,7 +6,6 @@
  * reads one record of each large group to learn its name. */
 #pragma once
 
-#include "node/metrics/metrics.h"
 #include "node/replica/records.h"
 #include "node/store/index/group_count.h"
 
@@ -15,8 +14,7 @@ enum { GROUP_WARNING_PERCENT = 80 };
 struct large_group {
     uint64_t hash; /* the ring_position of its name */
     struct group_size size;
-    uint64_t round;             /* The round in which it was last counted. */
-    char name[GROUP_TEXT_SIZE]; /* "bucket=... group=...", escaped for the log */
+    uint64_t round; /* The round in which it was last counted. */
 };
 
 struct large_groups {
@@ -33,8 +31,8 @@ void large_groups_tick(struct replica *replica);
 void large_groups_fini(struct large_groups *groups);
 
 struct group_size group_limit(const struct node_config *config);
-unsigned group_fill_percent(const struct node_config *config, struct group_size size);
-/* Both return NULL unless the group has reached GROUP_WARNING_PERCENT of a limit. */
+/* Returns NULL unless the group has reached GROUP_WARNING_PERCENT of a limit. */
 const struct large_group *large_group_of(const struct replica *replica, struct bytes bucket,
                                          struct bytes key);
-const struct large_group *large_groups_fullest(const struct replica *replica);
+/* How full the fullest of those groups is, or 0 if there is none. */
+unsigned large_groups_fill_percent(const struct replica *replica);

@@ -16,6 +16,7 @@ V0_3 = '7520a05cfd4bc201eabcdbb33003fc163566cd46'
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 GIT = ['git', '-c', 'safe.directory=*', f'--git-dir={ROOT}/.git']  # root may test another user's checkout
 SHOALD, LIBSHOAL = 'node/io/shoald', 'proto/client/libshoal.so.0.1.0'
+TOOL = 'proto/client/shoal'  # only of the latest release
 
 
 def run(*command: str | pathlib.Path, stdin: bytes = b'') -> bytes:
@@ -35,7 +36,7 @@ def built(build: str, commit: str) -> pathlib.Path | None:
         if not (tree / 'build/build.ninja').exists():
             run('tar', '-x', '-C', tree, stdin=run(*GIT, 'archive', commit))
         run(tree / 'deploy/configure', tree / 'build', '--buildtype=plain', '--auto-features=disabled')
-        run('ninja', '-C', tree / 'build', SHOALD, LIBSHOAL)
+        run('ninja', '-C', tree / 'build', SHOALD, LIBSHOAL, *[TOOL] * (commit == V0_5))
     return tree
 
 

@@ -51,7 +51,7 @@ CASES = [
     case('ShoalGatewayDown', 'ticket', 2, {**A, 'job': 'shoal-gateway'}, 'the gateway a does not answer',
          {**of('up', ',job="shoal-gateway"', a=NO, z='0 1x9'), **of('up', JOB, y=NO)}),
     case('ShoalGroupNearlyFull', 'ticket', 1, A,
-         'a group of keys is nearly full: `shoal status` at a names it',
+         'a group of keys is nearly full: the log of a names it',
          of('shoal_fullest_group_percent', a='80x9', z=NO)),
     case('ShoalGatewayCutOff', 'page', 2, A, 'no node answers the gateway a',
          of('shoal_gateway_nodes_answer', a=NO, z='0 1x9')),

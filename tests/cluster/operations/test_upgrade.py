@@ -6,6 +6,7 @@ import importlib.util
 import itertools
 import os
 import re
+import subprocess
 import sys
 import time
 
@@ -266,6 +267,35 @@ def test_a_backup_needs_a_quorum_of_new_nodes_in_its_region(cluster):
     assert Backups(cluster, eu[0]).take_exact()['keys'] > 1
     for node, words in (us[0], 'cannot serve backups (upgrade it)'), (us[1], 'version 0.4 or later'):
         Backups(cluster, node, '--no-route').refuses(words, 'backup', '--retry-seconds', 0)
+
+
+def test_groups_wait_for_all_members_and_keep_old_clients_working(cluster):
+    nodes, = start_regions(cluster, 'eu', count=2, new=['eu1'])
+    new, last = nodes
+    assert 'upgrade the member eu2' in command(new, 'group feed /', code=2)
+    last.stop()
+    last.program = SHOALD
+    wait_whole([new, last.start()])
+    wait_features(nodes)
+    command(new, 'group feed /')
+    with old_python()(new.address, timeout_ms=TIMEOUT_MS) as db:
+        for key in 'ann/1', 'ann/2', 'bob/1':
+            db.put('feed', key, key)
+            db.put('plain', key, key)
+        assert [each.key for each in db.scan('feed', prefix='ann/')] == [b'ann/1', b'ann/2']
+        assert db.get('feed', 'bob/1').values == [b'bob/1']
+
+    def old_tool(*words):
+        return subprocess.run([old_tree() / 'build' / last_release.TOOL, *words, '--node', new.address],
+                              capture_output=True, text=True, timeout=60)
+
+    backups = Backups(cluster, new)
+    failed = old_tool('backup', backups.path)
+    assert failed.returncode == 2 and 'use `shoal` 0.6 or later' in failed.stderr
+    assert old_tool('backup', backups.path, 'plain').returncode == 0
+    backups.take_exact()
+    assert 'has a newer format' in old_tool('backups', backups.path, '--keep', '1').stderr
+    backups.json('backups', '--verify')
 
 
 def test_a_wiped_node_catches_up_from_the_other_version(cluster):

@@ -92,11 +92,13 @@ static void ask_changes(struct sim_cluster *cluster)
         bytes_store64(sum, bytes_load64(sum) + record.hash);
     changes_range_append(&range,
                          (struct changes_range){backups->from, last_of(backups->partition)});
-    pack_array(&packed, 4);
+    pack_array(&packed, 4 + cluster->options.groups);
     pack_array(&packed, 0);
     pack_bin(&packed, buffer_bytes(&range));
     pack_bin(&packed, bytes_of(sum, backups->step == BACKUPS_COMPARE ? sizeof(sum) : 0));
     pack_bool(&packed, true);
+    if (cluster->options.groups)
+        pack_uint(&packed, GROUPED_BUCKETS_MAX);
     send_request(cluster,
                  (struct rpc_request){.method = RPC_CHANGES, .value = buffer_bytes(&packed)});
 }

@@ -21,6 +21,7 @@ struct field {
 
 static const struct field bucket_field = {"bucket", "bucket_base64", 1, SHOAL_BUCKET_SIZE_MAX};
 static const struct field key_field = {"key", "key_base64", 1, SHOAL_KEY_SIZE_MAX};
+static const struct field separator_field = {"separator", "separator_base64", 1, 1};
 static const struct field value_field = {"value", "value_base64", 0, SHOAL_VALUE_SIZE_MAX};
 static const struct field element_field = {"element", "element_base64", 0, ITEM_NAME_SIZE_MAX};
 static const struct field name_field = {"field", "field_base64", 0, ITEM_NAME_SIZE_MAX};
@@ -105,11 +106,30 @@ static void write_line(FILE *file, json_t *line)
     json_decref(line);
 }
 
-void export_write_header(FILE *file, const struct key_limits *limits, bool registers)
+/* Returns NULL if there are none. */
+static json_t *json_of_groups(const struct groups *groups, struct bytes only)
 {
-    write_line(file,
-               json_pack("{s:i, s:o*}", "shoal_export", registers ? FORMAT_REGISTERS : FORMAT_PLAIN,
-                         "limits", key_limits_json(limits)));
+    json_auto_t *list = json_array();
+
+    for (unsigned i = 0; i < groups->count; i++) {
+        const struct grouped_bucket *bucket = &groups->at[i];
+        json_auto_t *map = json_object();
+
+        set_field(map, &bucket_field, shoal_view(bucket->name, bucket->size));
+        set_field(map, &separator_field, shoal_view(&bucket->separator, 1));
+        if (only.size == 0 || bytes_equal(only, grouped_bucket_name(bucket)))
+            (void)json_array_append(list, map);
+    }
+    return json_array_size(list) > 0 ? json_incref(list) : NULL;
+}
+
+void export_write_header(FILE *file, const struct key_limits *limits, bool registers,
+                         const struct groups *groups, struct shoal_bytes bucket)
+{
+    write_line(file, json_pack("{s:i, s:o*, s:o*}", "shoal_export",
+                               registers ? FORMAT_REGISTERS : FORMAT_PLAIN, "limits",
+                               key_limits_json(limits), "groups",
+                               json_of_groups(groups, bytes_of(bucket.data, bucket.size))));
 }
 
 static json_t *json_of_count(int64_t count)
@@ -446,6 +466,26 @@ static void read_header(struct export_reader *reader, const json_t *version)
     reader->totals = (struct export_totals){0};
 }
 
+static bool read_groups(struct export_reader *reader, const json_t *groups)
+{
+    if (groups && !json_is_array(groups))
+        return refuse(reader, "'groups' is not an array");
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        uint8_t names[SHOAL_BUCKET_SIZE_MAX + 1] = {0}, *at = names;
+        struct shoal_bytes separator = {0}, name = {0};
+        struct grouped_bucket bucket;
+
+        if (!take_field(reader, json_array_get(groups, i), &separator_field, &at, &separator) ||
+            !take_field(reader, json_array_get(groups, i), &bucket_field, &at, &name))
+            return false;
+        if (reader->groups.count == GROUPED_BUCKETS_MAX)
+            return refuse(reader, "at most %d buckets can have groups", GROUPED_BUCKETS_MAX);
+        bucket = grouped_bucket_of(bytes_of(names + 1, name.size), names[0]);
+        groups_add(&reader->groups, &bucket);
+    }
+    return true;
+}
+
 static void read_end(struct export_reader *reader, json_t *line)
 {
     char text[CHECK_TEXT_SIZE];
@@ -482,6 +522,7 @@ static struct export_key *read_line(struct export_reader *reader, struct bytes t
     } else if (version || !reader->inside) {
         read_header(reader, version);
         reader->source = key_limits_of_json(json_object_get(line, "limits"));
+        (void)read_groups(reader, json_object_get(line, "groups"));
     } else if (!line) {
         refuse(reader, "the line is damaged%s at column %d: %s",
                lines_peek(&reader->lines, 1).size == 0 ? " or truncated" : "", error.column,
@@ -522,4 +563,5 @@ void export_reader_init(struct export_reader *reader, FILE *file)
 void export_reader_fini(struct export_reader *reader)
 {
     lines_fini(&reader->lines);
+    groups_fini(&reader->groups);
 }

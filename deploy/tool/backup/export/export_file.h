@@ -8,14 +8,17 @@
 #include "deploy/tool/commands/key_limits.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_types.h"
+#include "proto/model/groups.h"
 
 struct export_totals {
     uint64_t keys;
     uint64_t check; /* the sum of the keys' checksums */
 };
 
-/* `registers`: some follow. Tools that do not know them then refuse the file at its first line. */
-void export_write_header(FILE *file, const struct key_limits *limits, bool registers);
+/* `registers`: some follow. Tools that do not know them then refuse the file at its first line.
+ * The header names the groups of `bucket`, or those of all buckets if that is empty. */
+void export_write_header(FILE *file, const struct key_limits *limits, bool registers,
+                         const struct groups *groups, struct shoal_bytes bucket);
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
                       struct shoal_typed typed, uint64_t key_ttl_ms);
 void export_write_end(FILE *file, const struct export_totals *totals);
@@ -50,7 +53,8 @@ struct export_reader {
     bool begun, inside; /* a header was read; and its end line was not */
     bool may_repeat;    /* exports were joined or edited, so a key may come twice */
     struct key_limits source;
-    char error[384]; /* "": none */
+    struct groups groups; /* of the headers so far; the caller may empty the list */
+    char error[384];      /* "": none */
 };
 
 void export_reader_init(struct export_reader *reader, FILE *file);

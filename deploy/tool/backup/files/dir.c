@@ -166,12 +166,12 @@ bool dir_draw_id(struct backup_dir *dir, uint8_t ret_id[static STREAM_ID_SIZE])
     return succeeded(dir, secret_draw(ret_id, STREAM_ID_SIZE), "draw", "random bytes");
 }
 
-bool dir_create(struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
-                enum stream_kind kind, struct stream *ret_stream)
+static bool create(struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
+                   struct stream *ret_stream)
 {
     struct path path;
 
-    *ret_stream = (struct stream){.codec = &dir->codec, .kind = kind};
+    ret_stream->codec = &dir->codec;
     memcpy(ret_stream->id, id, STREAM_ID_SIZE);
     ret_stream->file = file_create(unfinished_path(dir, ret_stream, &path));
     if (!ret_stream->file)
@@ -179,6 +179,13 @@ bool dir_create(struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
     file_give_to_owner_of(path.text, dir->path);
     stream_write_begin(ret_stream);
     return true;
+}
+
+bool dir_create(struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
+                enum stream_kind kind, struct stream *ret_stream)
+{
+    *ret_stream = (struct stream){.kind = kind};
+    return create(dir, id, ret_stream);
 }
 
 bool dir_check_writing(struct backup_dir *dir, const struct stream *stream)
@@ -238,10 +245,10 @@ static bool save(struct backup_dir *dir, const struct manifest *manifest, const 
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     uint8_t id[STREAM_ID_SIZE];
-    struct stream stream;
+    struct stream stream = {.kind = STREAM_MANIFEST,
+                            .has_groups = manifest->info.grouped_count > 0};
 
-    if (!sync_folder(dir, DATA) || !dir_draw_id(dir, id) ||
-        !dir_create(dir, id, STREAM_MANIFEST, &stream))
+    if (!sync_folder(dir, DATA) || !dir_draw_id(dir, id) || !create(dir, id, &stream))
         return false;
     manifest_encode(manifest, &bytes);
     assert(bytes.size < MANIFEST_SIZE_MAX);

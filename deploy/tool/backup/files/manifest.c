@@ -60,14 +60,28 @@ bool backup_covers(const struct backup_info *info, struct shoal_bytes bucket)
     return scope->bucket_count + scope->prefix_count == 0;
 }
 
+struct groups backup_groups(const struct backup_info *info)
+{
+    return (struct groups){info->grouped_count, (struct grouped_bucket *)info->grouped};
+}
+
+void backup_set_groups(struct backup_info *info, const struct groups *groups)
+{
+    info->grouped_count = 0;
+    for (unsigned i = 0; i < groups->count; i++)
+        if (backup_covers(info, shoal_view(groups->at[i].name, groups->at[i].size)))
+            info->grouped[info->grouped_count++] = groups->at[i];
+}
+
 uint64_t backup_position(const struct backup_info *info, struct shoal_bytes bucket,
                          struct shoal_bytes key, bool is_register)
 {
     const struct bytes names[] = {bytes_of(bucket.data, bucket.size), bytes_of(key.data, key.size)};
+    const struct groups groups = backup_groups(info);
     uint8_t room[REGISTER_NAME_SIZE_MAX];
 
     if (!is_register)
-        return ring_position(info->ring_seed, names[0], names[1]);
+        return groups_position(&groups, info->ring_seed, info->partitions, names[0], names[1]);
     return ring_position(info->ring_seed, bytes_of(NULL, 0),
                          register_name(names[0], names[1], room));
 }
@@ -127,6 +141,7 @@ static void append_part(struct buffer *buffer, const struct part *part)
 void manifest_encode(const struct manifest *manifest, struct buffer *buffer)
 {
     const struct backup_info *info = &manifest->info;
+    const struct groups groups = backup_groups(info);
 
     buffer_append_u64(buffer, info->number);
     buffer_append_u64(buffer, info->begun_ms);
@@ -140,6 +155,10 @@ void manifest_encode(const struct manifest *manifest, struct buffer *buffer)
     append_names(buffer, info->scope.prefixes, info->scope.prefix_count);
     for (unsigned i = 0; i < PARTS; i++)
         append_part(buffer, &manifest->parts[i]);
+    if (groups.count > 0) {
+        buffer_append_u32(buffer, info->partitions);
+        groups_encode(&groups, buffer);
+    }
 }
 
 static unsigned read_count(struct reader *reader, unsigned max)
@@ -179,6 +198,17 @@ static void read_part(struct reader *reader, struct part *part)
     }
 }
 
+static void read_groups(struct reader *reader, struct backup_info *info)
+{
+    CLEANUP(groups_fini) struct groups groups = {0};
+
+    info->partitions = reader_u32(reader);
+    groups_read(reader, &groups);
+    backup_set_groups(info, &groups);
+    reader->failed |= __builtin_popcount(info->partitions) != 1 || groups.count == 0 ||
+                      groups.count != info->grouped_count;
+}
+
 bool manifest_decode(struct bytes bytes, struct manifest *ret_manifest)
 {
     struct backup_info *info = &ret_manifest->info;
@@ -197,6 +227,8 @@ bool manifest_decode(struct bytes bytes, struct manifest *ret_manifest)
     info->scope.prefix_count = read_names(&reader, info->scope.prefixes, BACKUP_PREFIXES_MAX);
     for (unsigned i = 0; i < PARTS; i++)
         read_part(&reader, &ret_manifest->parts[i]);
+    if (reader.rest.size > 0)
+        read_groups(&reader, info);
     manifest_count(ret_manifest);
     return !reader.failed && reader.rest.size == 0 && text_is_readable(info->cluster_id) &&
            MAX(info->begun_ms, info->ended_ms) >> 53 == 0;

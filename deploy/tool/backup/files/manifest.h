@@ -44,6 +44,8 @@ static inline struct bytes backup_name_bytes(const struct backup_name *name)
 }
 
 void backup_name_set(struct backup_name *name, struct bytes bytes);
+void backup_set_groups(struct backup_info *info,
+                       const struct groups *groups); /* within its scope */
 bool scope_equal(const struct backup_scope *a, const struct backup_scope *b);
 bool backup_is_of_cluster(const struct backup_info *info, const char *cluster_id,
                           const uint8_t ring_seed[static HASH_KEY_SIZE]);

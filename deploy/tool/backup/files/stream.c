@@ -14,6 +14,9 @@
 
 enum {
     FORMAT_VERSION = 1,
+    /* Under the same version, a tool before 0.6 would take a manifest with groups for a damaged
+     * one, and its thinning would delete that backup's files. */
+    FORMAT_VERSION_GROUPS = 2,
     HEADER_SIZE = 8 + 2 + 2 + 8 + STREAM_ID_SIZE + 8,
     TAG_SIZE = 16,
     NONCE_SIZE = STREAM_ID_SIZE + 8,
@@ -141,7 +144,7 @@ void stream_write_begin(struct stream *stream)
     CLEANUP(buffer_fini) struct buffer header = {0};
 
     buffer_append(&header, MAGIC, 8);
-    buffer_append_u16(&header, FORMAT_VERSION);
+    buffer_append_u16(&header, stream->has_groups ? FORMAT_VERSION_GROUPS : FORMAT_VERSION);
     buffer_append_u16(&header, (uint16_t)stream->kind);
     buffer_append_u64(&header, stream->codec->key_id);
     buffer_append(&header, stream->id, STREAM_ID_SIZE);
@@ -214,6 +217,8 @@ void stream_read_begin(struct stream *stream)
     kind = reader_u16(&reader);
     key_id = reader_u64(&reader);
     memcpy(stream->id, header + 20, STREAM_ID_SIZE);
+    if (version == FORMAT_VERSION_GROUPS && kind == STREAM_MANIFEST)
+        version = FORMAT_VERSION;
     if (memcmp(header, MAGIC, 8) != 0 ||
         bytes_load64(header + HEADER_SIZE - 8) != digest64(bytes_of(header, HEADER_SIZE - 8)) ||
         (version == FORMAT_VERSION && kind != stream->kind))

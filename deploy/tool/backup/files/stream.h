@@ -34,6 +34,7 @@ struct stream {
     struct stream_codec *codec;
     FILE *file; /* the caller's */
     enum stream_kind kind;
+    bool has_groups; /* for writing a manifest, which a tool before 0.6 must then refuse */
     uint8_t id[STREAM_ID_SIZE]; /* random */
 
     /* The first failure: a stream_outcome or a negative errno. Later calls do nothing. */

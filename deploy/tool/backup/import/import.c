@@ -8,6 +8,21 @@
 
 enum { PIPE_KEY_SET_BYTES = 4 << 20 };
 
+/* Declares the groups of the headers that were read since the last call. */
+static void declare_groups(struct import *import, struct export_reader *reader)
+{
+    CLEANUP(route_fini) struct route layout = {0};
+
+    if (reader->groups.count == 0 || reader->error[0])
+        return;
+    import_finish(import);
+    import->stopped =
+        import->stopped || !retry_ask_layout(&import->patience, import->tool, &layout);
+    for (unsigned i = 0; i < reader->groups.count && !import->stopped; i++)
+        import->stopped = !import_declare_groups(import, &layout.groups, &reader->groups.at[i]);
+    groups_fini(&reader->groups);
+}
+
 /* Reads the file once; without `stores` it only checks it. False: the cause was printed. */
 static bool read_file(struct import *import, FILE *file, uint64_t size, bool stores)
 {
@@ -22,6 +37,8 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
     for (struct export_key *key;
          !import->stopped && !interrupted() && (key = export_read(&reader));) {
         if (stores)
+            declare_groups(import, &reader);
+        if (stores && !import->stopped)
             import_key(import, key);
         else
             mem_free(key);
@@ -29,6 +46,8 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
             import_finish(import); /* they would time out while a pipe is silent */
         progress_show(&progress, MIN(reader.lines.consumed, size), ++count, shoal_now_us());
     }
+    if (stores) /* An export without keys can have groups too. */
+        declare_groups(import, &reader);
     import_finish(import);
     import->stopped |= interrupted();
     if (reader.error[0] && !interrupted())

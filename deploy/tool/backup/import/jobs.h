@@ -70,3 +70,8 @@ void import_print_name(FILE *file, struct shoal_bytes name); /* escaped, in doub
 /* Says on standard error what is wrong with a key of a backup. */
 void import_complain_of(struct shoal_bytes bucket, struct shoal_bytes key, const char *code,
                         const char *message);
+
+/* Declares the bucket's groups unless the cluster has them, and adds them to that list. No job may
+ * be under way. It returns false, with the cause printed, if the import must not go on. */
+MUST_CHECK bool import_declare_groups(struct import *import, struct groups *of_cluster,
+                                      const struct grouped_bucket *bucket);

@@ -60,7 +60,10 @@ static bool has_content(const struct export_key *key)
 
 static enum exit_code print_export(struct look *look)
 {
-    export_write_header(stdout, &look->chosen.info.limits, true);
+    const struct groups groups = backup_groups(&look->chosen.info);
+
+    export_write_header(stdout, &look->chosen.info.limits, true, &groups,
+                        look->records.selection.bucket);
     for (struct backup_record record; next_key(look, &record); mem_free(record.key)) {
         /* An import would begin its lifetime anew, and so bring it back. */
         if (record.key->key_expires_ms == 0 || record.key->key_expires_ms > unix_now_ms())

@@ -116,6 +116,25 @@ static bool may_change_keys(const struct restore *restore)
     return false;
 }
 
+static bool declare_groups(struct restore *restore)
+{
+    const struct shoal_bytes chosen = restore->selection.bucket, target = restore->selection.target;
+    const struct backup_info *info = &restore->chosen.info;
+
+    for (unsigned i = 0; i < info->grouped_count; i++) {
+        struct grouped_bucket bucket = info->grouped[i];
+
+        if (chosen.size > 0 &&
+            !bytes_equal(bytes_of(chosen.data, chosen.size), grouped_bucket_name(&bucket)))
+            continue;
+        if (target.size > 0)
+            bucket = grouped_bucket_of(bytes_of(target.data, target.size), bucket.separator);
+        if (!import_declare_groups(&restore->import, &restore->sweep.layout.groups, &bucket))
+            return false;
+    }
+    return true;
+}
+
 /* False: the cause was printed. */
 static bool prepare(struct restore *restore)
 {
@@ -127,7 +146,7 @@ static bool prepare(struct restore *restore)
         !sweep_init(&restore->sweep, restore->tool, info, restore->selection))
         return false;
     restore->import.same_cluster = backup_is_of_cluster(
-        info, shoal_cluster_id(restore->tool->shoal), restore->sweep.ring_seed);
+        info, shoal_cluster_id(restore->tool->shoal), restore->sweep.layout.ring_seed);
     restore->records = (struct records){.dir = restore->dir,
                                         .reader = backup_reader_new(restore->dir, info),
                                         .selection = restore->selection,
@@ -137,7 +156,7 @@ static bool prepare(struct restore *restore)
         return false;
     }
     print_intention(restore);
-    return may_change_keys(restore);
+    return may_change_keys(restore) && (restore->import.plans || declare_groups(restore));
 }
 
 /* --- storing --- */

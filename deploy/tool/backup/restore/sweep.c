@@ -5,7 +5,6 @@
 #include "deploy/tool/io/interrupt.h"
 #include "deploy/tool/io/temporary.h"
 #include "proto/base/memory.h"
-#include "proto/client/lib/answers/wanted.h"
 #include "proto/model/register.h"
 
 #include <errno.h>
@@ -45,31 +44,23 @@ static struct shoal_options options_of(const struct tool *tool, uint32_t taken)
 bool sweep_init(struct sweep *sweep, struct tool *tool, const struct backup_info *backup,
                 struct selection selection)
 {
-    const struct shoal_request request = {.method = SHOAL_LAYOUT, .options = options_of(tool, 0)};
-    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    struct wanted seed = {.name = "seed", .type = PACKED_BIN};
-    const int r = retry_call(&(struct patience){0}, tool, &request, &reply);
-    struct shoal_bytes layout = reply.result;
-
     *sweep = (struct sweep){.backup = backup,
                             .selection = selection,
                             .saved.run_size = POSITIONS_IN_MEMORY,
                             .buckets.bytes_max = BUCKETS_BYTES};
-    if (r || reply.failed || !wanted_read(&layout, &seed, 1) ||
-        seed.value.bytes.size != sizeof(sweep->ring_seed))
-        return fail_call(r, &reply);
-    memcpy(sweep->ring_seed, seed.value.bytes.data, sizeof(sweep->ring_seed));
-    return true;
+    return retry_ask_layout(&(struct patience){0}, tool, &sweep->layout);
 }
 
 static uint64_t position_of(const struct sweep *sweep, struct shoal_bytes bucket,
                             struct shoal_bytes key, bool is_register)
 {
+    const struct route *layout = &sweep->layout;
     uint8_t room[REGISTER_NAME_SIZE_MAX];
 
     if (!is_register)
-        return ring_position(sweep->ring_seed, bytes_in(bucket), bytes_in(key));
-    return ring_position(sweep->ring_seed, bytes_of(NULL, 0),
+        return groups_position(&layout->groups, layout->ring_seed, layout->partitions,
+                               bytes_in(bucket), bytes_in(key));
+    return ring_position(layout->ring_seed, bytes_of(NULL, 0),
                          register_name(bytes_in(bucket), bytes_in(key), room));
 }
 
@@ -194,6 +185,7 @@ bool sweep_run(struct sweep *sweep, struct import *import)
 void sweep_fini(struct sweep *sweep)
 {
     positions_fini(&sweep->saved);
+    route_fini(&sweep->layout);
     key_set_fini(&sweep->buckets);
     buffer_fini(&sweep->damaged);
 }

@@ -12,15 +12,15 @@
 struct sweep {
     const struct backup_info *backup;
     struct selection selection;
-    uint8_t ring_seed[HASH_KEY_SIZE]; /* of the cluster */
-    struct positions saved;           /* of the selected keys, in that ring */
-    struct key_set buckets;           /* of which the backup has a key */
-    struct buffer damaged;            /* positions in the backup's ring, ascending */
-    bool too_damaged;                 /* they are too many to keep */
-    uint64_t foreign;                 /* keys that were spared for their bucket */
+    struct route layout;    /* of the cluster */
+    struct positions saved; /* of the selected keys, in that ring */
+    struct key_set buckets; /* of which the backup has a key */
+    struct buffer damaged;  /* positions in the backup's ring, ascending */
+    bool too_damaged;       /* they are too many to keep */
+    uint64_t foreign;       /* keys that were spared for their bucket */
 };
 
-/* It asks for the cluster's `ring_seed`. False: the cause was printed. It needs sweep_fini in
+/* It asks for the cluster's layout. False: the cause was printed. It needs sweep_fini in
  * either case. */
 MUST_CHECK bool sweep_init(struct sweep *sweep, struct tool *tool, const struct backup_info *backup,
                            struct selection selection);
