@@ -14,6 +14,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import textwrap
 import time
 from collections.abc import Iterator
 
@@ -27,12 +28,10 @@ from redis_peer import start_kvrocks, start_valkey, wait_replicated  # noqa: E40
 from report import Results, chart, table  # noqa: E402
 
 PAGE = ROOT / 'deploy/manual/reference/benchmarks.md'
-PAGE_TABLE = re.compile(r'(?<=<!-- compare: begin -->\n).*(?=<!-- compare: end -->)', re.S)
 # Each workload, and its line for the load generator.
 YCSB = {'YCSB A: 50 % reads, 50 % updates': 'mix {ms} 50', 'YCSB B: 95 % reads, 5 % updates': 'mix {ms} 95',
         'YCSB C: only reads': 'mix {ms} 100'}
 CONDITIONAL = {'Conditional writes: each synced to disk by two of three copies': 'conditional {ms}'}
-TURNS = 4 * len(YCSB) + 2 * len(CONDITIONAL)  # of all stores in one round
 
 
 @contextlib.contextmanager
@@ -67,7 +66,7 @@ def take_turns(generators: dict[str, Generator], workloads: dict[str, str],
                arguments: argparse.Namespace) -> Results:
     """Each round measures every store once, so that a slow minute of the machine hits them all."""
     results: Results = {workload: {store: [] for store in generators} for workload in workloads}
-    ms = max(1, round(1000 * arguments.seconds / arguments.rounds / TURNS))
+    ms = max(1, round(1000 * arguments.seconds))
     for workload, line in workloads.items():
         for number in range(arguments.rounds):
             print(f'{workload}, round {number + 1} of {arguments.rounds}', file=sys.stderr, flush=True)
@@ -132,14 +131,22 @@ def describe_machine() -> str:
             f'file system{", and OTHER PROGRAMS KEPT THE MACHINE BUSY" if crowded else ""}.')
 
 
+def publish(name: str, figures: str) -> None:
+    between = f'(?s)(?<=<!-- {name}: begin -->\n).*(?=<!-- {name}: end -->)'
+    page, count = re.subn(between, lambda _: f'\n{figures}\n', PAGE.read_text(encoding='utf-8'))
+    if count != 1:
+        sys.exit(f'{name}: {PAGE} lacks the two comments between which the table belongs')
+    PAGE.write_text(page, encoding='utf-8')
+    print(f'The table is in {PAGE}.')
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--seconds', type=float, default=210,
-                        help='under load, in all; filling the stores and the pauses between their turns '
-                             'add a minute or two (default: %(default)s)')
-    parser.add_argument('--rounds', type=int, default=5, help='default: %(default)s')
-    parser.add_argument('--records', type=int, default=200_000, help='default: %(default)s')
+    parser.add_argument('--seconds', type=float, default=30,
+                        help="of each store's turn in a round (default: %(default)s)")
+    parser.add_argument('--rounds', type=int, default=3, help='default: %(default)s')
+    parser.add_argument('--records', type=int, default=1_000_000, help='default: %(default)s')
     parser.add_argument('--publish', action='store_true', help="replace the manual's chart and table")
     arguments = parser.parse_args()
     if not 0 < arguments.seconds < 1e6 or arguments.rounds < 1 or arguments.records < CLIENTS:
@@ -151,23 +158,19 @@ def main() -> None:
     arguments = parse_arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
     conditions = (f'{find_versions()}. {arguments.records:,} records of {VALUE_SIZE:,} B, {CLIENTS} clients, '
-                  f'{arguments.rounds} rounds of {arguments.seconds / arguments.rounds / TURNS:.1f} s. '
+                  f'{arguments.rounds} rounds of {arguments.seconds:g} s. '
                   f'{describe_machine()}')
     try:
         results = measure_ycsb(arguments) | measure_conditional(arguments)
     except Skipped as reason:
         sys.exit(f'compare: {reason}')
-    figures = f'{table(results)}\n\n{conditions}\n'
+    figures = f'{table(results)}\n\n{textwrap.fill(conditions, 100)}\n'
     print(figures)
     picture = PAGE.with_suffix('.svg') if arguments.publish else ROOT / 'build/benchmarks.svg'
     picture.write_text(chart(results, conditions), encoding='utf-8')
     print(f'The chart is {picture}.')
     if arguments.publish:
-        page, count = PAGE_TABLE.subn(lambda _: f'\n{figures}\n', PAGE.read_text(encoding='utf-8'))
-        if count != 1:
-            sys.exit(f'compare: {PAGE} lacks the two comments between which the table belongs')
-        PAGE.write_text(page, encoding='utf-8')
-        print(f'The table is in {PAGE}.')
+        publish('compare', figures)
 
 
 if __name__ == '__main__':

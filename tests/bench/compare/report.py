@@ -26,7 +26,7 @@ COLUMNS = [Column('rate', 'Operations a second', 'more is better'),
 CHART_COLUMNS = [column for column in COLUMNS if column.figure != 'p50']
 COLOURS = {'Shoal': '#0b6bcb', 'Shoal, r=1': '#7db4ec'}
 OTHER_COLOUR, INK, FAINT_INK = '#aab2bd', '#1f2328', '#59636e'
-MARGIN, LABEL_WIDTH, COLUMN_WIDTH, BAR_WIDTH, ROW_HEIGHT = 16, 84, 190, 124, 19
+MARGIN, LABEL_WIDTH, COLUMN_WIDTH, BAR_WIDTH, ROW_HEIGHT = 16, 84, 190, 124, 21
 WIDTH = 2 * MARGIN + LABEL_WIDTH + len(CHART_COLUMNS) * COLUMN_WIDTH
 
 
@@ -58,22 +58,32 @@ def text(x: float, y: float, words: str, style: str = '') -> str:
     return f'<text x="{x:.0f}" y="{y:.0f}"{style and " "}{style}>{html.escape(words)}</text>'
 
 
-def bars(x: float, top: float, stores: dict[str, list[Figures]], figure: str) -> list[str]:
-    """One figure of one workload. The bars begin at zero, and the highest round fills the width."""
-    scale = BAR_WIDTH / max(spread(rounds, figure)[2] for rounds in stores.values())
-    parts = []
+def bars(x: float, top: float, stores: dict[str, list[Figures]], figure: str, largest: float) -> list[str]:
+    """One figure of one workload. The label stands at the end of its bar, and the spread below both."""
+    scale, parts = BAR_WIDTH / largest, []
     for row, (store, rounds) in enumerate(stores.items()):
         y, (middle, low, high) = top + row * ROW_HEIGHT, spread(rounds, figure)
-        parts += [f'<rect x="{x}" y="{y}" width="{middle * scale:.1f}" height="14" '
+        parts += [f'<rect x="{x}" y="{y}" width="{middle * scale:.1f}" height="13" '
                   f'fill="{COLOURS.get(store, OTHER_COLOUR)}"/>',
-                  f'<path d="M{x + low * scale:.1f} {y + 4}v6m0-3H{x + high * scale:.1f}m0-3v6" '
+                  f'<path d="M{x + low * scale:.1f} {y + 14}v4m0-2H{x + high * scale:.1f}m0-2v4" '
                   f'stroke="{INK}" fill="none"/>',
-                  text(x + high * scale + 5, y + 11, number(middle))]
+                  text(x + middle * scale + 4, y + 11, number(middle))]
     return parts
 
 
-def chart(results: Results, conditions: str) -> str:
+def picture(title: str, parts: list[str], bottom: int) -> str:
     """It has a background of its own, so that it can be read on a dark page too."""
+    size = f'width="{WIDTH}" height="{bottom + MARGIN}"'
+    return '\n'.join([
+        '<!-- SPDX-License-Identifier: Apache-2.0 -->',
+        '<!-- Drawn by tests/bench/run. -->',
+        f'<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {WIDTH} {bottom + MARGIN}" role="img" '
+        f'font-family="Helvetica, Arial, sans-serif" font-size="12" fill="{INK}">',
+        f'<title>{title}</title>', f'<rect {size} rx="6" fill="#fff"/>', *parts, '</svg>\n'])
+
+
+def chart(results: Results, conditions: str) -> str:
+    """Workloads that compare the same stores share their scales."""
     lefts = [MARGIN + LABEL_WIDTH + i * COLUMN_WIDTH for i in range(len(CHART_COLUMNS))]
     parts, y = [], 56
     for x, column in zip(lefts, CHART_COLUMNS):
@@ -85,17 +95,12 @@ def chart(results: Results, conditions: str) -> str:
         y += 28
         parts += [text(MARGIN, y + 11 + row * ROW_HEIGHT, store) for row, store in enumerate(stores)]
         for x, column in zip(lefts, CHART_COLUMNS):
-            parts += bars(x, y, stores, column.figure)
+            largest = max(spread(rounds, column.figure)[2] for alike in results.values()
+                          if alike.keys() == stores.keys() for rounds in alike.values())
+            parts += bars(x, y, stores, column.figure, largest)
         y += len(stores) * ROW_HEIGHT + 6
-    caption = f'A bar is the median, and its line spans all rounds. {conditions}'
+    caption = f'A bar is the median, and the line below it spans all rounds. {conditions}'
     for line in textwrap.wrap(caption, 135):
         y += 15
         parts.append(text(MARGIN, y, line, f'font-size="11" fill="{FAINT_INK}"'))
-    size = f'width="{WIDTH}" height="{y + MARGIN}"'
-    return '\n'.join([
-        '<!-- SPDX-License-Identifier: Apache-2.0 -->',
-        '<!-- Drawn by tests/bench/run compare. -->',
-        f'<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {WIDTH} {y + MARGIN}" role="img" '
-        f'font-family="Helvetica, Arial, sans-serif" font-size="12" fill="{INK}">',
-        '<title>Throughput, latency, CPU time and disk space of Shoal and of other stores</title>',
-        f'<rect {size} rx="6" fill="#fff"/>', *parts, '</svg>\n'])
+    return picture('Throughput, latency, CPU time and disk space of Shoal and of other stores', parts, y)

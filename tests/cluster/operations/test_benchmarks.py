@@ -53,5 +53,7 @@ def test_the_report_shows_the_median_and_the_spread():
     assert '| A | Shoal | 20,000 (10,000–40,000) | 0.51 | 10.0 | 37 | 1.1 |' in report.table(results)
     chart = ElementTree.fromstring(report.chart(results, 'conditions'))
     assert 'A: <half> & half' in [each.text for each in chart]
-    ours, theirs = [float(each.get('width')) for each in chart if each.get('height') == '14'][:2]
+    ours, theirs = [float(each.get('width')) for each in chart if each.get('height') == '13'][:2]
     assert round(ours / theirs, 2) == 0.5
+    bar, _, label = list(chart)[[each.get('height') for each in chart].index('13'):][:3]
+    assert label.text == '20,000' and 0 < float(label.get('x')) - float(bar.get('x')) - ours < 6
