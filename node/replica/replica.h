@@ -63,6 +63,7 @@ struct replica {
     uint32_t next_e;         /* the next actor of this run */
     uint64_t register_writes[REGISTER_WRITE_SLOTS]; /* by position: the last write of a register */
     uint64_t unfolded_in; /* the last epoch in which a counter had too many shares; it should end */
+    uint64_t unshed_in;   /* the last in which a written key had a removed counter; it should end */
     uint64_t crowded_in; /* the last in which a key had many removed counters; it should end soon */
 
     /* serve.c, large_replies.c, hint_intake.c */

@@ -159,6 +159,8 @@ static void shed(struct requests *requests, struct object_change *change,
     for (unsigned i = 0; i < object->version_count; i++)
         removed += version_is_counter(&object->versions[i]) &&
                    (object->versions[i].flags & VERSION_DELETED);
+    if (removed > 0)
+        requests->replica->unshed_in = rules->epoch;
     if (removed > MAX(items_max / CROWDED_PART, 1U))
         requests->replica->crowded_in = rules->epoch;
     if (common <= FOLD_LAG || rules->complete == 0 ||

@@ -25,13 +25,31 @@ static struct fixture *begin(void **state, unsigned count)
     return f;
 }
 
-/* Steps the node without ending its turn. The change has one part with one item. */
+/* Steps the node without ending its turn. */
+static uint32_t send_packed(struct fixture *f, unsigned machine, const char *key,
+                            enum data_type type, const struct buffer *change)
+{
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT};
+
+    rpc_request_encode(&(struct rpc_request){.id = ++f->rig.requests,
+                                             .method = RPC_CHANGE,
+                                             .change.type = (uint8_t)type,
+                                             .bucket = text("b"),
+                                             .key = text(key),
+                                             .value = buffer_bytes(change),
+                                             .options = f->options},
+                       &bytes);
+    event.bytes = buffer_bytes(&bytes);
+    node_rig_step(&f->rig, machine, &event);
+    return f->rig.requests;
+}
+
+/* The change has one part with one item. */
 static uint32_t send_change(struct fixture *f, unsigned machine, const char *key, const char *part,
                             const char *element, int64_t amount)
 {
     CLEANUP(buffer_fini) struct buffer change = {0};
-    CLEANUP(buffer_fini) struct buffer bytes = {0};
-    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT};
 
     pack_map(&change, 1);
     pack_str(&change, part);
@@ -41,17 +59,7 @@ static uint32_t send_change(struct fixture *f, unsigned machine, const char *key
     } else {
         pack_int(&change, amount);
     }
-    rpc_request_encode(&(struct rpc_request){.id = ++f->rig.requests,
-                                             .method = RPC_CHANGE,
-                                             .change.type = element ? DATA_SET : DATA_COUNTER,
-                                             .bucket = text("b"),
-                                             .key = text(key),
-                                             .value = buffer_bytes(&change),
-                                             .options = f->options},
-                       &bytes);
-    event.bytes = buffer_bytes(&bytes);
-    node_rig_step(&f->rig, machine, &event);
-    return f->rig.requests;
+    return send_packed(f, machine, key, element ? DATA_SET : DATA_COUNTER, &change);
 }
 
 static uint32_t end_turn(struct fixture *f, unsigned machine, uint32_t request)
@@ -69,6 +77,25 @@ static uint32_t add(struct fixture *f, unsigned machine, int64_t amount)
 static uint32_t change_set(struct fixture *f, unsigned machine, const char *part, const char *name)
 {
     return end_turn(f, machine, send_change(f, machine, "k", part, name, 0));
+}
+
+/* Sets the field to `value`, adds 1 to it, or removes it. */
+static void change_map(struct fixture *f, const char *part, const char *field, struct bytes value)
+{
+    CLEANUP(buffer_fini) struct buffer change = {0};
+
+    pack_map(&change, 1);
+    pack_str(&change, part);
+    if (strcmp(part, "remove") == 0)
+        pack_array(&change, 1);
+    else
+        pack_map(&change, 1);
+    pack_str(&change, field);
+    if (strcmp(part, "set") == 0)
+        pack_bin(&change, value);
+    if (strcmp(part, "add") == 0)
+        pack_int(&change, 1);
+    (void)end_turn(f, 0, send_packed(f, 0, "k", DATA_MAP, &change));
 }
 
 static uint32_t get(struct fixture *f, unsigned machine)
@@ -255,6 +282,25 @@ static void test_shares_ask_for_epochs_and_are_folded_behind_the_horizon(void **
         node_rig_run(&f->rig, EPOCH_MS / 5);
     }
     assert_true(*folds > 0);
+}
+
+/* The large values make the removed counter too small a part of the key for a purge. */
+static void test_a_removed_counter_asks_for_epochs_until_it_is_shed(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    size_t size;
+
+    for (char name[] = "A"; name[0] <= 'Z'; name[0]++)
+        change_map(f, "set", name, bytes_of(f->big, BIG / 3));
+    change_map(f, "add", "n", bytes_of(NULL, 0));
+    change_map(f, "remove", "n", bytes_of(NULL, 0));
+    change_map(f, "set", "busy", text("v"));
+    size = stored_size(f, 0);
+    for (unsigned i = 0; i < 400 && stored_size(f, 0) >= size; i++) {
+        change_map(f, "set", "busy", text("v"));
+        node_rig_run(&f->rig, EPOCH_MS / 4);
+    }
+    assert_true(stored_size(f, 0) < size);
 }
 
 static bool keeps_first_behind(void *context, unsigned from, unsigned to,
@@ -461,6 +507,7 @@ int main(void)
         TEST(test_a_counter_stays_small_through_restarts_and_is_erased),
         TEST(test_a_counter_stays_small_through_restarts_within_an_epoch),
         TEST(test_shares_ask_for_epochs_and_are_folded_behind_the_horizon),
+        TEST(test_a_removed_counter_asks_for_epochs_until_it_is_shed),
         TEST(test_an_owner_does_not_fold_what_it_may_lack),
         TEST(test_an_owner_whose_twin_left_the_clock_takes_another),
         TEST(test_a_mere_copy_keeps_its_idle_twins),
