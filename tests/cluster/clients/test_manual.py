@@ -131,3 +131,16 @@ def test_the_pages_that_messages_and_alerts_name_exist():
         if not any(not anchor or has_anchor(page, anchor) for page in found):
             unknown.append(f'{source}: {name}#{anchor}')
     assert not unknown, '\n'.join(unknown)
+
+
+def test_each_excuse_of_the_simulator_quotes_the_manual_and_is_used():
+    table = re.sub(r'"\n\s*"', '', read('tests/sim/checkers/excuses.c')).replace('\\"', '"')
+    paths = dict(re.findall(r'#define (\w+) +"(.*)"', table))
+    rows = re.findall(r'\[(EXCUSE_\w+)\] = \{.*, (\w+),\n\s*"(.+)"\},', table)
+    names = re.findall(r'^    (EXCUSE_\w+),', read('tests/sim/checkers/excuses.h'), re.M)
+    assert ['EXCUSE_NONE', *(name for name, _, _ in rows)] == names
+    code = ''.join(path.read_text() for path in ROOT.glob('tests/sim/*/*.c') if path.name != 'excuses.c')
+    assert set(re.findall(r'\bEXCUSE_\w+', code)) == set(names)
+    texts = {page: ' '.join(re.sub(r'\]\(.*?\)|[*[]', '', read(path)).split())
+             for page, path in paths.items()}
+    assert [(name, paths[page]) for name, page, sentence in rows if sentence not in texts[page]] == []

@@ -23,6 +23,7 @@ static void note_value(struct sim_cluster *cluster, unsigned machine, unsigned k
         return;
     if (ledger->ops[value->op].needed > 1 && cluster->checker.copies_lacking == 0)
         checker_broken(&cluster->checker, 23, (int)key, "a write with w > 1 is rescued");
+    value->rescued_by |= (uint16_t)(1U << machine);
     if (mint->owned & ~(1U << machine))
         return;
     value->rescued_past_us = ledger->key[key].purged_us;

@@ -23,8 +23,8 @@ bool checker_shown(struct checker *checker, const struct op *op)
             const struct op *other = &ledger->ops[ledger->values[op->shown[j]].op];
 
             if (i == j || (op->shown[j] != value &&
-                           (!other->has_context || ledger_escapes_by_rescue(ledger, value, other) ||
-                            !ledger_covers(ledger, &other->context, value))))
+                           (!other->has_context || !ledger_covers(ledger, &other->context, value) ||
+                            ledger_escapes_by_rescue(ledger, value, other))))
                 continue;
             checker_broken(checker, 3, (int)op->key,
                            op->shown[j] == value ? "value %u is shown twice"
@@ -42,7 +42,7 @@ static void check_claim(struct checker *checker, const struct op *op, const stru
 {
     unsigned value = ledger_dot_find(&checker->ledger, op->key, dot);
 
-    if (dot.actor.run == 0 && checker->any_lost)
+    if (excused(EXCUSE_DAMAGED_LAST_COPY, dot.actor.run == 0 && checker->any_lost))
         return; /* it stands for a damaged record, and names no value */
     if (value != 0 && (ledger_shows(shown, value) || ledger_may_be_gone(&checker->ledger, value)))
         return;
@@ -132,31 +132,56 @@ static unsigned count_bits(unsigned bits)
     return (unsigned)__builtin_popcount(bits);
 }
 
-/* Each region's acks, against the disks of that region. */
-static void check_acks_at_sites(struct checker *checker, const struct op *op)
+/* Whether the disks bear out the acks of a put. The machines in `others` count as having it, too.
+ */
+static bool acks_are_true(const struct checker *checker, const struct op *op, unsigned others)
 {
     const struct value *value = &checker->ledger.values[op->value];
+    const unsigned owners = checker_ever_owners(checker, op->key);
+    const unsigned written = value->written | others, synced = value->synced | others;
 
     for (unsigned site = 0; site < checker->sites.count; site++) {
         const struct reach_counts *at = &op->reach.at[site];
-        const unsigned written = value->written & checker->sites.machines[site];
+        const unsigned here = written & checker->sites.machines[site];
 
-        if (count_bits(written & checker_ever_owners(checker, op->key)) < at->owners ||
-            count_bits(written) < (unsigned)at->owners + at->fallbacks ||
-            count_bits(written & value->synced) < at->durable) {
-            checker_broken(checker, 7, (int)op->key,
-                           "value %u: the acks of region %s say %u owners, %u fallbacks, %u "
-                           "durable; the disks say mask %x, synced %x",
-                           op->value, checker->sites.names[site], at->owners, at->fallbacks,
-                           at->durable, written, written & value->synced);
-        }
+        if (count_bits(here & owners) < at->owners ||
+            count_bits(here) < (unsigned)at->owners + at->fallbacks ||
+            count_bits(here & synced) < at->durable)
+            return false;
     }
+    return (int)count_bits(written & owners) >= op->owners &&
+           (int)count_bits(written) >= op->owners + op->fallbacks &&
+           (int)count_bits(synced) >= op->durable;
+}
+
+static void check_acks_on_disks(struct checker *checker, const struct op *op)
+{
+    const struct ledger *ledger = &checker->ledger;
+    const struct value *value = &ledger->values[op->value];
+    const struct ledger_key *key = &ledger->key[op->key];
+    /* After a purge, the records that have replaced the value no longer name its dot. */
+    const bool purged = ledger_dots_covered(ledger, &key->purged, op->value) > 0;
+    /* A late attempt yields to a newer write. It gets no dot, and spreads that write instead. */
+    const bool may_have_yielded =
+        op->lww && (value->mint_count == 0 || op->attempts > 1 || op->forwarded);
+
+    checker->acks_checked++;
+    if (acks_are_true(checker, op, 0) ||
+        excused(EXCUSE_REPLACED_BEFORE_ACK,
+                acks_are_true(checker, op, purged ? key->stored_on : value->outdated_on)) ||
+        excused(EXCUSE_LAST_WRITE_WINS,
+                may_have_yielded && acks_are_true(checker, op, key->stored_on)))
+        return;
+    checker_broken(checker, 7, (int)op->key,
+                   "value %u: acks say %d owners, %d fallbacks, %d durable; it is written on the "
+                   "machines of mask %x, synced on %x, and replaced on %x",
+                   op->value, op->owners, op->fallbacks, op->durable, value->written, value->synced,
+                   value->outdated_on);
 }
 
 /* Reported acks: enough of them, and not more than there are copies on disks. */
 static void check_acks(struct checker *checker, const struct op *op)
 {
-    const struct value *value = &checker->ledger.values[op->value];
     unsigned all = (unsigned)op->owners + (unsigned)op->fallbacks;
     unsigned owners = checker_ever_owners(checker, op->key);
     /* Perhaps: then nothing is written. */
@@ -174,21 +199,8 @@ static void check_acks(struct checker *checker, const struct op *op)
                        op->needed_durable);
         return;
     }
-    /* A replica that knows already what replaces the value need not write it. */
-    if (op->kind != OP_PUT || ledger_class(op->key) == KEY_LWW || op->attempts > 1 ||
-        ledger_may_be_gone(&checker->ledger, op->value))
-        return;
-    checker->acks_checked++;
-    check_acks_at_sites(checker, op);
-    if (count_bits(value->written & owners) < (unsigned)op->owners ||
-        count_bits(value->written) < all || count_bits(value->synced) < (unsigned)op->durable) {
-        checker_broken(checker, 7, (int)op->key,
-                       "value %u: acks say %d owners, %d fallbacks, %d durable; the disks say %u "
-                       "of the owners, %u in all, %u synced",
-                       op->value, op->owners, op->fallbacks, op->durable,
-                       count_bits(value->written & owners), count_bits(value->written),
-                       count_bits(value->synced));
-    }
+    if (op->kind == OP_PUT)
+        check_acks_on_disks(checker, op);
 }
 
 /* The last write that the read must know; NULL: none. */
@@ -217,13 +229,13 @@ static void check_last_write(struct checker *checker, const struct op *read)
 
     if (!write || read->head || write->begin_us < clocks_us)
         return;
-    if (read->shown_count > 0 && ledger_emptied_since(ledger, read->key, write->begin_us) &&
-        ledger_escapes_by_rescue(ledger, read->shown[0], write))
-        return;
     since_us = write->begin_us - clocks_us;
     checker->overlaps_checked++;
     if (shown->mint_count > 0 ? shown->mints[shown->mint_count - 1].at_us >= since_us
                               : ledger_emptied_since(ledger, read->key, since_us))
+        return;
+    if (read->shown_count > 0 && ledger_emptied_since(ledger, read->key, write->begin_us) &&
+        ledger_escapes_by_rescue(ledger, read->shown[0], write))
         return;
     checker_broken(
         checker, 12, (int)read->key,
@@ -249,13 +261,13 @@ bool checker_discount_outsiders(const struct checker *checker, struct op *read)
     if (!read->outsiders)
         return true;
     if (checker->sites.count == 0)
-        return read->owners > (int)count_bits(read->outsiders);
+        return !excused(EXCUSE_OLD_DATA, read->owners <= (int)count_bits(read->outsiders));
     for (unsigned site = 0; site < checker->sites.count; site++) {
         struct reach_counts *at = &read->reach.at[site];
 
         if (at->owners > count_bits(read->outsiders & checker->sites.machines[site])) {
             any = true;
-        } else if (at->owners > 0) {
+        } else if (excused(EXCUSE_OLD_DATA, at->owners > 0)) {
             at->owners = 0;
             read->reach.quorum = RPC_QUORUM_LOCAL;
         }
@@ -267,7 +279,7 @@ static void check_read(struct checker *checker, struct op *op)
 {
     unsigned counted = (unsigned)MAX(op->owners, 0) + (unsigned)MAX(op->fallbacks, 0);
 
-    if (prepares_delete_of_lost_key(checker, op))
+    if (excused(EXCUSE_DAMAGED_LAST_COPY, prepares_delete_of_lost_key(checker, op)))
         return;
     if (counted < op->needed || op->owners < (int)op->needed_owners ||
         (checker->sites.count == 0 && op->owners > (int)checker->n_max) ||
@@ -276,8 +288,8 @@ static void check_read(struct checker *checker, struct op *op)
                        op->needed, op->needed_owners, op->owners, op->fallbacks);
         return;
     }
-    if (!op->head && op->shown_count == 0 && !op->notfound_ok && op->covers.clock.count == 0 &&
-        op->owners < (int)op->needed) {
+    if (!op->head && op->shown_count == 0 && op->covers.clock.count == 0 &&
+        op->owners < (int)op->needed && !excused(EXCUSE_NOTFOUND_OK, op->notfound_ok)) {
         checker_broken(checker, 8, (int)op->key,
                        "\"not found\" for r=%u, and only %d owners said so", op->needed,
                        op->owners);

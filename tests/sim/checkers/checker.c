@@ -18,10 +18,13 @@ void checker_init(struct checker *checker, struct bytes cluster_name, const uint
     ledger_init(&checker->ledger);
 }
 
-static void forget_disk(struct checker *checker, unsigned machine)
+enum { EVERY_KEY = (1 << LEDGER_KEYS) - 1 };
+
+static void forget_disk(struct checker *checker, unsigned machine, unsigned keys)
 {
     for (unsigned key = 0; key < LEDGER_KEYS; key++)
-        version_vector_fini(&checker->on_disk[key][machine]);
+        if (keys >> key & 1)
+            version_vector_fini(&checker->on_disk[key][machine]);
 }
 
 void checker_fini(struct checker *checker)
@@ -31,7 +34,7 @@ void checker_fini(struct checker *checker)
     for (unsigned i = 0; i < LEDGER_KEYS * LEDGER_NODES; i++)
         version_vector_fini(&checker->held[i / LEDGER_NODES][i % LEDGER_NODES]);
     for (unsigned i = 0; i < LEDGER_NODES; i++) {
-        forget_disk(checker, i);
+        forget_disk(checker, i, EVERY_KEY);
         for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
             mem_free(checker->unsynced[i][loop].values);
     }
@@ -110,13 +113,24 @@ void checker_doubted(struct checker *checker, unsigned machine, unsigned loop)
 
     for (unsigned i = 0; i < list->count; i++)
         checker->ledger.values[list->values[i]].write[machine] = UINT64_MAX;
-    forget_disk(checker, machine);
+    forget_disk(checker, machine, EVERY_KEY);
 }
+
+struct loss {
+    unsigned machine;
+    unsigned keys;            /* by bit */
+    bool wiped;               /* synced copies are lost, too */
+    uint64_t silent_since_us; /* the node may not notice the loss of later writes; 0: it does */
+    enum excuse silence;      /* counted for each such write, unless it is EXCUSE_NONE */
+};
 
 /* A delete leaves no bytes that could be recognized, nor does a put at a node that has its
  * successor already: such copies are judged by time. */
-static void lose_writes(struct checker *checker, uint16_t bit, bool wiped, uint64_t silent_since_us)
+static void lose_writes(struct checker *checker, const struct loss *loss)
 {
+    const uint16_t bit = (uint16_t)(1U << loss->machine);
+    const uint64_t silent_since_us = loss->silent_since_us;
+
     for (unsigned i = 0; i < checker->ledger.op_count; i++) {
         struct op *op = &checker->ledger.ops[i];
         const struct value *value = &checker->ledger.values[op->value];
@@ -126,12 +140,17 @@ static void lose_writes(struct checker *checker, uint16_t bit, bool wiped, uint6
             op->kind == OP_DELETE || (op->kind == OP_PUT && !(value->written & bit) &&
                                       ledger_may_be_gone(&checker->ledger, op->value));
 
-        if (wiped)
+        if (!(loss->keys >> op->key & 1))
+            continue;
+        if (loss->wiped)
             op->wiped |= (uint16_t)(bit & checker_ever_owners(checker, op->key));
-        if (unseen && (wiped || recent))
+        if (unseen && (loss->wiped || recent))
             op->lost |= bit;
-        if (silent_since_us > 0 && (op->lost | value->lost) & bit)
-            op->lost_silently = true;
+        if (silent_since_us == 0 || !((op->lost | value->lost) & bit) || op->lost_silently)
+            continue;
+        op->lost_silently = true;
+        if (loss->silence != EXCUSE_NONE && op->kind != OP_GET)
+            excuse_count(loss->silence);
     }
 }
 
@@ -147,20 +166,21 @@ static void lose_values(struct checker *checker, struct checker_unsynced *list, 
     list->count = 0;
 }
 
-static void lose_copies(struct checker *checker, unsigned machine, bool wiped,
-                        uint64_t silent_since_us)
+static void lose_copies(struct checker *checker, const struct loss *loss)
 {
-    uint16_t bit = (uint16_t)(1U << machine);
+    uint16_t bit = (uint16_t)(1U << loss->machine);
 
-    for (unsigned i = 1; wiped && i < checker->ledger.value_count; i++) {
+    for (unsigned i = 1; loss->wiped && i < checker->ledger.value_count; i++) {
         struct value *value = &checker->ledger.values[i];
 
+        if (!(loss->keys >> checker->ledger.ops[value->op].key & 1))
+            continue;
         value->lost |= value->written & bit;
         value->lost_synced |= value->synced & bit;
     }
     checker->any_lost = true;
-    forget_disk(checker, machine);
-    lose_writes(checker, bit, wiped, silent_since_us);
+    forget_disk(checker, loss->machine, loss->keys);
+    lose_writes(checker, loss);
     ledger_renew_due(&checker->ledger, checker->n_max);
 }
 
@@ -168,7 +188,19 @@ void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_
 {
     for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
         lose_values(checker, &checker->unsynced[machine][loop], (uint16_t)(1U << machine));
-    lose_copies(checker, machine, wiped, silent_since_us);
+    lose_copies(checker,
+                &(struct loss){.machine = machine,
+                               .keys = EVERY_KEY,
+                               .wiped = wiped,
+                               .silent_since_us = silent_since_us,
+                               .silence = wiped ? EXCUSE_RESTORED_COPY : EXCUSE_POWER_LOSS});
+}
+
+void checker_damaged(struct checker *checker, unsigned machine, unsigned keys, bool silent)
+{
+    lose_copies(
+        checker,
+        &(struct loss){.machine = machine, .keys = keys, .wiped = true, .silent_since_us = silent});
 }
 
 void checker_survived(struct checker *checker, unsigned machine, const struct object *object)
@@ -183,7 +215,7 @@ void checker_survived(struct checker *checker, unsigned machine, const struct ob
 
 void checker_given_up(struct checker *checker, unsigned machine)
 {
-    lose_copies(checker, machine, true, 0);
+    lose_copies(checker, &(struct loss){.machine = machine, .keys = EVERY_KEY, .wiped = true});
 }
 
 /* --- states on their way ------------------------------------------------------------------- */
@@ -296,6 +328,25 @@ static void note_owned(struct checker *checker, unsigned key, unsigned machine,
     }
 }
 
+/* A node that has what replaces a value acknowledges its put without writing the value. */
+static void note_outdated(struct checker *checker, unsigned key, unsigned machine,
+                          const struct object *object)
+{
+    struct ledger *ledger = &checker->ledger;
+    unsigned *first = &ledger->key[key].first_open;
+
+    ledger->key[key].stored_on |= (uint16_t)(1U << machine);
+    for (unsigned i = *first; i < ledger->op_count; i++) {
+        const struct op *op = &ledger->ops[i];
+
+        if (op->key != key || op->state != OP_OPEN)
+            *first += *first == i;
+        else if (ledger_dots_covered(ledger, &object->clock, op->value) > 0 &&
+                 !checker_live(checker, object, op->value))
+            ledger->values[op->value].outdated_on |= (uint16_t)(1U << machine);
+    }
+}
+
 void checker_stored(struct checker *checker, unsigned machine, const struct store_record *record)
 {
     int found = ledger_key_find(record->key.bucket, record->key.key);
@@ -304,6 +355,8 @@ void checker_stored(struct checker *checker, unsigned machine, const struct stor
         checker_broken(checker, 4, found, "a node stores something that nobody put");
     else
         checker_object(checker, (unsigned)found, &checker->decoded, "in a store");
+    if (found >= 0)
+        note_outdated(checker, (unsigned)found, machine, &checker->decoded);
     if (found >= 0 && record->key.space == STORE_OWN)
         note_owned(checker, (unsigned)found, machine, &checker->decoded);
     if (checker->outsiders >> machine & 1)

@@ -89,6 +89,8 @@ void checker_written(struct checker *checker, unsigned machine, unsigned loop, u
 void checker_synced(struct checker *checker, unsigned machine, unsigned loop, uint64_t change);
 void checker_doubted(struct checker *checker, unsigned machine, unsigned loop);
 void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_t silent_since_us);
+/* Damage has taken the machine's copies of these keys, by bit. `silent`: it cannot notice that. */
+void checker_damaged(struct checker *checker, unsigned machine, unsigned keys, bool silent);
 /* The machine still has this record after a power loss or damage: it counts as synced. */
 void checker_survived(struct checker *checker, unsigned machine, const struct object *object);
 void checker_given_up(struct checker *checker, unsigned machine); /* it may go on running */

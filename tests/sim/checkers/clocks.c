@@ -28,7 +28,8 @@ void clocks_answered_get(struct sim_cluster *cluster, unsigned index)
     for (unsigned loop = 0; machine->running && loop < machine->loops; loop++) {
         const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
 
-        if (cluster->checker.wrong_clocks && node && !node->peers.time.known)
+        if (excused(EXCUSE_GUESSED_TIME,
+                    cluster->checker.wrong_clocks && node && !node->peers.time.known))
             note_error(&cluster->checker, error_ms_of(cluster, &node->env));
     }
 }

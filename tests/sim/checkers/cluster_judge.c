@@ -13,12 +13,9 @@ enum {
     REPAIR_S = 10,  /* from then until all owners hold the same */
     READ_TIMEOUT_MS = 3000,
     READS_MAX = 5,
-    /* Here, the registers follow the plain keys, and the typed keys come last. */
-    FIRST_TYPED = LEDGER_KEYS + REGISTER_KEYS,
-    ALL_KEYS = FIRST_TYPED + TYPES_KEYS,
 };
 
-static struct store_key store_key_of(const struct sim_cluster *cluster, unsigned key)
+struct store_key cluster_store_key(const struct sim_cluster *cluster, unsigned key)
 {
     struct store_key at = {.space = STORE_OWN};
 
@@ -71,7 +68,7 @@ static struct merkle_sum running_sum(const struct sim_cluster *cluster, unsigned
 /* The key's item in the node's tree; 0: none. */
 static uint64_t key_hash(const struct sim_cluster *cluster, unsigned node, unsigned key)
 {
-    const struct store_key at = store_key_of(cluster, key);
+    const struct store_key at = cluster_store_key(cluster, key);
     const struct driver_part *part = driver_part_of(&cluster->driver.machines[node], at.partition);
     const struct merkle_source source = store_merkle_source(part->node->replica.store);
 
@@ -81,7 +78,8 @@ static uint64_t key_hash(const struct sim_cluster *cluster, unsigned node, unsig
 /* Whether FAULT_DAMAGE hit the key's last copy. Then all its owners must know of that. */
 static bool is_lost(const struct sim_cluster *cluster, unsigned key)
 {
-    const uint64_t damaged = merkle_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
+    const uint64_t damaged =
+        merkle_hash(cluster_store_key(cluster, key).position, bytes_of(NULL, 0));
 
     return (cluster->faults.enabled & FAULT_DAMAGE) &&
            key_hash(cluster, first_owner(cluster, key), key) == damaged;
@@ -218,10 +216,11 @@ void cluster_find_survivors(struct sim_cluster *cluster, unsigned node, const st
 
     if (!open_store(cluster, disk, &inspection))
         return;
-    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
-        const struct store_key at = store_key_of(cluster, key);
+    for (unsigned i = 0; i < 2 * LEDGER_KEYS; i++) {
+        struct store_key at = cluster_store_key(cluster, i / 2);
         CLEANUP(buffer_fini) struct buffer record = {0};
 
+        at.space = i % 2 ? STORE_HINT : STORE_OWN;
         if (inspection_read(&inspection, &at, &record) == 0 &&
             object_decode(&object, buffer_bytes(&record)))
             checker_survived(&cluster->checker, node, &object);
@@ -239,7 +238,7 @@ static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned part
     merkle_sum_add(&sum, sim_groups_read_disk(cluster, partition, reopened));
     merkle_sum_add(&sum, backups_read_disk(cluster, partition, reopened));
     for (unsigned key = 0; key < ALL_KEYS; key++) {
-        const struct store_key at = store_key_of(cluster, key);
+        const struct store_key at = cluster_store_key(cluster, key);
         const struct bytes object = buffer_bytes(&holdings->at[key][node]);
         const bool lost = owners_of(cluster, key) >> node & 1 && is_lost(cluster, key);
 
@@ -269,7 +268,7 @@ static void read_disk(struct sim_cluster *cluster, unsigned node, unsigned loop,
         return;
     }
     for (unsigned key = 0; key < ALL_KEYS; key++) {
-        const struct store_key at = store_key_of(cluster, key);
+        const struct store_key at = cluster_store_key(cluster, key);
         const bool owns =
             owners_of(cluster, key) >> node & 1 && at.partition % machine->loops == loop;
         int r = inspection_read(&inspection, &at, &holdings->at[key][node]);
@@ -356,7 +355,7 @@ static void judge_key(struct sim_cluster *cluster, unsigned key, const struct bu
         checker_broken(&cluster->checker, 6, (int)key, "a dead key was not purged");
     version_vector_join(&object.clock, &cluster->checker.ledger.key[key].purged);
     checker_settled(&cluster->checker, key, &object);
-    if (is_lost(cluster, key))
+    if (excused(EXCUSE_DAMAGED_LAST_COPY, is_lost(cluster, key)))
         judge_lost_key(cluster, key);
     for (unsigned i = 0; i < cluster->driver.nodes && !cluster->checker.failed; i++)
         if (driver_is_member(&cluster->driver, i))
@@ -405,6 +404,7 @@ bool cluster_judge(struct sim_cluster *cluster)
         !register_checker_end(cluster) || !cluster_purged(cluster) || !cluster_quiet(cluster) ||
         !types_checker_erased(cluster))
         return false;
+    solo_puts_judge(cluster);
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         cluster->checker.started_us[i] = cluster->driver.machines[i].started_us;
         for (unsigned loop = 0; loop < cluster->driver.machines[i].loops; loop++)

@@ -22,6 +22,11 @@ static bool promised(const struct checker *checker, const struct op *op)
            (op->kind == OP_PUT && __builtin_popcount(value->lost_synced | op->lost) < op->durable);
 }
 
+static bool is_lost(const struct checker *checker, const struct op *op)
+{
+    return excused(EXCUSE_COPIES_LOST, !promised(checker, op));
+}
+
 static void check_put(struct checker *checker, const struct op *op, const struct object *joined)
 {
     const struct value *value = &checker->ledger.values[op->value];
@@ -32,19 +37,19 @@ static void check_put(struct checker *checker, const struct op *op, const struct
                        op->value, op->code, value->written);
         return;
     }
-    if (op->state != OP_DONE || !promised(checker, op))
-        return;
-    if (checker_live(checker, joined, op->value))
+    if (op->state != OP_DONE || checker_live(checker, joined, op->value))
         return;
     /* A late lww put yields to a newer write, and then has no dot. */
     if (!op->lww && ledger_dots_covered(&checker->ledger, &joined->clock, op->value) == 0) {
+        if (is_lost(checker, op))
+            return;
         checker_broken(checker, 1, (int)op->key,
                        "value %u was acknowledged by %d owners and %d fallbacks, and is nowhere "
                        "(copies destroyed: mask %x)",
                        op->value, op->owners, op->fallbacks, value->lost);
         return;
     }
-    if (ledger_may_be_gone(&checker->ledger, op->value))
+    if (ledger_may_be_gone(&checker->ledger, op->value) || is_lost(checker, op))
         return;
     checker_broken(checker, 3, (int)op->key, "value %u is gone, though nobody replaced it",
                    op->value);
@@ -59,15 +64,16 @@ static bool covers_twin(const struct checker *checker, const struct context *con
     const struct value *value = &checker->ledger.values[number];
     const struct op *put = &checker->ledger.ops[value->op];
     const unsigned took = value->written & checker->owners[put->key];
+    bool restarted = false;
 
     for (unsigned i = 0; i < LEDGER_NODES; i++)
-        if (took >> i & 1 && checker->started_us[i] > put->begin_us)
-            return false;
+        restarted |= took >> i & 1 && checker->started_us[i] > put->begin_us;
     for (unsigned i = 0; i < value->mint_count; i++) {
         bool same = !put->blind || put->pinned || request_id_compare(&value->mints[i].id, id) == 0;
 
-        if (same && value->mints[i].owned & took &&
-            version_vector_covers(&context->clock, value->mints[i].dot))
+        if (version_vector_covers(&context->clock, value->mints[i].dot) &&
+            !excused(EXCUSE_DIFFERENT_ATTEMPTS, !same) &&
+            !excused(EXCUSE_FORGOTTEN_ATTEMPT, restarted || !(value->mints[i].owned & took)))
             return true;
     }
     return false;
@@ -77,9 +83,11 @@ static bool covers_twin(const struct checker *checker, const struct context *con
 static void check_replaced(struct checker *checker, const struct op *op,
                            const struct object *joined)
 {
-    if (op->state != OP_DONE || !op->has_context || !promised(checker, op))
+    if (op->state != OP_DONE || !op->has_context)
         return;
     if (!version_vector_descends(&joined->clock, &op->context.clock)) {
+        if (is_lost(checker, op))
+            return;
         checker_broken(checker, 1, (int)op->key,
                        "what the %s of client %u at %.6f replaced is not covered any more",
                        op->kind == OP_PUT ? "put" : "delete", op->client,
@@ -90,9 +98,9 @@ static void check_replaced(struct checker *checker, const struct op *op,
         unsigned value = ledger_value_find(&checker->ledger, joined->versions[i].value);
 
         if (value == 0 || value == op->value ||
-            ledger_escapes_by_rescue(&checker->ledger, value, op) ||
             !(ledger_covers(&checker->ledger, &op->context, value) ||
-              covers_twin(checker, &op->context, value, &joined->versions[i].request_id)))
+              covers_twin(checker, &op->context, value, &joined->versions[i].request_id)) ||
+            is_lost(checker, op) || ledger_escapes_by_rescue(&checker->ledger, value, op))
             continue;
         checker_broken(checker, 2, (int)op->key,
                        "value %u is back, which the %s of client %u at %.6f replaced", value,
@@ -114,8 +122,8 @@ static void check_siblings(struct checker *checker, unsigned key, const struct o
             const struct op *later = &ledger->ops[ledger->values[b].op];
 
             if (a == 0 || b == 0 || a == b || !later->has_context ||
-                ledger_escapes_by_rescue(ledger, a, later) ||
-                !ledger_covers(ledger, &later->context, a))
+                !ledger_covers(ledger, &later->context, a) ||
+                ledger_escapes_by_rescue(ledger, a, later))
                 continue;
             checker_broken(checker, 3, (int)key, "value %u lives beside %u, which replaces it", a,
                            b);
@@ -136,7 +144,7 @@ static void check_empty(struct checker *checker, unsigned key, const struct obje
         const struct op *put = &ledger->ops[i];
 
         if (put->key != key || put->kind != OP_PUT || put->state != OP_DONE ||
-            !promised(checker, put) || ledger_emptied_since(ledger, key, put->begin_us))
+            ledger_emptied_since(ledger, key, put->begin_us) || is_lost(checker, put))
             continue;
         checker_broken(checker, 1, (int)key,
                        "nothing is left, though value %u was acknowledged and nobody deleted "

@@ -26,11 +26,10 @@ static bool answer_reads(struct inspection *inspection, struct store_result *ret
     return ended;
 }
 
-bool inspection_open(struct inspection *inspection, const struct disk *disk,
-                     const struct store_options *options)
+static bool open_files(struct inspection *inspection, const struct disk *disk,
+                       const struct store_options *options, const struct store_segment *segments,
+                       unsigned count)
 {
-    struct store_segment segments[DISK_FILES_MAX];
-    unsigned count = disk_segments(disk, segments);
     struct store_result result;
     struct store_status status;
 
@@ -43,6 +42,27 @@ bool inspection_open(struct inspection *inspection, const struct disk *disk,
         (void)answer_reads(inspection, &result);
     }
     return false;
+}
+
+bool inspection_open(struct inspection *inspection, const struct disk *disk,
+                     const struct store_options *options)
+{
+    struct store_segment segments[DISK_FILES_MAX];
+
+    return open_files(inspection, disk, options, segments, disk_segments(disk, segments));
+}
+
+bool inspection_open_log(struct inspection *inspection, const struct disk *disk,
+                         const struct store_options *options)
+{
+    struct store_segment segments[DISK_FILES_MAX];
+    const unsigned count = disk_segments(disk, segments);
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        if (segments[i].id < STORE_CHECKPOINT || segments[i].id >= STORE_DICTIONARY)
+            segments[kept++] = segments[i];
+    return open_files(inspection, disk, options, segments, kept);
 }
 
 void inspection_close(struct inspection *inspection)

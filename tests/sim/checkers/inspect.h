@@ -16,6 +16,9 @@ struct inspection { /* only `store` is public */
 /* False: recovery does not come to an end. */
 MUST_CHECK bool inspection_open(struct inspection *inspection, const struct disk *disk,
                                 const struct store_options *options);
+/* The same without the checkpoints, so that it reads the whole log. */
+MUST_CHECK bool inspection_open_log(struct inspection *inspection, const struct disk *disk,
+                                    const struct store_options *options);
 void inspection_close(struct inspection *inspection);
 
 /* 0: the object's bytes are appended; else enum store_outcome. */

@@ -209,9 +209,13 @@ bool ledger_emptied_since(const struct ledger *ledger, unsigned key, uint64_t si
 bool ledger_escapes_by_rescue(const struct ledger *ledger, unsigned value, const struct op *write)
 {
     const struct value *put = &ledger->values[value];
+    const bool elsewhere = write->forwarded || write->receivers != put->rescued_by;
+    const bool lww = ledger_class(write->key) == KEY_LWW;
 
-    return write->begin_us < put->rescued_past_us ||
-           (put->spared_by >> write->node & 1 && write->needed <= 1);
+    return excused(lww ? EXCUSE_RESCUED_LAST_WRITE : EXCUSE_RESCUED_AFTER_PURGE,
+                   elsewhere && write->begin_us < put->rescued_past_us) ||
+           excused(EXCUSE_RESCUED_BESIDE_OLDER,
+                   put->spared_by & ledger->values[write->value].rescued_by);
 }
 
 bool ledger_still_due(const struct op *write)

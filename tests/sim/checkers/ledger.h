@@ -10,6 +10,7 @@
 
 #include "proto/base/prng.h"
 #include "proto/model/object.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/regions/reach.h"
 
 enum {
@@ -73,6 +74,7 @@ struct op {
     struct due *due;                /* gets, while open: the key's when it began */
     struct version_vector on_disks; /* with regions, while a get with a context is open: the
                                        versions that owners had when it began */
+    uint16_t receivers;             /* machines to which its client may have sent it, by bit */
     uint16_t outsiders; /* machines that may have served it after the cluster left them behind */
     uint16_t wiped;     /* owners that have lost their store since it began, by bit */
     bool lost_silently; /* perhaps, by a node that still votes */
@@ -96,6 +98,8 @@ struct value {
     /* Only its coordinator had it, and has rescued it after being given up. This is the time of the
      * key's last purge before that rescue; 0: the value was not rescued, or nothing was purged. */
     uint64_t rescued_past_us;
+    uint16_t rescued_by;  /* machines that have delivered it on their return, by bit */
+    uint16_t outdated_on; /* machines that stored its removal before its put had ended, by bit */
     uint16_t spared_by; /* machines that replaced it in a rescued write without having it, by bit */
     uint16_t written, synced;     /* machines that ever had it on disk, by bit */
     uint16_t unsynced;            /* machines that have it, but not safely */
@@ -120,6 +124,8 @@ struct ledger_key {
     struct version_vector claimed;         /* all contexts of writes begun so far, joined */
     struct version_vector purged;          /* the entries that owners have erased or stripped */
     uint64_t purged_us;                    /* when one last did */
+    unsigned first_open;                   /* no earlier operation on this key is open */
+    uint16_t stored_on; /* machines that have ever stored a record or a hint of it, by bit */
     struct removals blind;
     struct removals emptying; /* deletes, and puts that expire */
 };
@@ -178,7 +184,8 @@ unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_v
 /* Whether a context covers each version of a value, by its dot or by its id. */
 bool ledger_covers(const struct ledger *ledger, const struct context *context, unsigned value);
 /* The exceptions of the guarantees. Either the value was rescued when a purge had erased what the
- * write did, or the write was rescued, and could not name a value that its node lacked. */
+ * write did at another node, or the write was rescued, and could not name a value that its node
+ * lacked. It counts the excuse, so ask it only about a value that should be gone. */
 bool ledger_escapes_by_rescue(const struct ledger *ledger, unsigned value, const struct op *write);
 bool ledger_shows(const struct op *op, unsigned value); /* its answer does */
 /* Whether the value expires, or a write had the right to replace it: one whose context covers any

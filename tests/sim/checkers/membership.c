@@ -239,6 +239,8 @@ void membership_give_up(struct sim_cluster *cluster, unsigned machine)
     if (cluster->membership.given_up >> machine & 1)
         return;
     cluster->membership.given_up |= 1U << machine;
+    excuse_count(EXCUSE_GIVEN_UP);
+    solo_puts_given_up(cluster, machine);
     checker_given_up(&cluster->checker, machine);
     register_checker_lost(cluster, machine, true);
     types_checker_lost(cluster, machine, true, 0);

@@ -9,6 +9,7 @@ void checker_sent(struct checker *checker, struct op *op, unsigned receivers)
 {
     const unsigned outsiders = receivers & checker->outsiders ? checker->outsiders : 0;
 
+    op->receivers |= (uint16_t)receivers;
     op->outsiders |= (uint16_t)outsiders;
     op->lost |= (uint16_t)(outsiders | checker->doomed);
     op->wiped |= (uint16_t)((outsiders | checker->doomed) & checker_ever_owners(checker, op->key));

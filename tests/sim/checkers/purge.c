@@ -154,7 +154,8 @@ bool checker_context_met(const struct checker *checker, const struct op *read)
             all_owners_lack(checker, read, dot) ||
             (is_before_a_horizon(checker, read) && !has_copy(checker, read->key, dot));
 
-        if (!version_vector_covers(&read->covers.clock, dot) && !(destroyed && known))
+        if (!version_vector_covers(&read->covers.clock, dot) &&
+            !excused(EXCUSE_COPIES_LOST, destroyed && known))
             return false;
     }
     return true;

@@ -108,14 +108,18 @@ void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
     }
 }
 
-void register_checker_applied(struct sim_cluster *cluster, const struct request_id *id)
+void register_checker_applied(struct sim_cluster *cluster, const struct request_id *id,
+                              bool changed)
 {
     for (unsigned key = 0; key < REGISTER_KEYS; key++) {
         struct register_key *held = &cluster->register_checker.keys[key];
         const uintptr_t number = (uintptr_t)map_get(&held->writes, name_of(id));
 
-        if (number > 0 && request_id_compare(&held->history.ops[number - 1].id, id) == 0)
+        if (number == 0 || request_id_compare(&held->history.ops[number - 1].id, id) != 0)
+            continue;
+        if (changed)
             held->history.ops[number - 1].applied_us = cluster->heap.now_us;
+        held->tried_old_id |= request_id_unix_ms(id) <= held->purged_ms;
     }
 }
 
@@ -220,6 +224,7 @@ void register_checker_resume(struct sim_cluster *cluster, unsigned key, struct h
     put.after_version = put.version - 1;
     (void)history_add(&held->history, &put);
     held->shown_rank = 2 * put.version;
+    held->was_set_back = held->tried_old_id = false;
     held->purged_version = held->excused_us = held->losers = 0;
 }
 

@@ -15,8 +15,8 @@
  *  - without other faults, a request fails although its region reaches most regions
  *
  * Some faults exceed what registers tolerate: a second loss of data before the first is repaired,
- * the loss of the only copy, damage that leaves no trace, or a clock that is far
- * behind after a purge. From then on the affected key is *excused*, and only its stamps are
+ * the loss of the only copy, damage that leaves no trace, or a time that is set
+ * back after a purge. From then on the affected key is *excused*, and only its stamps are
  * checked. The excuse ends when the cluster is quiet again. */
 #pragma once
 
@@ -60,9 +60,12 @@ struct register_key {
     uint64_t chosen;     /* a hash of the stamp of the last state that a get could show */
     uint64_t shown_rank; /* the highest that a client saw, or could have seen */
     uint64_t purged_version;
-    uint64_t purged_ms;  /* the latest request id or expiry in a purged record */
-    unsigned losers;     /* owners whose loss of data is not repaired yet, by bit */
-    uint64_t excused_us; /* 0: it is not excused */
+    uint64_t purged_ms;        /* the latest request id or expiry in a purged record */
+    uint64_t purged_expiry_ms; /* the latest expiry alone */
+    bool was_set_back;         /* an owner's time has been too early for the last purge */
+    bool tried_old_id;         /* a write with an id up to `purged_ms` was tried after that purge */
+    unsigned losers;           /* owners whose loss of data is not repaired yet, by bit */
+    uint64_t excused_us;       /* 0: it is not excused */
 };
 
 struct register_checker {
@@ -101,8 +104,9 @@ void register_checker_answered(struct sim_cluster *cluster, unsigned key, unsign
 /* A get could show this state now. It becomes part of the history. */
 void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
                              const struct register_view *view);
-/* A proposer has applied the write with this id. */
-void register_checker_applied(struct sim_cluster *cluster, const struct request_id *id);
+/* A proposer has tried the write with this id. `changed`: it has taken effect there. */
+void register_checker_applied(struct sim_cluster *cluster, const struct request_id *id,
+                              bool changed);
 /* Ends the key's excuse. Its history begins anew with this put, which has just succeeded. */
 void register_checker_resume(struct sim_cluster *cluster, unsigned key, struct history_op put);
 bool register_checker_histories(struct sim_cluster *cluster); /* false: one is not linearizable */

@@ -88,16 +88,17 @@ static bool is_running(const struct sim_cluster *cluster, const struct register_
 
 /* --- limits --------------------------------------------------------------------------------- */
 
-static void excuse(struct sim_cluster *cluster, unsigned key, const char *why)
+static void excuse(struct sim_cluster *cluster, unsigned key, enum excuse why)
 {
     struct register_key *held = &cluster->register_checker.keys[key];
 
     if (held->excused_us)
         return;
+    excuse_count(why);
     held->excused_us = cluster->heap.now_us;
     if (cluster->options.log)
         printf("%11.6f register %s is excused: %s\n", (double)cluster->heap.now_us / 1e6,
-               ledger_key_name(register_names[key]), why);
+               ledger_key_name(register_names[key]), excuse_name(why));
 }
 
 /* Every quorum then has a majority of the owners in another region. */
@@ -125,9 +126,9 @@ void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool w
         held->losers |= 1U << machine;
         if (count_of(held->losers) > 1 &&
             !are_one_of_several_sites(cluster, held->losers, from & to))
-            excuse(cluster, key, "a second owner has lost data");
+            excuse(cluster, key, EXCUSE_REGISTER_SECOND_LOSS);
         if (count_of(from) == 1 || count_of(to) == 1)
-            excuse(cluster, key, "the only copy is lost");
+            excuse(cluster, key, EXCUSE_REGISTER_ONLY_COPY);
     }
 }
 
@@ -159,10 +160,11 @@ static void check_unnoticed_damage(struct sim_cluster *cluster, struct register_
     store_status(copy->part->node->replica.store, &status);
     if (status.corrupt_bytes == 0 && status.torn_bytes == 0 && copy->readable &&
         rank_of(held, &copy->view) < copy->synced_rank)
-        excuse(cluster, (unsigned)(held - cluster->register_checker.keys),
-               "damage has cut the log off");
+        excuse(cluster, (unsigned)(held - cluster->register_checker.keys), EXCUSE_REGISTER_LOG_END);
 }
 
+/* A time that is far behind is no excuse by itself. A write from before the purge must have been
+ * tried since, or the owner must take a purged value for one that has not expired. */
 static void watch_clock(struct sim_cluster *cluster, const struct driver_part *part)
 {
     struct register_checker *checker = &cluster->register_checker;
@@ -174,9 +176,13 @@ static void watch_clock(struct sim_cluster *cluster, const struct driver_part *p
     if (checker->ahead_ms - checker->behind_ms < cluster->driver.config.purge_delay_ms)
         return;
     for (unsigned key = 0; key < REGISTER_KEYS; key++) {
-        if (checker->keys[key].copies[machine->index].asked >> machine->index & 1 &&
-            wall_ms <= checker->keys[key].purged_ms + cluster->driver.config.purge_delay_ms)
-            excuse(cluster, key, "a clock is far behind after a purge");
+        struct register_key *held = &checker->keys[key];
+
+        if (!(held->copies[machine->index].asked >> machine->index & 1))
+            continue;
+        held->was_set_back |= wall_ms <= held->purged_ms + cluster->driver.config.purge_delay_ms;
+        if ((held->was_set_back && held->tried_old_id) || wall_ms <= held->purged_expiry_ms)
+            excuse(cluster, key, EXCUSE_REGISTER_TIME_SET_BACK);
     }
 }
 
@@ -390,6 +396,8 @@ void register_checker_purged(struct sim_cluster *cluster, unsigned machine,
     if (view.has_value && view.expires_ms == 0)
         register_broken(cluster, key, "node %u purges a value that never expires", machine);
     held->purged_version = MAX(held->purged_version, view.version);
+    held->purged_expiry_ms =
+        MAX(held->purged_expiry_ms, MAX(view.expires_ms, emptied_ms(held, &record)));
     held->purged_ms =
         MAX(held->purged_ms,
             MAX(view.expires_ms, register_latest_id_ms(view.forgotten_ms, view.receipts)));

@@ -173,6 +173,8 @@ struct driver_hooks {
     void (*written)(void *context, unsigned machine, unsigned loop, uint64_t change,
                     struct bytes bytes);
     void (*synced)(void *context, unsigned machine, unsigned loop, uint64_t change);
+    /* Calls disk_damage for this loop's disk, and finds out what that has destroyed. */
+    void (*damage)(void *context, unsigned machine, unsigned loop);
     /* What is not synced must come again. */
     void (*doubted)(void *context, unsigned machine, unsigned loop);
     /* The machine lost what was not synced; if `wiped`, anything. What it wrote from

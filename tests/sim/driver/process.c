@@ -342,10 +342,10 @@ void driver_damage(struct driver *driver, unsigned index)
     struct machine *machine = &driver->machines[index];
 
     assert(!machine->running);
-    disk_damage(&machine->parts[MACHINE_LOOP + prng_below(&driver->prng, machine->loops)].disk);
     machine->store_harmed = true;
     machine->damaged_life = machine->life;
-    driver->hooks.lost(driver->hooks.context, index, true, 1); /* at the log's end it looks torn */
+    driver->hooks.damage(driver->hooks.context, index,
+                         (unsigned)prng_below(&driver->prng, machine->loops));
 }
 
 void driver_stop(struct driver *driver, unsigned index)

@@ -27,9 +27,10 @@ bool workload_must_serve(const struct workload *workload, const struct rpc_optio
     const bool meets_cut = sent_us < workload->regions.cut_until_us;
     const bool meets_removal = sent_us < workload->regions.removal_until_us;
 
-    if (error == RPC_STALE && options->set & RPC_OPTION_CONTEXT && (meets_cut || meets_removal))
-        return false;
-    return workload->faultless && (!meets_cut || is_local(options, method));
+    return workload->faultless &&
+           !excused(EXCUSE_STALE_CONTEXT, error == RPC_STALE && options->set & RPC_OPTION_CONTEXT &&
+                                              (meets_cut || meets_removal)) &&
+           !excused(EXCUSE_REGION_CUT_OFF, meets_cut && !is_local(options, method));
 }
 
 bool region_clients_may_batch(const struct workload *workload, const struct rpc_request *request)

@@ -310,7 +310,7 @@ static void check_get(struct sim_cluster *cluster, unsigned key, const struct ty
         types_broken(cluster, key, "node %u gives a malformed answer, or no context", op->node);
         return;
     }
-    if (cluster->checker.outsiders >> op->node & 1)
+    if (excused(EXCUSE_OLD_DATA, cluster->checker.outsiders >> op->node & 1))
         return;
     clocks_answered_get(cluster, op->node);
     types_checker_stepped(cluster);

@@ -285,7 +285,8 @@ static void check_base(struct reading *reading, const struct tally_base *base)
 
 static void excuse(struct reading *reading)
 {
-    reading->cluster->types_checker.excused += !reading->held->excused;
+    reading->cluster->types_checker.excused +=
+        excused(EXCUSE_DESTROYED_INCREMENT, !reading->held->excused);
     reading->held->excused = true;
 }
 

@@ -153,7 +153,10 @@ static void check_removed(struct sim_cluster *cluster, unsigned key, const struc
 
             is_back |= mint && mint->add == add && version_vector_covers(&op->clock, mint->dot);
         }
-        if (is_back && !escapes_by_rescue(held, op, add))
+        if (!is_back && adds_have(&held->minted, add) && adds_have(&remains->live, add))
+            excuse_count(EXCUSE_REPEATED_ADD);
+        if (is_back && !excused(EXCUSE_COPIES_LOST, !is_promised(cluster, op)) &&
+            !excused(EXCUSE_RESCUED_ITEM, escapes_by_rescue(held, op, add)))
             types_broken(cluster, key, "add %u is back, which the write at %.6f removed", add,
                          (double)op->begin_us / 1e6);
     }
@@ -170,12 +173,13 @@ static void check_writes(struct sim_cluster *cluster, unsigned key, const struct
         if (adds_have(&remains->live, add) && op->state == OP_REFUSED)
             types_broken(cluster, key, "add %u counts, although it was refused", add);
         if (!adds_have(&remains->live, add) && !adds_have(&remains->replaced, add) &&
-            held->adds[add].applied && is_promised(cluster, op) &&
-            !types_may_be_gone(cluster, key, add))
+            held->adds[add].applied && op->state == OP_DONE &&
+            !types_may_be_gone(cluster, key, add) &&
+            !excused(EXCUSE_COPIES_LOST, !is_promised(cluster, op)))
             types_broken(cluster, key, "add %u is lost, although no remove has seen it", add);
     }
     for (unsigned i = 0; i < held->op_count; i++)
-        if (held->ops[i].removes && is_promised(cluster, &held->ops[i]))
+        if (held->ops[i].removes && held->ops[i].state == OP_DONE)
             check_removed(cluster, key, &held->ops[i], object, remains);
 }
 
@@ -349,7 +353,7 @@ bool types_checker_end(struct sim_cluster *cluster)
         if (cluster->types_checker.keys[key].op_count == 0)
             continue;
         if (!types_peek(cluster, key, &object)) {
-            if (!(cluster->faults.enabled & FAULT_DAMAGE))
+            if (!excused(EXCUSE_DAMAGED_LAST_COPY, cluster->faults.enabled & FAULT_DAMAGE))
                 types_broken(cluster, key, "the owners have lost the key without any damage");
             continue;
         }

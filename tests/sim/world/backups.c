@@ -390,7 +390,7 @@ bool backups_end(struct sim_cluster *cluster)
             compare(cluster, buffer_bytes(&incremental), buffer_bytes(&backups->saved[partition]));
     }
     hang_up(cluster);
-    if (whole < backups->restored && !cluster->checker.any_lost)
+    if (whole < backups->restored && !excused(EXCUSE_COPIES_LOST, cluster->checker.any_lost))
         broken(cluster, "a whole key is absent although its put was acknowledged");
     for (unsigned key = 0; key < LEDGER_KEYS && !cluster->checker.failed; key++)
         if (ledger_class(key) == KEY_STRICT && !equals_get(cluster, key))

@@ -34,6 +34,7 @@ static void on_step(void *context, const struct driver_part *part)
     struct sim_cluster *cluster = context;
 
     cluster_on_step(context, part);
+    solo_puts_stepped(cluster, part);
     checker_sorted_indexes(&cluster->checker, part->node);
 }
 
@@ -64,6 +65,7 @@ static void on_stored(void *context, unsigned machine, const struct store_record
         return;
     }
     checker_stored(&cluster->checker, machine, record);
+    solo_puts_stored(cluster, machine, &record->key, &cluster->checker.decoded);
     regions_on_stored(cluster, machine, record);
     if (!cluster->options.log)
         return;
@@ -104,6 +106,7 @@ static void on_lost(void *context, unsigned node, bool wiped, uint64_t silent_si
         if (cluster->checker.unsynced[node][loop].count > 0)
             cluster_find_survivors(cluster, node, &machine->parts[MACHINE_LOOP + loop].disk);
     checker_lost(&cluster->checker, node, wiped, silent_since_us);
+    solo_puts_lost(cluster, node, wiped, silent_since_us > 0);
     register_checker_lost(cluster, node, wiped);
     types_checker_lost(cluster, node, wiped, silent_since_us);
 }
@@ -311,6 +314,7 @@ static void hook_up(struct sim_cluster *cluster)
                                                   .controlled = membership_on_step,
                                                   .written = on_written,
                                                   .synced = on_synced,
+                                                  .damage = cluster_damage,
                                                   .doubted = on_doubted,
                                                   .lost = on_lost,
                                                   .rescuing = absences_on_rescuing,
@@ -382,6 +386,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     workload_fini(&cluster->workload);
     checker_fini(&cluster->checker);
     register_checker_fini(&cluster->register_checker);
+    buffer_fini(&cluster->solo_puts);
     regions_watch_fini(&cluster->regions);
     types_fini(&cluster->types);
     waiters_fini(&cluster->waiters);

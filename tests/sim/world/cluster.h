@@ -8,6 +8,7 @@
 #include "node/store/log/log.h"
 #include "tests/sim/absences/absences.h"
 #include "tests/sim/checkers/membership.h"
+#include "tests/sim/checkers/solo_puts.h"
 #include "tests/sim/regions/regions.h"
 #include "tests/sim/types/clients.h"
 #include "tests/sim/waiting/waiters.h"
@@ -62,6 +63,7 @@ struct sim_cluster {
     struct network network;
     struct driver driver;
     struct checker checker;
+    struct buffer solo_puts; /* private to checkers/solo_puts.c */
     struct workload workload;
     struct registers registers;
     struct register_checker register_checker;
@@ -123,7 +125,11 @@ void cluster_on_appended(void *context, const struct driver_part *part,
 void cluster_on_purge(void *context, const struct driver_part *part,
                       const struct purge_answer *answer);
 bool cluster_ask(struct sim_cluster *cluster); /* how the nodes are (cluster_status.c) */
-/* Shows the checker what a power loss or damage has left on one disk of the node. */
+void cluster_damage(void *context, unsigned node, unsigned loop); /* the driver's hook (damage.c) */
+/* The registers follow the plain keys, and the typed keys come last. */
+enum { FIRST_TYPED = LEDGER_KEYS + REGISTER_KEYS, ALL_KEYS = FIRST_TYPED + TYPES_KEYS };
+struct store_key cluster_store_key(const struct sim_cluster *cluster, unsigned key);
+/* Shows the checker what a power loss has left on one disk of the node. */
 void cluster_find_survivors(struct sim_cluster *cluster, unsigned node, const struct disk *disk);
 /* Holds the disks against the ledger and the trees, then reads every key through every node. */
 bool cluster_judge(struct sim_cluster *cluster);

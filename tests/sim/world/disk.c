@@ -172,14 +172,14 @@ void disk_copy(struct disk *disk, const struct disk *from)
 }
 
 /* Mostly near the end of a file, where the live records are. */
-void disk_damage(struct disk *disk)
+struct disk_place disk_damage(struct disk *disk)
 {
     const struct disk_file *file = &disk->files[prng_below(&disk->prng, MAX(disk->file_count, 1U))];
     uint8_t wrong[DISK_SECTOR_SIZE] = {0};
     size_t at, size = 1;
 
     if (disk->file_count == 0 || file->seen.size == 0)
-        return;
+        return (struct disk_place){0};
     at = prng_below(&disk->prng, file->seen.size);
     at = file->seen.size - 1 - (at >> prng_below(&disk->prng, 6));
     if (prng_chance(&disk->prng, 500000)) {
@@ -190,6 +190,7 @@ void disk_damage(struct disk *disk)
     }
     disk_write(disk, file->id, at, bytes_of(wrong, size));
     disk_sync(disk, disk_mark(disk));
+    return (struct disk_place){file->id, at + size};
 }
 
 unsigned disk_mark(const struct disk *disk)

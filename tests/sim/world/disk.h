@@ -34,6 +34,10 @@ struct disk_file { /* private */
     struct buffer seen, safe;
 };
 
+struct disk_place {
+    uint64_t file, offset;
+};
+
 struct disk {
     struct prng prng;
     unsigned file_count;
@@ -72,7 +76,8 @@ void disk_power_loss_in_order(struct disk *disk, unsigned count, uint64_t size);
 /* Of what no sync covered it takes this one write, if there is one, and none of the later ones. */
 void disk_power_loss_of_one(struct disk *disk, unsigned index);
 void disk_copy(struct disk *disk, const struct disk *from); /* replaces all; synced */
-void disk_damage(struct disk *disk);                        /* flips a bit, or zeroes a sector */
+struct disk_place
+disk_damage(struct disk *disk);    /* flips a bit or zeroes a sector; returns its end */
 void disk_wipe(struct disk *disk); /* the store; what lies beside it stays */
 
 /* The files, as node_new wants them, except that it wants them synced (store.h): before a node

@@ -58,8 +58,8 @@ struct register_outcome watched_state_apply(struct register_state *state,
 {
     const struct register_outcome outcome = real_state_apply(state, request, rules);
 
-    if (running && outcome.changed)
-        register_checker_applied(running, &request->id);
+    if (running)
+        register_checker_applied(running, &request->id, outcome.changed);
     return outcome;
 }
 

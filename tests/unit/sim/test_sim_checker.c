@@ -281,6 +281,67 @@ static void test_7_more_acks_than_copies(void **state)
     expect_broken(world, 7);
 }
 
+static void test_7_more_acks_than_copies_of_a_repeated_put_that_expires(void **state)
+{
+    struct world *world = *state;
+    const unsigned op = begin(world, OP_PUT, NULL);
+
+    op_at(world, op)->attempts = 2;
+    op_at(world, op)->expires = true;
+    write_to(world, op, 0x1);
+    end(world, op, 2);
+    expect_broken(world, 7);
+}
+
+static void test_7_more_acks_than_copies_of_a_last_write(void **state)
+{
+    struct world *world = *state;
+    CLEANUP(object_fini) struct object object = {0};
+    unsigned op;
+
+    world->key = LWW_KEY;
+    world->checker.ledger.key[LWW_KEY].stored_on = OWNERS;
+    op = begin(world, OP_PUT, NULL);
+    op_at(world, op)->lww = true;
+    (void)mint(world, &object, op, actor);
+    checker_object(&world->checker, LWW_KEY, &object, "in a test");
+    write_to(world, op, 0x1);
+    end(world, op, 2);
+    expect_broken(world, 7);
+}
+
+static void test_1_damage_to_another_key_is_no_excuse(void **state)
+{
+    struct world *world = *state;
+    CLEANUP(object_fini) struct object object = {0}, nothing = {0};
+
+    (void)put(world, &object, NULL);
+    checker_damaged(&world->checker, 0, 1U << KEY, true);
+    checker_damaged(&world->checker, 1, 1U << LWW_KEY, true);
+    checker_settled(&world->checker, KEY, &nothing);
+    expect_broken(world, 1);
+}
+
+static void test_2_a_rescue_excuses_only_the_writes_that_the_guarantees_name(void **state)
+{
+    struct world *world = *state;
+    struct ledger *ledger = &world->checker.ledger;
+    const unsigned value = op_at(world, begin(world, OP_PUT, NULL))->value;
+    struct op *write = op_at(world, begin(world, OP_PUT, NULL));
+
+    write->needed = 1;
+    write->receivers = ledger->values[value].rescued_by = 0x1;
+    ledger->values[value].rescued_past_us = write->begin_us + 1;
+    assert_false(ledger_escapes_by_rescue(ledger, value, write)); /* at the cut-off node */
+    write->receivers = 0x2;
+    assert_true(ledger_escapes_by_rescue(ledger, value, write));
+
+    write->receivers = ledger->values[value].spared_by = 0x1;
+    assert_false(ledger_escapes_by_rescue(ledger, value, write)); /* after the return */
+    ledger->values[write->value].rescued_by = 0x1;
+    assert_true(ledger_escapes_by_rescue(ledger, value, write));
+}
+
 static void test_7_fewer_acks_than_were_asked_for(void **state)
 {
     struct world *world = *state;
@@ -403,6 +464,7 @@ static void test_1_overwrites_that_erase_each_other(void **state)
     slow = begin(world, OP_PUT, NULL);
     (void)mint(world, &object, slow, actor);
     (void)put(world, &object, NULL);
+    write_to(world, slow, 0x3);
     end(world, slow, 2);
     object.version_count = 1;
     checker_settled(&world->checker, KEY, &object);
@@ -533,6 +595,10 @@ int main(void)
         TEST(test_5_a_context_that_claims_the_unseen),
         TEST(test_6_owners_that_stay_different),
         TEST(test_7_more_acks_than_copies),
+        TEST(test_7_more_acks_than_copies_of_a_repeated_put_that_expires),
+        TEST(test_7_more_acks_than_copies_of_a_last_write),
+        TEST(test_1_damage_to_another_key_is_no_excuse),
+        TEST(test_2_a_rescue_excuses_only_the_writes_that_the_guarantees_name),
         TEST(test_7_fewer_acks_than_were_asked_for),
         TEST(test_7_durable_means_synced),
         TEST(test_7_what_was_said_not_to_have_happened),

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/sim/checkers/excuses.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+#define GUARANTEES "deploy/manual/reference/guarantees.md"
+#define MEMBERS    "deploy/manual/operate/members.md"
+#define REGISTERS  "deploy/manual/use/registers.md"
+#define TYPES      "deploy/manual/use/data-types.md"
+
+/* The unit says what is counted. "results" are wrong results that a checker has seen and accepted.
+ * The other units count what is exempt from a check in advance, whether or not it goes wrong. */
+static const struct {
+    const char *name, *unit, *page, *sentence;
+} table[EXCUSES] = {
+    /* clang-format off */
+    [EXCUSE_COPIES_LOST] = {"copies_lost", "results", GUARANTEES,
+        "A write that N nodes have acknowledged survives the loss of any N - 1 of them."},
+    [EXCUSE_POWER_LOSS] = {"power_loss", "writes", GUARANTEES,
+        "It fetches them from the other owners when it returns, and its answers count while it "
+        "does so."},
+    [EXCUSE_RESTORED_COPY] = {"restored_copy", "writes", GUARANTEES,
+        "If the copy is at most two epochs old, a get may also miss a write until that node has "
+        "compared its data with the others."},
+    [EXCUSE_DAMAGED_LOG_END] = {"damaged_log_end", "keys", GUARANTEES,
+        "One is damage to the very end of the log, between a sync and the next write, which "
+        "records that sync."},
+    [EXCUSE_DAMAGED_RECORD] = {"damaged_record", "keys", GUARANTEES,
+        "If a record is damaged and the other owners have only an older version of it, that "
+        "version replaces it, and no request fails (9)."},
+    [EXCUSE_DAMAGED_HEADERS] = {"damaged_headers", "keys", GUARANTEES,
+        "A write is lost if only one store has had it for two epochs, and that store is then "
+        "damaged (1)."},
+    [EXCUSE_DAMAGED_LAST_COPY] = {"damaged_last_copy", "results", GUARANTEES,
+        "If it was the last copy, gets and exports of that key fail, and `shoal status` names "
+        "the key until you put or delete it."},
+    [EXCUSE_GIVEN_UP] = {"given_up", "members", GUARANTEES,
+        "Giving a member up counts as the loss of that node (1), so a write with `w: 1` that "
+        "only it has is at risk."},
+    [EXCUSE_OLD_DATA] = {"old_data", "reads", GUARANTEES,
+        "A node that was restored from a copy of its files shows its old data until it reaches a "
+        "member. So does a node that was given up while it was cut off (2)."},
+    [EXCUSE_REPLACED_BEFORE_ACK] = {"replaced_before_ack", "results", GUARANTEES,
+        "A node also counts if it has already stored that the value is replaced, deleted or "
+        "expired."},
+    [EXCUSE_LAST_WRITE_WINS] = {"last_write_wins", "results", GUARANTEES,
+        "Of two concurrent writes with `lww`, one is lost (3)."},
+    [EXCUSE_NOTFOUND_OK] = {"notfound_ok", "results", GUARANTEES,
+        "`notfound_ok` lets a fallback node's \"not found\" count (6)."},
+    [EXCUSE_FORGOTTEN_ATTEMPT] = {"forgotten_attempt", "results", GUARANTEES,
+        "Replacing or deleting one of them later removes both, as long as the key or an owner "
+        "still remembers the request id."},
+    [EXCUSE_DIFFERENT_ATTEMPTS] = {"different_attempts", "results", GUARANTEES,
+        "The attempts of a put with `overwrite` or `lww` can replace different values, and are "
+        "then not recognised as one write."},
+    [EXCUSE_GUESSED_TIME] = {"guessed_time", "reads", GUARANTEES,
+        "A node that has reached too few members since its start cannot tell which clock is "
+        "right (16)."},
+    [EXCUSE_RESCUED_AFTER_PURGE] = {"rescued_after_purge", "results", GUARANTEES,
+        "The value comes back if the other members purged their record of that write before the "
+        "return."},
+    [EXCUSE_RESCUED_LAST_WRITE] = {"rescued_last_write", "results", GUARANTEES,
+        "A delivered `lww` value wins over later writes if the key was then deleted, and its "
+        "tombstone was purged before the return."},
+    [EXCUSE_RESCUED_BESIDE_OLDER] = {"rescued_beside_older", "results", GUARANTEES,
+        "A delivered write can also fail to remove the value that it replaced or deleted."},
+    [EXCUSE_RESCUED_ITEM] = {"rescued_item", "results", GUARANTEES,
+        "It comes back even without a purge, because a data type does not remember the removal "
+        "of an item that it has never had."},
+    [EXCUSE_SOLO_CONTACT] = {"solo_contact", "results", MEMBERS,
+        "The node reached a member again after the write, and was given up before it had passed "
+        "the write on."},
+    [EXCUSE_SOLO_GIVEN_UP_TWICE] = {"solo_given_up_twice", "results", MEMBERS,
+        "The node is given up a second time before step 3 has ended."},
+    [EXCUSE_SOLO_WEIGHT_0] = {"solo_weight_0", "results", MEMBERS,
+        "The node has the weight 0, and you change the members before step 3 has ended."},
+    [EXCUSE_SOLO_STORE_LOST] = {"solo_store_lost", "results", MEMBERS,
+        "Its store is lost or restored from a copy"},
+    [EXCUSE_SOLO_REMOVED] = {"solo_removed", "results", MEMBERS,
+        "you remove or replace the member, or remove its region."},
+    [EXCUSE_REGISTER_SECOND_LOSS] = {"register_second_loss", "keys", REGISTERS,
+        "Until all owners vote again, a second such loss can lose writes and repeat versions."},
+    [EXCUSE_REGISTER_ONLY_COPY] = {"register_only_copy", "keys", GUARANTEES,
+        "These exceptions need damage to the only copy of something, or to several copies at "
+        "once."},
+    [EXCUSE_REGISTER_LOG_END] = {"register_log_end", "keys", REGISTERS,
+        "The owner then votes without them, so they can be lost if only a bare majority had "
+        "them."},
+    [EXCUSE_REGISTER_TIME_SET_BACK] = {"register_time_set_back", "keys", GUARANTEES,
+        "If the cluster's time goes back by more than `purge_delay` after a register was purged, "
+        "a repeat of an earlier write can take effect again, and an expired value that one owner "
+        "has not purged yet can return (13)."},
+    [EXCUSE_REPEATED_ADD] = {"repeated_add", "results", TYPES,
+        "One of the two attempts can then outlive a remove that saw only the other."},
+    [EXCUSE_DESTROYED_INCREMENT] = {"destroyed_increment", "keys", TYPES,
+        "If a context saw an increment whose replicas were all destroyed afterwards, a much "
+        "later delete with that context can subtract too much."},
+    [EXCUSE_STALE_CONTEXT] = {"stale_context", "results", GUARANTEES,
+        "The request fails with `stale` if they are cut off, and at times while a region is "
+        "being removed."},
+    [EXCUSE_REGION_CUT_OFF] = {"region_cut_off", "results", GUARANTEES,
+        "A request with local quorums does not depend on other regions"},
+    /* clang-format on */
+};
+
+static unsigned long long in_run[EXCUSES], totals[EXCUSES], runs[EXCUSES];
+
+void excuse_count(enum excuse excuse)
+{
+    assert(excuse < EXCUSES && table[excuse].sentence);
+    in_run[excuse]++;
+}
+
+bool excused(enum excuse excuse, bool applies)
+{
+    if (applies)
+        excuse_count(excuse);
+    return applies;
+}
+
+const char *excuse_name(enum excuse excuse)
+{
+    return table[excuse].name;
+}
+
+void excuses_end_run(bool verbose)
+{
+    unsigned printed = 0;
+
+    for (unsigned i = EXCUSE_NONE + 1; i < EXCUSES; i++) {
+        if (verbose && in_run[i] > 0)
+            printf("%s %s %llu", printed++ ? "," : "  excuses:", table[i].name, in_run[i]);
+        totals[i] += in_run[i];
+        runs[i] += in_run[i] > 0;
+        in_run[i] = 0;
+    }
+    if (printed > 0)
+        printf("\n");
+}
+
+void excuses_print_totals(void)
+{
+    printf("%-24s %6s %9s\n", "excuse", "runs", "uses");
+    for (unsigned i = EXCUSE_NONE + 1; i < EXCUSES; i++)
+        printf("%-24s %6llu %9llu %s\n", table[i].name, runs[i], totals[i], table[i].unit);
+}

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An *excuse* is a reason for which a checker accepts what would otherwise break a promise. The
+ * table in excuses.c quotes the sentence of the manual that allows each one, and test_manual.py
+ * checks the quotations. So a new excuse needs an exception that users can read about. */
+#pragma once
+
+#include <stdbool.h>
+
+enum excuse {
+    EXCUSE_NONE,
+    EXCUSE_COPIES_LOST,
+    EXCUSE_POWER_LOSS,
+    EXCUSE_RESTORED_COPY,
+    EXCUSE_DAMAGED_LOG_END,
+    EXCUSE_DAMAGED_RECORD,
+    EXCUSE_DAMAGED_HEADERS,
+    EXCUSE_DAMAGED_LAST_COPY,
+    EXCUSE_GIVEN_UP,
+    EXCUSE_OLD_DATA,
+    EXCUSE_REPLACED_BEFORE_ACK,
+    EXCUSE_LAST_WRITE_WINS,
+    EXCUSE_NOTFOUND_OK,
+    EXCUSE_FORGOTTEN_ATTEMPT,
+    EXCUSE_DIFFERENT_ATTEMPTS,
+    EXCUSE_GUESSED_TIME,
+    EXCUSE_RESCUED_AFTER_PURGE,
+    EXCUSE_RESCUED_LAST_WRITE,
+    EXCUSE_RESCUED_BESIDE_OLDER,
+    EXCUSE_RESCUED_ITEM,
+    EXCUSE_SOLO_CONTACT,
+    EXCUSE_SOLO_GIVEN_UP_TWICE,
+    EXCUSE_SOLO_WEIGHT_0,
+    EXCUSE_SOLO_STORE_LOST,
+    EXCUSE_SOLO_REMOVED,
+    EXCUSE_REGISTER_SECOND_LOSS,
+    EXCUSE_REGISTER_ONLY_COPY,
+    EXCUSE_REGISTER_LOG_END,
+    EXCUSE_REGISTER_TIME_SET_BACK,
+    EXCUSE_REPEATED_ADD,
+    EXCUSE_DESTROYED_INCREMENT,
+    EXCUSE_STALE_CONTEXT,
+    EXCUSE_REGION_CUT_OFF,
+    EXCUSES
+};
+
+/* Returns `applies`, and counts a use if so. Ask it last, when the result is known to be wrong. */
+bool excused(enum excuse excuse, bool applies);
+void excuse_count(enum excuse excuse);
+const char *excuse_name(enum excuse excuse);
+
+/* Adds the counts of a run to the totals. If `verbose`, one line names the excuses that it used. */
+void excuses_end_run(bool verbose);
+void excuses_print_totals(void);
