@@ -7,6 +7,13 @@
 
 enum { TELL_US = 10 * 1000 * 1000 };
 
+/* A long job can write faster than the nodes compress or compact, and then they make room by
+ * themselves. */
+bool retry_is_worth_waiting(const struct shoal_reply *reply)
+{
+    return reply_may_pass(reply) || strcmp(reply->code, "disk_full") == 0;
+}
+
 bool retry_repeats(struct patience *patience, const struct tool *tool,
                    const struct shoal_reply *reply, uint64_t *failing_us)
 {
@@ -20,7 +27,7 @@ bool retry_repeats(struct patience *patience, const struct tool *tool,
     now_us = shoal_now_us();
     if (*failing_us == 0)
         *failing_us = now_us;
-    if (!patience->reached || !reply_may_pass(reply) || interrupted() ||
+    if (!patience->reached || !retry_is_worth_waiting(reply) || interrupted() ||
         now_us >= *failing_us + tool->arguments.retry_seconds * 1000000)
         return false;
     if (patience->told_us == 0 || now_us >= patience->told_us + TELL_US) {

@@ -17,6 +17,7 @@ struct patience {          /* of a job; all zeroes at first */
     uint64_t told_us;
 };
 
+bool retry_is_worth_waiting(const struct shoal_reply *reply); /* of a request that has failed */
 /* Call it with each reply. `*failing_us` belongs to the request, and begins as 0. */
 bool retry_repeats(struct patience *patience, const struct tool *tool,
                    const struct shoal_reply *reply, uint64_t *failing_us);

@@ -217,7 +217,7 @@ static void watch_cluster(struct load *load, const struct shoal_reply *reply, bo
 {
     const uint64_t now_us = shoal_now_us();
 
-    if (!reply->failed || !reply_may_pass(reply)) {
+    if (!reply->failed || !retry_is_worth_waiting(reply)) {
         load->failing_us = 0;
     } else if (first_attempt) {
         load->failing_us = load->failing_us ? load->failing_us : now_us;
@@ -246,7 +246,7 @@ static void take_reply(struct load *load, const struct shoal_reply *reply)
         count_stored(load, entry, reply);
     } else {
         count_failed(load, entry);
-        load->impatient |= reply_may_pass(reply);
+        load->impatient |= retry_is_worth_waiting(reply);
         if (load->stats.failed <= ERRORS_SHOWN) {
             (void)fprintf(stderr, "line %" PRIu64 ": ", entry->line);
             tool_print_failure(reply);

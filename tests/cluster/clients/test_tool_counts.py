@@ -72,6 +72,19 @@ def test_load_repeats_what_may_pass_and_counts_what_does_not(cluster):
     assert len(proxy.heard('put')) < 100
 
 
+def test_long_jobs_wait_until_the_nodes_have_made_room(cluster):
+    node, = cluster.start('a', partitions=16)
+    proxy, backups = Proxy(node, splits=True), cluster.directory / 'backups'
+    Choosy(proxy, 'put', lambda *_: len(proxy.heard('put')) % 3 != 0 and FULL)
+    assert loaded(proxy, 'k;v\n', '--no-route') == {'stored': 1}
+    tool(node, 'backup', backups)
+    node.call('drop', 'b')
+    assert 'disk_full' in tool(proxy, 'restore', backups, '--no-route').stderr and count(node) == 1
+    node.call('drop', 'b')
+    proxy.faults = {'put': FULL}
+    assert 'disk_full' in tool(proxy, 'restore', backups, '--no-route', '--retry-seconds', 1, code=2).stderr
+
+
 def test_an_interrupted_command_says_what_it_did(cluster):
     node, = cluster.start('a', partitions=16)
     proxy, path, running = Proxy(node, splits=True), cluster.directory / 'file', queue.Queue()
