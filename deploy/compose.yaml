@@ -176,8 +176,8 @@ services:
       - -c
       - |
         while :; do
-          shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS $$BACKUP_FLAGS --no-route --keep="$$BACKUP_KEEP" \
-            --copy="$$BACKUP_COPY" --verify-every="$$BACKUP_VERIFY_EVERY"
+          shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS --repeat-seconds=600 $$BACKUP_FLAGS --no-route \
+            --keep="$$BACKUP_KEEP" --copy="$$BACKUP_COPY" --verify-every="$$BACKUP_VERIFY_EVERY"
           sleep "$$BACKUP_SECONDS"
         done
 

@@ -52,8 +52,8 @@ spec:
                 - sh
                 - -ec
                 - |
-                  exec shoal backup "$BACKUP_DIR" $BACKUP_BUCKETS $BACKUP_FLAGS --keep="$BACKUP_KEEP" \
-                    --copy="$BACKUP_COPY" --verify-every="$BACKUP_VERIFY_EVERY"
+                  exec shoal backup "$BACKUP_DIR" $BACKUP_BUCKETS --repeat-seconds=600 $BACKUP_FLAGS \
+                    --keep="$BACKUP_KEEP" --copy="$BACKUP_COPY" --verify-every="$BACKUP_VERIFY_EVERY"
               env:
                 - {name: BACKUP_DIR, value: /backups/shoal}
                 - {name: BACKUP_KEEP, value: "1d,daily=30"}

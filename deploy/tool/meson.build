@@ -51,6 +51,8 @@ tool_program_sources = files(
   'backup/backup.c',
   'backup/backups.c',
   'backup/copy.c',
+  'backup/copy_plan.c',
+  'backup/destination.c',
   'backup/import/groups.c',
   'backup/import/import.c',
   'backup/import/items.c',

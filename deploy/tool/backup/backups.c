@@ -190,5 +190,7 @@ enum exit_code tool_backups(struct tool *tool)
     json_decref(survey->problems);
     mem_free(survey->kept);
     backup_dir_close(survey->dir);
-    return code == TOOL_OK && arguments->copy && !copy_backups(arguments) ? TOOL_ERROR : code;
+    if (code == TOOL_OK && arguments->copy && !copy_backups(arguments, (struct copy_meanwhile){0}))
+        return TOOL_ERROR;
+    return code;
 }

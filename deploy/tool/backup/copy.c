@@ -1,180 +1,256 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/backup/copy.h"
 
-#include "deploy/tool/backup/files/dir.h"
-#include "deploy/tool/cli/lines.h"
+#include "deploy/tool/backup/copy_plan.h"
+#include "deploy/tool/backup/destination.h"
+#include "deploy/tool/backup/upkeep.h"
 #include "deploy/tool/io/directory.h"
 #include "deploy/tool/io/interrupt.h"
 #include "deploy/tool/io/process.h"
 #include "proto/base/memory.h"
 
 #include <errno.h>
+#include <inttypes.h>
 
-enum { REMOVED_NAME_SIZE = 80 };
+/* The shipped schedules end a whole run after six hours. */
+enum { DEFAULT_SECONDS = 5 * 3600, LIST_NAME_SIZE = 32 };
 
 struct copy {
+    const struct arguments *arguments;
+    struct destination to;
+    struct copy_meanwhile meanwhile;
+    uint64_t seconds, end_us;
     struct backup_dir *dir;
-    bool uses_rsync;
-    struct path source; /* neither program takes it for a flag or a remote */
-    const char *target;
+    struct path source;  /* neither program takes it for a flag or a remote */
+    struct path removed; /* this destination's list (DIR_REMOVED), which is also its lock */
+    struct path listed;  /* the files of the present step */
+    int lock;
+    struct copy_plan plan;
 };
-
-/* NULL: it names no program. */
-static const char *target_of(const char *text, bool *ret_uses_rsync)
-{
-    *ret_uses_rsync = strncmp(text, "rsync:", strlen("rsync:")) == 0;
-    if (!*ret_uses_rsync && strncmp(text, "rclone:", strlen("rclone:")) != 0)
-        return NULL;
-    /* rsync://HOST/MODULE is rsync's own name for a daemon. */
-    return strncmp(text, "rsync://", strlen("rsync://")) == 0 ? text : strchr(text, ':') + 1;
-}
 
 bool copy_check_target(const char *text)
 {
-    bool uses_rsync;
-    const char *target = target_of(text, &uses_rsync);
+    struct destination destination;
 
-    if (target && target[0] && target[0] != '-')
-        return true;
-    tool_complain("--copy takes rsync:HOST:/PATH or rclone:REMOTE:BUCKET/PATH, not '%s'", text);
-    return false;
+    return destination_parse(text, &destination);
 }
 
-static bool run_program(const struct copy *copy, const char *const *words)
+/* `r` is 0 or a negative errno. */
+static bool written(const struct copy *copy, const struct path *path, int r)
+{
+    return r == 0 || dir_fail(copy->dir, "cannot write %.800s: %s", path->text, strerror(-r));
+}
+
+/* --- one step --- */
+
+static bool has_time(const struct copy *copy)
+{
+    if (interrupted())
+        return dir_fail(copy->dir, "it was interrupted");
+    return shoal_now_us() < copy->end_us ||
+           dir_fail(copy->dir,
+                    "it was ended after %" PRIu64 " s (--copy-seconds); the next one goes on with "
+                    "the files that have not arrived",
+                    copy->seconds);
+}
+
+static bool keep_waiting(void *context)
+{
+    const struct copy *copy = context;
+
+    if (!has_time(copy))
+        return false;
+    if (copy->meanwhile.work)
+        copy->meanwhile.work(copy->meanwhile.context);
+    return true;
+}
+
+static bool run_program(struct copy *copy, const char *const *words)
 {
     int code;
 
     (void)fflush(NULL);
-    code = process_run(words);
+    code = process_run(words, keep_waiting, copy);
+    if (code == -ECANCELED)
+        return false;
     if (code < 0)
         return dir_fail(copy->dir, "cannot run %s: %s", words[0], strerror(-code));
     return code == 0 || dir_fail(copy->dir, "%s has exited with %d", words[0], code);
 }
 
-/* rsync renames a file into place, so one that exists is complete, and damage here never replaces
- * it. Some of rclone's backends leave a partial file, which differs in its size. */
-static bool add_files(const struct copy *copy, const char *folder)
+/* rclone takes options from variables. With some, such as RCLONE_DRY_RUN, it succeeds without
+ * having stored anything, so it is asked afterwards whether the manifests are there. It
+ * refuses --log-level beside RCLONE_VERBOSE or RCLONE_QUIET, unless flags undo those. */
+static bool transfer(struct copy *copy, enum copy_step step)
 {
-    char pattern[32];
+    const char *from = copy->source.text, *to = copy->to.target;
+    const char *skip = copy->plan.sizes_are_checked ? "--size-only" : "--ignore-existing";
+    const bool removes = step >= REMOVE_MANIFESTS;
+    char files[DIR_PATH_SIZE + 32];
 
-    (void)snprintf(pattern, sizeof(pattern), "--include=/%s/**", folder);
-    if (copy->uses_rsync) {
-        return run_program(copy,
-                           (const char *[]){"rsync", "--recursive", "--perms", "--fsync",
-                                            "--ignore-existing", "--timeout=600",
-                                            "--include=/data/", "--include=/manifests/", pattern,
-                                            "--exclude=*", copy->source.text, copy->target, NULL});
-    }
-    return run_program(copy, (const char *[]){"rclone", "copy", "--size-only", pattern,
-                                              copy->source.text, copy->target, NULL});
-}
-
-/* Whether a line of DIR_REMOVED names a file of this folder that is really gone. A crash or a full
- * disk may have cut the line, or come before the removal. */
-static bool is_removed(const struct copy *copy, const char *folder, const char *line)
-{
-    const size_t size = strlen(folder);
-    struct path path;
-    uint64_t bytes;
-
-    if (strncmp(line, folder, size) != 0 || line[size] != '/')
-        return false;
-    line += size + 1;
-    return line[0] && line[0] != '.' && !line[strspn(line, "0123456789abcdef.intx")] &&
-           file_size(dir_path(copy->dir, folder, line, &path), &bytes) == -ENOENT;
-}
-
-/* Writes the removed files of one folder to `list`. Returns their number. */
-static size_t select_removed(const struct copy *copy, const char *folder, FILE *list)
-{
-    struct path path;
-    FILE *removed = file_open(dir_path(copy->dir, DIR_REMOVED, NULL, &path));
-    CLEANUP(lines_fini) struct lines lines = {.file = removed};
-    size_t count = 0;
-
-    for (struct bytes line; removed && lines_next(&lines, &line);) {
-        char name[REMOVED_NAME_SIZE];
-
-        line = line_trim(line);
-        (void)snprintf(name, sizeof(name), "%.*s", (int)line.size, (const char *)line.data);
-        if (is_removed(copy, folder, name))
-            count += fprintf(list, "%s\n", name) > 0;
-    }
-    if (removed)
-        (void)fclose(removed);
-    return count;
-}
-
-static bool remove_listed(const struct copy *copy, const char *list)
-{
-    char flag[DIR_PATH_SIZE + 32];
-
-    (void)snprintf(flag, sizeof(flag), "--files-from=%s", list);
-    if (copy->uses_rsync) {
+    (void)snprintf(files, sizeof(files), "--files-from=%s", copy->listed.text);
+    if (copy->to.uses_rsync && removes) {
         return run_program(copy, (const char *[]){"rsync", "--delete-missing-args", "--timeout=600",
-                                                  flag, copy->source.text, copy->target, NULL});
+                                                  files, from, to, NULL});
     }
-    return run_program(copy, (const char *[]){"rclone", "delete", flag, copy->target, NULL});
+    if (copy->to.uses_rsync) {
+        return run_program(copy, (const char *[]){"rsync", "--perms", "--fsync", skip,
+                                                  "--timeout=600", files, from, to, NULL});
+    }
+    if (removes)
+        return run_program(copy, (const char *[]){"rclone", "delete", files, to, NULL});
+    if (!run_program(copy, (const char *[]){"rclone", "copy", skip, files, from, to, NULL}))
+        return false;
+    return step != SEND_MANIFESTS ||
+           run_program(copy, (const char *[]){"rclone", "check", "--one-way", "--size-only",
+                                              "--verbose=0", "--quiet=false", "--log-level=ERROR",
+                                              files, from, to, NULL});
 }
 
-static bool remove_files(const struct copy *copy, const char *folder)
+static bool run_step(struct copy *copy, enum copy_step step)
 {
-    struct path path;
     FILE *list;
-    size_t count;
-    bool good;
-    int r;
+    bool good = true;
 
-    (void)file_remove(dir_path(copy->dir, DIR_UNFINISHED, "removing", &path));
-    list = file_create(path.text);
-    r = list ? 0 : -errno;
-    count = list ? select_removed(copy, folder, list) : 0;
-    r = list ? file_sync_and_close(list) : r;
-    good = r ? dir_fail(copy->dir, "cannot write %.800s: %s", path.text, strerror(-r))
-             : count == 0 || remove_listed(copy, path.text);
-    (void)file_remove(path.text);
+    if (copy->plan.files[step].size == 0)
+        return true;
+    (void)file_remove(copy->listed.text);
+    list = file_create(copy->listed.text);
+    if (!list)
+        return written(copy, &copy->listed, -errno);
+    COPY_PLAN_EACH (name, &copy->plan.files[step]) {
+        good = good && written(copy, &copy->listed, fprintf(list, "%s\n", name) < 0 ? -errno : 0);
+    }
+    good = written(copy, &copy->listed, file_sync_and_close(list)) && good && transfer(copy, step);
+    (void)file_remove(copy->listed.text);
     return good;
 }
 
-/* The file's presence tells thinnings to record what they remove. */
-static bool record_removals(const struct copy *copy, bool anew)
-{
-    struct path path;
-    FILE *file;
+/* --- the destination's list of removed files --- */
 
-    (void)dir_path(copy->dir, DIR_REMOVED, NULL, &path);
-    if (anew)
-        (void)file_remove(path.text);
-    file = file_append(path.text, true);
-    if (!file)
-        return dir_fail(copy->dir, "cannot write %.800s: %s", path.text, strerror(errno));
-    (void)fclose(file);
-    file_give_to_owner_of(path.text, copy->dir->path);
-    return true;
+/* A new destination may be an old one that is spelled differently, say with a new password. So it
+ * takes over what the others have yet to remove. If this fails, the copy only keeps more files. */
+static void inherit_list(void *context, const char *name)
+{
+    const struct copy *copy = context;
+    struct path path;
+    FILE *from, *to;
+
+    if (!dir_names_removed_list(name) ||
+        strcmp(dir_path(copy->dir, name, NULL, &path), copy->removed.text) == 0)
+        return;
+    from = file_open(path.text);
+    to = file_append(copy->removed.text, false);
+    for (int byte; from && to && (byte = fgetc(from)) != EOF;)
+        (void)fputc(byte, to);
+    if (from)
+        (void)fclose(from);
+    if (to && file_sync_and_close(to) == 0 && strcmp(name, DIR_REMOVED) == 0)
+        (void)file_remove(path.text); /* the only list of a tool before 0.6 */
 }
 
-/* The writers' lock keeps a new manifest from appearing between the first two steps. */
-bool copy_backups(const struct arguments *arguments)
+static bool begin(struct copy *copy)
+{
+    struct backup_dir *dir = copy->dir;
+    char name[LIST_NAME_SIZE];
+    uint64_t size;
+    bool is_new;
+
+    if (copy->to.is_local && directory_contains(dir->path, copy->to.target))
+        return dir_fail(dir, "%.800s is within the directory of backups", copy->to.target);
+    (void)snprintf(copy->source.text, sizeof(copy->source.text), "%s%s/",
+                   dir->path[0] == '/' ? "" : "./", dir->path);
+    (void)snprintf(name, sizeof(name), DIR_REMOVED ".%016" PRIx64,
+                   digest64(bytes_of_string(copy->arguments->copy)));
+    (void)dir_path(dir, DIR_UNFINISHED, name, &copy->listed);
+    is_new = file_size(dir_path(dir, name, NULL, &copy->removed), &size) == -ENOENT;
+    copy->lock = file_lock_exclusive(copy->removed.text);
+    file_give_to_owner_of(copy->removed.text, dir->path);
+    if (copy->lock == -EWOULDBLOCK)
+        return dir_fail(dir, "another copy to the same destination is still at work");
+    if (copy->lock >= 0 && is_new)
+        (void)!directory_each(dir->path, inherit_list, copy);
+    return written(copy, &copy->removed, MIN(copy->lock, 0));
+}
+
+/* --- rounds --- */
+
+enum round { ROUND_FAILED, ROUND_OUTDATED, ROUND_DONE };
+
+/* Old backups may leave the copy only when all those that replace them have arrived. */
+static enum round run_round(struct copy *copy)
+{
+    const bool sent = run_step(copy, SEND_DATA) && run_step(copy, SEND_MANIFESTS);
+
+    if (copy_plan_is_outdated(&copy->plan, copy->dir))
+        return ROUND_OUTDATED;
+    if (!sent)
+        return ROUND_FAILED;
+    if (copy->plan.damage[0]) {
+        dir_fail(copy->dir,
+                 "%.880s, so only the other backups were sent, and nothing was removed; run "
+                 "'shoal backups --verify'",
+                 copy->plan.damage);
+        return ROUND_FAILED;
+    }
+    if (!run_step(copy, REMOVE_MANIFESTS))
+        return ROUND_FAILED;
+    return run_step(copy, REMOVE_DATA) ? ROUND_DONE : ROUND_FAILED;
+}
+
+/* The cause of a failure is in the directory, or in `ret_error` if that could not be opened. */
+static bool run_rounds(struct copy *copy, char ret_error[static BACKUP_ERROR_SIZE])
+{
+    for (enum round round = ROUND_OUTDATED; round != ROUND_FAILED; round = run_round(copy)) {
+        CLEANUP(copy_plan_fini) struct copy_plan former = {0};
+
+        backup_dir_close(copy->dir);
+        copy->dir = backup_dir_open(copy->arguments->positional[0],
+                                    copy->arguments->encryption_key_file, BACKUP_COPY, ret_error);
+        if (!copy->dir || !upkeep_check_directory(copy->dir) || (copy->lock < 0 && !begin(copy)))
+            return false;
+        former = copy->plan;
+        copy_plan_make(copy->dir, copy->removed.text, &copy->plan);
+        if (round == ROUND_DONE && copy_plan_equal(&former, &copy->plan))
+            return written(copy, &copy->removed, file_empty(copy->removed.text));
+        dir_admit_thinning(copy->dir);
+        if (!has_time(copy))
+            return false;
+    }
+    return false;
+}
+
+static void print_success(const struct copy *copy)
+{
+    const char *target = copy->to.target;
+
+    if (copy->to.is_local && files_share_device(copy->dir->path, target)) {
+        tool_complain("%s is on the same file system as the backups, and would be lost with them; "
+                      "is its disk mounted?",
+                      target);
+    }
+    if (!copy->arguments->json) /* a target with options, as rclone allows, may have a password */
+        printf("the copy at %s is up to date\n", strchr(target, '=') ? "the other site" : target);
+}
+
+bool copy_backups(const struct arguments *arguments, struct copy_meanwhile meanwhile)
 {
     char error[BACKUP_ERROR_SIZE];
-    struct copy copy = {.dir = backup_dir_open(arguments->positional[0],
-                                               arguments->encryption_key_file, BACKUP_COPY, error)};
-    bool good = copy.dir != NULL;
+    struct copy copy = {.arguments = arguments, .meanwhile = meanwhile, .lock = -1};
+    bool good;
 
-    copy.target = target_of(arguments->copy, &copy.uses_rsync);
+    if (!destination_parse(arguments->copy, &copy.to))
+        return false;
+    copy.seconds = arguments->copy_seconds ? arguments->copy_seconds : DEFAULT_SECONDS;
+    copy.end_us = shoal_now_us() + copy.seconds * 1000000;
     interrupt_defer();
-    if (good) {
-        (void)snprintf(copy.source.text, sizeof(copy.source.text), "%s%s/",
-                       copy.dir->path[0] == '/' ? "" : "./", copy.dir->path);
-        good = record_removals(&copy, false) && add_files(&copy, DIR_DATA) &&
-               add_files(&copy, DIR_MANIFESTS) && remove_files(&copy, DIR_MANIFESTS) &&
-               remove_files(&copy, DIR_DATA) && record_removals(&copy, true);
-    }
-    if (!good)
+    good = run_rounds(&copy, error);
+    if (good)
+        print_success(&copy);
+    else
         tool_complain("the copy is not up to date: %s", copy.dir ? copy.dir->error : error);
-    else if (!arguments->json) /* a target with options, as rclone allows, may have a password */
-        printf("the copy at %s is up to date\n",
-               strchr(copy.target, '=') ? "the other site" : copy.target);
+    copy_plan_fini(&copy.plan);
+    file_unlock(copy.lock);
     backup_dir_close(copy.dir);
     return good;
 }

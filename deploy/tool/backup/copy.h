@@ -9,11 +9,22 @@
  *     4. remove the files of data/ that were thinned out here
  *
  * It does not mirror the directory. A mirror would empty the copy when the disk here is replaced or
- * files are removed by mistake, which is just when the copy is needed. */
+ * files are removed by mistake, which is just when the copy is needed.
+ *
+ * Backups and thinnings go on beside a copy, however slow it is. So it works in rounds: it lists
+ * the files for all four steps at one moment (copy_plan.h), and ends when a round has left nothing
+ * to do. A thinning removes a manifest before its data, so step 2 never finds a manifest whose data
+ * step 1 has missed. */
 #pragma once
 
 #include "deploy/tool/cli/tool.h"
 
+/* `work` is called many times a second while rsync or rclone runs. It may be NULL. */
+struct copy_meanwhile {
+    void (*work)(void *context);
+    void *context;
+};
+
 /* These have printed the cause if they return false. */
 MUST_CHECK bool copy_check_target(const char *text);
-MUST_CHECK bool copy_backups(const struct arguments *arguments);
+MUST_CHECK bool copy_backups(const struct arguments *arguments, struct copy_meanwhile meanwhile);

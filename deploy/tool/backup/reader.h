@@ -23,9 +23,9 @@ enum { BACKUP_ERROR_SIZE = 1024, BACKUP_BUCKETS_MAX = 64, BACKUP_PREFIXES_MAX = 
 
 enum backup_access {
     BACKUP_READ,  /* works on a read-only disk; waits for a thinning, and keeps the next one out */
-    BACKUP_WRITE, /* creates the directory; fails while a backup, a thinning or a copy runs */
-    BACKUP_COPY,  /* the same, but the directory must exist */
-    BACKUP_THIN,  /* also fails while somebody reads */
+    BACKUP_WRITE, /* creates the directory; fails while a backup or a thinning runs */
+    BACKUP_COPY,  /* as BACKUP_READ, but needs a disk that can be written */
+    BACKUP_THIN,  /* fails while anybody else has the directory open */
 };
 
 struct backup_name {

@@ -22,9 +22,13 @@
 enum { VERIFY_AGAIN_MS = 3600 * 1000, RECORD_SIZE = 40 };
 
 struct routine {
+    struct tool *tool;
     const struct arguments *arguments;
     struct keep_rules rules;
     uint64_t verify_every_ms;
+    enum backup_outcome outcome; /* of the last backup */
+    bool thinning_failed;        /* after that backup */
+    uint64_t taken_us;
 };
 
 /* Schedules pass a variable to each flag, and an empty one turns the step off. */
@@ -131,20 +135,6 @@ static bool verify_if_due(const struct routine *routine, struct backup_dir *dir)
                                dir->path);
 }
 
-static bool run_later_steps(const struct routine *routine)
-{
-    const struct arguments *arguments = routine->arguments;
-    bool good = true;
-
-    if (is_given(arguments->keep) && !interrupted())
-        good &= run_step(routine, BACKUP_THIN, thin);
-    if (is_given(arguments->copy) && !interrupted())
-        good &= copy_backups(arguments);
-    if (is_given(arguments->verify_every) && !interrupted())
-        good &= run_step(routine, BACKUP_READ, verify_if_due);
-    return good && !interrupted();
-}
-
 /* A failed run leaves requests under way, whose replies the next one would take for its own. */
 static bool discard_replies(struct shoal *shoal)
 {
@@ -163,24 +153,63 @@ static bool discard_replies(struct shoal *shoal)
     }
 }
 
+static void take_and_thin(struct routine *routine)
+{
+    struct tool *tool = routine->tool;
+    const bool thins = is_given(tool->arguments.keep);
+
+    routine->outcome = backup_take(tool, thins);
+    /* After other failures a thinning would only discard the progress of the unfinished backup. */
+    if (routine->outcome == BACKUP_DISK_FULL) {
+        (void)run_step(routine, BACKUP_THIN, thin);
+        routine->outcome = discard_replies(tool->shoal) ? backup_take(tool, false) : BACKUP_FAILED;
+    }
+    if (routine->outcome != BACKUP_FAILED && thins && !interrupted())
+        routine->thinning_failed = !run_step(routine, BACKUP_THIN, thin);
+    routine->taken_us = shoal_now_us();
+}
+
+/* A schedule starts no run while this one lasts, so this one takes the backups that fall due. To
+ * end the copy instead would not do: a file that needs longer than the interval would never arrive.
+ */
+static void repeat_if_due(void *context)
+{
+    struct routine *routine = context;
+    const uint64_t interval_us = routine->arguments->repeat_seconds * 1000000;
+
+    if (interval_us == 0 || shoal_now_us() < routine->taken_us + interval_us)
+        return;
+    routine->taken_us = shoal_now_us();
+    if (discard_replies(routine->tool->shoal))
+        take_and_thin(routine);
+    (void)fflush(NULL);
+}
+
+static bool run_later_steps(struct routine *routine)
+{
+    const struct arguments *arguments = routine->arguments;
+    bool good = true;
+
+    if (is_given(arguments->copy) && !interrupted())
+        good &= copy_backups(arguments, (struct copy_meanwhile){repeat_if_due, routine});
+    if (is_given(arguments->verify_every) && !interrupted())
+        good &= run_step(routine, BACKUP_READ, verify_if_due);
+    return good && routine->outcome != BACKUP_FAILED && !routine->thinning_failed && !interrupted();
+}
+
 enum exit_code tool_backup(struct tool *tool)
 {
-    struct routine routine = {.arguments = &tool->arguments};
-    enum backup_outcome outcome = BACKUP_FAILED;
+    struct routine routine = {
+        .tool = tool, .arguments = &tool->arguments, .outcome = BACKUP_FAILED};
     bool good;
 
     interrupt_defer();
     if (parse_flags(&routine))
-        outcome = backup_take(tool, is_given(tool->arguments.keep));
-    /* After other failures a thinning would only discard the progress of the unfinished backup. */
-    if (outcome == BACKUP_DISK_FULL) {
-        (void)run_step(&routine, BACKUP_THIN, thin);
-        outcome = discard_replies(tool->shoal) ? backup_take(tool, false) : BACKUP_FAILED;
-    }
-    good = outcome != BACKUP_FAILED && run_later_steps(&routine);
+        take_and_thin(&routine);
+    good = routine.outcome != BACKUP_FAILED && run_later_steps(&routine);
     if (!interrupted())
-        backup_announce(tool, good && outcome == BACKUP_GOOD);
+        backup_announce(tool, good && routine.outcome == BACKUP_GOOD);
     if (!good)
         return TOOL_ERROR;
-    return outcome == BACKUP_INCOMPLETE ? TOOL_INCOMPLETE : TOOL_OK;
+    return routine.outcome == BACKUP_INCOMPLETE ? TOOL_INCOMPLETE : TOOL_OK;
 }

@@ -77,7 +77,8 @@ struct arguments {
 
     const char *encryption_key_file, *keep; /* backups */
     const char *copy, *verify_every;
-    uint64_t deleted_backup; /* its number; 0: not given */
+    uint64_t copy_seconds, repeat_seconds; /* 0: not given */
+    uint64_t deleted_backup;               /* its number; 0: not given */
     bool verify;
     const char *at, *as; /* restore */
     bool exact, diff, yes;

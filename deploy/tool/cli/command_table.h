@@ -150,7 +150,7 @@ COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "r w pw dw prefix regis
     "To see how many keys it would delete, run shoal list BUCKET --count.\n"
     "It leaves registers alone; --registers deletes only those, also held locks.\n")
 COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
-    "r retry-seconds encryption-key-file keep copy verify-every force",
+    "r retry-seconds encryption-key-file keep copy copy-seconds repeat-seconds verify-every force",
     "saves all keys, or some buckets, in a directory",
     "backup /var/backups/shoal",
     "The first backup is full, and later ones store only what has changed. You can\n"
@@ -166,7 +166,7 @@ COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
     "Exit code 0: done; 2: the backup or a later step has failed; 3: done, but without\n"
     "the damaged keys that it has named.\n")
 COMMAND(BACKUPS, tool_backups, OFFLINE, "backups", "DIR", 1, 1,
-    "verify keep delete plan copy encryption-key-file",
+    "verify keep delete plan copy copy-seconds encryption-key-file",
     "lists, checks, thins out and copies backups",
     "backups /var/backups/shoal --verify",
     "Needs no cluster. --keep takes rules with commas between them, as in 12,2d,daily=30:\n"

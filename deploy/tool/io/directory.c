@@ -7,7 +7,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <limits.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -67,6 +69,29 @@ int directory_each(const char *path, void (*visit)(void *context, const char *na
     return r;
 }
 
+bool directory_contains(const char *directory, const char *path)
+{
+    CLEANUP(mem_freep) char *copy = mem_string(path);
+    char outer[PATH_MAX], inner[PATH_MAX];
+    size_t size;
+
+    if (!realpath(directory, outer))
+        return false;
+    for (char *at = copy; !realpath(at, inner); at = dirname(at)) {
+        if (strlen(at) <= 1)
+            return false;
+    }
+    size = strlen(outer);
+    return strncmp(inner, outer, size) == 0 && (inner[size] == '/' || !inner[size]);
+}
+
+bool files_share_device(const char *one, const char *other)
+{
+    struct stat a, b;
+
+    return stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev;
+}
+
 static FILE *stream_of(int fd, const char *mode)
 {
     FILE *file = fd < 0 ? NULL : fdopen(fd, mode);
@@ -106,6 +131,13 @@ int file_size(const char *path, uint64_t *ret_size)
         return -errno;
     *ret_size = (uint64_t)status.st_size;
     return S_ISREG(status.st_mode) ? 0 : -EINVAL;
+}
+
+int file_empty(const char *path)
+{
+    const int fd = open(path, O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+    return fd >= 0 && close(fd) == 0 ? 0 : -errno;
 }
 
 int file_move(const char *from, const char *to)

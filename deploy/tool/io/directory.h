@@ -14,12 +14,16 @@ MUST_CHECK int directory_sync(const char *path);
 /* `visit` may remove the file that it is given. */
 MUST_CHECK int directory_each(const char *path, void (*visit)(void *context, const char *name),
                               void *context);
+/* Whether `path`, which need not exist, is that directory or lies below it. */
+bool directory_contains(const char *directory, const char *path);
+bool files_share_device(const char *one, const char *other);
 
 /* NULL: see errno. Only regular files are opened, so that nothing blocks. */
 FILE *file_open(const char *path);
 FILE *file_create(const char *path);
 MUST_CHECK int file_sync_and_close(FILE *file); /* it is closed either way */
 MUST_CHECK int file_size(const char *path, uint64_t *ret_size);
+MUST_CHECK int file_empty(const char *path);
 MUST_CHECK int file_move(const char *from, const char *to);
 int file_remove(const char *path);                 /* it need not exist */
 FILE *file_append(const char *path, bool creates); /* NULL: see errno */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/io/process.h"
 
-#include "deploy/tool/io/interrupt.h"
+#include "deploy/tool/io/wait.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,6 +9,8 @@
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+enum { POLL_US = 10 * 1000, POLLS_AFTER_SIGNAL = 500 };
 
 int process_start(const char *const *arguments)
 {
@@ -28,7 +30,21 @@ int process_start(const char *const *arguments)
     return r ? -r : id;
 }
 
-int process_run(const char *const *arguments)
+/* A program that waits for a dead disk may outlast even SIGKILL, so no wait here is endless. */
+static bool end_with(pid_t id, int number)
+{
+    int code;
+
+    (void)kill(id, number);
+    for (unsigned i = 0; i < POLLS_AFTER_SIGNAL; i++) {
+        if (process_ended(id, &code))
+            return true;
+        wait_readable(-1, POLL_US);
+    }
+    return false;
+}
+
+int process_run(const char *const *arguments, bool (*keep_waiting)(void *context), void *context)
 {
     posix_spawn_file_actions_t actions;
     int status, r = posix_spawn_file_actions_init(&actions);
@@ -42,14 +58,17 @@ int process_run(const char *const *arguments)
     (void)posix_spawn_file_actions_destroy(&actions);
     if (r)
         return -r;
-    for (;;) {
-        if (interrupted())
-            (void)kill(id, SIGTERM);
-        if (waitpid(id, &status, 0) == id)
+    do {
+        wait_readable(-1, POLL_US);
+        r = waitpid(id, &status, WNOHANG);
+        if (r == id)
             return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
-        if (errno != EINTR)
+        if (r < 0)
             return -errno;
-    }
+    } while (keep_waiting(context));
+    if (!end_with(id, SIGTERM))
+        (void)end_with(id, SIGKILL);
+    return -ECANCELED;
 }
 
 bool process_ended(int id, int *ret_code)

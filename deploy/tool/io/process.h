@@ -9,10 +9,11 @@
  * negative value. */
 MUST_CHECK int process_start(const char *const *arguments);
 
-/* Runs a program that is found in PATH, with its output on standard error, and waits for it. A
- * deferred signal (interrupt.h) ends it. Its exit code, 128 plus the signal that ended it, or a
- * negative errno. */
-MUST_CHECK int process_run(const char *const *arguments);
+/* Runs a program that is found in PATH, with its output on standard error, and waits for it.
+ * Returns its exit code, 128 plus the signal that ended it, or a negative errno. If `keep_waiting`
+ * returns false meanwhile, the program is ended, and the result is -ECANCELED. */
+MUST_CHECK int process_run(const char *const *arguments, bool (*keep_waiting)(void *context),
+                           void *context);
 
 /* Whether it has ended; then `*ret_code` is its exit code, -1 if a signal ended it. Its id is
  * free afterwards. */

@@ -131,8 +131,7 @@ void dir_layer_path(const struct backup_dir *dir, const uint8_t id[static STREAM
     (void)dir_path(dir, DATA, name_of_id(id, kind, name), ret_path);
 }
 
-static void manifest_path(const struct backup_dir *dir, struct backup_file file,
-                          struct path *ret_path)
+void dir_manifest_path(const struct backup_dir *dir, struct backup_file file, struct path *ret_path)
 {
     char name[NAME_SIZE];
 
@@ -260,7 +259,7 @@ bool dir_load_file(struct backup_dir *dir, struct backup_file file, struct manif
 {
     struct path path;
 
-    manifest_path(dir, file, &path);
+    dir_manifest_path(dir, file, &path);
     if (!load(dir, &path, ret_manifest))
         return false;
     ret_manifest->info.generation = file.generation;
@@ -280,7 +279,7 @@ bool dir_add(struct backup_dir *dir, const struct manifest *manifest)
                                      .generation = manifest->info.generation};
     struct path path;
 
-    manifest_path(dir, file, &path);
+    dir_manifest_path(dir, file, &path);
     return save(dir, manifest, &path) && sync_folder(dir, MANIFESTS);
 }
 
@@ -294,7 +293,7 @@ bool dir_replace(struct backup_dir *dir, size_t index, const struct manifest *ma
     if (!dir_draw_id(dir, random))
         return false;
     next.generation = generation_next(next.generation, bytes_load64(random));
-    manifest_path(dir, next, &path);
+    dir_manifest_path(dir, next, &path);
     if (!save(dir, manifest, &path))
         return false;
     dir->files[index] = next;
@@ -353,6 +352,30 @@ struct sweep {
     bool failed;
 };
 
+bool dir_names_removed_list(const char *name)
+{
+    return strcmp(name, DIR_REMOVED) == 0 ||
+           strncmp(name, DIR_REMOVED ".", strlen(DIR_REMOVED ".")) == 0;
+}
+
+static void open_removed_list(void *context, const char *name)
+{
+    struct backup_dir *dir = context;
+    struct path path;
+    FILE *list =
+        dir_names_removed_list(name) ? file_append(dir_path(dir, name, NULL, &path), false) : NULL;
+
+    if (list)
+        buffer_append(&dir->removed, &list, sizeof(FILE *));
+}
+
+/* NULL: there are no more. */
+static FILE *removed_list(const struct backup_dir *dir, size_t index)
+{
+    return index < dir->removed.size / sizeof(FILE *) ? ((FILE **)(void *)dir->removed.data)[index]
+                                                      : NULL;
+}
+
 static bool remove_file(struct backup_dir *dir, const char *path)
 {
     uint64_t size = 0;
@@ -360,9 +383,9 @@ static bool remove_file(struct backup_dir *dir, const char *path)
     if (file_size(path, &size) != 0)
         return true;
     dir->bytes_removed += size;
-    if (dir->removed) {
-        (void)fprintf(dir->removed, "%s\n", path + strlen(dir->path) + 1);
-        (void)fflush(dir->removed);
+    for (size_t i = 0; removed_list(dir, i); i++) {
+        (void)fprintf(removed_list(dir, i), "%s\n", path + strlen(dir->path) + 1);
+        (void)fflush(removed_list(dir, i));
     }
     return succeeded(dir, file_remove(path), "remove", path);
 }
@@ -481,7 +504,7 @@ static bool check_other_keys(struct backup_dir *dir, enum backup_access access)
                         "nothing can be removed from it",
                         dir->path);
     }
-    if (dir->of_other_keys > 0) {
+    if (dir->of_other_keys > 0 && access == BACKUP_READ) {
         (void)fprintf(
             stderr,
             "shoal: warning: %s also has backups that are left out here, and may be newer; %s\n",
@@ -504,7 +527,7 @@ static bool list_manifests(struct backup_dir *dir, enum backup_access access)
         return dir_fail(dir, "%.800s is no directory of backups", dir->path);
     if (found > (size_t)2 * BACKUPS_MAX)
         return dir_fail(dir, "%.800s has more than %d backups", dir->path, BACKUPS_MAX);
-    if (access == BACKUP_READ || access == BACKUP_THIN)
+    if (access != BACKUP_WRITE)
         leave_out_other_keys(dir, found);
     catalog_arrange(dir, found - dir->of_other_keys);
     return succeeded(dir, r, "list", path.text) && check_other_keys(dir, access);
@@ -597,20 +620,29 @@ static bool lock(struct backup_dir *dir, enum backup_access access)
         if (!check_unused(dir))
             return false;
     }
-    if (!make_folders(dir) ||
-        !take_lock(dir, "writers.lock", "another backup, a thinning or a copy", &dir->writer_lock))
+    if (!make_folders(dir))
+        return false;
+    if (access != BACKUP_COPY &&
+        !take_lock(dir, "writers.lock", "another backup or a thinning", &dir->writer_lock))
         return false;
     if (access == BACKUP_THIN)
         return take_lock(dir, "readers.lock", "a restore or a check", &dir->reader_lock);
     file_unlock(file_lock_exclusive(dir_path(dir, "readers.lock", NULL, &path))); /* creates it */
     file_give_to_owner_of(path.text, dir->path);
+    if (access == BACKUP_COPY)
+        lock_for_reading(dir);
     return true;
+}
+
+void dir_admit_thinning(struct backup_dir *dir)
+{
+    assert(dir->writer_lock < 0);
+    file_unlock(dir->reader_lock);
+    dir->reader_lock = -1;
 }
 
 static bool open_dir(struct backup_dir *dir, const char *key_file, enum backup_access access)
 {
-    struct path path;
-
     if (!dir->path[0] || strlen(dir->path) > DIR_PATH_SIZE - 2 * NAME_SIZE)
         return dir_fail(dir, "the name of the directory is %s",
                         dir->path[0] ? "too long" : "empty");
@@ -619,13 +651,13 @@ static bool open_dir(struct backup_dir *dir, const char *key_file, enum backup_a
     if ((key_file && !load_key(dir, key_file)) || !lock(dir, access) ||
         !list_manifests(dir, access))
         return false;
-    if (access != BACKUP_READ &&
+    if (dir->writer_lock >= 0 &&
         !run_sweep((struct sweep){.dir = dir, .folder = UNFINISHED}, sweep_by_id))
         return false;
     if (access == BACKUP_WRITE)
         dir->bytes_removed = 0;
     if (access == BACKUP_THIN)
-        dir->removed = file_append(dir_path(dir, DIR_REMOVED, NULL, &path), false);
+        return succeeded(dir, directory_each(dir->path, open_removed_list, dir), "list", dir->path);
     return true;
 }
 
@@ -649,8 +681,9 @@ void backup_dir_close(struct backup_dir *dir)
 {
     if (!dir)
         return;
-    if (dir->removed)
-        (void)fclose(dir->removed);
+    for (size_t i = 0; removed_list(dir, i); i++)
+        (void)fclose(removed_list(dir, i));
+    buffer_fini(&dir->removed);
     file_unlock(dir->reader_lock);
     file_unlock(dir->writer_lock);
     stream_codec_fini(&dir->codec);

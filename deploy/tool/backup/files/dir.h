@@ -13,8 +13,8 @@
 #define DIR_DATA       "data"
 #define DIR_MANIFESTS  "manifests"
 #define DIR_UNFINISHED "unfinished"
-/* While this file exists, the path of each removed manifest and layer file is appended to it, so
- * that the next copy (copy.h) can remove them at the other site too. */
+/* Each destination of a copy (copy.h) has a list whose name begins with this. A thinning appends
+ * the path of each removed file to all lists, so that the next copies can remove them too. */
 #define DIR_REMOVED    "removed"
 
 enum { DIR_PATH_SIZE = 4096, BACKUPS_MAX = 100000 };
@@ -39,7 +39,7 @@ struct backup_dir {
     bool error_is_unreadable; /* the system does not let it be read, so it may be intact */
     bool error_is_key;        /* the file needs another encryption key, or none */
     bool error_is_full;       /* a write has failed for lack of space */
-    FILE *removed;            /* DIR_REMOVED, during a thinning; NULL: there is none */
+    struct buffer removed;    /* FILE *: the lists of DIR_REMOVED, during a thinning */
 };
 
 struct path {
@@ -57,6 +57,11 @@ const char *dir_path(const struct backup_dir *dir, const char *folder, const cha
                      struct path *ret_path);
 void dir_layer_path(const struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
                     enum stream_kind kind, struct path *ret_path);
+void dir_manifest_path(const struct backup_dir *dir, struct backup_file file,
+                       struct path *ret_path);
+bool dir_names_removed_list(const char *name);
+/* Gives up a reader's lock. From now on, files may vanish at any time. */
+void dir_admit_thinning(struct backup_dir *dir);
 /* The first 64 bits of a layer's id, which tell layers apart. */
 uint64_t layer_key(const struct layer *layer);
 
