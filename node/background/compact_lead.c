@@ -32,7 +32,8 @@ static void fail(struct background *background, const char *name, const char *wh
                 step_names[lead->order.step], effects_quote(lead->error).text);
 }
 
-/* While owners change, former owners have records that no comparison reaches. */
+/* While owners change, former owners have records that no comparison reaches. A hold stops the
+ * purges that a run waits for, and is there to let somebody copy the files that it would remove. */
 static bool check_members(struct background *background)
 {
     const struct epoch *epoch = background->cluster->epoch;
@@ -44,6 +45,9 @@ static bool check_members(struct background *background)
     } else if (epoch->stage != EPOCH_STABLE || epoch->changed != background->compact_lead.changed ||
                background->cluster->is_out) {
         fail(background, NULL, "the members are changing; run the command again afterwards");
+    } else if (epoch->held_until_ms > background->env->wall_ms) {
+        fail(background, NULL,
+             "the cluster is on hold; wait for the end of the hold, or end it with shoal hold 0");
     }
     return background->compact_lead.state == COMPACT_RUNNING;
 }

@@ -157,6 +157,7 @@ static void print_done(const struct run *run, const char *took)
     if (dead_keys > 0)
         printf("%llu tombstones still hold the names of deleted keys, until they are purged\n",
                (unsigned long long)dead_keys);
+    puts("a map may still hold the name and the sums of a counter that was removed from it");
     puts("backups and exports are not changed; see manual/operate/erasing.md");
 }
 

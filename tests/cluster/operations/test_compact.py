@@ -4,7 +4,7 @@ import pytest
 
 from harness.changes import command
 from harness.cluster import patiently, wait_until, wait_whole
-from harness.compression import document, put_documents, wait_compressed
+from harness.compression import document, put_documents, ratio, wait_compressed
 from harness.soak_faults import in_bursts
 
 SECRET = b'PRIVATE-TO-ACME'
@@ -94,6 +94,12 @@ def test_dictionaries_are_replaced(cluster):
     command(first, 'compact --wait')
     assert not holders(nodes)
     assert first.call('get', 'orders', '7', {'r': 3})['values'] == [document(7)]
+    first.stop()
+    first.settings['compression'] = 'false'
+    first.start()
+    wait_whole(nodes)
+    command(first, 'compact --wait')
+    assert not list(first.data.rglob('*.dict')) and ratio(first) == 1
 
 
 def test_an_old_store_makes_it_fail(cluster):
@@ -108,3 +114,34 @@ def test_an_old_store_makes_it_fail(cluster):
     second.kill()
     second.start()
     assert 'node b has restarted' in command(first, 'compact status --wait', code=2)
+
+
+def test_removed_elements_fields_and_registers_are_erased(cluster):
+    nodes = first, _, last = cluster.start('abc', segment_bytes='1 MiB', purge_delay='1 s', loops=1)
+    secret = SECRET.decode()
+    for line in (f'set add b set public {secret}', f'set add b gone {secret}', 'map set b map kept public',
+                 f'map set b map {secret} {secret}', f'map set b map replaced {secret}',
+                 f'set add b set {secret}-brief --ttl-ms 1',
+                 f'map set b map brief {secret} --ttl-ms 1'):
+        command(first, f'{line} --w 3')
+    patiently(first.call, 'register_put', 'b', 'register', SECRET)
+    last.stop()
+    for line in (f'set remove b set {secret}', 'del b gone', f'map remove b map {secret}',
+                 'map set b map replaced public'):
+        command(first, line)
+    patiently(first.call, 'register_delete', 'b', 'register')
+    last.start()
+    assert holders(nodes)
+    command(first, 'compact --wait')
+    assert not holders(nodes)
+    assert command(first, 'set get b set').split() == ['public']
+
+
+def test_a_hold_makes_it_fail(cluster):
+    node, = cluster.start('a', segment_bytes='1 MiB', purge_delay='1 s', loops=1)
+    command(node, 'hold 1h')
+    command(node, 'set add b set PRIVATE-TO-ACME --key-ttl-ms 1')  # only a purge removes it
+    assert 'on hold' in command(node, 'compact --seconds 10', code=2)
+    command(node, 'hold 0')
+    command(node, 'compact --wait')
+    assert not holders([node])
