@@ -61,6 +61,8 @@ def test_an_owner_that_missed_a_delete_and_got_no_hint_loses_the_value(cluster):
     put_secrets(first, keys, w=3)
     last.stop()
     send(first, [('delete', 'b', key) for key in keys])
+    # Tombstones alone would be repaired at once, whether or not the run waits for that.
+    send(first, [('put', 'b', key, bytes(3000)) for key in keys[1:]])
     last.settings['repair_bytes_per_second'] = '16 KiB'  # slower than the rewriting
     last.start()
     command(first, 'compact --wait')
