@@ -71,6 +71,20 @@ bool epoch_awaits_return(const struct epoch *epoch, uint64_t id)
     return given_up_find(&epoch->given_up, id) && !epoch_has_member(epoch, id);
 }
 
+unsigned epoch_nominal_copies(const struct epoch *epoch, unsigned region)
+{
+    const struct layout_region *now = &epoch_read_layout(epoch)->regions[region];
+    unsigned count = now->owner_count;
+
+    assert(region < epoch->to->region_count);
+    for (unsigned i = 0; i < epoch->given_up.count; i++)
+        count += strcmp(epoch->given_up.at[i].region, now->name) == 0;
+    /* `shoal replace` removes such a member from the list before the new node has the data. */
+    if (changes_remove_any(&epoch->changes))
+        count = MAX(count, (unsigned)epoch->to->regions[region].owner_count);
+    return MIN(count, (unsigned)now->copies);
+}
+
 bool epoch_region_serves(const struct epoch *epoch, unsigned region)
 {
     assert(region < epoch->to->region_count);

@@ -110,6 +110,8 @@ bool epoch_uses_regions(const struct epoch *epoch);
 bool epoch_has_member(const struct epoch *epoch, uint64_t id);
 /* Whether the cluster has given the node up by itself, and has not taken it back yet. */
 bool epoch_awaits_return(const struct epoch *epoch, uint64_t id);
+/* How many replicas a key has in the region, if the members that may return are counted too. */
+unsigned epoch_nominal_copies(const struct epoch *epoch, unsigned region);
 
 bool epoch_has_queued(const struct epoch *epoch); /* some goal differs from `to` */
 bool epoch_has_full(const struct epoch *epoch);   /* some goal is marked `full` */

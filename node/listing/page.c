@@ -430,6 +430,19 @@ static int check_feature(const struct listing *listing, struct rpc_refusal *why)
     return RPC_E_REFUSED;
 }
 
+static int check_quorum(const struct cluster *cluster, int32_t r, struct rpc_refusal *why)
+{
+    const unsigned owners = cluster->layout->regions[cluster->region].owner_count;
+
+    if (r <= (int32_t)owners)
+        return 0;
+    if (r > (int32_t)epoch_nominal_copies(cluster->epoch, cluster->region))
+        return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", r, owners);
+    return rpc_refuse(
+        why, RPC_UNAVAILABLE,
+        "`r` is %d, but each key has only %u copies until another member has its data", r, owners);
+}
+
 /* Not 0: page->failure says why it cannot begin. */
 static int admit(const struct listing *listing, const struct client *client, struct page *page,
                  const struct rpc_options *options)
@@ -454,11 +467,8 @@ static int admit(const struct listing *listing, const struct client *client, str
                           "`cursor` is not one that this cluster gave out for this bucket and "
                           "prefix, and for this kind of key");
     }
-    if (options->r >
-        (int32_t)listing->cluster->layout->regions[listing->cluster->region].owner_count) {
-        return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
-                          listing->cluster->layout->regions[listing->cluster->region].owner_count);
-    }
+    if (check_quorum(listing->cluster, options->r, why) != 0)
+        return RPC_E_REFUSED;
     if (!client_has_share(listing->clients, client, share_of(page), alike, pages_max(env, page)) ||
         env->request_bytes > env->config.inflight_bytes_max / 2) {
         return rpc_refuse(

@@ -20,6 +20,16 @@ void options_apply_defaults(const struct requests *requests, struct request *req
     }
 }
 
+/* Whether the value of an option would be valid if the cluster had not given a member up. Such a
+ * quorum keeps its value, so a request that needs it is `unavailable`, as before the removal. */
+static bool fits_whole_cluster(const struct request *request, int32_t value)
+{
+    const unsigned copies = epoch_nominal_copies(request->place.epoch, request->place.region);
+
+    return value <= (int32_t)copies &&
+           (request->options.n == 0 || value <= rpc_quorum_of(request->options.n, copies));
+}
+
 /* Checks one of n, r, w, pr, pw, dw. A default is lowered to n. False: the request has failed. */
 static bool resolve_option(struct requests *requests, struct request *request,
                            enum rpc_option option, int32_t value, unsigned *ret_value)
@@ -30,7 +40,8 @@ static bool resolve_option(struct requests *requests, struct request *request,
 
     if (!(request->options.set & option))
         resolved = MIN(resolved, (int32_t)request->n);
-    if (resolved < least || resolved > (int32_t)request->n) {
+    if (resolved < least ||
+        (resolved > (int32_t)request->n && !fits_whole_cluster(request, resolved))) {
         request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
                      "`%s` is %d; it must be %d to %u, the number of copies of the key (n)",
                      row->name, resolved, least, request->n);
@@ -56,6 +67,7 @@ bool options_resolve(struct requests *requests, struct request *request)
     if (options->n != 0 &&
         !resolve_option(requests, request, RPC_OPTION_N, options->n, &request->n))
         return false;
+    request->n = MIN(request->n, owners);
     return resolve_option(requests, request, RPC_OPTION_R, options->r, &request->r) &&
            resolve_option(requests, request, RPC_OPTION_W, options->w, &request->w) &&
            resolve_option(requests, request, RPC_OPTION_PR, options->pr, &request->pr) &&

@@ -48,8 +48,9 @@ static struct answer_counts count_answers(const struct read_quorum *read)
             counts.asked_owners += target->state != READ_UNASKED;
             unasked_owners += target->state == READ_UNASKED && !target->down;
         } else {
-            /* A fallback that has lost hints does not count. */
-            bool votes = is_answer(target) && target->caught_up;
+            /* A fallback that has lost hints does not count. A new owner that is still copying
+             * does, because writes count it in the place of an absent owner too. */
+            bool votes = is_answer(target) && (target->caught_up || i < read->options.writers);
 
             answered_fallbacks += votes;
             counts.pending_fallbacks += pending && !target->down;
@@ -69,7 +70,7 @@ static struct answer_counts count_answers(const struct read_quorum *read)
 void read_quorum_init(struct read_quorum *read, const struct read_options *options,
                       const struct preflist *list, const bool *down, const uint32_t *costs)
 {
-    assert(options->r >= 1 && options->r <= options->n && options->n <= list->owner_count);
+    assert(options->r >= 1 && options->n <= list->owner_count);
     assert(list->owner_count <= list->count && list->count <= PREFLIST_MAX);
     read_quorum_clear(read);
     read->options = *options;

@@ -74,7 +74,8 @@ struct read_options {
     struct bytes bucket, key; /* The caller keeps these and `tree_key` alive during the read. */
     const uint8_t *tree_key;
     uint64_t position; /* The key's position on the ring. */
-    unsigned n, r, pr;
+    unsigned n, r, pr; /* While a member is given up, `r` and `pr` may exceed `n`. */
+    unsigned writers;  /* So many entries of the list are owners in the old or the new layout. */
     bool sloppy, notfound_ok;
     bool ask_all;   /* Ask n owners at once, instead of only as many as the quorum needs. */
     bool want_full; /* Ask every node for its object, and none for a digest. */

@@ -12,36 +12,41 @@ struct copies {
     unsigned for_pw;  /* The copies on owners that count towards `pw`; see count_copies. */
 };
 
-/* While a partition moves, few nodes may be left as fallbacks. So an owner outside the other set
- * stands in for a failed owner in it. Like a hint, its copy stays until all owners have it. */
-static void add_outsiders(const struct write_quorum *write, uint32_t uncovered, bool hoped,
-                          struct copies *copies)
+/* While a partition moves, the nodes that used to be its fallbacks may be owners in the other set.
+ * So a copy for an owner outside `set` stands in for a failed owner inside it. Like a hint, that
+ * copy stays until all owners have it. `covered` and `durably` have the owners of both sets.
+ *
+ * A set that has lost a member may have fewer owners than `w`. The missing ones count as failed. */
+static void add_outsiders(const struct write_quorum *write, const struct owner_set *set,
+                          uint32_t covered, uint32_t durably, struct copies *copies)
 {
-    unsigned failed = 0, all = 0, durable = 0;
+    const uint32_t outside = (write->quorum.owners | write->options.other.owners) & ~set->owners;
+    const unsigned owner_count = (unsigned)__builtin_popcount(set->owners);
+    const unsigned most = MAX(owner_count, MAX(set->w, set->dw));
+    unsigned failed = most - owner_count;
 
     for (unsigned i = 0; i < write->owner_count; i++) {
         const struct write_target *target = &write->targets[i];
-        const bool acked = target->state == WRITE_ACKED;
 
-        failed += uncovered >> i & 1 && (target->down || target->outcome != MESSAGE_DONE);
-        if (write->options.other.owners >> i & 1 ||
-            !(acked || (hoped && target->state == WRITE_ASKED)))
-            continue;
-        all++;
-        durable += !acked || target->durable;
+        failed +=
+            (set->owners & ~covered) >> i & 1 && (target->down || target->outcome != MESSAGE_DONE);
     }
-    copies->all += MIN(failed, all);
-    copies->durable += MIN(failed, durable);
+    copies->all += MIN(failed, (unsigned)__builtin_popcount(covered & outside));
+    copies->durable += MIN(failed, (unsigned)__builtin_popcount(durably & outside));
+    copies->all = MIN(copies->all, most);
+    copies->durable = MIN(copies->durable, most);
 }
 
 /* An owner is covered by its own copy or by a hint for it. Both together count once, because the
  * hint is removed on delivery. A coordinating fallback keeps a hint for all owners, and covers any
  * one of them. With `hoped`, nodes that have not answered yet count as if they had acknowledged,
  * which gives the best result that is still possible. */
-static struct copies count_copies(const struct write_quorum *write, uint32_t owners, bool hoped)
+static struct copies count_copies(const struct write_quorum *write, const struct owner_set *set,
+                                  bool hoped)
 {
-    const unsigned owner_count = (unsigned)__builtin_popcount(owners);
+    const unsigned owner_count = (unsigned)__builtin_popcount(set->owners);
     const uint32_t any_owner = UINT32_C(1) << PREFLIST_MAX;
+    const uint32_t inside = set->owners | any_owner;
     uint32_t covered = 0, durably = 0;
     struct copies copies = {0};
 
@@ -56,20 +61,18 @@ static struct copies count_copies(const struct write_quorum *write, uint32_t own
             owner = UINT32_C(1) << i;
         else if (i == write->self)
             owner = any_owner;
-        if (!(owner & (owners | any_owner)))
-            continue;
         covered |= owner;
         durably |= acked && !target->durable ? 0 : owner;
-        copies.owners += target->owner;
+        copies.owners += set->owners >> i & 1;
     }
     /* An owner that has lost its disk gets its acknowledged writes back from the other owners. That
      * is only certain if the coordinator, which stores the write first, is an owner too. So with a
      * fallback as the coordinator, at most one owner counts towards `pw`. */
     copies.for_pw = write->self < write->owner_count ? copies.owners : MIN(copies.owners, 1U);
-    copies.all = MIN((unsigned)__builtin_popcount(covered), owner_count);
-    copies.durable = MIN((unsigned)__builtin_popcount(durably), owner_count);
-    if (owners == write->options.other.owners && write->options.sloppy && !(covered & any_owner))
-        add_outsiders(write, owners & ~covered, hoped, &copies);
+    copies.all = MIN((unsigned)__builtin_popcount(covered & inside), owner_count);
+    copies.durable = MIN((unsigned)__builtin_popcount(durably & inside), owner_count);
+    if (covered & ~inside && write->options.sloppy)
+        add_outsiders(write, set, covered, durably, &copies);
     return copies;
 }
 
@@ -131,12 +134,13 @@ static void send_copy(struct write_quorum *write, unsigned target, int stands_fo
 }
 
 /* Asks the next fallback to keep a hint for `owner`. If none is left, repair brings the write
- * later. */
+ * later. A fallback would refuse a hint for a removed owner, and then be lost to the others. */
 static void stand_in(struct write_quorum *write, unsigned owner, uint64_t now_us,
                      struct write_effects *effects)
 {
     assert(write->targets[owner].owner);
-    if (!write->options.sloppy || write->targets[owner].state == WRITE_ACKED)
+    if (!write->options.sloppy || write->targets[owner].state == WRITE_ACKED ||
+        write->options.removed >> owner & 1)
         return;
     for (unsigned i = write->owner_count; i < write->count; i++) {
         if (write->targets[i].state != WRITE_UNASKED || write->targets[i].down)
@@ -286,7 +290,7 @@ static void name_lack(struct write_quorum *write, const struct owner_set *option
 /* Whether the quorum would be missed even if all nodes that were asked acknowledged the write. */
 static bool is_hopeless(struct write_quorum *write, const struct owner_set *quorum)
 {
-    const struct copies best = count_copies(write, quorum->owners, true);
+    const struct copies best = count_copies(write, quorum, true);
 
     if (satisfied(quorum, &best))
         return false;
@@ -331,7 +335,7 @@ static void give_up_on_silent(struct write_quorum *write)
         return;
     without = *write;
     stop_waiting(&without, others_acked == 0 && fallbacks >= 2);
-    best = count_copies(&without, quorum->owners, true);
+    best = count_copies(&without, quorum, true);
     if (!satisfied(quorum, &best))
         *write = without;
 }
@@ -346,9 +350,9 @@ static unsigned owners_without(const struct owner_set *quorum, const struct copi
 static bool decide(struct write_quorum *write, const struct write_event *event)
 {
     const struct owner_set *other = &write->options.other;
-    const struct copies now = count_copies(write, write->quorum.owners, false);
+    const struct copies now = count_copies(write, &write->quorum, false);
     const struct copies there =
-        other->owners ? count_copies(write, other->owners, false) : (struct copies){0};
+        other->owners ? count_copies(write, other, false) : (struct copies){0};
     /* Later reads may ask either set, so the answer reports the weaker one. */
     const struct copies *told =
         owners_without(other, &there) > owners_without(&write->quorum, &now) ? &there : &now;

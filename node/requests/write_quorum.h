@@ -58,6 +58,7 @@ struct owner_set {
 struct write_options {
     unsigned w, pw, dw;
     bool sloppy;
+    uint32_t removed; /* Bit i is set if entry i of the preference list has been given up. */
     /* While the partition moves, the set that reads do not ask. At other times it is all zeroes. */
     struct owner_set other;
 };

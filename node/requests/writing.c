@@ -269,8 +269,11 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
         .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
     bool down[PREFLIST_MAX];
 
-    for (unsigned i = 0; i < request->place.list.count; i++)
+    for (unsigned i = 0; i < request->place.list.count; i++) {
         down[i] = request_target_down(requests, request, i);
+        if (down[i] && place_member(&request->place, i)->removed)
+            options.removed |= UINT32_C(1) << i;
+    }
     if (requests->peers->some_slow)
         spare_slow_links(requests, request, down);
     if (request->place.other_owners)

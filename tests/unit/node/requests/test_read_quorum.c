@@ -555,6 +555,21 @@ static void test_leaves_a_damaged_record_where_too_few_others_answered(void **st
     assert_int_equal(read_quorum_behind(&f->get, buffer_bytes(&f->a), behind), 0);
 }
 
+static void test_a_new_owner_that_still_copies_counts_but_proves_no_absence(void **state)
+{
+    struct fixture *f = *state;
+
+    f->down[0] = f->down[1] = f->down[4] = true;
+    f->options.writers = 4;
+    for (unsigned found = 0; found < 2; found++) {
+        start(f);
+        reply(f, 2, found ? &f->a : NULL);
+        step(f, &(struct read_event){.kind = READ_REPLY, .target = 3, .absent = true});
+        assert_true(f->get.answered);
+        assert_int_equal(f->get.outcome, found ? READ_OK : READ_E_INCOMPLETE);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -586,6 +601,7 @@ int main(void)
         TEST(test_begins_anew_in_the_memory_of_the_last_one),
         TEST(test_repairs_a_damaged_record_from_a_majority_of_all_writes),
         TEST(test_leaves_a_damaged_record_where_too_few_others_answered),
+        TEST(test_a_new_owner_that_still_copies_counts_but_proves_no_absence),
     };
 
     if (hash_start() < 0)

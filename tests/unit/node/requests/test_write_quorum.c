@@ -367,6 +367,53 @@ static void test_a_declined_hint_is_sent_again_when_it_is_needed(void **state)
     }
 }
 
+/* Owner 2 has been given up, and 3 is copying in its place. Then owner 1 has failed. */
+static void start_during_removal(struct fixture *f)
+{
+    f->options.other = (struct owner_set){.owners = 1 << 0 | 1 << 1 | 1 << 3, .w = 2, .pw = 1};
+    f->options.removed = 1 << 2;
+    f->down[1] = f->down[2] = true;
+    start(f, 0);
+    step(f, WRITE_ACK, 0);
+}
+
+static void test_a_new_owner_stands_in_for_an_old_one(void **state)
+{
+    struct fixture *f = *state;
+
+    f->down[4] = true;
+    start_during_removal(f);
+    assert_false(f->put.answered);
+    step(f, WRITE_ACK, 3);
+    assert_true(f->put.answered);
+    assert_int_equal(f->put.outcome, WRITE_OK);
+    assert_int_equal(f->put.acks.owners, 1);
+    assert_int_equal(f->put.acks.fallbacks, 1);
+}
+
+static void test_a_new_owner_counts_for_no_strict_quorum_of_the_old_ones(void **state)
+{
+    const struct write_options options[] = {{.w = 2}, {.w = 2, .pw = 2, .sloppy = true}};
+    struct fixture *f = *state;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(options); i++) {
+        f->options = options[i];
+        start_during_removal(f);
+        assert_true(f->put.answered);
+        assert_int_equal(f->put.outcome, WRITE_E_UNAVAILABLE);
+    }
+}
+
+static void test_no_fallback_is_spent_on_a_removed_owner(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.removed = 1 << 1;
+    f->down[1] = f->down[2] = f->down[4] = true;
+    start(f, 0);
+    check_asks_for_needed_hint(f, 0, 2);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -391,6 +438,9 @@ int main(void)
         TEST(test_a_hint_that_w_or_dw_needs_is_not_spare),
         TEST(test_a_hint_that_the_new_owners_need_is_not_spare),
         TEST(test_a_declined_hint_is_sent_again_when_it_is_needed),
+        TEST(test_a_new_owner_stands_in_for_an_old_one),
+        TEST(test_a_new_owner_counts_for_no_strict_quorum_of_the_old_ones),
+        TEST(test_no_fallback_is_spent_on_a_removed_owner),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
