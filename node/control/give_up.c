@@ -156,22 +156,35 @@ static bool is_held(const struct control *control)
     return held_until_ms(control) > control->wall_ms;
 }
 
-/* The absent member's own return does not count. Otherwise a machine that fails again while it
- * refills would stop purging for good. */
-static bool members_change(const struct control *control, unsigned absent)
+/* Whether the wanted change is no reason to wait for an absent member. */
+static bool is_incidental(const struct control *control, const struct change *change)
+{
+    if (change->kind == CHANGE_ADD)
+        return epoch_awaits_return(control->epoch, change->id) &&
+               control_running(control, change->id);
+    return change->kind == CHANGE_HOLD || change->kind == CHANGE_FULL ||
+           change_names_bucket(change);
+}
+
+/* A return does not count. It cannot end without the absent member, whether that is the returning
+ * one or another, so purging would stop for good. */
+static bool members_change(const struct control *control)
 {
     const struct epoch *epoch = control->epoch;
     const struct changes *wanted = &control->agreement.wanted;
-    const bool returns = given_up_find(&epoch->given_up, epoch->from->members[absent].id);
+    bool returns = false;
 
     for (unsigned i = 0; i < wanted->count; i++)
-        if (wanted->at[i].kind != CHANGE_HOLD && !change_names_bucket(&wanted->at[i]))
+        if (!is_incidental(control, &wanted->at[i]))
             return true;
     for (unsigned i = 0; i < epoch->from->member_count; i++) {
         const struct layout_member *from = &epoch->from->members[i], *to = &epoch->to->members[i];
 
-        if (epoch->goals[i].leaving ||
-            (i != absent && (from->weight != to->weight || strcmp(from->zone, to->zone) != 0)))
+        if (epoch->goals[i].leaving || from->removed)
+            return true;
+        if (given_up_find(&epoch->given_up, from->id))
+            returns = true;
+        else if (from->weight != to->weight || strcmp(from->zone, to->zone) != 0)
             return true;
     }
     for (unsigned i = 0; i < epoch->from->region_count; i++)
@@ -181,8 +194,9 @@ static bool members_change(const struct control *control, unsigned absent)
 }
 
 /* Wants the removal if `acts` and the planner accepts it. */
-static void ask_planner(struct control *control, unsigned absent, bool acts)
+static void ask_planner(struct control *control, const struct survey *survey, bool acts)
 {
+    const unsigned absent = (unsigned)survey->absent;
     struct give_up *state = &control->give_up;
     CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
     CLEANUP(plan_fini) struct plan plan = {0};
@@ -193,12 +207,13 @@ static void ask_planner(struct control *control, unsigned absent, bool acts)
     memcpy(command->targets[0].name, control->layout->members[absent].name,
            sizeof(command->targets[0].name));
     control_make_plan(control, command, &plan);
+    control_plan_with_returned(control, absent, command, &plan);
     state->replan_ms =
         control->now_ms + MIN(control->config.purge_delay_ms, (uint32_t)REPLAN_MS_MAX);
     state->fewer_copies = plan.fewer_copies;
     memcpy(state->refusal, plan.refusal[0] && plan.risk[0] ? plan.risk : plan.refusal,
            sizeof(state->refusal));
-    if (acts && !plan.refusal[0])
+    if (acts && !plan.refusal[0] && (survey->urgent || !plan.fewer_copies))
         control_want_plan(control, "give_up", command, &plan);
 }
 
@@ -247,10 +262,10 @@ static bool is_blocked(struct control *control, const struct survey *survey,
     }
     if (is_held(control))
         return block_for_hold(control, outlook);
-    if (members_change(control, (unsigned)survey->absent))
+    if (members_change(control))
         return block(outlook, "another change of members is under way");
     if (control->now_ms >= control->give_up.replan_ms)
-        ask_planner(control, (unsigned)survey->absent, false);
+        ask_planner(control, survey, false);
     return control->give_up.refusal[0] && block(outlook, "%s", control->give_up.refusal);
 }
 
@@ -309,7 +324,7 @@ static void decide(struct control *control, const struct survey *survey,
             MAX(outlook->due_ms, outlook->since_ms + control->config.give_up_after_ms);
     if (helps && survey->doubter < 0 && survey->leads) {
         publish_outlook(control, outlook);
-        ask_planner(control, (unsigned)survey->absent, true);
+        ask_planner(control, survey, true);
     } else if (control->now_ms >= outlook->due_ms + floor_ms(control) + control_grace_ms(control)) {
         if (survey->doubter >= 0) {
             (void)block(outlook,

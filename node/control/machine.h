@@ -231,6 +231,10 @@ void control_give_up_metrics(const struct control *control, struct metrics *metr
 bool control_told_to_return(const struct control *control); /* for a node that was removed */
 void control_begin_return(struct control *control);
 void control_admit_returned(struct control *control);
+/* Takes the command and the plan that give up the member at index `absent`. If a repaired member
+ * waits and can be taken back in the same change, it adds that to both. */
+void control_plan_with_returned(const struct control *control, unsigned absent,
+                                struct plan_command *command, struct plan *plan);
 
 /* features.c */
 bool control_gain_features(struct control *control);  /* true: persist and publish them */

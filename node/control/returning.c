@@ -72,6 +72,36 @@ static void admit(struct control *control, const struct given_up_member *member)
         control_want_plan(control, "return", command, &plan);
 }
 
+/* A return needs all members, and the removal of the absent one may need the returning node's room.
+ * As two changes, each would wait for the other. */
+void control_plan_with_returned(const struct control *control, unsigned absent,
+                                struct plan_command *command, struct plan *plan)
+{
+    const struct epoch *epoch = control->epoch;
+    const struct member_watch *watches = control->give_up.watches + epoch->from->member_count;
+    const char *region = epoch->from->regions[epoch->from->members[absent].region].name;
+
+    assert(command->automatic && command->count == 1);
+    if (!plan->refusal[0] && !plan->fewer_copies)
+        return; /* The return can follow, so a relapse of that machine cannot stall the copy. */
+    for (unsigned i = 0; epoch->stage == EPOCH_STABLE && i < epoch->given_up.count; i++) {
+        const struct given_up_member *member = &epoch->given_up.at[i];
+        struct plan both;
+
+        if (strcmp(member->region, region) != 0 || !is_fit_to_return(control, &watches[i]))
+            continue;
+        memcpy(command->targets[command->count++].name, member->name, sizeof(member->name));
+        control_make_plan(control, command, &both);
+        if (!both.refusal[0] && !both.fewer_copies) {
+            plan_fini(plan);
+            *plan = both;
+            return;
+        }
+        plan_fini(&both);
+        command->count--;
+    }
+}
+
 /* One member at a time, and only between other changes. */
 void control_admit_returned(struct control *control)
 {

@@ -386,14 +386,35 @@ static bool has_new_namesake(const struct adviser *adviser, const struct given_u
     return false;
 }
 
+#define WAITS_FOR_ABSENT                                                                           \
+    "%s was given up %s ago, and runs again. It cannot be taken back while %s is away"
+
+static void advise_on_blocked_return(struct adviser *adviser, struct subject subject,
+                                     const char *ago, const struct layout_member *absent)
+{
+    const struct epoch *epoch = adviser->node->cluster.epoch;
+    const struct command replace = command_with("replace", absent->name, "");
+
+    if (epoch->stage == EPOCH_STABLE && count_weakened(adviser, absent->id) == 0 &&
+        adviser->loss.answering + 1 == adviser->loss.members && !is_held(adviser->node) &&
+        strcmp(given_up_find_name(&epoch->given_up, subject.name)->region,
+               adviser->layout->regions[absent->region].name) == 0) {
+        advise(adviser, subject, command_with(replace.words, subject.name, "").words,
+               WAITS_FOR_ABSENT " and not given up. If that member is lost for good, run",
+               subject.name, ago, absent->name);
+        return;
+    }
+    advise(adviser, subject, "",
+           WAITS_FOR_ABSENT ", so start that member. Keep the data_dir of both, because they may "
+                            "have the last copies of some writes",
+           subject.name, ago, absent->name);
+}
+
 static void advise_on_return(struct adviser *adviser, struct subject subject, const char *ago)
 {
     for (unsigned i = 0; i < adviser->layout->member_count; i++) {
         if (adviser->doubts.silent[i] && stays(adviser, i)) {
-            advise(
-                adviser, subject, "",
-                "%s was given up %s ago, and runs again. It cannot be taken back while %s is away",
-                subject.name, ago, adviser->layout->members[i].name);
+            advise_on_blocked_return(adviser, subject, ago, &adviser->layout->members[i]);
             return;
         }
     }
@@ -407,13 +428,15 @@ static void advise_on_given_up(struct adviser *adviser, const struct given_up_me
 {
     const struct node *node = adviser->node;
     const struct subject subject = {"given_up", member->name, false};
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, member->id);
     const struct rough_time ago = rough_time(MAX(node->env.wall_ms, member->at_ms) - member->at_ms);
     const struct command replace = command_with("replace", member->name, "");
 
     if (epoch_has_member(node->cluster.epoch, member->id)) {
         advise(adviser, subject, "", "%s was given up %s ago, has returned, and is refilling",
                member->name, ago.text);
-    } else if (strcmp(status_state_of(node, member->id), "alive") == 0) {
+    } else if (gossiped && gossiped->state == GOSSIP_ALIVE &&
+               !(gossiped->meta.flags & MEMBER_REMOVED)) {
         advise_on_return(adviser, subject, ago.text);
     } else if (has_new_namesake(adviser, member)) {
         advise(adviser, subject, command_with(replace.words, member->name, "").words,

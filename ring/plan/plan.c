@@ -350,7 +350,7 @@ static void plan_target(struct planner *planner, const struct plan_target *targe
 {
     enum plan_verb verb = planner->command->verb;
 
-    if (verb == PLAN_ADD)
+    if (verb == PLAN_ADD || (planner->command->automatic && target != planner->command->targets))
         planner_add(planner, target->name);
     else if (verb == PLAN_REMOVE)
         planner_remove(planner, target->name);

@@ -28,8 +28,10 @@ enum plan_verb {
 struct plan_command {
     enum plan_verb verb;
     bool force, lost;
-    bool automatic;   /* REMOVE with `lost`: the cluster itself asks, and the member may return */
-    uint64_t hold_ms; /* HOLD: for how long; 0 ends a hold */
+    /* REMOVE with `lost`: the cluster itself asks, and the member may return. A second target is a
+     * member that returns in the same change. */
+    bool automatic;
+    uint64_t hold_ms;                      /* HOLD: for how long; 0 ends a hold */
     char region[REGION_NAME_SIZE_MAX + 1]; /* REGION_* */
     unsigned copies;                       /* REGION_ADD, where 0 means n_max, and REGION_COPIES */
     unsigned count;                        /* REPLACE: 2, the old and the new node */

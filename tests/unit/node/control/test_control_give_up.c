@@ -228,6 +228,58 @@ static void test_a_member_returns_although_all_that_it_knows_were_replaced(void 
     assert_true(is_settled(rig, AT(C) | AT(D) | AT(E)));
 }
 
+static struct control_rig *form_without_d(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    lose(rig, D);
+    control_rig_run(rig, AFTER_MS);
+    assert_true(is_settled(rig, ABC));
+    return rig;
+}
+
+static void test_a_repaired_member_takes_over_from_one_that_has_died_since(void **state)
+{
+    struct control_rig *rig = form_without_d(state);
+
+    lose(rig, C);
+    start(rig, D);
+    assert_true(is_member(rig, C)); /* It gets its time, like any other member. */
+    control_rig_run(rig, LONG_MS);
+    assert_true(is_settled(rig, AT(A) | AT(B) | AT(D)));
+    start(rig, C);
+    control_rig_run(rig, LONG_MS);
+    assert_true(is_settled(rig, ABCD));
+}
+
+static void test_a_return_does_not_wait_for_ever_for_a_member_that_dies(void **state)
+{
+    struct control_rig *rig = form_without_d(state);
+
+    rig->machines[C].withholds = NOTE_COPIED;
+    start(rig, D);
+    control_rig_run(rig, DEAD_MS);
+    assert_int_equal(rig->machines[A].epoch->stage, EPOCH_COPYING);
+    lose(rig, C);
+    control_rig_run(rig, LONG_MS);
+    assert_true(is_settled(rig, AT(A) | AT(B) | AT(D)));
+}
+
+/* The returning member and the removed one may have acknowledged a write together. */
+static void test_nobody_is_given_up_until_the_last_one_has_been_copied(void **state)
+{
+    struct control_rig *rig = form_without_d(state);
+
+    rig->machines[A].withholds = NOTE_COPIED;
+    start(rig, D);
+    control_rig_run(rig, DEAD_MS);
+    lose(rig, C);
+    control_rig_run(rig, LONG_MS);
+    assert_false(is_member(rig, C));
+    lose(rig, D);
+    assert_blocked(rig, D, "another change");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -244,6 +296,9 @@ int main(void)
         TEST(test_the_starts_of_a_return_count_as_no_crash_loop),
         TEST(test_a_member_that_an_operator_has_removed_stays_out),
         TEST(test_a_member_returns_although_all_that_it_knows_were_replaced),
+        TEST(test_a_repaired_member_takes_over_from_one_that_has_died_since),
+        TEST(test_a_return_does_not_wait_for_ever_for_a_member_that_dies),
+        TEST(test_nobody_is_given_up_until_the_last_one_has_been_copied),
     };
 
     if (hash_start() < 0)
