@@ -43,6 +43,8 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics);
 bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 /* Why this loop has not caught up, as a constant text. NULL: it has. */
 const char *node_lacks(const struct node *node);
+/* Whether the cluster is restoring the replicas of a member that was lost, replaced or wiped. */
+bool node_sees_restoration(const struct node *node);
 void node_status(const struct node *node, struct buffer *packed);
 void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */
 /* For the dashboard (node/status/dashboard.c, which describes the bytes). */

@@ -62,14 +62,15 @@ spec:
             - {name: node, containerPort: 7501}
             - {name: gossip, containerPort: 7501, protocol: UDP}
             - {name: admin, containerPort: 7601}
-          # A pod is not ready before this probe has passed once, so a rolling update waits for it.
-          # A node that falls behind later stays in the Service. Catching up may take a day.
+          # A pod is not ready before it has its data, so an update or a drain waits for it. That may
+          # take a day. It also holds for a member that returns without a restart of its container.
+          # A node that merely falls behind later stays in the Service.
           startupProbe:
-            httpGet: {path: /caught-up, port: admin}
+            httpGet: {path: /warmed-up, port: admin}
             periodSeconds: 2
             failureThreshold: 43200
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            httpGet: {path: /warmed-up, port: admin}
             periodSeconds: 2
             timeoutSeconds: 2
           livenessProbe:

@@ -239,6 +239,25 @@ const char *node_lacks(const struct node *node)
     return NULL;
 }
 
+bool node_sees_restoration(const struct node *node)
+{
+    const struct cluster *cluster = &node->cluster;
+    const struct layout *layout = cluster->layout;
+
+    for (unsigned i = 0; layout && i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+        const struct cluster_member *seen = cluster_find(cluster, member->id);
+
+        if (!cluster_listens_to(cluster, member->id) ||
+            given_up_find(&cluster->epoch->given_up, member->id))
+            return true;
+        if (seen && seen->state == GOSSIP_ALIVE && seen->meta.flags & MEMBER_CATCHING_UP &&
+            member->weight > 0 && layout->owner_count > 1)
+            return true;
+    }
+    return false;
+}
+
 void node_status(const struct node *node, struct buffer *packed)
 {
     status_pack(node, NULL, packed);

@@ -85,14 +85,20 @@ static enum http_status render_path(struct admin_source *source, struct bytes pa
         add_line(body, caught_up ? "caught up" : why);
         return caught_up ? HTTP_OK : HTTP_UNAVAILABLE;
     }
-    add_line(body, "there are /, /metrics, /healthz, /readyz, /caught-up and /status");
+    if (bytes_equal(path, bytes_of_string("/warmed-up"))) {
+        bool warmed_up = source->warmed_up(source, why);
+
+        add_line(body, warmed_up ? "warmed up" : why);
+        return warmed_up ? HTTP_OK : HTTP_UNAVAILABLE;
+    }
+    add_line(body, "there are /, /metrics, /healthz, /readyz, /warmed-up, /caught-up and /status");
     return HTTP_NOT_FOUND;
 }
 
 /* Why TLS keeps this page from the client; NULL: it does not. */
 static const char *tls_refusal(const struct admin_connection *connection)
 {
-    static const char *const probes[] = {"/healthz", "/readyz", "/caught-up"};
+    static const char *const probes[] = {"/healthz", "/readyz", "/warmed-up", "/caught-up"};
     const struct admin *admin = connection->admin;
 
     for (unsigned i = 0; i < ARRAY_SIZE(probes); i++) {

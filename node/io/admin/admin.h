@@ -32,10 +32,11 @@ struct admin_source {
     struct admin *admin; /* set by admin_init: who is told */
     /* Orders a new snapshot: its number, for admin_told when it is there; 0: it is. */
     uint64_t (*ask)(struct admin_source *source, unsigned extras);
-    /* All but `ready` and `caught_up` append text. */
+    /* All but the three probes append text. */
     void (*metrics)(struct admin_source *source, struct buffer *text);
     bool (*ready)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
     bool (*caught_up)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
+    bool (*warmed_up)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
     void (*status)(struct admin_source *source, struct buffer *json);
     void (*dashboard)(struct admin_source *source, struct buffer *json);
 };

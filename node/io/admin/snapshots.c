@@ -28,6 +28,7 @@ static void observe(struct loop_observer *observer, struct loop *loop)
         (void)snprintf(part->why, sizeof(part->why), "%s", refusal);
     }
     part->lacks = node_lacks(loop->node);
+    part->sees_restoration = node_sees_restoration(loop->node);
     if (extras & ADMIN_STATUS) {
         buffer_clear(&part->status);
         node_status(loop->node, &part->status);
@@ -178,7 +179,7 @@ static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
         admin_told(snapshots->source.admin, all);
 }
 
-static bool show_caught_up(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
+static bool has_own_data(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
 {
     const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
     const char *lacks = NULL;
@@ -194,6 +195,34 @@ static bool show_caught_up(struct admin_source *source, char ret_why[static NODE
     }
     (void)snprintf(ret_why, NODE_ERROR_SIZE, "%s", lacks ? lacks : "");
     return !lacks;
+}
+
+static bool show_caught_up(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
+{
+    struct snapshot *part = CONTAINER_OF(source, struct snapshots, source)->parts[0];
+    bool restores;
+
+    if (!has_own_data(source, ret_why))
+        return false;
+    (void)pthread_mutex_lock(&part->mutex);
+    restores = part->sees_restoration;
+    (void)pthread_mutex_unlock(&part->mutex);
+    if (restores) {
+        (void)snprintf(ret_why, NODE_ERROR_SIZE,
+                       "the cluster is restoring a member's replicas; `shoal status` shows whose");
+    }
+    return !restores;
+}
+
+/* A restart within the process makes new snapshots, so the node must then catch up again. */
+static bool show_warmed_up(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
+{
+    struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
+
+    if (snapshots->warmed_up)
+        return show_ready(source, ret_why);
+    snapshots->warmed_up = has_own_data(source, ret_why);
+    return snapshots->warmed_up;
 }
 
 static void show_metrics(struct admin_source *source, struct buffer *text)
@@ -302,6 +331,7 @@ void snapshots_init(struct snapshots *snapshots, struct threads *threads)
                                                .metrics = show_metrics,
                                                .ready = show_ready,
                                                .caught_up = show_caught_up,
+                                               .warmed_up = show_warmed_up,
                                                .status = show_status,
                                                .dashboard = show_dashboard},
                                     .threads = threads,

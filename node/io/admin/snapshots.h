@@ -28,7 +28,7 @@ struct snapshot {
     pthread_mutex_t mutex;
     struct metrics metrics;
     struct io_metrics io;
-    bool ready;
+    bool ready, sees_restoration;
     char why[NODE_ERROR_SIZE];
     const char *lacks;                        /* as node_lacks returns it */
     struct buffer status;                     /* packed */
@@ -39,6 +39,7 @@ struct snapshots {
     struct admin_source source;
     const struct threads *threads;
     uint64_t asked; /* questions so far; atomic */
+    bool warmed_up; /* /warmed-up has passed in this run. */
     ev_async told;
     struct figures *figures;
     struct events *events;
