@@ -141,7 +141,7 @@ static void stay_ill(struct sim_cluster *cluster)
     }
 }
 
-static bool step(struct sim_cluster *cluster, uint64_t until_us)
+bool absences_step(struct sim_cluster *cluster, uint64_t until_us)
 {
     struct absences *absences = &cluster->absences;
 
@@ -159,7 +159,7 @@ bool absences_run(struct sim_cluster *cluster, uint64_t until_us)
 {
     for (uint64_t at_us = now_us(cluster) + STEP_US; cluster->absences.enabled && at_us < until_us;
          at_us += STEP_US) {
-        if (!step(cluster, at_us))
+        if (!absences_step(cluster, at_us))
             return false;
     }
     return cluster_run(cluster, until_us);
@@ -174,7 +174,7 @@ void absences_end(struct sim_cluster *cluster)
 
 /* --- in a cluster without other faults ------------------------------------------------------- */
 
-static void set_clients(struct sim_cluster *cluster, bool working)
+void absences_set_clients(struct sim_cluster *cluster, bool working)
 {
     if (working) {
         workload_start(&cluster->workload);
@@ -197,7 +197,7 @@ static bool await_listed(struct sim_cluster *cluster, unsigned machine, bool lis
                          uint64_t until_us)
 {
     for (uint64_t at_us = now_us(cluster) + STEP_US; at_us < until_us; at_us += STEP_US) {
-        if (!step(cluster, at_us))
+        if (!absences_step(cluster, at_us))
             return false;
         if (is_listed(cluster, machine) == listed)
             return true;
@@ -248,7 +248,7 @@ static bool purge_without(struct sim_cluster *cluster)
 {
     const uint64_t until_us = now_us(cluster) + 60 * SECOND_US + 2 * regions_far_us(cluster);
 
-    set_clients(cluster, false);
+    absences_set_clients(cluster, false);
     while (absences_run(cluster, now_us(cluster) + 5 * STEP_US) && cluster_keys_wait(cluster)) {
         if (now_us(cluster) > until_us)
             checker_broken(&cluster->checker, 23, -1, "tombstones stay while a member is away");
@@ -263,21 +263,21 @@ static bool take_back(struct sim_cluster *cluster, unsigned victim)
     const bool relapses = chance(cluster, 25);
 
     recover(cluster);
-    set_clients(cluster, true);
+    absences_set_clients(cluster, true);
     if (!await_listed(cluster, victim, true, until_us + 3 * DETECTION_US + floor_us(cluster)))
         checker_broken(&cluster->checker, 23, -1, "node %u is not taken back", victim);
     if (!cluster_run(cluster, now_us(cluster) + below_us(cluster, 1) / 2))
         return false;
     if (relapses) { /* while it rescues or refills */
         draw_illness(cluster, victim);
-        set_clients(cluster, false);
+        absences_set_clients(cluster, false);
         return true;
     }
     if (chance(cluster, 30)) { /* the rescue begins again */
         driver_kill(&cluster->driver, victim);
         driver_start(&cluster->driver, victim);
     }
-    set_clients(cluster, false);
+    absences_set_clients(cluster, false);
     if (cluster_quiet(cluster) && alone_us)
         absences_check_arrived(cluster, victim, alone_us, until_us);
     return !cluster->checker.failed;
@@ -332,16 +332,18 @@ static bool first_absence(struct sim_cluster *cluster)
     const unsigned victim = driver_pick(&cluster->absences.prng, cluster->driver.members);
     const bool expected = must_be_given_up(cluster, victim);
 
-    set_clients(cluster, true);
+    absences_set_clients(cluster, true);
     if (!cluster_run(cluster, now_us(cluster) + SECOND_US))
         return false;
     draw_illness(cluster, victim);
+    if (expected && second_failure_is_drawn(cluster))
+        return second_failure_run(cluster, victim);
     if (!await_removal(cluster, victim, expected) ||
         !absences_run(cluster, now_us(cluster) + below_us(cluster, 2)))
         return false;
     if (expected && chance(cluster, 80))
         return purge_without(cluster) && (chance(cluster, 30) || take_back(cluster, victim));
-    set_clients(cluster, false);
+    absences_set_clients(cluster, false);
     return true;
 }
 

@@ -9,6 +9,9 @@
  *  - a member is given up before twice `purge_delay` have passed
  *  - a write that a member acknowledged alone does not arrive after its return
  *  - a value is rescued that needed more than one acknowledgement
+ *  - after a second failure, a default put fails although an owner and one more member work
+ *  - a repaired member does not return because another one has died after its replicas were
+ * restored
  *
  * The other checkers see to it that no further write is lost, and that no deleted value returns. */
 #pragma once
@@ -31,7 +34,7 @@ struct absences {
     uint64_t crash_us;  /* the next step of its crash loop */
     uint64_t return_us; /* the absence ends then */
 
-    unsigned removals, returns, rescued; /* what the run was worth */
+    unsigned removals, returns, rescued, sloppy_puts; /* what the run was worth */
 };
 
 void absences_draw(struct sim_cluster *cluster, struct driver_config *config);
@@ -43,6 +46,14 @@ bool absences_begin(struct sim_cluster *cluster);
 /* As cluster_run, but the present absence goes on. */
 bool absences_run(struct sim_cluster *cluster, uint64_t until_us);
 void absences_end(struct sim_cluster *cluster);
+
+/* For the staged absences. The first renews the ailment once, and then runs until the time. */
+bool absences_step(struct sim_cluster *cluster, uint64_t until_us);
+void absences_set_clients(struct sim_cluster *cluster, bool working);
+
+/* second_failure.c. The victim has just fallen ill, and the cluster is quiet again afterwards. */
+bool second_failure_is_drawn(const struct sim_cluster *cluster);
+bool second_failure_run(struct sim_cluster *cluster, unsigned victim);
 
 /* rescue.c. The first is the driver's hook. */
 void absences_on_rescuing(void *context, const struct driver_part *part, struct bytes portion);
