@@ -96,6 +96,11 @@ static void begin_changes(struct node *node, struct client_call *call)
         begin_page(node, call);
 }
 
+static void begin_follow(struct node *node, struct client_call *call)
+{
+    waiting_begin(&node->waiting, call->client, call->request);
+}
+
 static void begin_survey(struct node *node, struct client_call *call)
 {
     listing_survey(&node->listing, call->client, call->request);

@@ -43,6 +43,8 @@ static void end_apply(struct node *node, const struct arrival *end)
 {
     if (end->call.kind == CALL_PUT)
         tell_coordinator(node, end);
+    else if (end->call.kind == CALL_FOLLOW)
+        listing_reply(&node->listing, &end->call, end->message);
     else if (end->call.kind == CALL_HANDOFF)
         hint_delivery_reply(&node->background, end->call.owner, end->message);
     else if (end->call.kind == CALL_HANDOVER)
@@ -56,7 +58,10 @@ static void serve_read(struct node *node, uint64_t link, const struct message *r
 
 static void end_read(struct node *node, const struct arrival *end)
 {
-    tell_coordinator(node, end);
+    if (end->call.kind == CALL_FOLLOW)
+        listing_reply(&node->listing, &end->call, end->message);
+    else
+        tell_coordinator(node, end);
 }
 
 static void serve_forward(struct node *node, uint64_t link, const struct message *request)
@@ -202,6 +207,19 @@ static void serve_compact(struct node *node, uint64_t link, const struct message
 static void end_compact(struct node *node, const struct arrival *end)
 {
     compact_lead_answered(&node->background, end);
+}
+
+static void serve_follow(struct node *node, uint64_t link, const struct message *request)
+{
+    listing_question(&node->listing, link, request);
+}
+
+static void end_follow(struct node *node, const struct arrival *end)
+{
+    if (end->call.kind == CALL_WAIT)
+        waiting_reply(&node->waiting, &end->call, end->message);
+    else
+        listing_reply(&node->listing, &end->call, end->message);
 }
 
 #define HANDLERS(name, link, feature, request, reply)                                              \

@@ -259,6 +259,9 @@ void purging_tick(struct background *background)
     if (!background->purge)
         start_purging(background);
     store_expire(background->replica->store, background->env->wall_ms);
+    kept_deletes_tick(background->replica, compact_steps_hurry(&background->compact_steps));
+    if (background->replica->kept_deletes.gives_way) /* The other leaders still keep theirs. */
+        purge_lead_all(background->purge);
     if (horizon_is_urgent(background->replica))
         purge_hurry_hints(background->purge);
     if (is_working(background))

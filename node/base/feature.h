@@ -17,6 +17,7 @@ enum feature {
     FEATURE_RECEIPTS, /* a register may have thousands of receipts, which are packed */
     FEATURE_GIVE_UP,
     FEATURE_GROUPS,
+    FEATURE_FOLLOW,
     FEATURE_COUNT
 };
 
@@ -29,7 +30,8 @@ static inline const char *feature_name(enum feature feature)
         [FEATURE_REGISTERS] = "registers", [FEATURE_TYPES] = "types",
         [FEATURE_REGIONS] = "regions",     [FEATURE_CANCEL_REMOVAL] = "cancel_removal",
         [FEATURE_KEY_TTL] = "key_ttl",     [FEATURE_RECEIPTS] = "receipts",
-        [FEATURE_GIVE_UP] = "give_up",     [FEATURE_GROUPS] = "groups"};
+        [FEATURE_GIVE_UP] = "give_up",     [FEATURE_GROUPS] = "groups",
+        [FEATURE_FOLLOW] = "follow"};
 
     return names[feature];
 }

@@ -23,6 +23,8 @@ uint64_t node_config_buckets(const struct node_config *config)
         buffer_append_u64(&text, options->set);
         for (uint64_t left = always | options->set; left; left &= left - 1)
             buffer_append_u64(&text, (uint64_t)rpc_option_number(rpc_option_first(left), options));
+        if (config->buckets[i].keep_deletes_ms > 0)
+            buffer_append_u64(&text, config->buckets[i].keep_deletes_ms);
     }
     return text.size ? digest64(buffer_bytes(&text)) : 0;
 }
@@ -34,7 +36,8 @@ uint64_t node_config_defaults(const struct node_config *config)
 
     for (unsigned i = 0; i < config->bucket_count; i++) {
         one.buckets = &config->buckets[i];
-        sum += one.buckets->options.set ? node_config_buckets(&one) : 0;
+        if (one.buckets->options.set || one.buckets->keep_deletes_ms > 0)
+            sum += node_config_buckets(&one);
     }
     return sum | 1;
 }

@@ -26,6 +26,8 @@ struct node_bucket {
     char name[BUCKET_SIZE_MAX + 1];
     struct rpc_options options; /* `set` says which */
     bool sorted, sorted_given;  /* the node keeps its sorted index, also without scans */
+    uint64_t keep_deletes_ms;   /* Tombstones stay at least so long, for followers. */
+    bool keep_deletes_given;
 };
 
 struct config_list {

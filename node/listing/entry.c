@@ -135,8 +135,9 @@ static void pack_values(const struct page_entry *entry, const struct items *item
         pack_item(&items->at[i], buffer);
 }
 
-unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
-                    struct buffer *buffer)
+/* The caller packs `more` further fields. */
+static unsigned pack_fields(const struct page_entry *entry, const struct env *env, bool values,
+                            unsigned more, struct buffer *buffer)
 {
     const enum data_type type = !entry->is_register && entry->object.typed
                                     ? data_type_first(object_types(&entry->object, env->wall_ms))
@@ -148,7 +149,7 @@ unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool 
     assert(entry->shown_count > 0 || entry->is_register);
     if (typed && values)
         items_of(&items, &entry->object, env->wall_ms);
-    pack_map(buffer, 2U + typed + (values || entry->is_register) + (items.count > 0) +
+    pack_map(buffer, 2U + more + typed + (values || entry->is_register) + (items.count > 0) +
                          2U * (key_ttl_ms > 0));
     pack_entry_bin(buffer, "bucket", entry->record.bucket);
     pack_entry_bin(buffer, "key", entry->record.key);
@@ -165,6 +166,46 @@ unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool 
     else
         return 0;
     return entry->shown_count + items.count;
+}
+
+unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
+                    struct buffer *buffer)
+{
+    return pack_fields(entry, env, values, 0, buffer);
+}
+
+/* When the key will have no value left, or UINT64_MAX. */
+static uint64_t end_of(const struct page_entry *entry)
+{
+    struct object_outlook outlook;
+    uint64_t end_ms = 0;
+
+    if (entry->object.typed && object_outlook(entry->record.object, &outlook))
+        return outlook.end_ms;
+    for (unsigned i = 0; i < entry->shown_count; i++)
+        end_ms =
+            MAX(end_ms, entry->shown[i]->expires_ms ? entry->shown[i]->expires_ms : UINT64_MAX);
+    return end_ms;
+}
+
+unsigned entry_pack_change(const struct page_entry *entry, const struct env *env, bool values,
+                           unsigned partition, struct buffer *buffer)
+{
+    const uint64_t end_ms = end_of(entry);
+    unsigned count = 0;
+
+    if (entry->shown_count == 0) {
+        pack_map(buffer, 4);
+        pack_entry_bin(buffer, "bucket", entry->record.bucket);
+        pack_entry_bin(buffer, "key", entry->record.key);
+        pack_entry_bool(buffer, "deleted", true);
+    } else {
+        count = pack_fields(entry, env, values, 1U + (end_ms != UINT64_MAX), buffer);
+        if (end_ms != UINT64_MAX)
+            pack_entry_uint(buffer, "expires_ms", end_ms);
+    }
+    pack_entry_uint(buffer, "partition", partition);
+    return count;
 }
 
 /* A tombstone that some owners lack may be of a delete that missed its quorum: it is repeated. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/changes.h"
+#include "node/listing/follow/follow.h"
 
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients)
 {
@@ -17,6 +18,7 @@ void listing_fini(struct listing *listing)
     pages_fini(listing);
     survey_fini(listing);
     gathers_fini(listing);
+    follow_fini(listing);
     owner_reads_fini(listing, &listing->list_reads);
     owner_reads_fini(listing, &listing->scan_reads);
     buffer_fini(&listing->ownership.members);
@@ -29,8 +31,12 @@ void listing_question(struct listing *listing, uint64_t link, const struct messa
     const bool hop = message->flags & MESSAGE_HOP && link & LOCAL_LINK;
 
     assert(message->kind == MESSAGE_LIST || message->kind == MESSAGE_SCAN ||
-           message->kind == MESSAGE_FIND_CHANGES);
-    if (hop)
+           message->kind == MESSAGE_FIND_CHANGES || message->kind == MESSAGE_FOLLOW);
+    if (message->kind == MESSAGE_FOLLOW && hop)
+        follow_begin(listing, link, message);
+    else if (message->kind == MESSAGE_FOLLOW)
+        reporting_begin(listing, link, message);
+    else if (hop)
         gather_begin(listing, link, message, gather_scope_of(listing, message));
     else if (message->kind == MESSAGE_SCAN)
         scan_read_begin(listing, link, message);
@@ -45,6 +51,10 @@ void listing_reply(struct listing *listing, const struct call_for *call,
 {
     if (call->kind == CALL_GATHER) {
         gather_reply(listing, call, reply);
+        return;
+    }
+    if (call->kind == CALL_FOLLOW) {
+        follow_reply(listing, call, reply);
         return;
     }
     assert(reply); /* links within a node do not break */
@@ -62,14 +72,16 @@ uint64_t listing_wake_ms(const struct listing *listing)
 {
     const uint64_t survey_ms = listing->survey ? listing->survey_ms : UINT64_MAX;
 
-    if (listing->pages.count + listing->gathers.count == 0)
+    if (listing->pages.count + listing->gathers.count + listing->rounds.count == 0)
         return survey_ms;
-    return MIN(survey_ms, MIN(timers_next_ms(&listing->pages), timers_next_ms(&listing->gathers)));
+    return MIN(MIN(survey_ms, timers_next_ms(&listing->rounds)),
+               MIN(timers_next_ms(&listing->pages), timers_next_ms(&listing->gathers)));
 }
 
 void listing_wake(struct listing *listing)
 {
     gathers_wake(listing);
+    follow_wake(listing);
     pages_wake(listing);
     if (listing->survey && listing->env->now_ms >= listing->survey_ms)
         survey_wake(listing);

@@ -13,6 +13,7 @@
  * partitions at once.
  *
  * The method `changes`, for backups, takes the same steps: see changes.h.
+ * The method `follow` has steps of its own: see follow/follow.h.
  *
  * The steps always talk by messages, also within one loop. Nothing is kept between two pages. */
 #pragma once
@@ -34,8 +35,8 @@ struct listing {
     struct replica *replica;
     struct clients *clients;
 
-    struct timers pages, gathers; /* each one has a timer as long as it exists */
-    unsigned scan_pages;          /* of `pages` */
+    struct timers pages, gathers, rounds; /* each one has a timer as long as it exists */
+    unsigned scan_pages;                  /* of `pages` */
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     struct ownership ownership;
     struct survey *survey; /* for `buckets`; NULL: none is under way or fresh */

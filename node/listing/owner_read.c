@@ -116,6 +116,7 @@ static void read_free(struct listing *listing, struct owner_read *read)
     buffer_fini(&read->last);
     buffer_fini(&read->slice);
     mem_free(read->changes);
+    mem_free(read->reporting);
     mem_free(read);
 }
 

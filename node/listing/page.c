@@ -418,14 +418,15 @@ static uint64_t pages_max(const struct env *env, const struct page *page)
 
 /* An export takes `refused` for "there are no registers", so a node that only waits to learn of the
  * feature must not say it. */
-static int check_feature(const struct listing *listing, struct rpc_refusal *why)
+int listing_check_feature(const struct listing *listing, enum feature feature, const char *users,
+                          struct rpc_refusal *why)
 {
-    const char *old = cluster_lacks_feature(listing->cluster, FEATURE_REGISTERS);
+    const char *old = cluster_lacks_feature(listing->cluster, feature);
 
     if (!old)
         return 0;
     (void)rpc_refuse(why, strcmp(old, listing->env->config.name) == 0 ? RPC_NOT_READY : RPC_REFUSED,
-                     FEATURE_LACKING_TEXT, "registers", old);
+                     FEATURE_LACKING_TEXT, users, old);
     why->reason = REASON_LACKS_FEATURE;
     return RPC_E_REFUSED;
 }
@@ -443,6 +444,19 @@ static int check_quorum(const struct cluster *cluster, int32_t r, struct rpc_ref
         "`r` is %d, but each key has only %u copies until another member has its data", r, owners);
 }
 
+int listing_check_serving(const struct listing *listing, struct rpc_refusal *why)
+{
+    if (listing->cluster->is_out) {
+        return rpc_refuse(why, listing->cluster->has_duplicate ? RPC_REFUSED : RPC_NOT_READY, "%s",
+                          listing->cluster->forming);
+    }
+    if (listing->env->phase != NODE_SERVING)
+        return rpc_refuse(why, RPC_NOT_READY, "this node is not serving; use another");
+    if (!cluster_region_serves(listing->cluster))
+        return rpc_refuse(why, RPC_NOT_READY, REGION_NOT_SERVING_TEXT);
+    return 0;
+}
+
 /* Not 0: page->failure says why it cannot begin. */
 static int admit(const struct listing *listing, const struct client *client, struct page *page,
                  const struct rpc_options *options)
@@ -452,15 +466,10 @@ static int admit(const struct listing *listing, const struct client *client, str
     const unsigned alike = scans ? listing->scan_pages : listing->pages.count - listing->scan_pages;
     struct rpc_refusal *why = &page->failure;
 
-    if (listing->cluster->is_out) {
-        return rpc_refuse(why, listing->cluster->has_duplicate ? RPC_REFUSED : RPC_NOT_READY, "%s",
-                          listing->cluster->forming);
-    }
-    if (env->phase != NODE_SERVING)
-        return rpc_refuse(why, RPC_NOT_READY, "this node is not serving; use another");
-    if (!cluster_region_serves(listing->cluster))
-        return rpc_refuse(why, RPC_NOT_READY, REGION_NOT_SERVING_TEXT);
-    if (options->registers && check_feature(listing, why) != 0)
+    if (listing_check_serving(listing, why) != 0)
+        return RPC_E_REFUSED;
+    if (options->registers &&
+        listing_check_feature(listing, FEATURE_REGISTERS, "registers", why) != 0)
         return RPC_E_REFUSED;
     if (!scans && !cursor_open(listing, options->cursor, &page->query)) {
         return rpc_refuse(why, RPC_BAD_REQUEST,

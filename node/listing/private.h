@@ -13,6 +13,10 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
 void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer);
 void page_take_probe(struct listing *listing, const struct call_for *call,
                      const struct message *reply);
+/* Unless these return 0, `why` says why this node cannot make a page. */
+MUST_CHECK int listing_check_serving(const struct listing *listing, struct rpc_refusal *why);
+MUST_CHECK int listing_check_feature(const struct listing *listing, enum feature feature,
+                                     const char *users, struct rpc_refusal *why);
 void pages_wake(struct listing *listing);
 void pages_fini(struct listing *listing);
 
@@ -42,6 +46,7 @@ struct owner_read {
     struct buffer partitions, last; /* of a scan's part */
     uint8_t trouble;                /* an enum message_outcome */
     struct changes_work *changes;   /* of `changes`; one block of memory */
+    struct reporting *reporting;    /* of `follow`; likewise */
     unsigned waiting;
     struct owner_op {
         struct replica_op op;
@@ -86,6 +91,9 @@ MUST_CHECK bool entry_next(struct page_entry *entry, const struct env *env, stru
 /* Returns how many values and items it has packed. */
 unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
                     struct buffer *buffer);
+/* The same for a follower, which also gets deleted keys. */
+unsigned entry_pack_change(const struct page_entry *entry, const struct env *env, bool values,
+                           unsigned partition, struct buffer *buffer);
 bool entry_needs_delete(const struct page_entry *entry);
 /* Encodes the request that deletes exactly this entry's versions, at the quorum of `drop`. */
 void entry_encode_delete(const struct page_entry *entry, const struct env *env,

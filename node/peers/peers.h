@@ -113,6 +113,7 @@ enum call_kind {
     CALL_GATHER,    /* for one owner's slice or part */
     CALL_DROP,      /* a delete for `drop` */
     CALL_WAIT,      /* a read for requests that wait for a change */
+    CALL_FOLLOW,    /* for a round of `follow` */
     CALL_HANDOFF,
     CALL_EXCHANGE,
     CALL_OFFER,

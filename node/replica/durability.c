@@ -55,6 +55,8 @@ static void store_has_opened(struct replica *replica)
                     "peers' copies repair them\"",
                     status.unreadable);
     }
+    marks_store_opened(replica, !replica->files.lost_history && status.torn_bytes == 0);
+    kept_deletes_store_opened(replica);
     replica->open = true;
     sorted_opened(replica);
     effects_log(replica->env->effects, LOG_INFO,

@@ -9,6 +9,8 @@
 
 #include "node/replica/damage/markers.h"
 #include "node/replica/disk_watch.h"
+#include "node/replica/following/kept_deletes.h"
+#include "node/replica/following/marks.h"
 #include "node/replica/groups/bucket_search.h"
 #include "node/replica/groups/large_groups.h"
 #include "node/replica/join.h"
@@ -85,6 +87,8 @@ struct replica {
     struct lag lag;
     struct sorted_indexes sorted;
     struct subscriptions subscriptions;
+    struct marks marks;
+    struct kept_deletes kept_deletes;
     struct horizon horizon;
     struct purge_times purge_times;
     struct damage damage;

@@ -15,6 +15,7 @@ void replica_save_state(struct replica *replica, bool clean)
     CLEANUP(buffer_fini) struct buffer layout = {0}, epoch = {0};
     CLEANUP(buffer_fini) struct buffer peer_starts = {0};
     CLEANUP(buffer_fini) struct buffer sorted = {0};
+    CLEANUP(buffer_fini) struct buffer marks = {0};
     struct store_status status = {.log_end = replica->files.log_end};
     struct state_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
@@ -40,6 +41,10 @@ void replica_save_state(struct replica *replica, bool clean)
     sorted_save(replica, &sorted);
     file.sorted = buffer_bytes(&sorted);
     file.solo_runs = buffer_bytes(&replica->solo_runs);
+    if (file.clean)
+        marks_save(replica, &marks);
+    file.marks = buffer_bytes(&marks);
+    file.moments = buffer_bytes(&replica->kept_deletes.moments);
     if (replica->files.has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
         epoch_encode(replica->cluster->epoch, &epoch);
@@ -179,6 +184,8 @@ static int load_state(struct replica *replica, char *ret_error)
         !file.clean && strcmp(file.boot_id, replica->env->config.boot_id) != 0;
     replica->files.crash_unnoted = replica->files.machine_crashed;
     trust_load(replica, &file);
+    marks_load(replica, file.marks);
+    buffer_append(&replica->kept_deletes.moments, file.moments.data, file.moments.size);
     sorted_load(replica, file.sorted);
     if (!replica->env->config.state_copied) /* the original may have passed its solo writes on */
         buffer_append(&replica->solo_runs, file.solo_runs.data, file.solo_runs.size);

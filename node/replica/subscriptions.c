@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/cluster/topic.h"
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
@@ -68,10 +69,27 @@ void subscriptions_add(struct replica *replica, uint64_t link, const struct mess
         subscribe_at_owners(replica, request);
 }
 
-void subscriptions_note_write(struct replica *replica, uint64_t position)
+void subscriptions_follow(struct replica *replica, uint64_t link, uint64_t topic)
+{
+    subscribe(replica, link, map_key(topic));
+    replica->subscriptions.topics_until_ms = replica->env->now_ms + LIFE_MS;
+}
+
+static void note_change(struct replica *replica, uint64_t position)
 {
     if (map_get(&replica->subscriptions.table, map_key(position)))
         buffer_append_u64(&replica->subscriptions.changed, position);
+}
+
+void subscriptions_note_write(struct replica *replica, const struct store_key *key)
+{
+    note_change(replica, key->position);
+    if (replica->env->now_ms < replica->subscriptions.topics_until_ms && key->bucket.size > 0) {
+        const uint64_t topic = topic_of_bucket(key->bucket);
+
+        note_change(replica, topic);
+        note_change(replica, topic_of_group(topic, key->position, replica->env->config.partitions));
+    }
 }
 
 static void notify(struct replica *replica, uint64_t position, bool only_local)

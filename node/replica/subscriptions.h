@@ -9,18 +9,22 @@
 #include "proto/wire/message.h"
 
 struct replica;
+struct store_key;
 
 /* The loops that want to hear of the next change of a record. */
 struct subscriptions {
     struct map table;                  /* by position: a chain of struct subscription */
     TAILQ_HEAD(, subscription) by_age; /* oldest first */
     unsigned count;
-    struct buffer changed; /* u64: the subscribed positions that were written in this turn */
+    uint64_t topics_until_ms; /* After this time, none of them is for a topic. */
+    struct buffer changed;    /* u64: the subscribed positions that were written in this turn */
 };
 
 /* Takes a WATCH. That of a local loop is also passed on to the other owners. */
 void subscriptions_add(struct replica *replica, uint64_t link, const struct message *request);
-void subscriptions_note_write(struct replica *replica, uint64_t position);
+/* Subscribes the link to a topic (node/cluster/topic.h), which takes the place of a position. */
+void subscriptions_follow(struct replica *replica, uint64_t link, uint64_t topic);
+void subscriptions_note_write(struct replica *replica, const struct store_key *key);
 void subscriptions_notify(struct replica *replica); /* of the writes of this turn */
 /* Another owner has written: tells the local loops. */
 void subscriptions_relay(struct replica *replica, uint64_t position);

@@ -23,7 +23,7 @@ int replica_write(struct replica *replica, const struct store_record *record)
     if (r == 0 && write)
         replica->appended = write;
     if (replica->subscriptions.count > 0)
-        subscriptions_note_write(replica, record->key.position);
+        subscriptions_note_write(replica, &record->key);
     if (record->key.bucket.size == 0 && r == 0) {
         replica->register_writes[record->key.position % REGISTER_WRITE_SLOTS] = replica->appended;
         replica_need_feature(replica, FEATURE_REGISTERS);
@@ -60,10 +60,12 @@ int replica_mark(struct replica *replica, const struct store_key *key)
 int replica_erase(struct replica *replica, const struct merkle_item *items, unsigned count)
 {
     uint64_t write = 0;
-    int r = store_erase_items(replica->store, items, count, &write);
     const struct layout *layout = replica->cluster->layout;
+    int r;
 
     assert(replica->cluster->self_member >= 0);
+    marks_note_erased(replica, items, count);
+    r = store_erase_items(replica->store, items, count, &write);
     replica->sorted.erasures += count;
     for (unsigned i = 0; i < count; i++) {
         if (!layout_owns(layout, layout_partition(layout, items[i].position),

@@ -104,6 +104,8 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
         store_index_add(&store->index, &set);
     }
     count(store, &set, true);
+    if (store->newest)
+        store_newest_note(store, &set);
     if (key->space == STORE_HINT)
         store_hints_set(&store->hints, &record->record, record->sequence, entry_plain_size(&set));
 }

@@ -11,6 +11,7 @@
 #include "node/store/index/hints.h"
 #include "node/store/index/index.h"
 #include "node/store/index/merkle_sums.h"
+#include "node/store/index/newest.h"
 #include "node/store/index/purge_candidates.h"
 #include "node/store/log/segments.h"
 #include "node/store/log/writer.h"
@@ -44,6 +45,8 @@ struct store {
     struct store_index index;
     struct store_merkle tree;
     struct store_candidates candidates;
+    struct store_newest *newest; /* by partition; NULL: nobody has followed yet */
+    uint64_t *kept_from;         /* see store_keep_deletes */
     struct store_segments segments;
     struct store_writer writer;
     struct store_hints hints;

@@ -68,6 +68,8 @@ void store_format_append_features(struct buffer *format, uint32_t features)
 void state_file_encode(const struct state_file *file, struct buffer *buffer)
 {
     size_t boot_size = strnlen(file->boot_id, STORE_BOOT_SIZE - 1);
+    const struct bytes optional[] = {file->sorted, file->solo_runs, file->marks, file->moments};
+    size_t count = ARRAY_SIZE(optional);
 
     assert(file->loops <= UINT8_MAX);
     small_file_begin(buffer, file->purged_below ? STORE_STATE_MAGIC_PURGED : STORE_STATE_MAGIC);
@@ -94,13 +96,11 @@ void state_file_encode(const struct state_file *file, struct buffer *buffer)
     buffer_append_u64(buffer, file->starts);
     buffer_append_u32(buffer, (uint32_t)file->peer_starts.size);
     buffer_append(buffer, file->peer_starts.data, file->peer_starts.size);
-    if (file->sorted.size > 0 || file->solo_runs.size > 0) {
-        buffer_append_u32(buffer, (uint32_t)file->sorted.size);
-        buffer_append(buffer, file->sorted.data, file->sorted.size);
-    }
-    if (file->solo_runs.size > 0) {
-        buffer_append_u32(buffer, (uint32_t)file->solo_runs.size);
-        buffer_append(buffer, file->solo_runs.data, file->solo_runs.size);
+    while (count > 0 && optional[count - 1].size == 0)
+        count--;
+    for (size_t i = 0; i < count; i++) {
+        buffer_append_u32(buffer, (uint32_t)optional[i].size);
+        buffer_append(buffer, optional[i].data, optional[i].size);
     }
 }
 
@@ -148,6 +148,10 @@ int state_file_decode(struct bytes bytes, struct state_file *ret_file)
         file.sorted = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
         file.solo_runs = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0)
+        file.marks = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0)
+        file.moments = reader_bytes(&reader, reader_u32(&reader));
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STATE_FILE_E_CUT;
     if (boot.size > 0)

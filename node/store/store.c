@@ -85,6 +85,8 @@ void store_free(struct store *store)
     store_index_fini(&store->index);
     mem_free(store->tree.leaves);
     store_candidates_fini(&store->candidates);
+    store_newest_fini(store);
+    mem_free(store->kept_from);
     store_segments_fini(&store->segments);
     buffer_fini(&store->read_buffer);
     mem_free(store->damage);

@@ -59,15 +59,19 @@ bool finding_decode(struct bytes answer, struct finding *ret_finding)
     return true;
 }
 
-void finding_answer(const struct finding *finding, uint32_t id, bool changed, struct buffer *answer)
+void finding_answer(const struct finding *finding, const struct rpc_request *request, bool changed,
+                    struct buffer *answer)
 {
-    rpc_answer_begin(answer, id);
+    const bool is_get = request->method != RPC_FOLLOW;
+
+    rpc_answer_begin(answer, request->id);
     if (finding->failed) {
         answer->size--; /* the error takes the place of nil */
         buffer_append(answer, finding->rest.data, finding->rest.size);
         return;
     }
-    pack_map(answer, finding->entry_count + 1);
+    pack_map(answer, finding->entry_count + is_get);
     buffer_append(answer, finding->entries.data, finding->entries.size);
-    pack_entry_bool(answer, "changed", changed);
+    if (is_get)
+        pack_entry_bool(answer, "changed", changed);
 }

@@ -69,7 +69,7 @@ struct finding {
 
 /* finding.c */
 MUST_CHECK bool finding_decode(struct bytes answer, struct finding *ret_finding);
-void finding_answer(const struct finding *finding, uint32_t id, bool changed,
+void finding_answer(const struct finding *finding, const struct rpc_request *request, bool changed,
                     struct buffer *answer);
 
 /* watches.c */

@@ -105,7 +105,7 @@ static void answer_waiter(struct waiting *waiting, struct waiter *waiter,
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     if (clients_allow(waiting->clients, client, &request)) {
-        finding_answer(finding, waiter->id, changed, &answer);
+        finding_answer(finding, &request, changed, &answer);
         count_answer(waiting, waiter, finding);
         clients_send(waiting->clients, client->id, &answer, (struct after){0});
     }
@@ -149,7 +149,7 @@ static void take_finding(struct waiting *waiting, struct watch *watch, struct by
 
     if (found && !finding.failed) {
         changed = watch->has_version ? finding.version != watch->version : finding.outdates_context;
-        if (!changed && !watch->has_version) {
+        if (!changed && !watch->has_version && watch->method != RPC_FOLLOW) {
             watch->has_version = true;
             watch->version = finding.version;
         }
@@ -243,6 +243,13 @@ static bool refuse(struct waiting *waiting, const struct client *client,
     return true;
 }
 
+/* A follower must get a newer cursor before a purge can void the one that it has. */
+static uint32_t wait_of(const struct node_config *config, const struct rpc_request *request)
+{
+    return request->method == RPC_FOLLOW ? MIN(request->options.wait_ms, config->purge_delay_ms / 2)
+                                         : request->options.wait_ms;
+}
+
 void waiting_begin(struct waiting *waiting, struct client *client,
                    const struct rpc_request *request)
 {
@@ -271,7 +278,7 @@ void waiting_begin(struct waiting *waiting, struct client *client,
     waiting->bytes += sizeof(*waiter);
     waiting->env->counters.waits++;
     timers_set(&waiting->waiter_timers, &waiter->timer,
-               waiting->env->now_ms + request->options.wait_ms);
+               waiting->env->now_ms + wait_of(&waiting->env->config, request));
     watch_want_read(waiting, watch);
     if (request->options.wait_ms == 0)
         end_wait(waiting, waiter);

@@ -9,6 +9,9 @@
  * an owner has written, when a value expires, when links or owners have changed, when a wait ends,
  * and every few seconds. Only reads decide an answer, so a lost notice can only delay it.
  *
+ * Every `follow` waits here too, if only for its first read. Its reads are the pages of
+ * node/listing/follow, which say themselves whether they have news.
+ *
  *     waiters.c    admits the requests, times them, and answers them
  *     watches.c    decides when to read, and sends the reads
  *     finding.c    takes the answer to a read apart, and makes the clients' answers of it */
@@ -42,7 +45,7 @@ struct waiting {
 void waiting_init(struct waiting *waiting, struct peers *peers, struct clients *clients);
 void waiting_fini(struct waiting *waiting);
 
-/* A client's `get` or `register_get` with `wait_ms`. */
+/* A client's `follow`, or its `get` or `register_get` with `wait_ms`. */
 void waiting_begin(struct waiting *waiting, struct client *client,
                    const struct rpc_request *request);
 /* The client has half-closed its connection, which looks the same as a close: its waits end now. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/cluster/topic.h"
 #include "node/waiting/private.h"
 #include "proto/base/memory.h"
 #include "proto/model/register.h"
@@ -61,12 +62,24 @@ static struct watch *watch_new(struct waiting *waiting, struct bytes encoded,
     watch->partition = place->partition;
     watch->timeout_ms = timeout_of(&waiting->env->config, &request);
     watch->has_version =
-        (request.options.set & RPC_OPTION_VERSION) || !request.options.context.data;
+        request.method != RPC_FOLLOW &&
+        ((request.options.set & RPC_OPTION_VERSION) || !request.options.context.data);
     watch->version = request.options.version;
     TAILQ_INIT(&watch->waiting);
     TAILQ_INIT(&watch->ending);
     waiting->bytes += sizeof(*watch) + watch->size;
     return watch;
+}
+
+/* Sets only the position, for which a follower has its topic, and the partition. */
+static void place_follower(const struct cluster *cluster, const struct rpc_request *request,
+                           struct place *ret_place)
+{
+    const struct bytes prefix = request->options.prefix;
+
+    ret_place->position = topic_of_prefix(cluster->epoch, request->bucket, prefix);
+    if (!cluster_prefix_partition(cluster, request->bucket, prefix, &ret_place->partition))
+        ret_place->partition = 0;
 }
 
 struct watch *watch_for(struct waiting *waiting, const struct rpc_request *request)
@@ -78,7 +91,9 @@ struct watch *watch_for(struct waiting *waiting, const struct rpc_request *reque
     struct watch *watch;
     struct place place;
 
-    if (rpc_method_is(request->method, RPC_ON_REGISTER))
+    if (request->method == RPC_FOLLOW)
+        place_follower(cluster, request, &place);
+    else if (rpc_method_is(request->method, RPC_ON_REGISTER))
         cluster_place_register(cluster, cluster->epoch, request->bucket, request->key, &place);
     else
         cluster_place(cluster, cluster->epoch, request->bucket, request->key, &place);
@@ -224,7 +239,9 @@ static bool begin_read(struct waiting *waiting, struct watch *watch)
                               .timeout_ms = watch->timeout_ms -
                                             MIN(watch->timeout_ms / 10, (uint32_t)MARGIN_MS)};
 
-    if (!TAILQ_EMPTY(&watch->waiting))
+    if (watch->method == RPC_FOLLOW) /* Its rounds subscribe. */
+        message.kind = MESSAGE_FOLLOW;
+    else if (!TAILQ_EMPTY(&watch->waiting))
         subscribe(waiting, watch, loop);
     cluster_stamp(waiting->peers->cluster->epoch, &message);
     watch->call = peers_call(waiting->peers, loop, (struct call_for){CALL_WAIT, watch, 0}, &message,

@@ -100,7 +100,12 @@ enum {
     /* The payloads are a step of `shoal compact`, and how far the receiving node has come. */     \
     ROW(compact, INTERACTIVE, 1 << 11,                                                             \
         (COMPACT, 33, F(id) | F(cluster_id) | F(payload), 0),                                      \
-        (COMPACTED, 34, F(id), F(payload)))
+        (COMPACTED, 34, F(id), F(payload)))                                                        \
+    /* The payloads are a follower's marks, and the changes since. The key is its prefix. */       \
+    ROW(follow, INTERACTIVE, 1 << 12,                                                              \
+        (FOLLOW, 35, F(id) | F(cluster_id) | F(payload),                                           \
+         F(bucket) | F(key) | F(object) | F(epoch) | F(flags) | F(timeout_ms) | F(clock_ms)),      \
+        (FOLLOWED, 36, F(id) | F(outcome), F(payload)))
 /* clang-format on */
 
 #define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),

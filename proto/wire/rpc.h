@@ -13,6 +13,7 @@ enum {
     TIMEOUT_MS_DEFAULT = 5000,
     TIMEOUT_MS_MAX = 60000,
     RPC_PAGE_KEYS_MAX = 1000,
+    RPC_FOLLOW_CURSOR_SIZE_MAX = 4 << 20, /* Other cursors are no longer than a key. */
     RPC_COPIES_MAX = 255, /* what n, r, w, ... may say at all; the layout allows less */
 };
 #define TTL_MS_MAX   UINT64_C(3155760000000) /* 100 years: sums with the time never overflow */
@@ -111,6 +112,7 @@ enum rpc_error rpc_error_of(struct bytes text);
     X(EQUAL, "equal")                                                                              \
     X(DIFFERS, "differs")                                                                          \
     X(RATE_LIMIT, "rate_limit")                                                                    \
+    X(BAD_CURSOR, "bad_cursor")                                                                    \
     X(TLS, "tls")                                                                                  \
     X(CERTIFICATE, "certificate") /* only libshoal gives this and those below */                   \
     X(OTHER_CLUSTER, "other_cluster")                                                              \

@@ -61,7 +61,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(TIMEOUT_MS, timeout_ms, COUNT, TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX, PER_BUCKET,            \
       RPC_FOR_ALL)                                                                                 \
     X(RETURN_BODY, return_body, BOOL, false, 0, 1, PER_REQUEST,                                    \
-      RPC_FOR_PLAIN_WRITES | RPC_FOR(LIST) | RPC_FOR(SCAN))                                        \
+      RPC_FOR_PLAIN_WRITES | RPC_FOR(LIST) | RPC_FOR(SCAN) | RPC_FOR(FOLLOW))                      \
     X(HEAD, head, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                    \
     X(EXPLAIN, explain, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_QUORUMS)                           \
     X(CONTEXT, context, BYTES, {0}, 1, CONTEXT_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR_QUORUMS)       \
@@ -87,7 +87,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST,                                                  \
       RPC_FOR(REMOVE) | RPC_FOR(REPAIR) | RPC_FOR(REGION))                                         \
     X(PREFIX, prefix, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
-    X(CURSOR, cursor, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
+    X(CURSOR, cursor, BYTES, {0}, 0, RPC_FOLLOW_CURSOR_SIZE_MAX, PER_REQUEST, RPC_PAGED)           \
     X(LIMIT, limit, COUNT, RPC_PAGE_KEYS_MAX, 1, RPC_PAGE_KEYS_MAX, PER_REQUEST, RPC_PAGED)        \
     X(IF_ABSENT, if_absent, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_CREATING)                      \
     X(IF_EXISTS, if_exists, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_CONDITIONAL)                   \
@@ -103,7 +103,8 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     /* Unix time, instead of ttl_ms. With 0 nothing expires. */                                    \
     X(EXPIRES_MS, expires_ms, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR(CHANGE))              \
     /* See deploy/manual/use/waiting.md. Version 0 stands for a key or register without a value. */            \
-    X(WAIT_MS, wait_ms, COUNT, 0, 0, TIMEOUT_MS_MAX, PER_REQUEST, RPC_FOR_WAITING)                 \
+    X(WAIT_MS, wait_ms, COUNT, 0, 0, TIMEOUT_MS_MAX, PER_REQUEST,                                  \
+      RPC_FOR_WAITING | RPC_FOR(FOLLOW))                                                           \
     X(VERSION, version, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WAITING)                    \
     X(REGIONS, regions, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LAYOUT))                           \
     X(AFTER, after, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_FOR(SCAN))                       \

@@ -403,16 +403,34 @@ static int check_whole(const struct rpc_options *options, struct rpc_refusal *re
     return check_counts(options, ret_refusal);
 }
 
+static int check_paging(const struct rpc_options *options, enum rpc_method method,
+                        struct rpc_refusal *ret_refusal)
+{
+    if (method == RPC_FOLLOW && options->set & RPC_OPTION_R) {
+        return rpc_refuse(
+            ret_refusal, RPC_BAD_REQUEST,
+            "'follow' always needs a majority of the owners, so it has no option 'r'");
+    }
+    if (method != RPC_FOLLOW && options->cursor.size > KEY_SIZE_MAX) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "option 'cursor' must have 0 to %d bytes; got %zu", KEY_SIZE_MAX,
+                          options->cursor.size);
+    }
+    if (rpc_quorum_is_wide(options->r)) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "'%s' reads only this region, so option 'r' cannot be \"%s\"",
+                          rpc_method_text(method), rpc_quorum_word(options->r));
+    }
+    return 0;
+}
+
 static int check_combination(const struct rpc_options *options, enum rpc_method method,
                              struct rpc_refusal *ret_refusal)
 {
     if ((options->set & (RPC_OPTION_VERSION | RPC_OPTION_WAIT_MS)) == RPC_OPTION_VERSION)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'version' needs 'wait_ms'");
-    if (rpc_quorum_is_wide(options->r) && rpc_method_is(method, RPC_PAGED)) {
-        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
-                          "'%s' reads only this region, so option 'r' cannot be \"%s\"",
-                          rpc_method_text(method), rpc_quorum_word(options->r));
-    }
+    if (rpc_method_is(method, RPC_PAGED) && check_paging(options, method, ret_refusal) != 0)
+        return RPC_E_REFUSED;
     if (options->deleted && !options->registers)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'deleted' needs 'registers'");
     if (options->registers && options->set & (RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW)) {

@@ -41,7 +41,7 @@ static const char *allowed_keys(char text[static LIST_SIZE])
     for (uint64_t left = rpc_options_per_bucket(); left; left &= left - 1) {
         size +=
             (size_t)snprintf(text + size, LIST_SIZE - size, "%s%s", rpc_option_first(left)->name,
-                             left & (left - 1) ? ", " : " and sorted");
+                             left & (left - 1) ? ", " : ", keep_deletes and sorted");
         assert(size < LIST_SIZE);
     }
     return text;
@@ -103,11 +103,23 @@ static const char *section_bucket(const char *section,
     return lookalike_find(ret_name).at ? "this name only looks like a plain one" : NULL;
 }
 
+/* Returns NULL, or why the value is not taken. */
+static const char *set_keep_deletes(struct node_bucket *bucket, const char *value)
+{
+    if (bucket->keep_deletes_given)
+        return "given before; once is allowed";
+    bucket->keep_deletes_given = true;
+    if (strcmp(value, "0") != 0 &&
+        (!value_duration(value, &bucket->keep_deletes_ms) || bucket->keep_deletes_ms > TTL_MS_MAX))
+        return "must be a duration of up to 100 years, such as 30 min, 24 h or 7 d";
+    return NULL;
+}
+
 int config_set_bucket(struct config *config, const char *section, const char *key, const char *text,
                       const struct source *source, char *errors)
 {
     const struct rpc_option_row *option = rpc_option_find(bytes_of_string(key));
-    const bool sorts = strcmp(key, "sorted") == 0;
+    const bool sorts = strcmp(key, "sorted") == 0, keeps = strcmp(key, "keep_deletes") == 0;
     char name[CONFIG_SECTION_SIZE_MAX + 1], allowed[LIST_SIZE];
     const char *fault = section_bucket(section, name);
     CLEANUP(mem_freep) char *value = mem_string(text);
@@ -120,7 +132,7 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
         return config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
                               fault);
     }
-    if (!sorts && (!option || option->scope != RPC_PER_BUCKET)) {
+    if (!sorts && !keeps && (!option || option->scope != RPC_PER_BUCKET)) {
         return config_invalid(errors, "%s: unknown key '%s' in [%s]: %s are allowed there",
                               source->text, key, section, allowed_keys(allowed));
     }
@@ -128,6 +140,12 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
     if (!bucket) {
         return config_invalid(errors, "%s: [%s]: more than %d buckets", source->text, section,
                               NODE_BUCKETS_MAX);
+    }
+    if (keeps) {
+        fault = set_keep_deletes(bucket, value);
+        return fault ? config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key,
+                                      text, fault)
+                     : 0;
     }
     if (sorts ? bucket->sorted_given : bucket->options.set & option->bit) {
         return config_invalid(errors, "%s: [%s] %s = %s: given before; once is allowed",
@@ -159,6 +177,14 @@ void config_print_bucket(const struct node_bucket *bucket, struct buffer *text)
         buffer_append(text, option->name, option->name_size);
         buffer_append(text, " = ", 3);
         buffer_append(text, value, strlen(value));
+        buffer_append(text, "\n", 1);
+    }
+    if (bucket->keep_deletes_ms > 0) {
+        char duration[VALUE_TEXT_SIZE];
+
+        value_duration_text(bucket->keep_deletes_ms, duration);
+        buffer_append(text, "keep_deletes = ", strlen("keep_deletes = "));
+        buffer_append(text, duration, strlen(duration));
         buffer_append(text, "\n", 1);
     }
     if (bucket->sorted)

@@ -273,6 +273,7 @@ static int write_files(const struct resharding *resharding, struct target *targe
     file.epoch = buffer_bytes(&resharding->epoch);
     file.sorted = buffer_bytes(&resharding->sorted);
     file.solo_runs = buffer_bytes(&resharding->solo_runs);
+    file.marks = file.moments = bytes_of(NULL, 0); /* The records have new sequence numbers. */
     state_file_encode(&file, &state);
     small_file_end(&state);
     if (r == 0)

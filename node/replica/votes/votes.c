@@ -144,6 +144,7 @@ void votes_start(struct replica *replica)
         replica->trust.doubt = MAX(replica->trust.doubt, (enum doubt)DOUBT_EARLIER);
     if (!repair_all_vote(replica->votes.repair))
         horizon_forget(replica);
+    marks_void_unowned(replica);
     markers_check_partitions(replica);
     lag_start(replica);
 }
@@ -171,11 +172,13 @@ static void lose_votes(struct replica *replica, struct repair_event event)
 void votes_lose(struct replica *replica, unsigned partition)
 {
     assert(partition < replica->env->config.partitions);
+    marks_void(replica, partition);
     lose_votes(replica, (struct repair_event){.kind = REPAIR_LOST, .partition = partition});
 }
 
 void votes_lose_all(struct replica *replica)
 {
+    marks_void_all(replica);
     lose_votes(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
 }
 

@@ -14,12 +14,14 @@ struct sorted_known;
 struct store;
 struct store_key;
 
+enum { STORE_TAGS = 2048 };
+
 /* 0: the key has no name. Checkpoints hold these numbers. */
 unsigned store_key_tag(const struct store_key *key);
 
 /* A set of tags. */
 struct store_tags {
-    uint8_t bits[256];
+    uint8_t bits[STORE_TAGS / 8];
 };
 
 void store_tags_add(struct store_tags *tags, struct bytes bucket); /* its keys and registers */

@@ -276,6 +276,18 @@ static bool is_ripe(const struct entry *entry, const struct purge_search *search
             (search->kind == PURGE_STRIP && (entry->flags & ENTRY_SURPLUS)));
 }
 
+void store_keep_deletes(struct store *store, uint64_t *kept_from)
+{
+    mem_free(store->kept_from);
+    store->kept_from = kept_from;
+}
+
+static bool is_kept(const struct store *store, const struct entry *entry)
+{
+    return store->kept_from && kind_of(entry) == PURGE_ERASE &&
+           entry->sequence >= store->kept_from[entry_tag(entry)];
+}
+
 /* Searches the rest of one range. */
 static unsigned find_in_range(struct store *store, struct purge_search *search,
                               struct merkle_item *ret_items, unsigned max)
@@ -299,7 +311,7 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
             search->next = entry->position;
             if (count == max)
                 return count;
-            if (is_ripe(entry, search))
+            if (is_ripe(entry, search) && !is_kept(store, entry))
                 ret_items[count++] = store_merkle_item(entry);
         }
     }

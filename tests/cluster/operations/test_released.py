@@ -148,7 +148,8 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
     assert features(first) == []
 
     start_unpacked([last])
-    known = ['registers', 'types', 'regions', 'cancel_removal', 'key_ttl', 'receipts', 'give_up', 'groups']
+    known = ['registers', 'types', 'regions', 'cancel_removal', 'key_ttl', 'receipts', 'give_up', 'groups',
+             'follow']
     wait_until('all have the feature', lambda: all(features(n) == known for n in nodes))
     assert 'features' not in (first.data / 'store/FORMAT').read_text()
     patiently(first.call, 'register_put', 'jobs', 'lock', b'ann')

@@ -200,6 +200,7 @@ static void write_files(struct resharding *resharding, struct target *target)
     file.solo_runs = buffer_bytes(&resharding->solo_runs);
     file.log_end = status.log_end;
     write_format(resharding, disk);
+    file.marks = file.moments = bytes_of(NULL, 0); /* The records have new sequence numbers. */
     state_file_encode(&file, &state);
     small_file_end(&state);
     disk_replace(disk, NODE_FILE_STATE, buffer_bytes(&state));

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A follower subscribes to a *topic*, which stands for a group or a whole bucket, as a waiting get
+ * subscribes to a position (node/replica/subscriptions.h). Equal topics only cost a needless round.
+ */
+#pragma once
+
+#include "node/store/log/crc32c.h"
+#include "ring/epoch.h"
+
+static inline uint64_t topic_of_bucket(struct bytes bucket)
+{
+    return ((uint64_t)crc32c(0, bucket) + 1) * UINT64_C(0x9e3779b97f4a7c15);
+}
+
+/* `position` is that of any key in the group. */
+static inline uint64_t topic_of_group(uint64_t bucket_topic, uint64_t position, unsigned partitions)
+{
+    return ~bucket_topic ^ (position & group_shared_bits(partitions));
+}
+
+static inline uint64_t topic_of_prefix(const struct epoch *epoch, struct bytes bucket,
+                                       struct bytes prefix)
+{
+    if (group_of(&epoch->groups, bucket, prefix).size == 0)
+        return topic_of_bucket(bucket);
+    return topic_of_group(topic_of_bucket(bucket), epoch_position(epoch, bucket, prefix),
+                          epoch->from->parameters.partitions);
+}

@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Most partitions of an owner have the same mark. So encoder and decoder keep a table of the marks
+ * that they have passed, and a repeated mark takes only a byte for its slot.
+ * deploy/manual/reference/node-protocol.md has the bytes. */
+#include "node/listing/follow/cursor.h"
+
+#include "node/store/log/crc32c.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
+
+enum {
+    CURSOR_FORMAT = 1,
+    CHECKSUM_SIZE = 4,
+    RESET_DUE = 255, /* in place of a partition's number of marks */
+    SLOTS = 128,     /* If a slot's number has this bit too, its new content follows. */
+};
+
+struct owned_mark {
+    uint64_t owner;
+    struct mark mark;
+};
+
+static_assert(LAYOUT_PARTITIONS_MAX * (LAYOUT_OWNERS_MAX * (sizeof(struct owned_mark) + 2)) <
+                  RPC_FOLLOW_CURSOR_SIZE_MAX,
+              "a request takes any cursor");
+
+static uint64_t owner_id(const struct follow_cursor *cursor, unsigned partition, unsigned owner)
+{
+    const struct layout *layout = cursor->layout;
+
+    return layout->members[layout_region_owners(layout, cursor->region, partition)[owner]].id;
+}
+
+static void encode_marks(const struct follow_cursor *cursor, unsigned partition,
+                         struct owned_mark table[static SLOTS], struct buffer *bytes)
+{
+    const size_t count_at = bytes->size;
+
+    buffer_append_u8(bytes, 0);
+    for (unsigned i = 0; i < cursor->owners; i++) {
+        const struct owned_mark owned = {owner_id(cursor, partition, i),
+                                         cursor_marks(cursor, partition)[i]};
+        const uint8_t slot = (owned.mark.run + owned.mark.next) % SLOTS;
+        const bool is_new = memcmp(&table[slot], &owned, sizeof(owned)) != 0;
+
+        if (owned.mark.run == 0)
+            continue;
+        bytes->data[count_at]++;
+        buffer_append_u8(bytes, is_new ? slot | SLOTS : slot);
+        if (is_new) {
+            table[slot] = owned;
+            buffer_append_u64(bytes, owned.owner);
+            mark_append(bytes, owned.mark);
+        }
+    }
+}
+
+void follow_cursor_encode(const struct follow_cursor *cursor, struct buffer *ret_bytes)
+{
+    struct owned_mark table[SLOTS] = {0};
+
+    buffer_clear(ret_bytes);
+    buffer_append_u8(ret_bytes, CURSOR_FORMAT);
+    buffer_append_u64(ret_bytes, cursor->cluster_id);
+    buffer_append_u64(ret_bytes, cursor->query);
+    buffer_append_u8(ret_bytes, cursor->count == 1);
+    buffer_append_u8(ret_bytes, cursor->caught_up);
+    buffer_append_u8(ret_bytes, (uint8_t)cursor->owners);
+    for (unsigned i = 0; i < cursor->count; i++) {
+        if (cursor->reset_due[i])
+            buffer_append_u8(ret_bytes, RESET_DUE);
+        else
+            encode_marks(cursor, cursor->first + i, table, ret_bytes);
+    }
+    buffer_append_u32(ret_bytes, crc32c(0, buffer_bytes(ret_bytes)));
+}
+
+static const struct owned_mark *decode_slot(struct owned_mark table[static SLOTS],
+                                            struct reader *reader)
+{
+    const unsigned slot = reader_u8(reader);
+    struct owned_mark *owned = &table[slot % SLOTS];
+
+    if (slot & SLOTS) {
+        owned->owner = reader_u64(reader);
+        owned->mark = mark_read(reader);
+    }
+    return owned;
+}
+
+static void place_mark(struct follow_cursor *cursor, unsigned partition,
+                       const struct owned_mark *owned)
+{
+    for (unsigned i = 0; i < cursor->owners; i++)
+        if (owner_id(cursor, partition, i) == owned->owner)
+            cursor_marks(cursor, partition)[i] = owned->mark;
+}
+
+/* A majority of five owners need not overlap one of three, so such a change voids all marks. */
+static void decode_marks(struct follow_cursor *cursor, struct reader *reader)
+{
+    const bool same_majority = reader_u8(reader) / 2U == cursor->owners / 2;
+    struct owned_mark table[SLOTS] = {0};
+
+    for (unsigned p = cursor->first; p < cursor->first + cursor->count; p++) {
+        const unsigned count = reader_u8(reader);
+
+        cursor->reset_due[p - cursor->first] = count == RESET_DUE;
+        reader->failed |= count != RESET_DUE && count > LAYOUT_OWNERS_MAX;
+        for (unsigned n = 0; n < count && count <= LAYOUT_OWNERS_MAX; n++) {
+            const struct owned_mark *owned = decode_slot(table, reader);
+
+            if (same_majority)
+                place_mark(cursor, p, owned);
+        }
+    }
+}
+
+static int refuse_cursor(struct rpc_refusal *why, const char *fault)
+{
+    (void)rpc_refuse(why, RPC_BAD_REQUEST,
+                     "the cursor %s; follow without a cursor to get all keys again", fault);
+    why->reason = REASON_BAD_CURSOR;
+    return RPC_E_REFUSED;
+}
+
+static int check_origin(const struct follow_cursor *cursor, struct reader *reader,
+                        struct rpc_refusal *why)
+{
+    const struct bytes body =
+        reader_bytes(reader, reader->rest.size - MIN(reader->rest.size, (size_t)CHECKSUM_SIZE));
+
+    if (body.size == 0 || reader_u32(reader) != crc32c(0, body))
+        return refuse_cursor(why, "is damaged, or did not come from `follow`");
+    reader->rest = body;
+    if (reader_u8(reader) != CURSOR_FORMAT)
+        return refuse_cursor(why, "was made by a later version of Shoal");
+    if (reader_u64(reader) != cursor->cluster_id)
+        return refuse_cursor(why, "belongs to another cluster");
+    if (reader_u64(reader) != cursor->query)
+        return refuse_cursor(why, "belongs to another bucket or prefix");
+    return 0;
+}
+
+int follow_cursor_open(struct follow_cursor *cursor, const struct cluster *cluster,
+                       const struct rpc_request *request, struct rpc_refusal *why)
+{
+    const struct layout *layout = cluster->layout;
+    const struct bytes prefix = request->options.prefix;
+    struct reader reader = {.rest = request->options.cursor};
+    const bool is_first = reader.rest.size == 0;
+    unsigned partition = 0;
+    const bool in_group = cluster_prefix_partition(cluster, request->bucket, prefix, &partition);
+    bool has_one;
+
+    *cursor = (struct follow_cursor){
+        .layout = layout,
+        .region = cluster->region,
+        .owners = layout->regions[cluster->region].owner_count,
+        .cluster_id = cluster->epoch->cluster,
+        .query = ring_position(layout->parameters.ring_seed, request->bucket, prefix)};
+    if (!is_first && check_origin(cursor, &reader, why) != 0)
+        return RPC_E_REFUSED;
+    /* A cursor from before the bucket had groups goes on covering all partitions. */
+    has_one = is_first ? in_group : reader_u8(&reader) != 0;
+    if (has_one && !in_group)
+        return rpc_refuse(why, RPC_NOT_READY, "this node does not know the bucket's groups yet");
+    cursor->first = has_one ? partition : 0;
+    cursor->count = has_one ? 1 : layout->parameters.partitions;
+    cursor->marks = mem_alloc(sizeof(*cursor->marks) * cursor->count * cursor->owners);
+    cursor->reset_due = mem_alloc(cursor->count * sizeof(bool));
+    if (is_first) {
+        memset(cursor->reset_due, true, cursor->count);
+        return 0;
+    }
+    cursor->caught_up = reader_u8(&reader) != 0;
+    decode_marks(cursor, &reader);
+    return reader.failed || reader.rest.size > 0 ? refuse_cursor(why, "is damaged") : 0;
+}
+
+void follow_cursor_fini(struct follow_cursor *cursor)
+{
+    mem_free(cursor->marks);
+    mem_free(cursor->reset_due);
+}

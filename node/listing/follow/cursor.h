@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A follower's cursor: for each partition that it follows, a mark at each owner. Clients keep
+ * cursors for long, and show them to any node, so later releases must read this encoding. */
+#pragma once
+
+#include "node/cluster/cluster.h"
+#include "node/replica/following/marks.h"
+#include "proto/wire/rpc.h"
+
+struct follow_cursor {
+    const struct layout *layout; /* Borrowed. The marks are in the order of its owners. */
+    unsigned region, owners;
+    uint64_t cluster_id, query;
+    unsigned first, count; /* The partitions: one of a group, or all. */
+    bool caught_up;
+    bool *reset_due; /* From `first` on, like the marks. */
+    struct mark *marks;
+};
+
+static inline struct mark *cursor_marks(const struct follow_cursor *cursor, unsigned partition)
+{
+    assert(partition - cursor->first < cursor->count);
+    return &cursor->marks[(size_t)(partition - cursor->first) * cursor->owners];
+}
+
+/* Decodes the request's cursor, and leaves out the marks of nodes that are no longer owners. If the
+ * request has none, a reset is due in all partitions. Unless it returns 0, `why` is filled. */
+MUST_CHECK int follow_cursor_open(struct follow_cursor *cursor, const struct cluster *cluster,
+                                  const struct rpc_request *request, struct rpc_refusal *why);
+void follow_cursor_encode(const struct follow_cursor *cursor, struct buffer *ret_bytes);
+void follow_cursor_fini(struct follow_cursor *cursor);
+
+static inline void mark_append(struct buffer *buffer, struct mark mark)
+{
+    buffer_append_u64(buffer, mark.run);
+    buffer_append_u64(buffer, mark.next);
+    buffer_append_u64(buffer, mark.reset);
+}
+
+static inline struct mark mark_read(struct reader *reader)
+{
+    struct mark mark = {.run = reader_u64(reader)};
+
+    mark.next = reader_u64(reader);
+    mark.reset = reader_u64(reader);
+    return mark;
+}

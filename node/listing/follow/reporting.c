@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An owner reports what it has written since a follower's marks. It chooses the records, the new
+ * marks and the sums in one step, and then reads the records. A record that is written in between
+ * lies behind the new mark, and is reported again. */
+#include "node/listing/follow/follow.h"
+#include "node/store/index/newest.h"
+#include "proto/base/memory.h"
+
+enum {
+    ASKED_SIZE = 26,       /* a partition's number and its mark */
+    VISITED_MAX = 1 << 17, /* entries of the index, after which no further partition is searched */
+    /* A waiting follower repeats its search, until that passes over this much in vain. */
+    IN_VAIN_ENTRIES = 4096,
+    IN_VAIN_RECORDS = 8,
+};
+
+struct reported_partition {
+    unsigned number, count;
+    enum report_state state;
+    struct mark mark;
+    uint64_t next, sum;
+};
+
+struct chosen_record {
+    struct store_change change;
+    struct reported_partition *partition;
+    size_t offset, size; /* in the read's slice; the size is 0 if the record is not wanted */
+};
+
+/* One block of memory. */
+struct reporting {
+    struct mark now;
+    struct change_search search;
+    unsigned count, records, records_max, unwanted;
+    uint64_t bytes;
+    struct chosen_record *chosen;
+    struct reported_partition partitions[];
+};
+
+static enum report_state standing(struct listing *listing, const struct reporting *work,
+                                  const struct reported_partition *partition)
+{
+    if (partition->number >= listing->env->config.partitions ||
+        listing_vote(listing, partition->number) != MESSAGE_DONE)
+        return REPORTED_NONE;
+    return marks_is_valid(listing->replica, partition->mark, partition->number, work->search.tag)
+               ? REPORTED_WHOLE
+               : REPORTED_VOID;
+}
+
+static void choose_records(struct listing *listing, struct reporting *work,
+                           struct reported_partition *partition)
+{
+    struct buffer *found = &listing->env->scratch;
+
+    if (work->records == work->records_max || work->search.visited >= VISITED_MAX) {
+        partition->state = REPORTED_CUT;
+        partition->next = partition->mark.next;
+        return;
+    }
+    store_find_changes(listing->replica->store, &work->search, partition->number,
+                       partition->mark.next, work->records_max - work->records + 1, found);
+    for (size_t i = 0; i < found->size / sizeof(struct store_change); i++) {
+        const struct store_change change = ((const struct store_change *)found->data)[i];
+
+        work->bytes += change.item.size;
+        if (work->records == work->records_max || (work->records && work->bytes > SLICE_BYTES)) {
+            work->records_max = work->records;
+            partition->state = REPORTED_CUT;
+            partition->next = change.sequence;
+            return;
+        }
+        work->chosen[work->records++] =
+            (struct chosen_record){.change = change, .partition = partition};
+    }
+}
+
+/* While the disk was reading, a partition may have lost its vote, or a tombstone to a purge. */
+static void send_reports(struct listing *listing, struct owner_read *read)
+{
+    const struct reporting *work = read->reporting;
+    const struct chosen_record *record = work->chosen, *end = record + work->records;
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+    struct message reply = {.kind = MESSAGE_FOLLOWED, .outcome = read->trouble};
+
+    mark_append(&answer, work->now);
+    buffer_append_u8(&answer,
+                     work->unwanted > IN_VAIN_RECORDS || work->search.visited > IN_VAIN_ENTRIES);
+    for (unsigned i = 0; i < work->count; i++) {
+        const struct reported_partition *partition = &work->partitions[i];
+        const bool has_read = record < end && record->partition == partition;
+        const enum report_state now =
+            has_read ? standing(listing, work, partition) : REPORTED_WHOLE;
+
+        buffer_append_u8(&answer, (uint8_t)MIN(partition->state, now));
+        buffer_append_u64(&answer, partition->next);
+        buffer_append_u64(&answer, partition->sum);
+        buffer_append_u16(&answer, (uint16_t)partition->count);
+        for (; record < end && record->partition == partition; record++)
+            buffer_append(&answer, read->slice.data + record->offset, record->size);
+    }
+    if (answer.size > SLICE_SIZE_MAX)
+        reply.outcome = MESSAGE_OVERLOADED;
+    if (reply.outcome == MESSAGE_DONE)
+        reply.payload = buffer_bytes(&answer);
+    owner_read_end(listing, read, reply);
+}
+
+static void add_record(struct owner_read *read, struct chosen_record *record,
+                       const struct store_record *found)
+{
+    if (read->slice.size + found->object.size > SLICE_SIZE_MAX) {
+        read->trouble = MESSAGE_OVERLOADED; /* The records have grown since they were chosen. */
+        return;
+    }
+    record->offset = read->slice.size;
+    buffer_append_u64(&read->slice, record->change.sequence);
+    buffer_append_u16(&read->slice, (uint16_t)found->key.key.size);
+    buffer_append(&read->slice, found->key.key.data, found->key.key.size);
+    buffer_append_u32(&read->slice, (uint32_t)found->object.size);
+    buffer_append(&read->slice, found->object.data, found->object.size);
+    record->size = read->slice.size - record->offset;
+    record->partition->count++;
+}
+
+static void take_changed(void *owner, struct replica_op *op, int outcome,
+                         const struct store_record *found)
+{
+    const struct owner_op *fetch = CONTAINER_OF(op, struct owner_op, op);
+    const struct damage *damage = &((struct listing *)owner)->replica->damage;
+    struct owner_read *read = fetch->read;
+    struct chosen_record *record = &read->reporting->chosen[fetch - read->ops];
+    struct bytes bucket = found ? found->key.bucket : damage->unreadable_bucket;
+    struct bytes key = found ? found->key.key : damage->unreadable_key;
+    const bool has_name = found || (outcome == STORE_E_UNREADABLE && key.size > 0);
+
+    if (outcome == STORE_E_ABSENT ||
+        (has_name && !slice_query_matches(&read->query, &bucket, &key)))
+        read->reporting->unwanted++;
+    else if (found)
+        add_record(read, record, found);
+    else
+        record->partition->state = REPORTED_DAMAGED;
+    assert(read->waiting > 0);
+    if (--read->waiting == 0)
+        send_reports(owner, read);
+}
+
+static struct reporting *plan_reports(struct listing *listing, struct change_search search,
+                                      unsigned records_max, struct reader *asked)
+{
+    const struct store *store = listing->replica->store;
+    const unsigned count = (unsigned)(asked->rest.size / ASKED_SIZE);
+    struct reporting *work = mem_resize(NULL, 1,
+                                        sizeof(*work) + count * sizeof(*work->partitions) +
+                                            records_max * sizeof(*work->chosen));
+
+    *work = (struct reporting){.now = marks_now(listing->replica),
+                               .search = search,
+                               .count = count,
+                               .records_max = records_max,
+                               .chosen = (struct chosen_record *)(work->partitions + count)};
+    for (struct reported_partition *at = work->partitions; at < work->partitions + count; at++) {
+        *at = (struct reported_partition){.number = reader_u16(asked), .next = work->now.next};
+        at->mark = mark_read(asked);
+        at->state = standing(listing, work, at);
+        if (at->state != REPORTED_NONE)
+            at->sum = store_partition_sum(store, at->number).hash;
+        if (at->state == REPORTED_WHOLE && store_may_have_changes(store, at->number, at->mark.next))
+            choose_records(listing, work, at);
+    }
+    return work;
+}
+
+static void read_records(struct listing *listing, uint64_t link, const struct message *message,
+                         struct reporting *work)
+{
+    struct owner_read *read =
+        owner_read_new(listing, &listing->list_reads, link, message, work->records);
+    uint8_t *names;
+
+    buffer_reserve(&read->names, message->bucket.size + message->key.size);
+    names = read->names.data;
+    read->query.bucket = bytes_place(&names, message->bucket);
+    read->query.prefix = bytes_place(&names, message->key);
+    read->reporting = work;
+    for (const struct chosen_record *at = work->chosen; at < work->chosen + work->records; at++) {
+        const struct store_key key = {.partition = at->partition->number,
+                                      .position = at->change.item.position,
+                                      .fingerprint = at->change.item.fingerprint};
+
+        owner_read_fetch(listing, read, (struct replica_op){.key = key, .run = take_changed},
+                         at->change.item.size + sizeof(*at));
+    }
+    if (work->records == 0)
+        send_reports(listing, read);
+}
+
+void reporting_begin(struct listing *listing, uint64_t link, const struct message *message)
+{
+    const struct env *env = listing->env;
+    struct message refusal = {.kind = MESSAGE_FOLLOWED, .id = message->id};
+    struct reader reader = {.rest = message->payload};
+    const unsigned records_max = reader_u16(&reader);
+    const uint64_t topic = reader_u64(&reader);
+    struct change_search search = {.mask = reader_u64(&reader)};
+
+    search.bits = reader_u64(&reader);
+    if (reader.failed || records_max == 0 || records_max > RPC_PAGE_KEYS_MAX ||
+        reader.rest.size / ASKED_SIZE > env->config.partitions || message->bucket.size == 0 ||
+        env->phase != NODE_SERVING)
+        refusal.outcome = MESSAGE_NOT_READY;
+    else if (!cluster_epoch_for(listing->cluster, message))
+        refusal.outcome = MESSAGE_STALE;
+    else if (env->peer_bytes > env->config.inflight_bytes_max / 4)
+        refusal.outcome = MESSAGE_OVERLOADED; /* Puts and gets come first. */
+    if (refusal.outcome != MESSAGE_DONE) {
+        peers_send(listing->peers, link, &refusal, (struct after){0});
+        return;
+    }
+    if (topic != 0)
+        subscriptions_follow(listing->replica, link, topic);
+    search.tag = store_key_tag(&(struct store_key){.bucket = message->bucket});
+    read_records(listing, link, message, plan_reports(listing, search, records_max, &reader));
+}

@@ -1,0 +1,394 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One loop's part of a page, from the message that asks for it to the answer. */
+#include "node/listing/follow/follow.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
+
+enum {
+    FOLLOW_VALUES_MAX = 4096, /* in a page, because clients refuse answers with too many parts */
+    FOLLOW_RETRY_MS = 200,
+    MARK_AGAIN_MS = 1000,
+    RANDOM_ORDER_EVERY = 4, /* pages */
+};
+
+static void drop_answers(struct follow_round *round)
+{
+    questions_end(round);
+    settling_fini(round);
+    assert(round->calls == 0);
+    for (unsigned i = 0; i < round->ask_count; i++) {
+        buffer_fini(&round->asks[i].reports);
+        buffer_fini(&round->asks[i].answer);
+    }
+    round->ask_count = 0;
+    mem_free(TAKE(round->asks));
+    mem_free(TAKE(round->reports));
+}
+
+static void follow_free(struct listing *listing, struct follow_round *round)
+{
+    drop_answers(round);
+    if (round->onward)
+        call_abandon(round->onward);
+    assert(listing->env->request_bytes >= round->charged);
+    listing->env->request_bytes -= round->charged;
+    timers_cancel(&listing->rounds, &round->timer);
+    follow_cursor_fini(&round->cursor);
+    buffer_fini(&round->entries);
+    buffer_fini(&round->resets);
+    epoch_free(round->epoch);
+    mem_free(round);
+}
+
+/* --- the answer --- */
+
+static void reply_with(struct listing *listing, struct follow_round *round, struct bytes answer)
+{
+    const struct message reply = {.kind = MESSAGE_FOLLOWED, .id = round->call, .payload = answer};
+
+    peers_send(listing->peers, round->link, &reply, (struct after){0});
+    follow_free(listing, round);
+}
+
+static void reply_failure(struct listing *listing, struct follow_round *round)
+{
+    const struct rpc_refusal *why = &round->page.failure;
+    const bool lasting =
+        why->error == RPC_BAD_REQUEST || why->error == RPC_TOO_LARGE || why->error == RPC_REFUSED;
+    struct rpc_details details =
+        RPC_RETRY_AFTER(lasting ? RPC_UNSAID : FOLLOW_RETRY_MS, RPC_UNSAID);
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    details.reason = why->reason;
+    rpc_error_encode(&answer, 0, why->error, why->message, &details);
+    reply_with(listing, round, buffer_bytes(&answer));
+}
+
+/* The last two fields are for node/waiting: whether to end the wait, and when to look again. */
+static void reply_page(struct listing *listing, struct follow_round *round)
+{
+    const struct follow_page *page = &round->page;
+    const bool has_news =
+        page->keys > 0 || page->is_behind || page->cursor_matters || !round->cursor.caught_up;
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    round->cursor.caught_up = !page->is_behind;
+    follow_cursor_encode(&round->cursor, &listing->env->scratch);
+    rpc_answer_begin(&answer, 0);
+    pack_map(&answer, 8);
+    pack_entry_array(&answer, "reset", page->resets);
+    pack_raw(&answer, buffer_bytes(&round->resets));
+    pack_entry_bool(&answer, "reset_all", page->resets == round->cursor.count);
+    pack_entry_array(&answer, "entries", page->keys);
+    pack_raw(&answer, buffer_bytes(&round->entries));
+    pack_entry_bin(&answer, "cursor", buffer_bytes(&listing->env->scratch));
+    pack_entry_bool(&answer, "caught_up", round->cursor.caught_up);
+    pack_entry_uint(&answer, "layout", round->cursor.layout->digest);
+    pack_entry_bool(&answer, "changed", has_news);
+    pack_entry_uint(&answer, "next_expiry_ms",
+                    page->lacks_marks ? listing->env->wall_ms + MARK_AGAIN_MS : 0);
+    reply_with(listing, round, buffer_bytes(&answer));
+}
+
+/* The next loop gets the request with the new cursor, and the page so far as the `object`. */
+static void pass_on(struct listing *listing, struct follow_round *round)
+{
+    CLEANUP(buffer_fini) struct buffer request = {0};
+    CLEANUP(buffer_fini) struct buffer page = {0};
+    const uint64_t now_ms = listing->env->now_ms;
+    struct rpc_request onward = round->request;
+    struct message message = {.kind = MESSAGE_FOLLOW,
+                              .flags = MESSAGE_HOP,
+                              .timeout_ms = (uint32_t)(MAX(round->deadline_ms, now_ms) - now_ms)};
+
+    follow_cursor_encode(&round->cursor, &listing->env->scratch);
+    onward.options.cursor = buffer_bytes(&listing->env->scratch);
+    onward.options.set |= RPC_OPTION_CURSOR;
+    rpc_request_encode(&onward, &request);
+    buffer_append(&page, &round->page, sizeof(round->page));
+    buffer_append_u32(&page, (uint32_t)round->resets.size);
+    buffer_append(&page, round->resets.data, round->resets.size);
+    buffer_append(&page, round->entries.data, round->entries.size);
+    buffer_fini(&round->entries);
+    message.payload = buffer_bytes(&request);
+    message.object = buffer_bytes(&page);
+    cluster_stamp(round->epoch, &message);
+    round->stage = ROUND_PASSED_ON;
+    round->onward = peers_call(
+        listing->peers, loop_for(listing->peers, round->page.first + round->page.loops_done),
+        (struct call_for){CALL_FOLLOW, round, 0}, &message, (struct after){0});
+    if (round->onward) { /* The other loop always replies. */
+        timers_set(&listing->rounds, &round->timer, UINT64_MAX - 1);
+        return;
+    }
+    (void)rpc_refuse(&round->page.failure, RPC_OVERLOADED,
+                     "this node has too much under way (" PEER_LIMITS_TEXT ")");
+    reply_failure(listing, round);
+}
+
+/* --- the end of a round --- */
+
+static bool page_is_full(const struct follow_round *round)
+{
+    return round->page.keys >= round->request.options.limit ||
+           round->page.values >= FOLLOW_VALUES_MAX || round->entries.size >= SLICE_BYTES;
+}
+
+/* The key's reporters must report it again. */
+static void hold_marks_before(struct follow_round *round, const struct follow_key *key)
+{
+    struct report *reports = follow_reports(round, key->row);
+
+    for (unsigned i = 0; i < round->cursor.owners; i++) {
+        if (key->reported >> i & 1) {
+            reports[i].state = REPORTED_CUT;
+            reports[i].next = MIN(reports[i].next, key->sequences[i]);
+        }
+    }
+}
+
+/* A partition's entries end before a key that could not be settled. The marks cannot pass that key,
+ * so the later ones would come with every page. */
+static void add_entries(struct listing *listing, struct follow_round *round)
+{
+    CLEANUP(entry_fini) struct page_entry entry = {.record.bucket = round->request.bucket};
+    unsigned stuck_row = UINT32_MAX;
+
+    for (unsigned i = 0; i < round->key_count; i++) {
+        const struct follow_key *key = &round->keys[i];
+        const bool fits =
+            round->page.keys == 0 || (!page_is_full(round) && key->object.size <= SLICE_BYTES);
+
+        entry.record.key = key->key;
+        entry.record.object = key->object;
+        if (fits && key->row != stuck_row && key->stage == KEY_SETTLED &&
+            entry_open(&entry, listing->env)) {
+            round->page.values +=
+                entry_pack_change(&entry, listing->env, round->request.options.return_body,
+                                  follow_partition(listing, round, key->row), &round->entries);
+            round->page.keys++;
+            continue;
+        }
+        stuck_row = key->row;
+        hold_marks_before(round, key);
+        if (fits && round->page.failure.error == RPC_OK) {
+            (void)rpc_refuse(&round->page.failure, RPC_UNAVAILABLE,
+                             "the owners of the key %s differ, and too few could read or store it",
+                             rpc_quote(key->key).text);
+        }
+    }
+}
+
+/* An owner without a valid mark gets one if it has exactly what each counted owner has, and the
+ * follower has all of that. */
+static bool may_get_mark(const struct follow_round *round, const struct report *reports,
+                         unsigned owner)
+{
+    for (unsigned i = 0; i < round->cursor.owners; i++) {
+        if (reports[i].state == REPORTED_CUT)
+            return false;
+        if (reports[i].state == REPORTED_WHOLE && reports[i].sum != reports[owner].sum)
+            return false;
+    }
+    return true;
+}
+
+static void move_marks(struct follow_round *round, const struct report *reports, struct mark *marks)
+{
+    for (unsigned i = 0; i < round->cursor.owners; i++) {
+        const struct mark now = round->asks[reports[i].ask].now;
+
+        round->page.is_behind |= reports[i].state == REPORTED_CUT;
+        if (reports[i].state >= REPORTED_CUT) {
+            marks[i] = (struct mark){now.run, reports[i].next,
+                                     marks[i].reset > reports[i].next ? marks[i].reset : 0};
+        } else if (reports[i].state == REPORTED_VOID && may_get_mark(round, reports, i)) {
+            marks[i] = now;
+            round->page.cursor_matters = true;
+        } else if (reports[i].state == REPORTED_VOID) {
+            round->page.lacks_marks = true;
+        }
+    }
+}
+
+/* A reset takes two pages. The first only notes in the cursor that it is due, so that a client
+ * which crashes while it handles the reset gets the reset again. */
+static void end_row(struct listing *listing, struct follow_round *round, unsigned row)
+{
+    const unsigned partition = follow_partition(listing, round, row);
+    const struct report *reports = follow_reports(round, row);
+    struct mark *marks = cursor_marks(&round->cursor, partition);
+    bool *reset_due = &round->cursor.reset_due[partition - round->cursor.first];
+    unsigned counted = follow_owners(round, row, REPORTED_CUT);
+
+    if (follow_is_majority(round, counted)) {
+        move_marks(round, reports, marks);
+        return;
+    }
+    round->page.is_behind = true;
+    for (unsigned i = 0; i < round->cursor.owners; i++)
+        counted |= (unsigned)(marks[i].run != 0 && round->asks[reports[i].ask].may_answer_soon)
+                   << i;
+    if (follow_is_majority(round, counted) ||
+        !follow_is_majority(round, follow_owners(round, row, REPORTED_VOID))) {
+        questions_explain(listing, round, row);
+        return;
+    }
+    *reset_due = !*reset_due;
+    if (*reset_due)
+        return;
+    for (unsigned i = 0; i < round->cursor.owners; i++) {
+        const struct mark now = round->asks[reports[i].ask].now;
+
+        if (reports[i].state == REPORTED_VOID)
+            marks[i] = (struct mark){.run = now.run, .reset = now.next};
+    }
+    pack_uint(&round->resets, partition);
+    round->page.resets++;
+}
+
+/* The changes of healthy partitions are delivered before the failure of another is reported. */
+static void end_round(struct listing *listing, struct follow_round *round)
+{
+    struct follow_page *page = &round->page;
+    const bool is_last =
+        round->cursor.count == 1 || page->loops_done + 1 == listing->env->config.loops;
+
+    add_entries(listing, round);
+    for (unsigned row = 0; row < round->rows; row++)
+        end_row(listing, round, row);
+    drop_answers(round);
+    page->loops_done++;
+    if (!is_last && !page_is_full(round)) {
+        pass_on(listing, round);
+        return;
+    }
+    page->is_behind |= !is_last;
+    if (page->failure.error != RPC_OK && page->keys == 0)
+        reply_failure(listing, round);
+    else
+        reply_page(listing, round);
+}
+
+static void advance_round(struct listing *listing, struct follow_round *round)
+{
+    const uint64_t now_ms = listing->env->now_ms;
+
+    assert(round->stage != ROUND_PASSED_ON);
+    if (round->stage == ROUND_ASKING && !questions_are_done(listing, round)) {
+        timers_set(
+            &listing->rounds, &round->timer,
+            MIN(round->asking_ends_ms, now_ms < round->hedge_ms ? round->hedge_ms : UINT64_MAX));
+        return;
+    }
+    if (round->stage == ROUND_ASKING) {
+        questions_end(round);
+        round->stage = ROUND_SETTLING;
+        settling_begin(listing, round);
+    }
+    if (round->calls > 0 && now_ms < round->deadline_ms)
+        timers_set(&listing->rounds, &round->timer, round->deadline_ms);
+    else
+        end_round(listing, round);
+}
+
+void follow_reply(struct listing *listing, const struct call_for *call, const struct message *reply)
+{
+    struct follow_round *round = call->owner;
+
+    if (round->stage == ROUND_PASSED_ON) {
+        assert(reply); /* Links within a node do not break. */
+        round->onward = NULL;
+        reply_with(listing, round, reply->payload);
+        return;
+    }
+    if (round->stage == ROUND_ASKING)
+        questions_take(listing, round, call->target, reply);
+    else
+        settling_take(listing, round, call->target, reply);
+    advance_round(listing, round);
+}
+
+/* --- the beginning --- */
+
+static int admit_round(const struct listing *listing, struct follow_round *round)
+{
+    const struct env *env = listing->env;
+    struct rpc_refusal *why = &round->page.failure;
+
+    if (listing_check_serving(listing, why) != 0 ||
+        listing_check_feature(listing, FEATURE_FOLLOW, "followers", why) != 0)
+        return RPC_E_REFUSED;
+    if (env->request_bytes > env->config.inflight_bytes_max / 2) {
+        return rpc_refuse(why, RPC_OVERLOADED,
+                          "this node has too much under way; try again later or use another");
+    }
+    return follow_cursor_open(&round->cursor, listing->cluster, &round->request, why);
+}
+
+/* Most pages take the partitions in the same order. A long copy then keeps the finished ones up to
+ * date, so that no purge resets them. Some begin elsewhere, so that busy keys starve no others. */
+static void open_page(struct listing *listing, struct follow_round *round, struct bytes so_far)
+{
+    struct reader reader = {.rest = so_far};
+    struct prng *prng = &listing->env->prng;
+
+    if (so_far.size == 0) {
+        round->page.origin = round->link;
+        round->page.first = round->cursor.first;
+        if (prng_below(prng, RANDOM_ORDER_EVERY) == 0)
+            round->page.first += (unsigned)prng_below(prng, round->cursor.count);
+        return;
+    }
+    (void)reader_bytes(&reader, sizeof(round->page));
+    pack_raw(&round->resets, reader_bytes(&reader, reader_u32(&reader)));
+    pack_raw(&round->entries, reader.rest);
+    assert(!reader.failed); /* This node has made it. */
+    memcpy(&round->page, so_far.data, sizeof(round->page));
+}
+
+void follow_begin(struct listing *listing, uint64_t link, const struct message *message)
+{
+    const struct node_config *config = &listing->env->config;
+    struct follow_round *round = mem_alloc(sizeof(*round) + message->payload.size);
+    uint8_t *encoded = round->encoded;
+
+    round->link = link;
+    round->call = message->id;
+    round->deadline_ms = listing->env->now_ms + message->timeout_ms;
+    round->asking_ends_ms = round->deadline_ms - message->timeout_ms / 4;
+    if (rpc_request_decode(bytes_place(&encoded, message->payload), &round->request,
+                           &round->page.failure) != 0 ||
+        admit_round(listing, round) != 0) {
+        reply_failure(listing, round);
+        return;
+    }
+    round->epoch = epoch_ref(listing->cluster->epoch);
+    follow_charge(listing, round,
+                  sizeof(*round) + message->payload.size + message->object.size +
+                      sizeof(struct mark) * round->cursor.count * round->cursor.owners);
+    open_page(listing, round, message->object);
+    if (other_loop_for(listing->peers, round->page.first + round->page.loops_done)) {
+        pass_on(listing, round);
+        return;
+    }
+    round->rows = round->cursor.count == 1
+                      ? 1
+                      : (config->partitions - config->loop + config->loops - 1) / config->loops;
+    questions_begin(listing, round);
+    advance_round(listing, round);
+}
+
+void follow_wake(struct listing *listing)
+{
+    for (struct timer *timer; (timer = timers_pop(&listing->rounds, listing->env->now_ms));)
+        advance_round(listing, CONTAINER_OF(timer, struct follow_round, timer));
+}
+
+void follow_fini(struct listing *listing)
+{
+    for (struct timer *timer; (timer = timers_pop(&listing->rounds, UINT64_MAX));)
+        follow_free(listing, CONTAINER_OF(timer, struct follow_round, timer));
+    timers_fini(&listing->rounds);
+}

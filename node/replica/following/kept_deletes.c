@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replica/private.h"
+#include "node/store/index/newest.h"
+#include "proto/base/memory.h"
+
+enum {
+    MOMENT_SIZE = 16,
+    MOMENT_EVERY_MS = 1000,
+    AGE_PER_GAP = 8, /* Old moments lie further apart, so a tombstone may stay an eighth longer. */
+};
+
+static uint64_t time_at(const struct buffer *moments, size_t at)
+{
+    return bytes_load64(moments->data + at);
+}
+
+static void add_moment(struct buffer *moments, uint64_t wall_ms, uint64_t sequence)
+{
+    size_t size = MOMENT_SIZE;
+
+    while (moments->size > 0 && time_at(moments, moments->size - MOMENT_SIZE) >= wall_ms)
+        moments->size -= MOMENT_SIZE; /* The clock was set back. */
+    buffer_append_u64(moments, wall_ms);
+    buffer_append_u64(moments, sequence);
+    for (size_t at = MOMENT_SIZE; at < moments->size; at += MOMENT_SIZE) {
+        const uint64_t next_ms =
+            time_at(moments, MIN(at + MOMENT_SIZE, moments->size - MOMENT_SIZE));
+
+        if (next_ms - time_at(moments, size - MOMENT_SIZE) < (wall_ms - next_ms) / AGE_PER_GAP)
+            continue;
+        memmove(moments->data + size, moments->data + at, MOMENT_SIZE);
+        size += MOMENT_SIZE;
+    }
+    moments->size = size;
+}
+
+/* All records that are younger than this age have at least the returned sequence number. */
+static uint64_t first_younger(const struct buffer *moments, uint64_t wall_ms, uint64_t age_ms)
+{
+    uint64_t sequence = 0;
+
+    for (size_t at = 0; at < moments->size && time_at(moments, at) + age_ms <= wall_ms;
+         at += MOMENT_SIZE)
+        sequence = bytes_load64(moments->data + at + sizeof(uint64_t));
+    return sequence;
+}
+
+/* Returns NULL if no bucket has the setting. */
+static uint64_t *sequences_to_keep(const struct replica *replica)
+{
+    const struct env *env = replica->env;
+    uint64_t *kept_from = NULL;
+
+    for (unsigned i = 0; i < env->config.bucket_count; i++) {
+        const struct node_bucket *bucket = &env->config.buckets[i];
+        const unsigned tag =
+            store_key_tag(&(struct store_key){.bucket = bytes_of_string(bucket->name)});
+
+        if (bucket->keep_deletes_ms == 0)
+            continue;
+        if (!kept_from) {
+            kept_from = mem_resize(NULL, STORE_TAGS, sizeof(*kept_from));
+            memset(kept_from, UINT8_MAX, STORE_TAGS * sizeof(*kept_from));
+        }
+        kept_from[tag] = MIN(kept_from[tag], first_younger(&replica->kept_deletes.moments,
+                                                           env->wall_ms, bucket->keep_deletes_ms));
+    }
+    return kept_from;
+}
+
+void kept_deletes_tick(struct replica *replica, bool compacts)
+{
+    struct kept_deletes *kept = &replica->kept_deletes;
+    struct env *env = replica->env;
+    uint64_t *kept_from;
+    bool gives_way;
+
+    if (env->now_ms < kept->next_ms)
+        return;
+    kept->next_ms = env->now_ms + MOMENT_EVERY_MS;
+    kept_from = sequences_to_keep(replica);
+    if (!kept_from)
+        buffer_clear(&kept->moments);
+    else if (env->wall_is_known)
+        add_moment(&kept->moments, env->wall_ms, store_next_sequence(replica->store));
+    gives_way = kept_from && (compacts || headroom_wants_purge(replica) ||
+                              replica->cluster->epoch->number < kept->crowding_until_epoch);
+    if (gives_way && !kept->gives_way) {
+        effects_log(env->effects, LOG_WARNING,
+                    "keep-deletes-suspended reason=\"%s\" hint=\"tombstones are purged early, so "
+                    "followers that are away may get a reset\"",
+                    compacts ? "shoal compact waits for a purge"
+                             : "a node is short of memory or disk space");
+    }
+    kept->gives_way = gives_way;
+    if (gives_way)
+        mem_free(TAKE(kept_from));
+    store_keep_deletes(replica->store, kept_from);
+}
+
+void kept_deletes_crowd_peer(struct replica *replica)
+{
+    if (replica->cluster->epoch)
+        replica->kept_deletes.crowding_until_epoch = replica->cluster->epoch->number + 2;
+}
+
+/* After a crash, the last sequence numbers may be used again. */
+void kept_deletes_store_opened(struct replica *replica)
+{
+    struct buffer *moments = &replica->kept_deletes.moments;
+
+    moments->size -= moments->size % MOMENT_SIZE;
+    for (size_t at = sizeof(uint64_t); at < moments->size; at += MOMENT_SIZE)
+        bytes_store64(moments->data + at,
+                      MIN(bytes_load64(moments->data + at), store_next_sequence(replica->store)));
+}

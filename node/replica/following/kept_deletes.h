@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The bucket setting `keep_deletes` holds tombstones back from purging, for followers that are
+ * away. The index does not say when a record was written. So the loop notes its sequence number
+ * now and then, and keeps the tombstones from the latest such moment that is old enough. */
+#pragma once
+
+#include "proto/base/bytes.h"
+
+struct replica;
+
+struct kept_deletes {
+    struct buffer moments; /* Pairs of u64, oldest first: a Unix time, and the next sequence. */
+    uint64_t next_ms;
+    uint64_t crowding_until_epoch;
+    bool gives_way; /* The setting is suspended, because a purge is needed. */
+};
+
+/* Tells the store what to keep. `compacts`: `shoal compact` waits for a purge. */
+void kept_deletes_tick(struct replica *replica, bool compacts);
+/* Another owner has no room for this loop's tombstones. */
+void kept_deletes_crowd_peer(struct replica *replica);
+void kept_deletes_store_opened(struct replica *replica);

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the records of a partition that were written since a sequence number, for followers
+ * (node/FOLLOWING.md). A summary has the highest sequence number of every few dozen entries, so a
+ * search skips the ranges in which nothing has changed. A partition gets its summary with its first
+ * search, so that writes pay nothing for it while nobody follows. */
+#pragma once
+
+#include "repair/merkle.h"
+
+struct entry;
+struct store;
+
+struct store_newest {
+    uint64_t end;   /* No entry of the partition has this sequence number, or a higher one. */
+    uint64_t *ends; /* The same for each of its 2^bits ranges. NULL: it has no summary yet. */
+    unsigned bits;
+};
+
+struct store_change {
+    uint64_t sequence;
+    struct merkle_item item;
+};
+
+struct change_search {
+    unsigned tag;        /* of the bucket */
+    uint64_t mask, bits; /* Only the positions that have these bits under this mask are wanted. */
+    uint64_t visited;    /* Each call adds the entries that it has looked at. */
+};
+
+/* Later records get this sequence number, or a higher one. */
+uint64_t store_next_sequence(const struct store *store);
+void store_skip_sequences(struct store *store, uint64_t next);
+
+struct merkle_sum store_partition_sum(const struct store *store, unsigned partition);
+/* False means that a search would find nothing. */
+bool store_may_have_changes(const struct store *store, unsigned partition, uint64_t since);
+/* Replaces `ret_changes` with the `max` oldest own records whose sequence number is at least
+ * `since`, as struct store_change, oldest first. Other buckets with the same tag are among them. */
+void store_find_changes(struct store *store, struct change_search *search, unsigned partition,
+                        uint64_t since, unsigned max, struct buffer *ret_changes);
+/* Whether the item is a readable record that is deleted or expires, so that a purge may take it. */
+bool store_item_ends(const struct store *store, const struct merkle_item *item,
+                     uint64_t *ret_sequence, unsigned *ret_tag);
+/* Takes over an array that has a sequence number for each tag, or NULL. The search for keys to
+ * purge then leaves out the records from that number on. */
+void store_keep_deletes(struct store *store, uint64_t *kept_from);
+
+/* For node/store. */
+void store_newest_note(struct store *store, const struct entry *entry);
+void store_newest_fini(struct store *store);

@@ -1,0 +1,459 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `follow` among whole nodes. Each key is a letter, and the first byte stands for its value. */
+#include "node/machine.h"
+#include "node/store/index/newest.h"
+#include "proto/msgpack/tree.h"
+#include "tests/unit/support/node_fixture.h"
+
+static struct follower {
+    struct bytes cursor; /* looks into an answer */
+    unsigned limit, resets, entries;
+    char values[128];
+    uint64_t partitions[128];
+} follower;
+
+static const char *await(struct fixture *f, uint32_t request)
+{
+    for (unsigned ms = 0; ms <= TIMEOUT_MS_DEFAULT && !node_rig_code(&f->rig, request); ms++)
+        node_rig_run(&f->rig, 1);
+    return code(f, request);
+}
+
+/* `value` NULL: deletes them. */
+static void write_keys(struct fixture *f, unsigned machine, const char *letters, const char *value)
+{
+    struct rpc_options overwrite = f->options;
+
+    overwrite.set |= RPC_OPTION_OVERWRITE;
+    overwrite.overwrite = true;
+    for (; *letters; letters++) {
+        const char key[] = {*letters, 0};
+
+        assert_string_equal(
+            await(f, value ? node_rig_put(&f->rig, machine, key, text(value), &overwrite)
+                           : node_rig_delete(&f->rig, machine, key, &f->options)),
+            "");
+    }
+}
+
+static uint32_t ask(struct fixture *f, unsigned machine, uint32_t wait_ms)
+{
+    const struct rpc_options options = {.set = RPC_OPTION_CURSOR | RPC_OPTION_LIMIT |
+                                               RPC_OPTION_RETURN_BODY | RPC_OPTION_WAIT_MS,
+                                        .cursor = follower.cursor,
+                                        .limit = follower.limit,
+                                        .return_body = true,
+                                        .wait_ms = wait_ms};
+
+    return node_rig_ask(&f->rig, machine, RPC_FOLLOW, &options);
+}
+
+/* Returns `caught_up`. */
+static bool take(struct fixture *f, uint32_t request)
+{
+    CLEANUP(unpacked_fini) struct unpacked page = {0};
+    msgpack_object_array resets, entries;
+    struct rpc_response response;
+
+    assert_string_equal(await(f, request), "");
+    assert_false(rpc_response_decode(buffer_bytes(&f->rig.answers[request].bytes), &response));
+    assert_true(unpack_part(&page, response.result));
+    resets = unpack_find(&page.root, "reset")->via.array;
+    entries = unpack_find(&page.root, "entries")->via.array;
+    assert_in_range(entries.size, 0, follower.limit);
+    follower.resets += resets.size;
+    follower.entries += entries.size;
+    for (unsigned i = 0; i < resets.size; i++) {
+        for (unsigned key = 'a'; key <= 'z'; key++)
+            if (follower.partitions[key] == resets.ptr[i].via.u64)
+                follower.values[key] = 0;
+    }
+    for (unsigned i = 0; i < entries.size; i++) {
+        const msgpack_object *values = unpack_find(&entries.ptr[i], "values");
+        const uint8_t key = (uint8_t)unpack_find(&entries.ptr[i], "key")->via.bin.ptr[0];
+
+        assert_true(!values != !unpack_find(&entries.ptr[i], "deleted"));
+        follower.partitions[key] = unpack_find(&entries.ptr[i], "partition")->via.u64;
+        follower.values[key] =
+            *(values ? unpack_find(values->via.array.ptr, "value")->via.bin.ptr : "");
+    }
+    assert_true(unpack_bytes(unpack_find(&page.root, "cursor"), &follower.cursor));
+    return unpack_find(&page.root, "caught_up")->via.boolean;
+}
+
+/* Returns the follower's copy, such as "a1b2". */
+static const char *catch_up(struct fixture *f, unsigned machine)
+{
+    static char copy[64];
+    char *end = copy;
+
+    for (unsigned pages = 0; !take(f, ask(f, machine, 0)); pages++)
+        assert_in_range(pages, 0, 100);
+    for (unsigned key = 'a'; key <= 'z'; key++) {
+        if (follower.values[key]) {
+            *end++ = (char)key;
+            *end++ = follower.values[key];
+        }
+    }
+    *end = 0;
+    return copy;
+}
+
+static void purge_soon(struct node_config *config)
+{
+    config->seed = config->run; /* Epochs go on only if members can tell two starts apart. */
+    config->epoch_ms = 500;
+    config->purge_delay_ms = 1000;
+}
+
+static void keep_for_a_minute(struct node_config *config)
+{
+    static const struct node_bucket bucket = {.name = "b", .keep_deletes_ms = 60000};
+
+    purge_soon(config);
+    config->buckets = &bucket;
+    config->bucket_count = 1;
+}
+
+/* Three nodes, and a follower that has caught up with three keys. */
+static struct fixture *followed(void **state, void (*configure)(struct node_config *))
+{
+    struct fixture *f = *state;
+
+    node_rig_init(&f->rig, 3, 3);
+    f->rig.configure = configure;
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 2000);
+    write_keys(f, 0, "abc", "1");
+    follower = (struct follower){.limit = 2};
+    assert_string_equal(catch_up(f, 0), "a1b1c1");
+    assert_int_equal(follower.entries, 3);
+    follower.resets = follower.entries = 0;
+    return f;
+}
+
+static struct replica *replica_of(struct fixture *f, unsigned machine)
+{
+    return &f->rig.machines[machine].node->replica;
+}
+
+static uint64_t records_at(struct fixture *f, unsigned machine)
+{
+    struct store_status status;
+
+    store_status(replica_of(f, machine)->store, &status);
+    return status.keys;
+}
+
+static void restart(struct fixture *f, unsigned machine, bool cleanly)
+{
+    if (cleanly) {
+        node_rig_feed(&f->rig, machine, &(struct event){.kind = EVENT_STOP});
+        node_rig_run(&f->rig, 2000);
+        assert_true(f->rig.machines[machine].stopped);
+    }
+    node_rig_kill(&f->rig, machine);
+    node_rig_start(&f->rig, machine);
+    node_rig_run(&f->rig, 3000);
+}
+
+/* Changes the key "k" in one owner's store only. A later version replaces the earlier ones. */
+static void plant(struct fixture *f, unsigned machine, const char *number)
+{
+    struct replica *replica = replica_of(f, machine);
+    struct dot dot = {.actor = {.run = 77, .e = 1}, .counter = (uint64_t)(number[0] - '0')};
+    struct version version = {.dot = dot, .value = text(number)};
+    const struct object object = {.clock = {.at = &dot, .count = 1, .capacity = 1},
+                                  .versions = &version,
+                                  .version_count = 1,
+                                  .version_capacity = 1};
+    struct message apply = {.kind = MESSAGE_APPLY, .id = 1, .bucket = text("b"), .key = text("k")};
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+
+    f->rig.no_exchange = true;
+    object_encode(&object, &encoded);
+    apply.object = buffer_bytes(&encoded);
+    cluster_stamp(replica->cluster->epoch, &apply);
+    say(f, (machine + 1) % 3, machine, &apply);
+}
+
+static void test_each_change_comes_once_at_any_node(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    write_keys(f, 1, "adefghijklmnopqrstuvwxyz", "2");
+    write_keys(f, 2, "befghijklmnopqrstuvwxy", NULL);
+    assert_string_equal(catch_up(f, 2), "a2c1d2z2");
+    assert_string_equal(catch_up(f, 1), "a2c1d2z2");
+    assert_int_equal(follower.entries, 25);
+    assert_int_equal(follower.resets, 0);
+}
+
+static void test_a_wait_ends_with_a_change_or_before_a_purge(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+    uint32_t request = ask(f, 0, 60000);
+
+    node_rig_run(&f->rig, 12000);
+    assert_string_equal(code(f, request), "no answer");
+    plant(f, 1, "1");
+    node_rig_run(&f->rig, 5);
+    assert_string_equal(code(f, request), "");
+    assert_true(take(f, request));
+    assert_int_equal(follower.values['k'], '1');
+    (void)catch_up(f, 0);
+    request = ask(f, 0, 60000);
+    node_rig_run(&f->rig, 31000);
+    assert_string_equal(code(f, request), "");
+}
+
+static void test_what_one_owner_has_is_written_back(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    plant(f, 2, "1");
+    assert_string_equal(catch_up(f, 0), "a1b1c1k1");
+    assert_true(records_at(f, 0) == 4 || records_at(f, 1) == 4);
+}
+
+static void test_a_late_copy_takes_no_key_back(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    plant(f, 0, "2");
+    plant(f, 1, "2");
+    assert_string_equal(catch_up(f, 0), "a1b1c1k2");
+    plant(f, 2, "1");
+    assert_string_equal(catch_up(f, 0), "a1b1c1k2");
+}
+
+static bool drop_applies(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context, (void)from, (void)to;
+    return message->kind != MESSAGE_APPLY;
+}
+
+static void test_marks_wait_for_a_key_that_is_not_settled(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    write_keys(f, 0, "a", "2");
+    plant(f, 0, "1");
+    f->rig.filter = drop_applies;
+    assert_false(take(f, ask(f, 0, 0)));
+    assert_int_equal(follower.values['k'], 0);
+    f->rig.filter = NULL;
+    node_rig_run(&f->rig, 10000);
+    assert_string_equal(catch_up(f, 0), "a2b1c1k1");
+}
+
+static void test_one_crash_after_another_causes_no_reset(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    for (unsigned i = 0; i < 3; i++) {
+        restart(f, i, false);
+        (void)catch_up(f, i);
+    }
+    f->rig.machines[2].frozen = true;
+    write_keys(f, 0, "a", NULL);
+    assert_string_equal(catch_up(f, 0), "b1c1");
+    assert_int_equal(follower.resets, 0);
+    assert_int_equal(follower.entries, 1);
+    node_rig_kill(&f->rig, 1);
+    assert_string_equal(await(f, ask(f, 0, 0)), "unavailable");
+}
+
+static void test_two_crashes_cause_a_reset_that_can_be_repeated(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+    struct bytes saved;
+
+    restart(f, 1, false);
+    restart(f, 2, false);
+    write_keys(f, 0, "aaaaaaaaaaaaaaaa", "2"); /* The sequence numbers pass the old marks. */
+    assert_false(take(f, ask(f, 0, 0)));
+    assert_int_equal(follower.resets, 0);
+    saved = follower.cursor;
+    for (unsigned i = 0; i < 3; i++) {
+        follower.cursor = saved;
+        assert_false(take(f, ask(f, i, 0)));
+        assert_int_equal(node_rig_number(&f->rig, f->rig.requests, "reset_all", NULL), 1);
+    }
+    assert_string_equal(catch_up(f, 0), "a2b1c1");
+}
+
+static void test_an_owner_that_differs_gets_no_mark(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    restart(f, 2, false);
+    plant(f, 2, "1");
+    assert_string_equal(catch_up(f, 0), "a1b1c1");
+    plant(f, 1, "1");
+    node_rig_kill(&f->rig, 1);
+    assert_string_equal(catch_up(f, 0), "a1b1c1k1");
+}
+
+static void test_no_mark_is_given_while_changes_are_left(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    write_keys(f, 0, "defgh", "2");
+    restart(f, 2, false);
+    assert_false(take(f, ask(f, 0, 0)));
+    node_rig_kill(&f->rig, 1);
+    assert_string_equal(catch_up(f, 0), "a1b1c1d2e2f2g2h2");
+    assert_in_range(follower.resets, 1, 3);
+}
+
+static void test_a_loss_of_data_voids_the_marks(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    for (unsigned i = 1; i < 3; i++)
+        replica_of(f, i)->env->effects = &f->rig.machines[i].effects;
+    votes_lose(replica_of(f, 1), (unsigned)follower.partitions['a']);
+    votes_lose_all(replica_of(f, 2));
+    node_rig_run(&f->rig, 10000);
+    assert_string_equal(catch_up(f, 0), "a1b1c1");
+    assert_int_equal(follower.resets, 1);
+}
+
+static void test_a_purge_resets_only_those_who_missed_the_delete(void **state)
+{
+    struct fixture *f = followed(state, purge_soon);
+    const struct follower away = follower;
+
+    write_keys(f, 0, "b", NULL);
+    assert_string_equal(catch_up(f, 0), "a1c1");
+    node_rig_run(&f->rig, 10000);
+    assert_int_equal(records_at(f, 0), 2);
+    for (unsigned i = 0; i < 3; i++)
+        restart(f, i, true);
+    assert_string_equal(catch_up(f, 0), "a1c1");
+    assert_int_equal(follower.resets, 0);
+    follower = away;
+    assert_string_equal(catch_up(f, 0), "a1c1");
+    assert_int_not_equal(follower.resets, 0);
+}
+
+static void test_deletes_are_kept_as_long_as_the_bucket_says(void **state)
+{
+    struct fixture *f = followed(state, keep_for_a_minute);
+
+    write_keys(f, 0, "b", NULL);
+    node_rig_run(&f->rig, 30000);
+    for (unsigned i = 0; i < 3; i++)
+        restart(f, i, true);
+    node_rig_run(&f->rig, 14000);
+    assert_string_equal(catch_up(f, 0), "a1c1");
+    assert_int_equal(follower.resets, 0);
+    assert_int_equal(follower.entries, 1);
+    node_rig_run(&f->rig, 15000);
+    assert_int_equal(records_at(f, 0), 2);
+}
+
+static void test_one_node_can_purge_kept_deletes_to_make_room(void **state)
+{
+    struct fixture *f = followed(state, keep_for_a_minute);
+
+    write_keys(f, 0, "defghijk", "2");
+    write_keys(f, 0, "bcdefghijk", NULL);
+    for (unsigned i = 0; i < 100; i++) {
+        kept_deletes_crowd_peer(replica_of(f, 1));
+        node_rig_run(&f->rig, 100);
+    }
+    assert_int_equal(records_at(f, 0), 1);
+    assert_string_equal(catch_up(f, 0), "a1");
+}
+
+static void test_a_damaged_change_is_not_skipped(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    write_keys(f, 0, "a", "2 will be damaged");
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    for (unsigned i = 0; i < 3; i++)
+        damage(f, i, "2 will be damaged");
+    assert_string_equal(await(f, ask(f, 0, 0)), "unavailable");
+}
+
+static void test_any_damage_to_a_cursor_is_refused(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+    const struct bytes whole = follower.cursor;
+
+    for (size_t i = 1; i < whole.size; i += 1 + i / 16) {
+        follower.cursor.size = i;
+        assert_string_equal(await(f, ask(f, 0, 0)), "bad_request");
+        follower.cursor = whole;
+        ((uint8_t *)whole.data)[i] ^= 1;
+        assert_string_equal(await(f, ask(f, 0, 0)), "bad_request");
+        ((uint8_t *)whole.data)[i] ^= 1;
+    }
+    assert_string_equal(catch_up(f, 0), "a1b1c1");
+}
+
+static void test_a_search_visits_few_entries_beside_the_changes(void **state)
+{
+    struct store *store = replica_of(followed(state, NULL), 0)->store;
+    struct store_record record = {.key = {.bucket = text("other"), .key = text("k")},
+                                  .object = text("x")};
+    struct change_search search = {.tag = store_key_tag(&record.key)};
+    CLEANUP(buffer_fini) struct buffer found = {0};
+    const uint64_t first = store_next_sequence(store);
+    const unsigned partitions = replica_of(*state, 0)->env->config.partitions;
+    uint64_t write;
+
+    for (unsigned i = 0; i < 10000; i++) {
+        record.key.position = prng_mix(i + 1) / partitions;
+        assert_int_equal(store_put(store, &record, &write), 0);
+    }
+    store_find_changes(store, &search, 0, first, 100, &found);
+    for (unsigned i = 0; i < 100; i++)
+        assert_int_equal(((struct store_change *)found.data)[i].sequence, first + i);
+    assert_false(store_may_have_changes(store, 0, first + 10000));
+    assert_int_equal(store_put(store, &record, &write), 0);
+    search.visited = 0;
+    store_find_changes(store, &search, 0, first + 10000, 100, &found);
+    assert_int_equal(found.size, sizeof(struct store_change));
+    assert_in_range(search.visited, 1, 128);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_each_change_comes_once_at_any_node, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_wait_ends_with_a_change_or_before_a_purge, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_what_one_owner_has_is_written_back, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_late_copy_takes_no_key_back, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_marks_wait_for_a_key_that_is_not_settled, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_one_crash_after_another_causes_no_reset, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_two_crashes_cause_a_reset_that_can_be_repeated, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_an_owner_that_differs_gets_no_mark, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_no_mark_is_given_while_changes_are_left, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_loss_of_data_voids_the_marks, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_purge_resets_only_those_who_missed_the_delete, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_deletes_are_kept_as_long_as_the_bucket_says, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_one_node_can_purge_kept_deletes_to_make_room, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_damaged_change_is_not_skipped, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_any_damage_to_a_cursor_is_refused, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_search_visits_few_entries_beside_the_changes, setup,
+                                        teardown),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
