@@ -298,7 +298,8 @@ struct shoal_options {
     int32_t n;
     /* get (and put with `overwrite`, delete without `context`): how many nodes must have answered;
      * default quorum. With r + w > n a read sees every write that was acknowledged before it
-     * began. Danger of 1: old values, and siblings that are not seen. */
+     * began, if only owners were counted (pr, pw). Danger of 1: old values, and siblings that are
+     * not seen. */
     int32_t r;
     /* put, delete: how many nodes must have taken it; default quorum. Danger of 1: acknowledged
      * when one node has it, lost if that node's disk is. */

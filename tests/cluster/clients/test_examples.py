@@ -186,3 +186,50 @@ def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
         other.kill()
     cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
     reader.program('alone.py', cart.replace("('baskets',", "('baskets', w=1, pw=0, r=1,"))
+
+
+INTERRUPTED_TRANSFERS = """
+import contextlib, itertools, types
+import bank
+
+real = bank.accounts
+
+def before_write(number, action):
+    writes = itertools.count()
+    def modify(*arguments):
+        if next(writes) == number:
+            action()
+        return real.modify(*arguments)
+    bank.accounts = types.SimpleNamespace(get=real.get, modify=modify)
+
+def die():
+    raise InterruptedError
+
+def expect(paid):
+    ann, bob = real.get('ann').value, real.get('bob').value
+    assert (ann['balance'], bob['balance'], ann['notes']) == (100 - paid, paid, []), (ann, bob)
+
+for step in range(3):
+    paid = real.get('bob').value['balance']
+    before_write(step, die)
+    with contextlib.suppress(InterruptedError):
+        bank.transfer(f'dies {step}', 'ann', 'bob', 1)
+    bank.finish('ann')
+    expect(paid + (step > 0))
+    bank.transfer(f'dies {step}', 'ann', 'bob', 1)
+    expect(paid + 1)
+    before_write(step, lambda: bank.transfer(f'overtakes {step}', 'ann', 'bob', 2))
+    bank.transfer(f'pauses {step}', 'ann', 'bob', 4)
+    expect(paid + 7)
+for payee, amount in ('bob', 50), ('bob', -1), ('nobody', 1), ('ann', 1):
+    with contextlib.suppress(ValueError):
+        bank.transfer('moves nothing', 'ann', payee, amount)
+    expect(51)
+"""
+
+
+def test_a_transfer_counts_once_if_its_client_dies_or_is_overtaken_at_any_step(cluster):
+    node, = cluster.start('a')
+    reader = Reader(cluster.directory, node.address)
+    reader.program('bank.py', snippet(RECIPES, 'python', '## A transfer between two accounts'))
+    reader.program('interrupted.py', INTERRUPTED_TRANSFERS)
