@@ -179,7 +179,7 @@ static bool write_steps(const struct redis_command *command, struct buffer *outp
 static size_t count_queued(const struct redis_command *exec)
 {
     const struct redis_command *command;
-    size_t count = 0;
+    size_t count = exec->refused;
 
     TAILQ_FOREACH(command, &exec->queued, link)
     count++;
@@ -231,17 +231,15 @@ void redis_write_answer(const struct redis_command *command, struct buffer *outp
 static void spread_error(const struct redis_command *exec, struct buffer *output, size_t start)
 {
     CLEANUP(buffer_fini) struct buffer error = {0};
-    const struct redis_command *command;
+    const size_t count = count_queued(exec);
 
-    if (!exec->in_lockstep || TAILQ_EMPTY(&exec->queued))
+    if (!exec->in_lockstep || count == 0)
         return;
     buffer_append(&error, output->data + start, output->size - start);
     output->size = start;
-    resp_array(output, count_queued(exec));
-    TAILQ_FOREACH(command, &exec->queued, link)
-    {
+    resp_array(output, count);
+    for (size_t i = 0; i < count; i++)
         buffer_append(output, error.data, error.size);
-    }
 }
 
 static void answer_ready(struct redis_session *session)
@@ -322,8 +320,10 @@ static void begin(struct redis_command *command)
     struct redis_session *session = command->session;
 
     session->blocked = is_barrier(command);
+    session->multi_in_lockstep &= command->in_lockstep;
     if (is_refused(command)) {
-        session->multi_failed |= session->in_multi;
+        if (session->in_multi)
+            redis_transaction_refuse(session, &command->answer);
         (void)expect_answer(command);
     } else if (session->in_multi && !(command->spec->traits & REDIS_NOT_QUEUED)) {
         redis_transaction_add(command, new_answer(session));

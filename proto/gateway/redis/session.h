@@ -90,6 +90,7 @@ struct redis_command {
     bool wrote, may_have_written;
     bool aborted;                 /* EXEC: the watched key has changed */
     struct redis_commands queued; /* EXEC */
+    unsigned refused;             /* EXEC: commands that got QUEUED, but are not in `queued` */
     bool in_lockstep;             /* all earlier answers had been sent when it arrived */
     void *source;                 /* EVAL: its copy of the script */
     unsigned step_count;
@@ -123,6 +124,9 @@ struct redis_session {
     struct buffer name, token;
 
     bool in_multi, multi_failed;
+    bool multi_in_lockstep; /* the client has waited for each answer since MULTI */
+    unsigned refused;       /* commands whose refusal is kept for EXEC */
+    struct buffer refusal;  /* the first of those */
     struct redis_commands queued;
     size_t queued_size;
     struct bytes queued_key; /* the first one in `queued` */
@@ -194,6 +198,8 @@ void redis_discard(struct redis_command *command);
 void redis_exec(struct redis_command *command);
 /* Takes the command, and writes the answer for now. */
 void redis_transaction_add(struct redis_command *command, struct buffer *answer);
+/* A command after MULTI has got this error. It may be kept for EXEC, and replaced by QUEUED. */
+void redis_transaction_refuse(struct redis_session *session, struct buffer *answer);
 void redis_transaction_end(struct redis_session *session);
 /* A step has ended, after a read of this version. */
 void redis_watch_note(const struct redis_step *step, uint64_t version);

@@ -4,12 +4,13 @@
  * turn of their key takes them all, behind a guard that compares the version.
  *
  * A command that cannot be part of the transaction is refused in place of its QUEUED, because that
- * is where all clients look for an error. So a command is parsed as soon as it is queued. */
+ * is where all clients look for an error. So a command is parsed as soon as it is queued.
+ * redis_transaction_refuse has the one exception. */
 #include "proto/base/memory.h"
 #include "proto/gateway/driver.h"
 #include "proto/gateway/redis/session.h"
 
-enum { TRANSACTION_SIZE_MAX = 32 << 20 };
+enum { TRANSACTION_SIZE_MAX = 32 << 20, REFUSED_MAX = 1 << 16 };
 
 static void forget_watch(struct redis_session *session)
 {
@@ -69,7 +70,7 @@ void redis_unwatch(struct redis_command *command)
 
 void redis_multi(struct redis_command *command)
 {
-    command->session->in_multi = true;
+    command->session->in_multi = command->session->multi_in_lockstep = true;
     resp_status(&command->answer, "OK");
 }
 
@@ -132,13 +133,30 @@ static bool admit(struct redis_command *command, struct buffer *answer)
     return !problem;
 }
 
+/* phpredis throws at once for our own refusals, so its caller never sends EXEC or DISCARD. The
+ * connection would stay in the transaction, and later writes would only be queued. A client that
+ * waits for each answer, as phpredis does, therefore learns of the refusal from its EXEC. */
+void redis_transaction_refuse(struct redis_session *session, struct buffer *answer)
+{
+    assert(session->in_multi);
+    if (!session->multi_in_lockstep || !redis_is_refusal(buffer_bytes(answer)) ||
+        session->refused == REFUSED_MAX) {
+        session->multi_failed = true;
+        return;
+    }
+    if (session->refused++ == 0)
+        buffer_append(&session->refusal, answer->data, answer->size);
+    buffer_clear(answer);
+    resp_status(answer, "QUEUED");
+}
+
 void redis_transaction_add(struct redis_command *command, struct buffer *answer)
 {
     struct redis_session *session = command->session;
     const struct bytes queued_key = session->queued_key;
 
     if (!admit(command, answer)) {
-        session->multi_failed = true;
+        redis_transaction_refuse(session, answer);
         session->queued_key = queued_key;
         redis_command_free(command);
         return;
@@ -152,6 +170,8 @@ void redis_transaction_end(struct redis_session *session)
 {
     redis_commands_free(&session->queued);
     session->in_multi = session->multi_failed = false;
+    session->refused = 0;
+    buffer_fini(&session->refusal);
     session->queued_size = 0;
     session->queued_key = bytes_of(NULL, 0);
     forget_watch(session);
@@ -217,9 +237,10 @@ static void run(struct redis_command *exec)
 }
 
 /* Without its commands, the EXEC gets a single error, as in Redis (see spread_error). */
-static void abort_transaction(struct redis_command *exec, const char *cause)
+static void abort_transaction(struct redis_command *exec)
 {
-    resp_error(&exec->answer, "EXECABORT Transaction discarded because %s", cause);
+    resp_error(&exec->answer, "EXECABORT Transaction discarded because of previous errors.");
+    exec->refused = 0;
     redis_commands_free(&exec->queued);
 }
 
@@ -233,10 +254,15 @@ void redis_exec(struct redis_command *command)
         return;
     }
     TAILQ_CONCAT(&command->queued, &command->session->queued, link);
+    command->refused = session->refused;
     if (session->multi_failed)
-        abort_transaction(command, "of previous errors.");
+        abort_transaction(command);
+    else if (session->refused > 0)
+        buffer_append(&command->answer, session->refusal.data, session->refusal.size);
     else if (session->watch.key.size > 0 && session->watch.database != session->database)
-        abort_transaction(command, "the watched key is in another database");
+        resp_error(
+            &command->answer,
+            "EXECABORT Transaction discarded because the watched key is in another database");
     else
         run(command);
     redis_transaction_end(command->session);

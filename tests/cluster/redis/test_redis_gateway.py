@@ -132,6 +132,20 @@ def test_a_transaction_over_several_keys_needs_the_flag(cluster):
         assert 'only one key' in refusal and result is None and redis('exists', 'a', 'b') == 2
 
 
+def test_a_client_that_waits_for_each_answer_gets_a_refusal_from_its_exec(cluster):
+    _, gateway = start(cluster, names='a')
+    redis = gateway.connect()
+    for refused, code in ((['set', 'b', 1], 'UNSUPPORTED'), (['hset', 'a', 'f', 1], 'UNSUPPORTED'),
+                          (['dbsize'], 'UNSUPPORTED'), (['get', ''], 'LIMIT')):
+        assert redis('multi') == 'OK'
+        assert redis('set', 'a', 1) == redis(*refused) == redis('incr', 'a') == 'QUEUED'
+        assert [each.code for each in redis('exec')] == [code] * 3
+        assert redis('exists', 'a', 'b') == 0
+    assert [redis(word) for word in ('multi', 'dbsize', 'discard')] == ['OK', 'QUEUED', 'OK']
+    assert [redis('multi'), redis('incr', 'a'), redis('exec')] == ['OK', 'QUEUED', [1]]
+    assert redis('multi') == 'OK' and [redis('get').code, redis('exec').code] == ['ERR', 'EXECABORT']
+
+
 def test_only_what_redis_refuses_too_has_the_code_that_phpredis_hides(cluster):
     (node,), _ = start(cluster, names='a')
     proxy = Proxy(node)
