@@ -125,7 +125,8 @@ void calls_end_due(struct gateway *gateway)
 
 uint64_t gateway_wake_us(const struct gateway *gateway)
 {
-    if (!TAILQ_EMPTY(&gateway->due) || !STAILQ_EMPTY(&gateway->refusals))
+    if (!TAILQ_EMPTY(&gateway->due) || !STAILQ_EMPTY(&gateway->refusals) ||
+        redis_turns_wait(gateway))
         return 0;
     return MIN(budget_wake_us(gateway), STAILQ_EMPTY(&gateway->pauses)
                                             ? UINT64_MAX

@@ -289,6 +289,7 @@ void gateway_run(struct gateway *gateway)
     struct gateway_connection *connection;
 
     calls_end_due(gateway);
+    redis_turns_resume(gateway);
     if (budget_wake_us(gateway) <= gateway->now_us)
         budget_wake(gateway);
     /* Each has one turn, so that none can hold up the loop. */

@@ -74,6 +74,8 @@ void budget_wake(struct gateway *gateway);             /* lets those that wait a
 bool budget_is_pressed(const struct gateway *gateway); /* one has waited long for the others */
 bool budget_holds_much(const struct gateway_connection *connection);
 struct gateway_connection *budget_victim(const struct gateway *gateway);
+bool redis_turns_wait(const struct gateway *gateway); /* for the next round of the event loop */
+void redis_turns_resume(struct gateway *gateway);
 void redis_scripts_free(struct gateway *gateway);
 void calls_end_due(struct gateway *gateway);
 bool tenants_lack_token(const struct gateway_connection *connection); /* and the nodes want one */

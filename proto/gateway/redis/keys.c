@@ -35,6 +35,7 @@ void redis_keys_open(struct gateway *gateway)
         bytes_store64(gateway->redis->seed, prng_next(&gateway->prng));
         bytes_store64(gateway->redis->seed + 8, prng_next(&gateway->prng));
         TAILQ_INIT(&gateway->redis->line);
+        TAILQ_INIT(&gateway->redis->script_line);
         resize(gateway->redis, 64);
     }
     gateway->redis->sessions++;

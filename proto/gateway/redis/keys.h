@@ -35,6 +35,7 @@ struct redis_keys {
     /* These belong to turn.c. */
     unsigned turn_count;
     LIST_HEAD(, redis_turn) turns, spare_turns;
+    TAILQ_HEAD(, redis_turn) script_line; /* turns that have read, and wait to run scripts */
     uint64_t searches;
     uint64_t answered_us; /* when the cluster last answered a turn */
 };

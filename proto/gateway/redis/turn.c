@@ -11,6 +11,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_register.h"
+#include "proto/gateway/driver.h"
 #include "proto/gateway/redis/keys.h"
 #include "proto/gateway/redis/script/script.h"
 #include "proto/wire/rpc.h"
@@ -28,8 +29,10 @@ enum {
 
 struct redis_turn {
     LIST_ENTRY(redis_turn) link;
+    TAILQ_ENTRY(redis_turn) in_script_line;
     struct redis_key *key;
-    unsigned taken; /* steps */
+    struct redis_session *script_session; /* of its first script; NULL: it has none */
+    unsigned taken;                       /* steps */
     enum redis_plan plan;
     bool several_commands;
     bool in_doubt; /* an attempt of its write may have been applied */
@@ -54,6 +57,7 @@ static struct redis_turn *turn_new(struct redis_key *key)
         turn = mem_alloc(sizeof(*turn));
     turn->key = key;
     turn->taken = 0;
+    turn->script_session = NULL;
     turn->several_commands = false;
     LIST_INSERT_HEAD(&key->keys->turns, turn, link);
     key->keys->turn_count++;
@@ -144,6 +148,8 @@ static void take_steps(struct redis_turn *turn)
             continue;
         }
         turn->taken++;
+        if (step->action.answer == ANSWER_SCRIPT && !turn->script_session)
+            turn->script_session = session;
         turn->several_commands |= step->root != leader->root;
         needs_clock |= step->action.expiry == EXPIRY_AT || step->action.answer == ANSWER_EXPIRY ||
                        step->action.answer == ANSWER_SCRIPT;
@@ -307,7 +313,9 @@ static void end_taken(struct redis_turn *turn, struct redis_step *step, enum end
         root->wrote |= writes && step->held && !root->aborted;
         redis_watch_note(step, turn->version);
     } else if (ending == END_LOST) {
-        redis_fail(root, "conflict", "other writers kept changing the key");
+        redis_fail(root, "conflict",
+                   "other writers kept changing the key; send the commands for such a busy key to "
+                   "one gateway");
     } else {
         root->may_have_written |= writes && turn->in_doubt;
         redis_fail(root, turn->failure.code, turn->failure.message);
@@ -438,17 +446,57 @@ static void take_sum(struct redis_turn *turn, const struct shoal_reply *reply)
     end_turn(turn, END_DONE);
 }
 
-static void take_read(struct redis_turn *turn, struct shoal_reply *reply)
+static void apply_read(struct redis_turn *turn)
 {
-    const struct shoal_register old = shoal_register_of(reply);
+    const struct shoal_register old = shoal_register_of(&turn->read);
 
-    turn->read = *reply;
-    *reply = (struct shoal_reply){0};
     apply_steps(turn, &old);
     if (turn->state.changed)
         write_state(turn, SHOAL_IF_MATCH);
     else
         end_turn(turn, END_DONE);
+}
+
+bool redis_turns_wait(const struct gateway *gateway)
+{
+    return gateway->redis && !TAILQ_EMPTY(&gateway->redis->script_line);
+}
+
+void redis_turns_resume(struct gateway *gateway)
+{
+    while (redis_turns_wait(gateway)) {
+        struct redis_turn *turn = TAILQ_FIRST(&gateway->redis->script_line);
+
+        if (script_round_is_full(turn->script_session))
+            return;
+        TAILQ_REMOVE(&gateway->redis->script_line, turn, in_script_line);
+        turn->script_session->connection->held -= turn->read.result.size;
+        apply_read(turn);
+    }
+}
+
+/* Turns that wait already go first. A turn keeps what it has read while it waits, because with a
+ * new read it would lose its place, and slow scripts could overtake it for ever. */
+static bool joins_script_line(struct redis_turn *turn)
+{
+    struct gateway_connection *connection = turn->script_session->connection;
+
+    redis_turns_resume(connection->gateway);
+    if (!script_round_is_full(turn->script_session) ||
+        !gateway_has_room(connection, turn->read.result.size, GATEWAY_TO_BEGIN))
+        return false;
+    connection->held += turn->read.result.size;
+    gateway_count_memory(connection);
+    TAILQ_INSERT_TAIL(&turn->key->keys->script_line, turn, in_script_line);
+    return true;
+}
+
+static void take_read(struct redis_turn *turn, struct shoal_reply *reply)
+{
+    turn->read = *reply;
+    *reply = (struct shoal_reply){0};
+    if (!turn->script_session || !joins_script_line(turn))
+        apply_read(turn);
 }
 
 static void take_conflict(struct redis_turn *turn)

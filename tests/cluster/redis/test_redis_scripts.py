@@ -141,6 +141,28 @@ def test_other_clients_overtake_a_pipeline_of_runaways(cluster):
     assert counts == list(range(1, 17)), counts
 
 
+def test_a_short_script_gets_its_turn_among_runaways_on_new_connections(cluster):
+    _, gateway = start(cluster, names='a')
+    workers, ended = 8, []
+
+    def run_away(number):
+        while len(ended) < 8 * workers:
+            redis = gateway.connect()
+            ended.append(redis('eval', RUNAWAYS[0], 1, f'job {number}').code)
+            redis.close()
+
+    def most_overtakers(number):
+        redis, most = gateway.connect(), 0
+        while (before := len(ended)) < 8 * workers and not any(each.done() for each in wild):
+            assert redis('eval', 'return 1', 1, f'limit {number}') == 1
+            most = max(most, len(ended) - before)
+        return most
+    with concurrent.futures.ThreadPoolExecutor(2 * workers) as pool:
+        wild = [pool.submit(run_away, number) for number in range(workers)]
+        assert max(pool.map(most_overtakers, range(workers))) <= 4 * workers
+    assert not any(each.result() for each in wild) and set(ended) == {'LIMIT'}
+
+
 def test_the_cache_is_bounded_and_each_token_has_its_own_scripts(cluster):
     nodes, tokens = start_with_tokens(cluster, 'a')
     wait_voting(nodes)

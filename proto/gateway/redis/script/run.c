@@ -5,7 +5,8 @@
  * The gateway has one thread, so everyone waits while a script runs. The watchdog bounds one run.
  * Two rules bound many runs: in one round of the event loop, no script begins after ROUND_US have
  * been spent on scripts; and after a slow script, its connection rests for a multiple of that time.
- * A script that may not begin is postponed like a step that finds no memory (../session_memory.c).
+ * A turn that finds the round full waits in line (../turn.c). Within a turn, a script that may not
+ * begin is postponed like a step that finds no memory (../session_memory.c).
  */
 #include "proto/base/memory.h"
 #include "proto/gateway/redis/script/private.h"
@@ -188,16 +189,21 @@ static void note_time(struct redis_scripts *scripts, struct redis_session *sessi
         session->rests_until_us = MAX(session->rests_until_us, now_us) + (1 + REST_FACTOR) * us;
 }
 
-bool script_must_wait(const struct redis_session *session)
+bool script_round_is_full(const struct redis_session *session)
 {
     const struct gateway *gateway = session->connection->gateway;
     const struct redis_scripts *scripts = gateway->scripts;
     const bool is_suspect =
         session->rests_until_us > 0 && gateway->now_us < session->rests_until_us + SUSPECT_US;
 
-    return gateway->now_us < session->rests_until_us ||
-           (scripts->round_us == gateway->now_us &&
-            scripts->round_spent_us >= (is_suspect ? SLOW_US : ROUND_US));
+    return scripts->round_us == gateway->now_us &&
+           scripts->round_spent_us >= (is_suspect ? SLOW_US : ROUND_US);
+}
+
+bool script_must_wait(const struct redis_session *session)
+{
+    return session->connection->gateway->now_us < session->rests_until_us ||
+           script_round_is_full(session);
 }
 
 static void end_pause(struct gateway_call *call, struct shoal_reply *reply)
