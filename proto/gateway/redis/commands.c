@@ -318,7 +318,7 @@ static const struct redis_spec specs[] = {
     SCRIPT("eval",       redis_eval,    SCRIPT),
     SCRIPT("evalsha_ro", redis_evalsha, NONE),
     SCRIPT("eval_ro",    redis_eval,    NONE),
-    OTHER("script",  -2, redis_script,    0),
+    OTHER("script",  -2, redis_script,    REDIS_QUEUED),
     OTHER("watch",   -2, redis_watch,     REDIS_BARRIER),
     OTHER("unwatch",  1, redis_unwatch,   REDIS_QUEUED),
     OTHER("multi",    1, redis_multi,     0),

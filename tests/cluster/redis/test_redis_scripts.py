@@ -5,7 +5,7 @@ import concurrent.futures
 import hashlib
 
 from harness.cluster import wait_until
-from harness.redis_port import Error, add_gateway, start, wait_voting
+from harness.redis_port import Error, add_gateway, start, start_original, wait_voting
 from harness.tokens import start_with_tokens
 
 WRITE = "redis.call('set', KEYS[1], 'changed') "
@@ -181,3 +181,27 @@ def test_the_cache_is_bounded_and_each_token_has_its_own_scripts(cluster):
         app.pipeline(*(['script', 'load', script] for script in scripts))
         assert app('script', 'exists', sha(scripts[0]), sha(scripts[-1])) == [0, 1]
     assert app('evalsha', sha(COUNT), 1, 'n').code == 'NOSCRIPT'
+
+
+def test_loaded_scripts_outlast_those_that_came_by_eval(cluster):
+    _, gateway = start(cluster, names='a')
+    redis = gateway.connect()
+    loaded, promoted, one_off = scripts = [f'return "{name}"' for name in 'abc']
+    redis.pipeline(['script', 'load', loaded], *(['eval', script, 0] for script in scripts),
+                   ['script', 'load', promoted])
+    for others in [f'return {i}' for i in range(1100)], [f'return {i}' + ' ' * 60000 for i in range(40)]:
+        redis.pipeline(*(['eval', script, 0] for script in others))
+        assert redis('script', 'exists', *map(sha, (loaded, promoted, one_off, others[0]))) == [1, 1, 0, 0]
+    assert redis('script', 'flush') == 'OK'
+    assert redis('script', 'exists', sha(loaded), sha(others[-1])) == [0, 0]
+
+
+def test_scripts_are_loaded_and_checked_as_by_the_original(cluster):
+    original = start_original(cluster).connect()
+    redis = start(cluster, names='a')[1].connect()
+    options = ('', 'flags=', 'flags=allow-oom,no-writes\r', ' flags=no-cluster\tflags="allow-stale"',
+               'flags=no-write', 'flags=no-writes2', 'no-writes', 'name=x')
+    commands = [*(['script', 'load', f'#!lua {each}\nreturn 1'] for each in options),
+                ['script', 'load', '#!lua'], 'multi', ['script', 'load', COUNT],
+                ['script', 'exists', sha(COUNT), 'short'], ['evalsha', sha(COUNT), 1, 'n'], 'exec']
+    assert redis.pipeline(*commands) == original.pipeline(*commands)

@@ -2,7 +2,10 @@
  *
  * EVAL, EVALSHA and SCRIPT, and the cache of sources behind them. Each token sees only the scripts
  * that it has loaded. A full cache forgets the script that was used longest ago; clients answer
- * NOSCRIPT by sending the source again, as they must after a restart of Redis. */
+ * NOSCRIPT by sending the source again, as they must after a restart of Redis.
+ *
+ * A client that has used SCRIPT LOAD may not expect NOSCRIPT. So those scripts have a cache of
+ * their own, and no number of EVALs pushes them out, as in Valkey. */
 #include "proto/base/memory.h"
 #include "proto/gateway/redis/script/private.h"
 
@@ -12,6 +15,7 @@ enum { CACHE_SIZE_MAX = 2 << 20, CACHE_COUNT_MAX = 1024 };
 
 struct cached_script {
     TAILQ_ENTRY(cached_script) link;
+    struct script_cache *cache;
     uint8_t owner[AUTH_DIGEST_SIZE];
     char sha[SCRIPT_SHA_SIZE + 1];
     bool read_only; /* its first line has the flag no-writes */
@@ -43,21 +47,41 @@ static bool is_own(const struct redis_session *session, const struct cached_scri
     return memcmp(script->owner, owner_of(session), AUTH_DIGEST_SIZE) == 0;
 }
 
-static void forget(struct redis_scripts *scripts, struct cached_script *script)
+static struct cached_script *take_out(struct cached_script *script)
 {
-    TAILQ_REMOVE(&scripts->cache, script, link);
-    scripts->cache_size -= script->size;
-    scripts->cache_count--;
-    mem_free(script);
+    TAILQ_REMOVE(&script->cache->scripts, script, link);
+    script->cache->size -= script->size;
+    script->cache->count--;
+    return script;
+}
+
+static const struct cached_script *put_first(struct script_cache *cache,
+                                             struct cached_script *script)
+{
+    struct cached_script *last = TAILQ_LAST(&cache->scripts, cached_scripts), *before;
+
+    for (; cache->count == CACHE_COUNT_MAX || cache->size + script->size > CACHE_SIZE_MAX;
+         last = before) {
+        before = TAILQ_PREV(last, cached_scripts, link);
+        mem_free(take_out(last));
+    }
+    TAILQ_INSERT_HEAD(&cache->scripts, script, link);
+    script->cache = cache;
+    cache->size += script->size;
+    cache->count++;
+    return script;
 }
 
 /* With a `session` of NULL, those of all tokens. */
 static void forget_all(struct redis_scripts *scripts, const struct redis_session *session)
 {
-    for (struct cached_script *at = TAILQ_FIRST(&scripts->cache), *next; at; at = next) {
-        next = TAILQ_NEXT(at, link);
-        if (!session || is_own(session, at))
-            forget(scripts, at);
+    for (unsigned i = 0; i < SCRIPT_CACHES; i++) {
+        for (struct cached_script *at = TAILQ_FIRST(&scripts->caches[i].scripts), *next; at;
+             at = next) {
+            next = TAILQ_NEXT(at, link);
+            if (!session || is_own(session, at))
+                mem_free(take_out(at));
+        }
     }
 }
 
@@ -66,43 +90,90 @@ void script_cache_free(struct redis_scripts *scripts)
     forget_all(scripts, NULL);
 }
 
-static const struct cached_script *find(const struct redis_session *session, struct bytes sha)
+static struct cached_script *find(const struct redis_session *session, struct bytes sha)
 {
     struct redis_scripts *scripts = scripts_of(session->connection->gateway);
-    struct cached_script *script = TAILQ_FIRST(&scripts->cache);
+    struct cached_script *script = NULL;
 
-    while (script && !(text_is(sha, script->sha) && is_own(session, script)))
-        script = TAILQ_NEXT(script, link);
-    if (script) {
-        TAILQ_REMOVE(&scripts->cache, script, link);
-        TAILQ_INSERT_HEAD(&scripts->cache, script, link);
+    for (unsigned i = 0; i < SCRIPT_CACHES && !script; i++) {
+        script = TAILQ_FIRST(&scripts->caches[i].scripts);
+        while (script && !(text_is(sha, script->sha) && is_own(session, script)))
+            script = TAILQ_NEXT(script, link);
     }
     return script;
 }
 
+/* --- loading --- */
+
+/* Takes the next word off the text. It is empty if there is none. */
+static struct bytes take_word(struct bytes *text, const char *separators)
+{
+    size_t start = 0, end;
+    struct bytes word;
+
+    while (start < text->size && strchr(separators, text->data[start]))
+        start++;
+    for (end = start; end < text->size && !strchr(separators, text->data[end]);)
+        end++;
+    word = bytes_of(text->data + start, end - start);
+    *text = bytes_of(text->data + end, text->size - end);
+    return word;
+}
+
+/* Only no-writes has a meaning here. If it is misspelt, the script must not be allowed to write. */
+static bool read_option(struct redis_command *command, struct bytes option, bool *ret_read_only)
+{
+    static const char *const known[] = {"no-writes", "allow-oom", "allow-stale", "no-cluster",
+                                        "allow-cross-slot-keys"};
+    const size_t prefix = strlen("flags=");
+
+    if (option.size < prefix || memcmp(option.data, "flags=", prefix) != 0) {
+        resp_error(&command->answer, "ERR Unknown lua shebang option: %.*s", RESP_SHOWN(option));
+        return false;
+    }
+    option = bytes_of(option.data + prefix, option.size - prefix);
+    for (struct bytes flag; (flag = take_word(&option, ",\"'")).size > 0;) {
+        size_t i = 0;
+
+        while (i < ARRAY_SIZE(known) && !bytes_equal(flag, bytes_of_string(known[i])))
+            i++;
+        if (i == ARRAY_SIZE(known)) {
+            resp_error(&command->answer, "ERR Unexpected flag in script shebang: %.*s",
+                       RESP_SHOWN(flag));
+            return false;
+        }
+        *ret_read_only |= i == 0;
+    }
+    return true;
+}
+
 /* Takes a first line such as "#!lua flags=no-writes" off the source, but leaves its line break, so
- * that errors name the right line. The other flags have no meaning here. */
+ * that errors name the right line. */
 static bool take_shebang(struct redis_command *command, struct bytes *source, bool *ret_read_only)
 {
+    static const char spaces[] = " \t\r";
     const uint8_t *end = memchr(source->data, '\n', source->size);
     const size_t size = end ? (size_t)(end - source->data) : 0;
+    struct bytes line = bytes_of(source->data, size);
 
     if (source->size < 2 || memcmp(source->data, "#!", 2) != 0)
         return true;
-    if (size < 5 || memcmp(source->data, "#!lua", 5) != 0 || source->data[5] > ' ') {
+    if (!end || !bytes_equal(take_word(&line, spaces), bytes_of_string("#!lua"))) {
         resp_error(&command->answer, "ERR Invalid script shebang");
         return false;
     }
-    *ret_read_only = memmem(source->data, size, "no-writes", strlen("no-writes")) != NULL;
+    for (struct bytes option; (option = take_word(&line, spaces)).size > 0;)
+        if (!read_option(command, option, ret_read_only))
+            return false;
     *source = bytes_of(end, source->size - size);
     return true;
 }
 
 /* NULL: the command has its answer. */
-static const struct cached_script *load(struct redis_command *command, struct bytes source)
+static const struct cached_script *load(struct redis_command *command, struct bytes source,
+                                        unsigned cache)
 {
     struct redis_scripts *scripts = scripts_of(command->session->connection->gateway);
-    const struct cached_script *known;
     struct cached_script head = {0}, *script;
 
     if (source.size > SCRIPT_SOURCE_SIZE_MAX) {
@@ -111,23 +182,18 @@ static const struct cached_script *load(struct redis_command *command, struct by
         return NULL;
     }
     script_sha(source, head.sha);
-    known = find(command->session, bytes_of_string(head.sha));
-    if (known)
-        return known;
+    script = find(command->session, bytes_of_string(head.sha));
+    if (script)
+        return put_first(cache == CACHE_OF_LOAD ? &scripts->caches[cache] : script->cache,
+                         take_out(script));
     if (!take_shebang(command, &source, &head.read_only) || !script_compiles(command, source))
         return NULL;
-    while (scripts->cache_count == CACHE_COUNT_MAX ||
-           scripts->cache_size + source.size > CACHE_SIZE_MAX)
-        forget(scripts, TAILQ_LAST(&scripts->cache, script_cache));
     script = mem_alloc(sizeof(*script) + source.size);
     *script = head;
     script->size = source.size;
     memcpy(script->owner, owner_of(command->session), AUTH_DIGEST_SIZE);
     memcpy(script->source, source.data, source.size);
-    TAILQ_INSERT_HEAD(&scripts->cache, script, link);
-    scripts->cache_size += source.size;
-    scripts->cache_count++;
-    return script;
+    return put_first(&scripts->caches[cache], script);
 }
 
 /* --- the commands --- */
@@ -173,21 +239,21 @@ void redis_eval(struct redis_command *command)
 
     if (!check_token(command) || !read_key_count(command, &key_count))
         return;
-    script = load(command, command->arguments[1]);
+    script = load(command, command->arguments[1], CACHE_OF_EVAL);
     if (script)
         add_step(command, script, key_count);
 }
 
 void redis_evalsha(struct redis_command *command)
 {
-    const struct cached_script *script;
+    struct cached_script *script;
     int64_t key_count;
 
     if (!check_token(command) || !read_key_count(command, &key_count))
         return;
     script = find(command->session, command->arguments[1]);
     if (script)
-        add_step(command, script, key_count);
+        add_step(command, put_first(script->cache, take_out(script)), key_count);
     else
         resp_error(&command->answer, "NOSCRIPT No matching script. Please use EVAL.");
 }
@@ -211,12 +277,15 @@ void redis_script(struct redis_command *command)
     if (!check_token(command))
         return;
     if (text_is(what, "load") && command->count == 3) {
-        const struct cached_script *script = load(command, command->arguments[2]);
+        const struct cached_script *script = load(command, command->arguments[2], CACHE_OF_LOAD);
 
         if (script)
             resp_text(&command->answer, script->sha);
     } else if (text_is(what, "exists") && command->count > 2) {
         answer_exists(command);
+    } else if (text_is(what, "flush") && command->session->in_multi) {
+        /* It would take effect now, even if the transaction is discarded. */
+        resp_error(&command->answer, "UNSUPPORTED a transaction cannot contain SCRIPT FLUSH");
     } else if (text_is(what, "flush") && redis_has_flush_options(command, 2)) {
         forget_all(scripts_of(command->session->connection->gateway), command->session);
         resp_status(&command->answer, "OK");

@@ -27,10 +27,17 @@ struct script_run {
     char refusal[256]; /* if it is not empty, it is the answer, and the draft is dropped */
 };
 
+struct script_cache {
+    TAILQ_HEAD(cached_scripts, cached_script) scripts; /* the one used last is first */
+    size_t size, count;
+};
+
+/* By the command that has brought a script. */
+enum { CACHE_OF_LOAD, CACHE_OF_EVAL, SCRIPT_CACHES };
+
 /* What the scripts of all connections share. */
 struct redis_scripts {
-    TAILQ_HEAD(script_cache, cached_script) cache; /* the one used last is first */
-    size_t cache_size, cache_count;
+    struct script_cache caches[SCRIPT_CACHES];
 
     struct script_heap *heap;
     struct buffer snapshot; /* of the heap, with a sandbox in which nothing has run */

@@ -43,7 +43,8 @@ struct redis_scripts *scripts_of(struct gateway *gateway)
     if (scripts)
         return scripts;
     scripts = gateway->scripts = mem_alloc(sizeof(*scripts));
-    TAILQ_INIT(&scripts->cache);
+    for (unsigned i = 0; i < SCRIPT_CACHES; i++)
+        TAILQ_INIT(&scripts->caches[i].scripts);
     scripts->heap = script_heap_new(SCRIPT_HEAP_SIZE);
     scripts->lua = lua_newstate(allocate, scripts);
     script_open_sandbox(scripts->lua);
