@@ -9,6 +9,7 @@ enum { GATEWAY_MEMORY_MIB_MIN = 128, GATEWAY_MEMORY_MIB_DEFAULT = 512 };
 struct gateway_settings {
     const char *http, *redis; /* HOST:PORT to listen on */
     const char *redis_bucket; /* never NULL */
+    bool redis_no_scripts;    /* EVAL, EVALSHA and SCRIPT are refused */
     bool redis_non_atomic;    /* a transaction over several keys is accepted, and split by key */
     const char *hosts;        /* further names that HTTP clients may use, with commas between */
     const char *certificate_file, *key_file, *client_ca_file;

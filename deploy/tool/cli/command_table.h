@@ -328,7 +328,8 @@ COMMAND(HOLD, tool_change, WAITS, "hold", "TIME", 1, 1, "seconds",
     "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
     "The command returns when all members have agreed. Clients' requests go on.\n")
 COMMAND(GATEWAY, tool_gateway, ROUTES | NO_JSON, "gateway", "", 0, 0,
-    "http redis redis-bucket redis-non-atomic hosts insecure max-connections max-memory-mib "
+    "http redis redis-bucket redis-non-atomic redis-no-scripts hosts insecure "
+    "max-connections max-memory-mib "
     "serve-certificate-file serve-key-file serve-client-ca-file", "serves HTTP and Redis clients",
     "gateway --http 127.0.0.1:7480 --redis 127.0.0.1:6379",
     "A client can then store a key over HTTP:\n"

@@ -133,6 +133,8 @@ const struct flag help_flags[] = {
      "the bucket whose registers are the Redis keys (redis)"},
     {"redis-non-atomic", FLAG_ON, ARGUMENT(gateway.redis_non_atomic), 0, 0, 0, NULL,
      "accept transactions over several keys, which are not atomic"},
+    {"redis-no-scripts", FLAG_ON, ARGUMENT(gateway.redis_no_scripts), 0, 0, 0, NULL,
+     "refuse Lua scripts, so that clients cannot run code"},
     {"hosts", FLAG_TEXT, ARGUMENT(gateway.hosts), 0, 0, 0, "NAME,...",
      "the gateway's host names; needed without tokens and TLS"},
     {"insecure", FLAG_ON, ARGUMENT(gateway.insecure), 0, 0, 0, NULL,

@@ -16,8 +16,9 @@ static const char *fault_of(const struct arguments *arguments)
         return "the gateway takes no --token-file: it passes on the token of each client";
     if ((settings->key_file || settings->client_ca_file) && !settings->certificate_file)
         return "--serve-key-file and --serve-client-ca-file need --serve-certificate-file";
-    if ((settings->redis_bucket || settings->redis_non_atomic) && !settings->redis)
-        return "--redis-bucket and --redis-non-atomic need --redis";
+    if ((settings->redis_bucket || settings->redis_non_atomic || settings->redis_no_scripts) &&
+        !settings->redis)
+        return "--redis-bucket, --redis-non-atomic and --redis-no-scripts need --redis";
     if (settings->redis_bucket &&
         (!*settings->redis_bucket || strlen(settings->redis_bucket) > SHOAL_BUCKET_SIZE_MAX))
         return "--redis-bucket takes a name of 1 to 255 bytes";

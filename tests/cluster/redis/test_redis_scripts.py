@@ -102,8 +102,6 @@ def test_scripts_reach_nothing_outside_and_leave_nothing_behind(cluster):
         'rawequal rawget rawset redis select server setmetatable string table tonumber tostring type unpack '
         'xpcall'.split())
     assert redis('eval', 'return type(string.dump)', 0) == b'nil'
-    assert 'bytecode' in redis('eval', b'\x1bLuaQ\0\1\4\10\4\10\0', 0)
-    assert 'too many results' in redis('eval', 'return unpack({1, 2, 3}, -2^31, 2^31 - 1)', 0)
     assert 'stack overflow' in redis('eval', 'local function f() return 1 + f() end return f()', 0)
     assert 'stack overflow' in redis('eval', "local function f() return (('a'):gsub('a', f)) end f()", 0)
     spoil = "rawset(_G, 'left', 1) getmetatable('').__index.len = nil redis.call = nil math.randomseed(1)"
@@ -125,7 +123,7 @@ def test_a_script_that_runs_away_fails_alone(cluster):
         assert refusal.code == 'LIMIT' and count == number, (script, refusal, count)
         assert processor_ms(gateway.process) - before_ms < 500, script
     redis = gateway.connect()
-    assert '64 KiB' in redis('eval', ' ' * 65537, 0) and '8 MiB' in redis('eval', '', 0, bytes(9 << 20))
+    assert '8 MiB' in redis('eval', '', 0, bytes(9 << 20))
     results = redis.pipeline('multi', *[['eval', RUNAWAYS[0], 1, 'k']] * 1000, 'incr k', 'exec')[-1]
     assert {each.code for each in results[:-1]} == {'LIMIT'} and results[-1] == 1
 
@@ -205,3 +203,41 @@ def test_scripts_are_loaded_and_checked_as_by_the_original(cluster):
                 ['script', 'load', '#!lua'], 'multi', ['script', 'load', COUNT],
                 ['script', 'exists', sha(COUNT), 'short'], ['evalsha', sha(COUNT), 1, 'n'], 'exec']
     assert redis.pipeline(*commands) == original.pipeline(*commands)
+
+
+def test_the_guards_keep_scripts_away_from_the_faults_of_lua(cluster):
+    _, gateway = start(cluster, names='a')
+    redis = gateway.connect()
+
+    def run(script):
+        return redis('eval', script, 0)
+    longest = 'return [{0}[x]{0}]'.format('=' * 32762)
+    assert len(longest) == 64 << 10 and run(longest) == b'x'
+    assert '64 KiB' in run(longest + ' ') and '64 KiB' in redis('script', 'load', longest + ' ')
+    bytecode = b'\x1bLuaQ\0\1\4\10\4\10\0'
+    assert 'bytecode' in run(bytecode) and 'unexpected symbol' in run(b'#!lua\n' + bytecode)
+    for name in 'load loadstring newproxy getfenv setfenv debug bit cjson cmsgpack struct'.split():
+        assert f"'{name}'" in run(f'return type({name})')
+    assert run("return select('#', unpack({}, 1, 7000))") == 7000
+    for bounds in '-2^31, 2^31 - 1', '0, 2^31 - 1', '1, 2^31 - 1', '-2^31':
+        assert 'too many results' in run(f'return unpack({{1, 2, 3}}, {bounds})')
+    for name in 'find', 'match', 'gsub', 'gmatch', 'gfind':
+        assert run(f"string.{name}(('a'):rep(2048), ('a?'):rep(2048), 1) return 1") == 1
+        assert '4096 bytes' in run(f"('a'):{name}(('a'):rep(4097), 1)")
+    assert '64 tables' in run('local t = {} for i = 1, 100 do t = {t} end return t')
+    # The collector runs while these strings are parsed, and must leave the script's name alone.
+    strings = ','.join(f"'{number:012}'" for number in range(4000))
+    assert 'user_script:2: late' in run(f"local t = {{{strings}}}\nlocal function f() error('late') end f()")
+    for script in r"error('a\r\n+b')", r"return redis.error_reply('a\r\n+b')":
+        assert '+b' in run(script) and redis('ping') == 'PONG'
+
+
+def test_a_flag_switches_scripts_off(cluster):
+    _, gateway = start(cluster, '--redis-no-scripts', names='a')
+    redis = gateway.connect()
+    for command in (['eval', COUNT, 1, 'n'], ['eval_ro', 'return 1', 0], ['evalsha', sha(COUNT), 1, 'n'],
+                    ['evalsha_ro', sha(COUNT), 0], ['script', 'load', 'no Lua']):
+        refusal = redis(*command)
+        assert refusal.code == 'UNSUPPORTED' and '--redis-no-scripts' in refusal
+        assert redis.pipeline('multi', 'incr n', command, 'exec')[-1].code == 'EXECABORT'
+    assert redis('incr', 'n') == 1

@@ -199,10 +199,13 @@ static const struct cached_script *load(struct redis_command *command, struct by
 /* --- the commands --- */
 
 /* Compiling and caching ask no node, so the gateway itself must turn strangers away. */
-static bool check_token(struct redis_command *command)
+static bool check_access(struct redis_command *command)
 {
     if (redis_is_stranger(command->session))
         resp_error(&command->answer, REDIS_NO_AUTH);
+    else if (command->session->connection->gateway->settings->redis_no_scripts)
+        resp_error(&command->answer,
+                   "UNSUPPORTED this gateway was started with --redis-no-scripts");
     return command->answer.size == 0;
 }
 
@@ -237,7 +240,7 @@ void redis_eval(struct redis_command *command)
     const struct cached_script *script;
     int64_t key_count;
 
-    if (!check_token(command) || !read_key_count(command, &key_count))
+    if (!check_access(command) || !read_key_count(command, &key_count))
         return;
     script = load(command, command->arguments[1], CACHE_OF_EVAL);
     if (script)
@@ -249,7 +252,7 @@ void redis_evalsha(struct redis_command *command)
     struct cached_script *script;
     int64_t key_count;
 
-    if (!check_token(command) || !read_key_count(command, &key_count))
+    if (!check_access(command) || !read_key_count(command, &key_count))
         return;
     script = find(command->session, command->arguments[1]);
     if (script)
@@ -274,7 +277,7 @@ void redis_script(struct redis_command *command)
 {
     const struct bytes what = command->arguments[1];
 
-    if (!check_token(command))
+    if (!check_access(command))
         return;
     if (text_is(what, "load") && command->count == 3) {
         const struct cached_script *script = load(command, command->arguments[2], CACHE_OF_LOAD);

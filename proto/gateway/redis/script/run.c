@@ -233,6 +233,8 @@ static uint64_t run_within(struct script_run *run, uint64_t limit_us)
 
     scripts->run = run;
     if (limit_us > 0) {
+        /* This also undoes changes to the metatable of strings, through which one client's code
+         * could run in another's script, with that client's rights (CVE-2025-46818). */
         memcpy(scripts->heap, scripts->snapshot.data, scripts->snapshot.size);
         used_us = gateway->driver->run_limited(work, run, limit_us);
     }

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The global variables of a script: those parts of Lua's libraries that only compute. Nothing here
- * reaches files, modules, the environment or bytecode. */
+ * reaches files, modules, the environment or bytecode.
+ *
+ * Valkey patches its own copy of Lua 5.1, but we link the system's, which may lack those fixes. The
+ * guards in this folder keep scripts away from the faults, and test_redis_scripts.py tries each. */
 #include "proto/gateway/redis/script/private.h"
 
 #include <lualib.h>
@@ -12,13 +15,17 @@ enum {
     UNPACKED_MAX = 8000, /* Lua's own limit, which it checks with a sum that can overflow */
 };
 
+/* `load` and `loadstring` would get around the checks on bytecode and on the size of a source.
+ * `newproxy` would let a script run code inside the collector, and `getfenv` and `setfenv` would
+ * let it change the environments of functions. */
 static const char *const kept_globals[] = {
     "_G",           "_VERSION", "assert",   "collectgarbage", "error",        "gcinfo",
     "getmetatable", "ipairs",   "math",     "next",           "pairs",        "pcall",
     "rawequal",     "rawget",   "rawset",   "select",         "setmetatable", "string",
     "table",        "tonumber", "tostring", "type",           "unpack",       "xpcall"};
 
-/* Scripts for Redis may use these, so their absence is our refusal, and no fault of the script. */
+/* Scripts for Redis may use these, so their absence is our refusal, and no fault of the script.
+ * Before you add one, look at its fixes in Valkey, such as that of `bit` (CVE-2024-31449). */
 static const char *const missing_globals[] = {"bit",        "cjson", "cmsgpack", "coroutine",
                                               "loadstring", "os",    "struct"};
 
@@ -52,6 +59,7 @@ static int call_original(lua_State *lua)
     return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
 }
 
+/* A long pattern would overflow the C stack, which ends the process. */
 static int checked_match(lua_State *lua)
 {
     struct script_run *run = script_run_of(lua);
@@ -69,6 +77,7 @@ static int checked_find(lua_State *lua)
     return is_plain ? call_original(lua) : checked_match(lua);
 }
 
+/* For a huge range, Lua's count overflows, and it writes beyond its stack (CVE-2025-46817). */
 static int checked_unpack(lua_State *lua)
 {
     int64_t first, last;

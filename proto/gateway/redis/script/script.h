@@ -21,6 +21,8 @@
 #include "proto/gateway/redis/session.h"
 
 enum {
+    /* This is also a guard. Lua 5.1's lexer counts the "=" of a long bracket in an int, and reads
+     * out of bounds if a huge source makes that overflow (CVE-2025-46819). */
     SCRIPT_SOURCE_SIZE_MAX = 64 << 10,
     SCRIPT_HEAP_SIZE = 8 << 20,
     SCRIPT_VALUE_SIZE_MAX = 4 << 20, /* of its answer, of a command's answer, and of the key */

@@ -207,6 +207,7 @@ static void write_table(lua_State *lua, unsigned depth)
     struct script_run *run = script_run_of(lua);
     char room[SCRIPT_NUMBER_SIZE];
 
+    /* Lua does not grow its stack for C code, so deep tables would be pushed beyond its end. */
     if (depth > DEPTH_MAX || !lua_checkstack(lua, SLOTS_PER_LEVEL)) {
         script_refuse(run, "LIMIT the answer of a script may nest at most %d tables", DEPTH_MAX);
         (void)script_raise(lua, run->refusal);
