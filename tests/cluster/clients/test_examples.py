@@ -154,40 +154,6 @@ def test_wrong_output_is_noticed():
     assert not matches_loosely('node2  b  dead\n', 'node2  b  alive\n')
 
 
-RECIPES_IN_CONFLICT = """
-import contextlib
-from concurrent.futures import ThreadPoolExecutor
-from baskets import add, carts, products
-from locks import db, publish, reports
-
-with ThreadPoolExecutor(3) as pool:
-    list(pool.map(add, ['eve'] * 3, ['jam', 'milk', 'milk']))
-ordered = carts.read('eve')
-assert ordered.value == {b'jam': 1, b'milk': 2}
-add('eve', 'milk')
-carts.delete('eve', context=ordered.context)
-assert products('eve') == {b'milk': 1}, 'the checkout took more or less than it saw'
-with db.lock('locks', 'report') as lock:
-    publish('newer', lock.token)
-with contextlib.suppress(RuntimeError):
-    publish('of an earlier holder', lock.token - 1)
-assert reports.get('daily').value['text'] == 'newer'
-"""
-
-
-def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
-    node, *others = cluster.start('abc')
-    reader = Reader(cluster.directory, node.address)
-    for name, heading in {'locks': '## Locks', 'rates': '## Rate limits', 'baskets': '## A cart'}.items():
-        reader.program(f'{name}.py', snippet(RECIPES, 'python', heading))
-    reader.program('conflict.py', RECIPES_IN_CONFLICT)
-    assert node.call('get', 'rates', 'ann', {'typed': True})['expires_ms']
-    for other in others:
-        other.kill()
-    cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
-    reader.program('alone.py', cart.replace("('baskets',", "('baskets', w=1, pw=0, r=1,"))
-
-
 INTERRUPTED_TRANSFERS = """
 import contextlib, itertools, types
 import bank
@@ -226,6 +192,39 @@ for payee, amount in ('bob', 50), ('bob', -1), ('nobody', 1), ('ann', 1):
         bank.transfer('moves nothing', 'ann', payee, amount)
     expect(51)
 """
+
+RECIPES_IN_CONFLICT = """
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+from baskets import add, carts, products
+from locks import db, publish, reports
+
+with ThreadPoolExecutor(3) as pool:
+    list(pool.map(add, ['eve'] * 3, ['jam', 'milk', 'milk']))
+ordered = carts.read('eve')
+assert ordered.value == {b'jam': 1, b'milk': 2}
+add('eve', 'milk')
+carts.delete('eve', context=ordered.context)
+assert products('eve') == {b'milk': 1}, 'the checkout took more or less than it saw'
+with db.lock('locks', 'report') as lock:
+    publish('newer', lock.token)
+with contextlib.suppress(RuntimeError):
+    publish('of an earlier holder', lock.token - 1)
+assert reports.get('daily').value['text'] == 'newer'
+"""
+
+
+def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
+    node, *others = cluster.start('abc')
+    reader = Reader(cluster.directory, node.address)
+    for name, heading in {'locks': '## Locks', 'rates': '## Rate limits', 'baskets': '## A cart'}.items():
+        reader.program(f'{name}.py', snippet(RECIPES, 'python', heading))
+    reader.program('conflict.py', RECIPES_IN_CONFLICT)
+    assert node.call('get', 'rates', 'ann', {'typed': True})['expires_ms']
+    for other in others:
+        other.kill()
+    cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
+    reader.program('alone.py', cart.replace("('baskets',", "('baskets', w=1, pw=0, r=1,"))
 
 
 def test_a_transfer_counts_once_if_its_client_dies_or_is_overtaken_at_any_step(cluster):
