@@ -7,6 +7,8 @@
  * the nodes. An urgent key does not wait for them. */
 enum { TURNS_MAX = 1024 };
 
+enum { PASSED_MAX = 256 }; /* bounds the work of first_later_script */
+
 static void move_to_chain(struct redis_key *key, struct redis_chain *chain)
 {
     LIST_REMOVE(key, in_table);
@@ -102,10 +104,31 @@ static struct redis_key *key_of(const struct redis_session *session, struct byte
     return key;
 }
 
+/* A postponed script goes ahead of the scripts that have arrived after it, or they could use up
+ * each round. Only EVALs are passed, which have one step each, so no transaction is divided. */
+static struct redis_step *first_later_script(const struct redis_step *step)
+{
+    struct redis_step *later = NULL, *at = TAILQ_LAST(&step->queue->steps, redis_steps);
+
+    for (unsigned i = 0; i < PASSED_MAX && at && at->root->source && !at->taken &&
+                         at->root->began_us > step->root->began_us;
+         i++) {
+        later = at;
+        at = TAILQ_PREV(at, redis_steps, link);
+    }
+    return later;
+}
+
 void redis_keys_requeue(struct redis_step *step)
 {
+    struct redis_step *later;
+
     step->queue = key_of(step->root->session, step->key);
-    TAILQ_INSERT_TAIL(&step->queue->steps, step, link);
+    later = step->root->source ? first_later_script(step) : NULL;
+    if (later)
+        TAILQ_INSERT_BEFORE(later, step, link);
+    else
+        TAILQ_INSERT_TAIL(&step->queue->steps, step, link);
 }
 
 void redis_keys_queue(struct redis_command *root, struct redis_step *step)

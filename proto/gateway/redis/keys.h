@@ -10,7 +10,7 @@
 struct redis_key {
     LIST_ENTRY(redis_key) in_table;
     TAILQ_ENTRY(redis_key) in_line;
-    TAILQ_HEAD(, redis_step) steps;
+    TAILQ_HEAD(redis_steps, redis_step) steps;
     struct redis_keys *keys;
     const struct gateway_tenant *tenant; /* NULL: no token */
     uint64_t hash;
