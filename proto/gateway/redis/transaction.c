@@ -255,15 +255,16 @@ void redis_exec(struct redis_command *command)
     }
     TAILQ_CONCAT(&command->queued, &command->session->queued, link);
     command->refused = session->refused;
-    if (session->multi_failed)
+    if (session->multi_failed) {
         abort_transaction(command);
-    else if (session->refused > 0)
+    } else if (session->refused > 0) {
         buffer_append(&command->answer, session->refusal.data, session->refusal.size);
-    else if (session->watch.key.size > 0 && session->watch.database != session->database)
+    } else if (session->watch.key.size > 0 && session->watch.database != session->database) {
         resp_error(
             &command->answer,
             "EXECABORT Transaction discarded because the watched key is in another database");
-    else
+    } else {
         run(command);
+    }
     redis_transaction_end(command->session);
 }

@@ -20,7 +20,7 @@ function check(bool $holds): void
     $holds or throw new Exception('a check has failed');
 }
 
-// Prints the code of the exception that an application gets for a refusal.
+// Prints the code of the exception that an application gets for a refusal. Later calls must work.
 if ($argc > 1) {
     try {
         match ($argv[1]) {
@@ -34,6 +34,7 @@ if ($argc > 1) {
     } catch (RedisException $exception) {
         echo strtok($exception->getMessage(), ' ');
     }
+    check($cache->put('after', $argv[1], 60) && $cache->get('after') === $argv[1]);
     exit;
 }
 
