@@ -236,6 +236,19 @@ static bool may_vary(struct bytes input)
     return found;
 }
 
+static bool contains(const struct buffer *answers, const char *text)
+{
+    return answers->size > 0 && memmem(answers->data, answers->size, text, strlen(text));
+}
+
+/* A client that waits for each answer is told of a refused transaction in another way. */
+static bool may_refuse_transaction(const struct buffer *whole, const struct buffer *single)
+{
+    return contains(single, "+QUEUED") &&
+           (contains(whole, "-UNSUPPORTED ") || contains(whole, "-LIMIT ") ||
+            contains(whole, "another database"));
+}
+
 static void settle(struct gateway *gateway)
 {
     struct gateway_tenant tenant = {0};
@@ -306,7 +319,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0)
         return 0;
     comparable = serve(input, input.size, false, &whole);
-    comparable &= serve(input, 1, false, &single);
+    comparable &= serve(input, 1, false, &single) && !may_refuse_transaction(&whole, &single);
     must(!comparable || bytes_equal(buffer_bytes(&whole), buffer_bytes(&single)));
     (void)serve(input, input.size, true, &whole);
     return 0;
