@@ -77,7 +77,8 @@ static void run_scripts(struct bytes source)
                                                  .shield = watchdog_shield};
     static const char probe[] = "local n = 0 for _ in pairs(_G) do n = n + 1 end "
                                 "return ('%d %d'):format(n, redis.call('incr', KEYS[1]))";
-    static struct gateway gateway = {.driver = &driver};
+    static const struct gateway_settings settings;
+    static struct gateway gateway = {.settings = &settings, .driver = &driver};
     struct gateway_tenant tenant = {0};
     struct gateway_connection connection = {.gateway = &gateway, .tenant = &tenant};
     struct redis_session session = {.connection = &connection, .resp3 = source.size % 2};
