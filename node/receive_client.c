@@ -175,7 +175,7 @@ static void answer_layout(struct node *node, struct client_call *call)
 
 static void answer_locate(struct node *node, struct client_call *call)
 {
-    status_pack_locate(node, call->request->bucket, call->request->key,
+    status_pack_locate(node, call->client, call->request->bucket, call->request->key,
                        call->request->options.registers, result_of(call));
 }
 

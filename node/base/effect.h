@@ -179,6 +179,7 @@ struct event {
     uint64_t busy_us;   /* how long the driver has not had to wait for anything */
     uint64_t worked_us; /* TICK: the time that the driver has spent in turns since its start */
     bool answers_pile_up; /* clients read their answers, but many still wait for them */
+    bool internal;        /* CLIENT_OPEN: it came through listen_internal */
     uint64_t from;
     uint64_t peer;
     uint64_t proven;

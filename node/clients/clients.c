@@ -178,6 +178,7 @@ void clients_opened(struct clients *clients, const struct event *event)
     assert(!map_get(&clients->connections, event->from));
     client->id = event->from;
     client->address = event->address;
+    client->internal = event->internal;
     client->expected[false] = EXPECTED_BYTES;
     client->expected[true] = EXPECTED_BLIND_BYTES;
     client->token = -1;

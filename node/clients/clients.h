@@ -19,6 +19,7 @@ struct client {
     uint64_t expected[2];
     bool measured;      /* one was answered: `expected` is more than a guess */
     bool string_errors; /* as its hello asked */
+    bool internal;      /* it came through listen_internal */
     bool paused;
     bool half_closed;      /* by the client: it is closed when all is answered */
     int token;             /* index in clients->auth; -1: it has shown none */

@@ -83,6 +83,7 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
     if (meta->flags & MEMBER_DEFAULTS)
         buffer_append_u64(buffer, meta->defaults_digest);
     buffer_append_u8(buffer, (uint8_t)meta->disk);
+    buffer_append_text(buffer, meta->internal);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -155,5 +156,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         ret_meta->defaults_digest = reader_u64(&reader);
     if (reader.rest.size > 0)
         ret_meta->disk = decode_disk(&reader);
+    if (reader.rest.size > 0)
+        reader_text(&reader, ret_meta->internal, MEMBER_CLIENT_SIZE_MAX);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

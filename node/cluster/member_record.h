@@ -14,7 +14,8 @@
  *     the pace's serial u64, pace u8 (enum budget_pace)
  *     region, only with MEMBER_REGION
  *     defaults_digest u64, only with MEMBER_DEFAULTS
- *     disk u8 (enum disk_health; a node before 0.5 counts as well) */
+ *     disk u8 (enum disk_health; a node before 0.5 counts as well)
+ *     internal ("host:port", or empty) */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -62,6 +63,8 @@ struct member_meta {
     char zone[ZONE_SIZE_MAX + 1];
     char region[REGION_NAME_SIZE_MAX + 1];   /* "": the default one */
     char client[MEMBER_CLIENT_SIZE_MAX + 1]; /* where clients reach it */
+    /* Its advertise_internal, or "". MEMBER_CLIENT_SIZE_MAX also limits the two together. */
+    char internal[MEMBER_CLIENT_SIZE_MAX + 1];
     uint32_t weight;
     uint32_t flags; /* enum member_flag */
     uint64_t store_id;
@@ -82,6 +85,12 @@ struct member_meta {
     bool has_pace; /* decoded: its version knows paces */
     enum disk_health disk;
 };
+
+/* The member's address for a client that has come through an internal port, or through another. */
+static inline const char *member_client_address(const struct member_meta *meta, bool internal)
+{
+    return internal && meta->internal[0] ? meta->internal : meta->client;
+}
 
 static inline uint32_t member_features(const struct member_meta *meta)
 {

@@ -33,6 +33,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     (void)snprintf(meta->zone, sizeof(meta->zone), "%s", config->zone);
     (void)snprintf(meta->region, sizeof(meta->region), "%s", config->region);
     (void)snprintf(meta->client, sizeof(meta->client), "%s", config->client_host_port);
+    (void)snprintf(meta->internal, sizeof(meta->internal), "%s", config->internal_host_port);
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
     meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM | MEMBER_DEFAULTS |

@@ -62,6 +62,7 @@ struct node_config {
     struct config_list expect, seeds;
 
     char *listen_node, *advertise_node, *listen_client, *advertise_client, *listen_admin;
+    char *listen_internal, *advertise_internal;
     char *client_auth_file;
     char *tls_certificate_file, *tls_key_file, *tls_client_ca_file;
     uint32_t tls; /* enum tls_mode; the daemon replaces TLS_AUTO */
@@ -75,6 +76,7 @@ struct node_config {
     uint64_t group_bytes_max;
     uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
     uint64_t memory_max; /* the daemon replaces 0 by its own limit; to the core, 0 is no limit */
+    uint32_t nodes_per_machine;
     uint64_t repair_bytes_per_second;
     uint64_t wan_rate;          /* the daemon divides it among the loops; 0: no limit */
     struct store_options store; /* the node fills in the fields that are not settings */
@@ -93,9 +95,11 @@ struct node_config {
     uint32_t context_bytes_max;
 
     /* The driver derives these from the settings. */
-    unsigned loop;                                  /* the index of this loop */
-    struct address node_address;                    /* links and datagrams reach this node here */
-    char client_host_port[NODE_ADVERTISE_SIZE_MAX]; /* clients that route reach it here */
+    unsigned loop;                                    /* the index of this loop */
+    struct address node_address;                      /* links and datagrams reach this node here */
+    char client_host_port[NODE_ADVERTISE_SIZE_MAX];   /* clients that route reach it here */
+    char internal_host_port[NODE_ADVERTISE_SIZE_MAX]; /* the same for listen_internal, or "" */
+    bool unadvertised; /* it names no address, so clients stay at the one that they were given */
     bool
         has_seeds; /* it stays true if a reload removes them, or a new node would found a cluster */
     bool trust_store;           /* --trust-store: this start is no restore */

@@ -60,6 +60,11 @@ static const struct setting table[] = {
      "listen here for clients"},
     {"advertise_client", START, SETTING_HOST_PORT, AT(advertise_client), 0, 0, {0},
      "the address that clients use for this node (listen_client)"},
+    {"listen_internal", START, SETTING_HOST_PORT, AT(listen_internal), 0, 0, {0},
+     "also listen here, for clients that need other addresses, such as those in containers; they "
+     "are sent to the internal ports of the other nodes"},
+    {"advertise_internal", START, SETTING_HOST_PORT, AT(advertise_internal), 0, 0, {0},
+     "the address that those clients use for this node (listen_internal)"},
     {"client_open", START, SETTING_BOOLEAN, AT(client_open), 0, 0, {.number = false},
      "serve clients on other machines even though they need no token"},
     {"client_auth_file", START, SETTING_PATH, AT(client_auth_file), 0, PATH_SIZE_MAX, {0},
@@ -117,6 +122,10 @@ static const struct setting table[] = {
     {"memory_max", LIVE, SETTING_SIZE, AT(memory_max), 0, TIB, {0},
      "the most memory for the index and all buffers; 0 means 75 % of what the system or its "
      "cgroup allows"},
+    {"nodes_per_machine", START, SETTING_NUMBER, AT(nodes_per_machine), 1, LAYOUT_MEMBERS_MAX,
+     {.number = 1},
+     "how many nodes share this machine's memory; the default of memory_max counts only this "
+     "node's part"},
     {"repair_bytes_per_second", LIVE, SETTING_SIZE, AT(repair_bytes_per_second), 0, TIB, {0},
      "limit the traffic of hinted handoff, repair and rebalancing; 0 means no limit"},
     {"wan_rate", LIVE, SETTING_SIZE, AT(wan_rate), 0, TIB, {.number = 10 * MIB},

@@ -1,42 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The answers to `locate` and `layout`. Clients route by them, so they show this node's region. */
+ * The answers to `locate` and `layout`. Clients route by them, so they show this node's region,
+ * and the addresses that belong to the kind of port through which the client has come. */
 #include "node/status/status.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-static const char *client_address(const struct node *node, uint64_t id)
+static const char *client_address(const struct node *node, const struct client *client, uint64_t id)
 {
     const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
 
-    return gossiped ? gossiped->meta.client : "";
+    return gossiped ? member_client_address(&gossiped->meta, client->internal) : "";
 }
 
 /* Where the loop that has the partition answers clients. */
-static void pack_loop_address(const struct node *node, uint64_t id, unsigned partition,
-                              struct buffer *buffer)
+static void pack_loop_address(const struct node *node, const struct client *client, uint64_t id,
+                              unsigned partition, struct buffer *buffer)
 {
     const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
-    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
+    const char *first = client_address(node, client, id);
+    const char *colon = gossiped ? strrchr(first, ':') : NULL;
     char address[MEMBER_CLIENT_SIZE_MAX + 8];
     uint64_t port;
 
     assert(!gossiped || gossiped->meta.loops > 0);
     if (!colon) {
-        pack_entry_str(buffer, "address", client_address(node, id));
+        pack_entry_str(buffer, "address", first);
         return;
     }
     port = strtoul(colon + 1, NULL, 10) +
            (uint64_t)(partition % gossiped->meta.loops) * gossiped->meta.port_step;
-    (void)snprintf(address, sizeof(address), "%.*s:%" PRIu64, (int)(colon - gossiped->meta.client),
-                   gossiped->meta.client, port);
+    (void)snprintf(address, sizeof(address), "%.*s:%" PRIu64, (int)(colon - first), first, port);
     pack_entry_str(buffer, "address", address);
 }
 
-static void pack_locations(const struct node *node, const struct place *place, unsigned from,
-                           unsigned to, struct buffer *buffer)
+static void pack_locations(const struct node *node, const struct client *client,
+                           const struct place *place, unsigned from, unsigned to,
+                           struct buffer *buffer)
 {
     assert(from <= to && to <= place->list.count);
     pack_array(buffer, to - from);
@@ -47,12 +49,13 @@ static void pack_locations(const struct node *node, const struct place *place, u
         pack_entry_uint(buffer, "id", member->id);
         pack_entry_str(buffer, "name", member->name);
         pack_entry_str(buffer, "zone", member->zone);
-        pack_loop_address(node, member->id, place->partition, buffer);
+        pack_loop_address(node, client, member->id, place->partition, buffer);
         pack_entry_str(buffer, "state", status_state_of(node, member->id));
     }
 }
 
-static void pack_other_owners(const struct node *node, struct place place, struct buffer *buffer)
+static void pack_other_owners(const struct node *node, const struct client *client,
+                              struct place place, struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
     const unsigned own = place.region;
@@ -66,12 +69,12 @@ static void pack_other_owners(const struct node *node, struct place place, struc
             continue;
         cluster_place_in(&node->cluster, &place, i);
         pack_str(buffer, layout->regions[i].name);
-        pack_locations(node, &place, 0, place.list.owner_count, buffer);
+        pack_locations(node, client, &place, 0, place.list.owner_count, buffer);
     }
 }
 
-void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
-                        bool of_register, struct buffer *buffer)
+void status_pack_locate(const struct node *node, const struct client *client, struct bytes bucket,
+                        struct bytes key, bool of_register, struct buffer *buffer)
 {
     struct place place;
 
@@ -84,12 +87,12 @@ void status_pack_locate(const struct node *node, struct bytes bucket, struct byt
     pack_entry_uint(buffer, "partition", place.partition);
     pack_entry_uint(buffer, "position", place.position);
     pack_str(buffer, "owners");
-    pack_locations(node, &place, 0, place.list.owner_count, buffer);
+    pack_locations(node, client, &place, 0, place.list.owner_count, buffer);
     pack_str(buffer, "fallbacks");
-    pack_locations(node, &place, place.list.owner_count, place.list.count, buffer);
+    pack_locations(node, client, &place, place.list.owner_count, place.list.count, buffer);
     pack_entry_uint(buffer, "layout", node->cluster.layout->digest);
     pack_entry_str(buffer, "region", node->cluster.layout->regions[place.region].name);
-    pack_other_owners(node, place, buffer);
+    pack_other_owners(node, client, place, buffer);
 }
 
 /* The indexes count only the region's members. */
@@ -112,10 +115,12 @@ static void pack_owner_table(const struct layout *layout, unsigned region, struc
 }
 
 /* The port of each loop. Partition p belongs to loop p modulo their number. */
-static void pack_loops(const struct node *node, uint64_t id, struct buffer *buffer)
+static void pack_loops(const struct node *node, const struct client *client, uint64_t id,
+                       struct buffer *buffer)
 {
     const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
-    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
+    const char *first = client_address(node, client, id);
+    const char *colon = gossiped ? strrchr(first, ':') : NULL;
     uint64_t port = colon ? strtoul(colon + 1, NULL, 10) : 0;
 
     pack_entry_array(buffer, "ports", colon ? gossiped->meta.loops : 0);
@@ -123,7 +128,8 @@ static void pack_loops(const struct node *node, uint64_t id, struct buffer *buff
         pack_uint(buffer, port + (uint64_t)i * gossiped->meta.port_step);
 }
 
-static void pack_members(const struct node *node, struct buffer *buffer)
+static void pack_members(const struct node *node, const struct client *client,
+                         struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
     unsigned count = 0;
@@ -141,34 +147,37 @@ static void pack_members(const struct node *node, struct buffer *buffer)
         pack_entry_str(buffer, "name", member->name);
         pack_entry_str(buffer, "zone", member->zone);
         pack_entry_uint(buffer, "weight", member->weight);
-        pack_loops(node, member->id, buffer);
-        pack_entry_str(buffer, "address", client_address(node, member->id));
+        pack_loops(node, client, member->id, buffer);
+        pack_entry_str(buffer, "address", client_address(node, client, member->id));
         pack_entry_str(buffer, "state", status_state_of(node, member->id));
         pack_entry_bool(buffer, "removed", member->removed);
     }
 }
 
-static bool takes_clients(const struct node *node, unsigned member, unsigned region)
+static bool takes_clients(const struct node *node, const struct client *client, unsigned member,
+                          unsigned region)
 {
     const struct layout_member *each = &node->cluster.layout->members[member];
 
-    return each->region == region && !each->removed && client_address(node, each->id)[0];
+    return each->region == region && !each->removed && client_address(node, client, each->id)[0];
 }
 
-static void pack_addresses(const struct node *node, unsigned region, struct buffer *buffer)
+static void pack_addresses(const struct node *node, const struct client *client, unsigned region,
+                           struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
     unsigned count = 0;
 
     for (unsigned i = 0; i < layout->member_count; i++)
-        count += takes_clients(node, i, region);
+        count += takes_clients(node, client, i, region);
     pack_entry_array(buffer, layout->regions[region].name, count);
     for (unsigned i = 0; i < layout->member_count; i++)
-        if (takes_clients(node, i, region))
-            pack_str(buffer, client_address(node, layout->members[i].id));
+        if (takes_clients(node, client, i, region))
+            pack_str(buffer, client_address(node, client, layout->members[i].id));
 }
 
-static void pack_other_regions(const struct node *node, struct buffer *buffer)
+static void pack_other_regions(const struct node *node, const struct client *client,
+                               struct buffer *buffer)
 {
     const struct cluster *cluster = &node->cluster;
     size_t map;
@@ -177,7 +186,7 @@ static void pack_other_regions(const struct node *node, struct buffer *buffer)
     map = pack_map_begin(buffer);
     for (unsigned i = 0; i < cluster->layout->region_count; i++)
         if (i != cluster->region && epoch_region_serves(cluster->epoch, i))
-            pack_addresses(node, i, buffer);
+            pack_addresses(node, client, i, buffer);
     pack_map_end(buffer, map);
 }
 
@@ -211,10 +220,10 @@ void status_pack_layout(const struct node *node, const struct client *client, bo
     pack_entry_uint(buffer, "partitions", layout->parameters.partitions);
     pack_entry_uint(buffer, "n_max", region->copies);
     pack_entry_uint(buffer, "owner_count", region->owner_count);
-    pack_members(node, buffer);
+    pack_members(node, client, buffer);
     pack_owner_table(layout, node->cluster.region, buffer);
     pack_entry_str(buffer, "region", region->name);
     pack_groups(&node->cluster.epoch->groups, client_token(&node->clients, client), buffer);
     if (other_regions)
-        pack_other_regions(node, buffer);
+        pack_other_regions(node, client, buffer);
 }

@@ -220,7 +220,7 @@ static void pack_wall(struct peer_wall wall, struct buffer *buffer)
     pack_entry_bool(buffer, "clock_differs", wall.differs);
 }
 
-static void pack_member(const struct node *node, const struct loop_status *sum,
+static void pack_member(const struct node *node, bool internal, const struct loop_status *sum,
                         const struct cluster_member *member, unsigned owned, struct buffer *buffer)
 {
     const struct member_meta *meta = &member->meta;
@@ -239,7 +239,7 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
     pack_entry_str(buffer, "zone", meta->zone);
     pack_entry_uint(buffer, "weight", meta->weight);
     pack_entry_uint(buffer, "partitions", owned);
-    pack_entry_str(buffer, "address", meta->client);
+    pack_entry_str(buffer, "address", member_client_address(meta, internal));
     pack_entry_str(buffer, "node_address", address);
     pack_entry_str(buffer, "state", status_state_of(node, member->id));
     pack_entry_bool(buffer, "stray", cluster_is_stray(&node->cluster, member->id));
@@ -266,9 +266,9 @@ static bool is_unseen(const struct node *node, const struct layout_member *membe
 }
 
 /* A member's zone and weight are the layout's: its configuration counts only when it is added. */
-static void pack_listed_member(const struct node *node, const struct loop_status *sum,
-                               struct cluster_member gossiped, const unsigned *owned,
-                               struct buffer *buffer)
+static void pack_listed_member(const struct node *node, bool internal,
+                               const struct loop_status *sum, struct cluster_member gossiped,
+                               const unsigned *owned, struct buffer *buffer)
 {
     int at = node->cluster.layout ? layout_find(node->cluster.layout, gossiped.id) : -1;
 
@@ -282,10 +282,10 @@ static void pack_listed_member(const struct node *node, const struct loop_status
         memcpy(gossiped.meta.region, node->cluster.layout->regions[member->region].name,
                sizeof(gossiped.meta.region));
     }
-    pack_member(node, sum, &gossiped, at < 0 ? 0 : owned[at], buffer);
+    pack_member(node, internal, sum, &gossiped, at < 0 ? 0 : owned[at], buffer);
 }
 
-static void pack_members(const struct node *node, const struct loop_status *sum,
+static void pack_members(const struct node *node, bool internal, const struct loop_status *sum,
                          struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
@@ -299,10 +299,10 @@ static void pack_members(const struct node *node, const struct loop_status *sum,
         unseen += is_unseen(node, &node->cluster.layout->members[i]);
     pack_entry_array(buffer, "members", node->cluster.member_count + unseen);
     for (unsigned i = 0; i < node->cluster.member_count; i++)
-        pack_listed_member(node, sum, node->cluster.members[i], owned, buffer);
+        pack_listed_member(node, internal, sum, node->cluster.members[i], owned, buffer);
     for (unsigned i = 0; i < layout_count; i++) {
         if (is_unseen(node, &node->cluster.layout->members[i])) {
-            pack_listed_member(node, sum,
+            pack_listed_member(node, internal, sum,
                                (struct cluster_member){.id = node->cluster.layout->members[i].id},
                                owned, buffer);
         }
@@ -463,7 +463,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     status_pack_epoch(node, buffer);
     pack_entry_bool(buffer, "machine_crashed", sum.machine_crashed);
     regions_pack(node, &sum, buffer);
-    pack_members(node, &sum, buffer);
+    pack_members(node, client && client->internal, &sum, buffer);
     pack_limits(node, buffer);
     pack_defaults(node, token, buffer);
     pack_map_end(buffer, map);

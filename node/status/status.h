@@ -180,8 +180,8 @@ bool status_routed_around(const struct node *node, const struct loop_status *sum
 /* routing.c: each appends one packed value. */
 void status_pack_layout(const struct node *node, const struct client *client, bool other_regions,
                         struct buffer *buffer);
-void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
-                        bool of_register, struct buffer *buffer);
+void status_pack_locate(const struct node *node, const struct client *client, struct bytes bucket,
+                        struct bytes key, bool of_register, struct buffer *buffer);
 
 /* regions.c */
 void regions_pack_serving(const struct node *node, struct buffer *buffer); /* names, for hello */

@@ -43,9 +43,14 @@ static bool is_private(const char *name)
 
 static bool is_configured(const struct node_config *config, const char *name)
 {
-    const char *const own[] = {config->name,           config->listen_admin,
-                               config->listen_node,    config->listen_client,
-                               config->advertise_node, config->advertise_client};
+    const char *const own[] = {config->name,
+                               config->listen_admin,
+                               config->listen_node,
+                               config->listen_client,
+                               config->advertise_node,
+                               config->advertise_client,
+                               config->listen_internal,
+                               config->advertise_internal};
     char host[NET_HOST_SIZE];
 
     /* These are no patterns: listen_admin = *:7601 allows no name. */

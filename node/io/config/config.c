@@ -377,6 +377,7 @@ static bool ports_meet(const struct listening *a, const struct listening *b, uns
 static void check_ports(const struct node_config *config, char *ret_error)
 {
     const struct listening all[] = {{"listen_client", config->listen_client, config->loops},
+                                    {"listen_internal", config->listen_internal, config->loops},
                                     {"listen_node", config->listen_node, config->loops},
                                     {"listen_admin", config->listen_admin, 1}};
     const unsigned step = config->loop_port_step;
@@ -410,6 +411,8 @@ static void warn_ignored(struct config *config)
 {
     if (config->node.client_open && *config->node.client_auth_file)
         config_warn(config, "client_open", "clients need a token, as client_auth_file is set");
+    if (*config->node.advertise_internal && !*config->node.listen_internal)
+        config_warn(config, "advertise_internal", "listen_internal is not set");
     if (config->node.loops == 1 && !config_is_default(config, "loop_port_step"))
         config_warn(config, "loop_port_step", "loops is 1");
 }

@@ -90,7 +90,7 @@ uint64_t memory_limit_of(const char *root, const char *groups, uint64_t memory_b
     return limit;
 }
 
-uint64_t memory_limit_read(void)
+uint64_t memory_limit_read(unsigned nodes)
 {
     long pages = sysconf(_SC_PHYS_PAGES);
     long page_bytes = sysconf(_SC_PAGESIZE);
@@ -99,5 +99,5 @@ uint64_t memory_limit_read(void)
     char groups[GROUPS_SIZE];
 
     read_text("/proc/self/cgroup", groups, sizeof(groups));
-    return memory_limit_of("/sys/fs/cgroup", groups, bytes);
+    return memory_limit_of("/sys/fs/cgroup", groups, bytes / nodes);
 }

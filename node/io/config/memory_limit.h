@@ -7,7 +7,8 @@
 
 #include "proto/base/base.h"
 
-uint64_t memory_limit_read(void); /* bytes */
+uint64_t memory_limit_read(unsigned nodes);
+/* for one of so many that share the machine */ /* bytes */
 
 /* The least of `memory_bytes` and the limits of the groups that `groups` lists, in the form of
  * /proc/self/cgroup; `root` is where control groups are mounted. */

@@ -496,6 +496,10 @@ static int open_ports(struct loop *loop, const struct loop_options *options, cha
                          &loop->transfers, &loop->feed);
     if (r < 0)
         return loop_failed(ret_error, "listen_client", &options->client_address, r);
+    if (options->internal_address.port != 0)
+        r = client_port_add_internal(&loop->clients, &options->internal_address);
+    if (r < 0)
+        return loop_failed(ret_error, "listen_internal", &options->internal_address, r);
     return 0;
 }
 

@@ -21,9 +21,10 @@
 #include "node/io/net/links.h"
 
 struct loop_options {
-    unsigned loop;                 /* its number */
-    struct address node_address;   /* to listen on */
-    struct address client_address; /* to listen on */
+    unsigned loop;                   /* its number */
+    struct address node_address;     /* to listen on */
+    struct address client_address;   /* to listen on */
+    struct address internal_address; /* the same; port 0: none */
     struct clients_options clients;
     unsigned descriptors_max; /* for strangers at the node port, and as many for segments; 0: any */
     uint64_t segment_bytes;

@@ -209,14 +209,14 @@ static void evict_oldest_stranger(struct client_port *clients)
 
 static bool has_room(struct listener *listener)
 {
-    struct client_port *clients = CONTAINER_OF(listener, struct client_port, listener);
+    struct client_port *clients = listener->owner;
 
     return clients->connections.count < clients->connections_max + clients->surplus_max;
 }
 
 static void on_accept(struct listener *listener, int fd, const struct address *address)
 {
-    struct client_port *clients = CONTAINER_OF(listener, struct client_port, listener);
+    struct client_port *clients = listener->owner;
     struct connection *connection =
         connection_new(&clients->connections, fd, address, CONNECTION_OPEN);
     struct client_connection *client = client_of(connection);
@@ -231,9 +231,10 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     if (clients->connections.unsent_max < SMALL_SOCKETS_BELOW)
         net_keep_little(fd);
     TAILQ_INSERT_TAIL(&clients->strangers, client, in_strangers);
-    feed_event(
-        clients->feed,
-        (struct event){.kind = EVENT_CLIENT_OPEN, .from = connection->id, .address = *address});
+    feed_event(clients->feed, (struct event){.kind = EVENT_CLIENT_OPEN,
+                                             .from = connection->id,
+                                             .address = *address,
+                                             .internal = listener == &clients->internal});
 }
 
 void client_port_take_options(struct client_port *clients, const struct clients_options *options)
@@ -241,6 +242,29 @@ void client_port_take_options(struct client_port *clients, const struct clients_
     clients->connections_max = options->connections_max;
     clients->surplus_max = options->surplus_max;
     clients->unsent_bytes_max = options->unsent_bytes_max;
+}
+
+static int listen_at(struct client_port *clients, struct listener *listener,
+                     const struct address *address, struct ev_loop *loop)
+{
+    const int r = listener_init(listener, "client", address, loop);
+
+    listener->owner = clients;
+    listener->has_room = has_room;
+    listener->on_accept = on_accept;
+    return r;
+}
+
+static void each_listener(struct client_port *clients, void (*act)(struct listener *listener))
+{
+    act(&clients->listener);
+    if (clients->internal.loop)
+        act(&clients->internal);
+}
+
+int client_port_add_internal(struct client_port *clients, const struct address *address)
+{
+    return listen_at(clients, &clients->internal, address, clients->listener.loop);
 }
 
 int client_port_init(struct client_port *clients, const struct address *address,
@@ -252,11 +276,9 @@ int client_port_init(struct client_port *clients, const struct address *address,
     *clients = (struct client_port){.feed = feed, .suspended_ms = clock_suspended_ms()};
     client_port_take_options(clients, options);
     TAILQ_INIT(&clients->strangers);
-    r = listener_init(&clients->listener, "client", address, transfers->loop);
+    r = listen_at(clients, &clients->listener, address, transfers->loop);
     if (r < 0)
         return r;
-    clients->listener.has_room = has_room;
-    clients->listener.on_accept = on_accept;
     connections_init(&clients->connections, &client_type, transfers, clients);
     client_port_limit(clients, options->unsent_bytes_max, options->unsent_bytes_max);
     if (!options->certificates)
@@ -301,21 +323,21 @@ const char *client_port_refusal(const struct client_port *clients)
         return "it has reached connections_max, and refuses new clients";
     if (tls->certificates && tls->counts[CLIENT_TLS] >= tls->connections_max + strangers)
         return "TLS connections have used their share of memory_max, and it refuses new ones";
-    if (ev_is_active(&clients->listener.rest))
+    if (ev_is_active(&clients->listener.rest) || ev_is_active(&clients->internal.rest))
         return "it accepts no clients, for lack of descriptors or memory";
     return NULL;
 }
 
 void client_port_start(struct client_port *clients)
 {
-    listener_start(&clients->listener);
+    each_listener(clients, listener_start);
     if (clients->tls.certificates)
         client_tls_sweep(&clients->tls, 0); /* the core learns of the certificate */
 }
 
 void client_port_stop(struct client_port *clients)
 {
-    listener_stop(&clients->listener);
+    each_listener(clients, listener_stop);
 }
 
 /* The machine was suspended for `suspended_ms` of the stall, which TCP's ages do not count. */
@@ -342,7 +364,7 @@ void client_port_awake(struct client_port *clients, uint64_t now_ms)
     if (gap_ms < STALL_MS)
         return;
     clients->suspended_ms = clock_suspended_ms();
-    listener_accept_waiting(&clients->listener);
+    each_listener(clients, listener_accept_waiting);
     for (uint32_t i = 0; i < set->slot_count; i++) {
         struct connection *connection = set->slots[i].connection;
 
@@ -410,7 +432,7 @@ void client_port_resume(struct client_port *clients, uint64_t id)
 
 void client_port_fini(struct client_port *clients)
 {
-    listener_stop(&clients->listener);
+    each_listener(clients, listener_stop);
     connections_fini(&clients->connections);
     if (clients->tls.certificates)
         client_tls_fini(&clients->tls);

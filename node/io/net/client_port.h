@@ -34,6 +34,7 @@ struct client_port {
     struct connections connections;
     TAILQ_HEAD(, client_connection) strangers; /* not yet authorised, oldest first */
     struct listener listener;
+    struct listener internal; /* of listen_internal; without that, its `loop` is NULL */
     struct client_tls tls;
     struct feed *feed;
     unsigned connections_max, surplus_max;
@@ -47,6 +48,8 @@ struct client_port {
 MUST_CHECK int client_port_init(struct client_port *clients, const struct address *address,
                                 const struct clients_options *options,
                                 struct transfer_queue *transfers, struct feed *feed);
+/* Opens the second port. Its clients share all limits with those of the first. */
+MUST_CHECK int client_port_add_internal(struct client_port *clients, const struct address *address);
 /* Takes new limits. Connections that are being served stay, even if they are too many now. */
 void client_port_take_options(struct client_port *clients, const struct clients_options *options);
 /* Bounds unread answers and incomplete requests, but not above `unsent_bytes_max`. */

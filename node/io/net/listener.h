@@ -11,6 +11,7 @@
 struct listener {
     struct ev_loop *loop;
     const char *name; /* in the log */
+    void *owner;      /* for the functions below */
     int fd;
     ev_io ready;
     ev_timer rest;

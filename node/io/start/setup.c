@@ -266,6 +266,7 @@ static void set_options(struct setup *setup)
             .loop = {.loop = i,
                      .node_address = loop_address(setup, setup->options.control.node_address, i),
                      .client_address = loop_address(setup, setup->client_address, i),
+                     .internal_address = loop_address(setup, setup->internal_address, i),
                      .clients.certificates = setup->options.control.certificates,
                      .segment_bytes = config->store.segment_bytes,
                      .data = &setup->stores[i].data,
@@ -377,7 +378,7 @@ static void warn_local_clients(const struct setup *setup)
 
     if (!address_is_loopback(&setup->client_address))
         return;
-    if (config->client_open && !*config->client_auth_file) {
+    if (config->client_open && !*config->client_auth_file && !*config->listen_internal) {
         log_write(LOG_WARNING, "settings-ignored reason=\"client_open has no effect: listen_client "
                                "can be reached from this machine only\"");
     }

@@ -46,8 +46,8 @@ struct setup {
     struct setup_store stores[LOOPS_MAX];
     struct sealing sealing;
     struct certificates certificates;
-    struct address client_address, admin_address; /* port 0: none */
-    struct node_config node;                      /* common to all loops */
+    struct address client_address, internal_address, admin_address; /* port 0: none */
+    struct node_config node;                                        /* common to all loops */
     struct node_config nodes[LOOPS_MAX];
     struct threads_options options;
     int ring_error;      /* errno: why io_uring is wanted and not used */

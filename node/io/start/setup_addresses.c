@@ -76,20 +76,27 @@ static int resolve_node(struct setup *setup, char *ret_error)
                        *config->advertise_node ? config->advertise_node : config->listen_node);
 }
 
+/* One of the two ports for clients: its settings, and where their results go. */
+struct entrance {
+    const char *listen_key, *listen, *advertise_key, *advertise;
+    struct address *address;
+    char *host_port;
+};
+
 /* The address for clients: as configured, or else derived from the other addresses. */
-static int advertise_client(struct setup *setup, char *ret_error)
+static int advertise_client(struct setup *setup, const struct entrance *entrance, char *ret_error)
 {
     const struct node_config *config = &setup->node;
-    const struct address *listening = &setup->client_address;
+    const struct address *listening = entrance->address;
     struct address address = setup->node.node_address;
     char host[NET_HOST_SIZE], text[ADDRESS_TEXT_SIZE];
-    const char *told = config->advertise_client;
+    const char *told = entrance->advertise;
     uint16_t port;
 
     if (!*told && !net_is_any(listening))
-        told = config->listen_client;
+        told = entrance->listen;
     if (!*told && net_split(config->advertise_node, host, &port)) {
-        (void)snprintf(setup->node.client_host_port, NODE_ADVERTISE_SIZE_MAX,
+        (void)snprintf(entrance->host_port, NODE_ADVERTISE_SIZE_MAX,
                        strchr(host, ':') ? "[%.240s]:%u" : "%.240s:%u", host, listening->port);
         return 0;
     }
@@ -99,31 +106,52 @@ static int advertise_client(struct setup *setup, char *ret_error)
         told = text;
     }
     if (strlen(told) >= NODE_ADVERTISE_SIZE_MAX) {
-        return node_refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
-                           NODE_ADVERTISE_SIZE_MAX - 1);
+        return node_refuse(ret_error, "%s is too long: %d bytes are allowed",
+                           entrance->advertise_key, NODE_ADVERTISE_SIZE_MAX - 1);
     }
-    (void)snprintf(setup->node.client_host_port, NODE_ADVERTISE_SIZE_MAX, "%s", told);
+    (void)snprintf(entrance->host_port, NODE_ADVERTISE_SIZE_MAX, "%s", told);
     return 0;
 }
 
-static int resolve_client(struct setup *setup, char *ret_error)
+static int resolve_client(struct setup *setup, const struct entrance *entrance, char *ret_error)
 {
     const struct node_config *config = &setup->node;
-    int r =
-        resolve(setup, "listen_client", config->listen_client, &setup->client_address, ret_error);
+    int r = resolve(setup, entrance->listen_key, entrance->listen, entrance->address, ret_error);
 
     if (r != 0)
         return r;
-    if (!address_is_loopback(&setup->client_address) && !config->client_open &&
+    if (!address_is_loopback(entrance->address) && !config->client_open &&
         !*config->client_auth_file &&
         !(config->tls == TLS_REQUIRED && *config->tls_client_ca_file)) {
         return node_refuse(
             ret_error,
-            "listen_client = %s can be reached from other machines, and clients are not "
+            "%s = %s can be reached from other machines, and clients are not "
             "authenticated: set client_auth_file, or client_open = true if that is meant",
-            config->listen_client);
+            entrance->listen_key, entrance->listen);
     }
-    return advertise_client(setup, ret_error);
+    return config->unadvertised ? 0 : advertise_client(setup, entrance, ret_error);
+}
+
+static int resolve_clients(struct setup *setup, char *ret_error)
+{
+    struct node_config *config = &setup->node;
+    const struct entrance client = {"listen_client",        config->listen_client,
+                                    "advertise_client",     config->advertise_client,
+                                    &setup->client_address, config->client_host_port};
+    const struct entrance internal = {"listen_internal",        config->listen_internal,
+                                      "advertise_internal",     config->advertise_internal,
+                                      &setup->internal_address, config->internal_host_port};
+    int r = resolve_client(setup, &client, ret_error);
+
+    if (r == 0 && *internal.listen)
+        r = resolve_client(setup, &internal, ret_error);
+    /* Both must fit into the node's gossip record. */
+    if (r != 0 || strlen(client.host_port) + strlen(internal.host_port) < NODE_ADVERTISE_SIZE_MAX)
+        return r;
+    return node_refuse(
+        ret_error,
+        "advertise_client and advertise_internal are too long: together they may have %d bytes",
+        NODE_ADVERTISE_SIZE_MAX - 1);
 }
 
 int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
@@ -131,7 +159,7 @@ int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
     int r = resolve_node(setup, ret_error);
 
     if (r == 0)
-        r = resolve_client(setup, ret_error);
+        r = resolve_clients(setup, ret_error);
     if (r != 0 || !*setup->node.listen_admin)
         return r;
     return resolve(setup, "listen_admin", setup->node.listen_admin, &setup->admin_address,

@@ -46,6 +46,8 @@ static int check_start(const struct config *config, enum setup_mode mode, char *
     if (r == 0)
         r = check_local("listen_client", &setup.client_address, ret_error);
     if (r == 0)
+        r = check_local("listen_internal", &setup.internal_address, ret_error);
+    if (r == 0)
         r = check_local("listen_admin", &setup.admin_address, ret_error);
     setup_fini(&setup);
     return r;
@@ -71,7 +73,8 @@ int setup_check_restart(const struct config *config, char ret_error[static NODE_
 {
     const struct node_config *node = &config->node;
     const bool has_names = needs_lookup(node->listen_node) || needs_lookup(node->advertise_node) ||
-                           needs_lookup(node->listen_client) || needs_lookup(node->listen_admin);
+                           needs_lookup(node->listen_client) ||
+                           needs_lookup(node->listen_internal) || needs_lookup(node->listen_admin);
 
     return check_start(config, has_names ? SETUP_DRY_RUN_WITHOUT_ADDRESSES : SETUP_DRY_RUN,
                        ret_error);

@@ -22,7 +22,7 @@ void setup_memory(struct setup *setup)
     struct node_config *node = &setup->node;
 
     if (node->memory_max == 0)
-        node->memory_max = memory_limit_read() / 4 * 3;
+        node->memory_max = memory_limit_read(node->nodes_per_machine) / 4 * 3;
     node->chosen.inflight = if_chosen(config, "inflight_bytes_max", node->inflight_bytes_max);
     node->chosen.client = if_chosen(config, "client_bytes_max", node->client_bytes_max);
     node->chosen.unsynced = if_chosen(config, "unsynced_bytes_max", node->store.unsynced_bytes_max);
@@ -54,11 +54,11 @@ void setup_memory_start(const struct setup *setup)
                   "loop needs %d MiB of it\"",
                   LOOP_MEMORY_MIN >> 20);
     }
-    if (node->memory_max > memory_limit_read()) {
+    if (node->memory_max > memory_limit_read(1)) {
         log_write(LOG_WARNING,
                   "memory-overcommitted setting=memory_max allowed_bytes=%" PRIu64
                   " hint=\"the machine or the control group allows less: lower memory_max\"",
-                  memory_limit_read());
+                  memory_limit_read(1));
     }
     warn_above_share("inflight_bytes_max", node->chosen.inflight, shares.inflight * loops);
     warn_above_share("unsynced_bytes_max", node->chosen.unsynced, shares.store.unsynced * loops);

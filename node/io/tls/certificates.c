@@ -29,6 +29,8 @@ static void note_advertised_name(struct certificates *certificates)
 
     if (net_split(certificates->config->client_host_port, host, &port))
         tls_names_add(&served->names, served->context, host);
+    if (net_split(certificates->config->internal_host_port, host, &port))
+        tls_names_add(&served->names, served->context, host);
 }
 
 void certificates_reached(struct certificates *certificates, const struct tls_stream *stream,
@@ -80,6 +82,14 @@ static void warn_of_names(const struct certificates *certificates)
                   "certificate-lacks-name name=%s reason=\"clients are sent to this name, and "
                   "verify it\" hint=\"add it to the certificate, or set advertise_client\"",
                   host);
+    }
+    if (net_split(certificates->config->internal_host_port, host, &port) &&
+        !tls_context_covers(context, host)) {
+        log_write(
+            LOG_WARNING,
+            "certificate-lacks-name name=%s reason=\"internal clients are sent to this name, and "
+            "verify it\" hint=\"add it to the certificate, or set advertise_internal\"",
+            host);
     }
 }
 

@@ -3,7 +3,8 @@
 #include "tests/unit/proto/vector_file.h"
 
 enum {
-    DISK_SIZE = 1,
+    INTERNAL_SIZE = 1,
+    DISK_SIZE = 1 + INTERNAL_SIZE,
     PACE_SIZE = 9 + DISK_SIZE,
     TOKENS_SIZE = 8 + PACE_SIZE,
     VERSION_SIZE = 1 + 4 + TOKENS_SIZE,
@@ -43,6 +44,7 @@ static void test_the_vector_comes_back_byte_by_byte(void **state)
     assert_memory_equal(&decoded, &known, sizeof(known));
     member_meta_encode(&known, &buffer);
     buffer_append_u8(&expected, DISK_WELL); /* the vector is from before 0.5 */
+    buffer_append_text(&expected, "");
     assert_true(bytes_equal(buffer_bytes(&buffer), buffer_bytes(&expected)));
 }
 
@@ -59,7 +61,8 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
         assert_int_equal(
             fits, size == buffer.size - TAIL_SIZE || size == buffer.size - LOOPS_SIZE ||
                       size == buffer.size - VERSION_SIZE || size == buffer.size - TOKENS_SIZE ||
-                      size == buffer.size - PACE_SIZE || size == buffer.size - DISK_SIZE);
+                      size == buffer.size - PACE_SIZE || size == buffer.size - DISK_SIZE ||
+                      size == buffer.size - INTERNAL_SIZE);
     }
     /* A version that says nothing of partitions, n_max and keys. */
     assert_true(member_meta_decode(bytes_of(buffer.data, buffer.size - TAIL_SIZE), &decoded));

@@ -115,7 +115,7 @@ static void test_version_1_counts_by_its_memory_controller(void **state)
 static void test_the_limit_of_this_process_is_no_nonsense(void **state)
 {
     (void)state;
-    assert_in_range(memory_limit_read(), 16 * MIB, UINT64_C(1) << 50);
+    assert_in_range(memory_limit_read(1), 16 * MIB, UINT64_C(1) << 50);
 }
 
 int main(void)
