@@ -52,6 +52,10 @@ struct config_arguments {
     const char *config_file; /* NULL: none */
     struct auth_file_order token;
     bool trust_store; /* no setting, so that no file or variable makes it permanent */
+    struct {
+        bool wanted, until_eof;
+        const char *port; /* NULL: the default */
+    } throwaway;
 };
 
 /* Fills in the defaults; `host_name` is the default of `name`. */

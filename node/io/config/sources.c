@@ -285,6 +285,8 @@ static const struct {
     {"allow", ACTION_RUN, true},         {"bucket", ACTION_RUN, true},
     {"exact_bucket", ACTION_RUN, true},  {"requests_per_s", ACTION_RUN, true},
     {"bytes_per_s", ACTION_RUN, true},   {"token_file", ACTION_RUN, true},
+    {"throwaway", ACTION_RUN, false},    {"port", ACTION_RUN, true},
+    {"until_eof", ACTION_RUN, false},
 };
 
 /* One flag and its value, wherever that is. */
@@ -412,6 +414,12 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
                 return config_invalid(ret_error, "--bucket: more than %d", AUTH_PREFIXES_MAX);
             read.token.exact[read.token.bucket_count] = strcmp(flag.key, "bucket") != 0;
             read.token.buckets[read.token.bucket_count++] = flag.value;
+        } else if (strcmp(flag.key, "throwaway") == 0) {
+            read.throwaway.wanted = true;
+        } else if (strcmp(flag.key, "port") == 0) {
+            read.throwaway.port = flag.value;
+        } else if (strcmp(flag.key, "until_eof") == 0) {
+            read.throwaway.until_eof = true;
         } else {
             read.action = actions[flag.action].action;
             read.argument = flag.value;
@@ -424,6 +432,9 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
         read.action != ACTION_MAKE_TOKEN)
         return config_invalid(
             ret_error, "--token-file, --allow, buckets and rates say what --make-token is to make");
+    if ((read.throwaway.port || read.throwaway.until_eof) && !read.throwaway.wanted)
+        return config_invalid(ret_error, "--port and --until-eof need --throwaway; to choose the "
+                                         "port of a node, use --listen-client HOST:PORT");
     read.token.name = read.argument;
     *ret_arguments = read;
     return 0;

@@ -7,6 +7,7 @@
 #include "node/io/start/check.h"
 #include "node/io/start/core_dump.h"
 #include "node/io/start/setup.h"
+#include "node/io/start/throwaway.h"
 #include "proto/base/memory.h"
 #include "proto/commit.h"
 
@@ -162,6 +163,8 @@ static int act(const struct config_arguments *arguments, struct setup_settings *
     if (config_check(config, error) != 0)
         return fail(error);
     config->node.trust_store = arguments->trust_store;
+    /* Nobody knows under which name and port a container's throwaway cluster is reached. */
+    config->node.unadvertised = arguments->throwaway.wanted && config->node.client_open;
     log_set_level((enum log_level)config->node.log_level);
     setup_log_warnings(config);
     do
@@ -238,6 +241,10 @@ int main(int count, char **values)
     case ACTION_CHECK:
         return check_run(arguments.argument);
     case ACTION_RUN:
+        if (!arguments.throwaway.wanted)
+            break;
+        return throwaway_run(&arguments, count, values, configure, error) == 0 ? EXIT_SUCCESS
+                                                                               : fail(error);
     case ACTION_PRINT_CONFIG:
         break;
     }

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/start/throwaway.h"
+
+#include "node/io/clock.h"
+#include "node/io/config/value.h"
+#include "node/io/start/setup.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <limits.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { NODES = 3, DEFAULT_PORT = 7401, PORT_TRIES = 100, ASK_EVERY_MS = 10, START_MS = 60000 };
+enum { CLIENT_PORT, NODE_PORT, ADMIN_PORT, PORTS };
+
+struct throwaway {
+    char directory[PATH_MAX];
+    uint16_t ports[NODES][PORTS]; /* 0: not chosen yet */
+    pid_t nodes[NODES];           /* 0: it does not run */
+    bool open;                    /* the first node serves clients of other machines */
+    bool logs;                    /* the user has chosen a log level */
+};
+
+/* With one of these, a throwaway node could touch real data or meet a real cluster, or the parent
+ * could not reach it. */
+static const char *const fixed_settings[] = {"name",
+                                             "data_dir",
+                                             "cluster_name",
+                                             "cluster_key_file",
+                                             "insecure",
+                                             "expect",
+                                             "seed",
+                                             "join",
+                                             "listen_node",
+                                             "advertise_node",
+                                             "listen_client",
+                                             "advertise_client",
+                                             "listen_internal",
+                                             "listen_admin",
+                                             "loops",
+                                             "tls_certificate_file"};
+
+static bool is_regular(const char *path)
+{
+    struct stat status;
+
+    return stat(path, &status) == 0 && S_ISREG(status.st_mode);
+}
+
+static int read_settings(struct throwaway *cluster, const struct config_arguments *arguments,
+                         int count, char **values, char *ret_error)
+{
+    const char *port = arguments->throwaway.port;
+    uint64_t number = DEFAULT_PORT;
+    struct config config;
+    int r;
+
+    if (port && (!value_number(port, &number) || number > UINT16_MAX))
+        return node_refuse(ret_error, "--port %s: must be a number from 0 to 65535", port);
+    cluster->ports[0][CLIENT_PORT] = (uint16_t)number;
+    config_init(&config, "");
+    r = config_read_flags(&config, count, values, ret_error);
+    if (r == 0 && arguments->config_file)
+        r = setup_read_config(&config, arguments->config_file, ret_error);
+    if (r == 0 && arguments->config_file && !is_regular(arguments->config_file))
+        r = node_refuse(ret_error, "--config must be a regular file, because each node reads it");
+    for (unsigned i = 0; i < ARRAY_SIZE(fixed_settings) && r == 0; i++) {
+        if (!config_is_default(&config, fixed_settings[i])) {
+            r = node_refuse(ret_error,
+                            "%s cannot be set with --throwaway, which sets up its own nodes; "
+                            "--port and --client-open say where it serves clients",
+                            fixed_settings[i]);
+        }
+    }
+    cluster->open = config.node.client_open;
+    cluster->logs = !config_is_default(&config, "log_level");
+    config_fini(&config);
+    return r;
+}
+
+static struct sockaddr_in loopback(uint16_t port)
+{
+    return (struct sockaddr_in){
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+}
+
+/* Returns a socket that is bound to *port, or -errno. A port of 0 is replaced by a free one. */
+static int bind_port(int type, uint16_t *port)
+{
+    const int fd = socket(AF_INET, type, 0), reuse = type == SOCK_STREAM;
+    struct sockaddr_in address = loopback(*port);
+    socklen_t size = sizeof(address);
+    int r;
+
+    if (fd < 0)
+        return -errno;
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse)) == 0 &&
+        bind(fd, (struct sockaddr *)&address, size) == 0 &&
+        getsockname(fd, (struct sockaddr *)&address, &size) == 0) {
+        *port = ntohs(address.sin_port);
+        return fd;
+    }
+    r = -errno;
+    (void)close(fd);
+    return r;
+}
+
+/* The TCP socket stays bound for the life of the process, but does not listen. So the node can take
+ * the port, while the system gives it to nobody who asks for a free one. Gossip also needs UDP. */
+static int reserve_port(uint16_t *port, bool with_udp)
+{
+    for (unsigned i = 0; i < PORT_TRIES; i++) {
+        const int tcp = bind_port(SOCK_STREAM, port);
+        int udp;
+
+        if (tcp < 0 || !with_udp)
+            return MIN(tcp, 0);
+        udp = bind_port(SOCK_DGRAM, port);
+        (void)close(udp >= 0 ? udp : tcp);
+        if (udp >= 0)
+            return 0;
+        *port = 0;
+    }
+    return -EADDRINUSE;
+}
+
+static int reserve_ports(struct throwaway *cluster, char *ret_error)
+{
+    for (unsigned i = 0; i < NODES * PORTS; i++) {
+        uint16_t *port = &cluster->ports[i / PORTS][i % PORTS];
+        const int r = reserve_port(port, i % PORTS == NODE_PORT);
+
+        if (r < 0 && *port == 0)
+            return node_refuse(ret_error, "cannot find a free port: %s", strerror(-r));
+        if (r < 0)
+            return node_refuse(ret_error, "port %u: %s; --port 0 chooses a free one", *port,
+                               strerror(-r));
+    }
+    return 0;
+}
+
+static int make_directory(struct throwaway *cluster, char *ret_error)
+{
+    const char *parent = getenv("TMPDIR");
+
+    if (!parent || !*parent)
+        parent = "/tmp";
+    (void)snprintf(cluster->directory, sizeof(cluster->directory), "%s/shoal-throwaway-XXXXXX",
+                   parent);
+    if (mkdtemp(cluster->directory))
+        return 0;
+    return node_refuse(ret_error, "cannot make a directory in %s: %s; TMPDIR names another place",
+                       parent, strerror(errno));
+}
+
+__attribute__((format(printf, 2, 3))) static void set_variable(const char *name, const char *format,
+                                                               ...)
+{
+    char value[2 * PATH_MAX];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(value, sizeof(value), format, arguments);
+    va_end(arguments);
+    if (setenv(name, value, 1) < 0)
+        abort();
+}
+
+/* The caller's variables are dropped, because they may describe a real node. */
+static void set_variables(const struct throwaway *cluster, unsigned node)
+{
+    const uint16_t *ports = cluster->ports[node];
+
+    (void)clearenv();
+    set_variable("SHOAL_NAME", "node%u", node + 1);
+    set_variable("SHOAL_DATA_DIR", "%s/node%u", cluster->directory, node + 1);
+    set_variable("SHOAL_CLUSTER_NAME", "%s", strrchr(cluster->directory, '/') + 1);
+    set_variable("SHOAL_INSECURE", "true");
+    set_variable("SHOAL_EXPECT", "node1,node2,node3");
+    set_variable("SHOAL_SEED", "127.0.0.1:%u,127.0.0.1:%u",
+                 cluster->ports[(node + 1) % NODES][NODE_PORT],
+                 cluster->ports[(node + 2) % NODES][NODE_PORT]);
+    set_variable("SHOAL_LISTEN_NODE", "127.0.0.1:%u", ports[NODE_PORT]);
+    set_variable("SHOAL_LISTEN_CLIENT", "%s:%u",
+                 cluster->open && node == 0 ? "0.0.0.0" : "127.0.0.1", ports[CLIENT_PORT]);
+    set_variable("SHOAL_LISTEN_ADMIN", "127.0.0.1:%u", ports[ADMIN_PORT]);
+    set_variable("SHOAL_NODES_PER_MACHINE", "%d", NODES);
+    set_variable("SHOAL_PARTITIONS", "64"); /* listing and dropping visit each of them */
+    if (!cluster->logs)
+        set_variable("SHOAL_LOG_LEVEL", "error");
+}
+
+static void become_node(const struct throwaway *cluster, unsigned node, pid_t parent)
+{
+    sigset_t none;
+
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != parent)
+        _exit(EXIT_FAILURE);
+    (void)setsid(); /* Ctrl-C is for the parent alone */
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    set_variables(cluster, node);
+}
+
+static bool is_ready(uint16_t admin_port)
+{
+    static const char request[] =
+        "GET /caught-up HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    const struct sockaddr_in address = loopback(admin_port);
+    const struct timeval patience = {.tv_sec = 1};
+    const int fd = socket(AF_INET, SOCK_STREAM, 0);
+    char answer[sizeof("HTTP/1.1 200")] = "";
+
+    if (fd < 0)
+        return false;
+    if (setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience)) == 0 &&
+        connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
+        send(fd, request, strlen(request), MSG_NOSIGNAL) > 0)
+        (void)recv(fd, answer, sizeof(answer) - 1, MSG_WAITALL);
+    (void)close(fd);
+    return strcmp(answer, "HTTP/1.1 200") == 0;
+}
+
+/* Standard output gets only the address, for the program that waits for it. */
+static bool announce(const struct throwaway *cluster)
+{
+    if (isatty(STDOUT_FILENO)) {
+        (void)fprintf(stderr,
+                      "Three nodes are ready. Ctrl-C stops them, and deletes their data.\n"
+                      "Their dashboard is at http://127.0.0.1:%u/, and clients connect to:\n",
+                      cluster->ports[0][ADMIN_PORT]);
+    }
+    return dprintf(STDOUT_FILENO, "127.0.0.1:%u\n", cluster->ports[0][CLIENT_PORT]) > 0;
+}
+
+static int check_running(struct throwaway *cluster, char *ret_error)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        if (waitpid(cluster->nodes[i], NULL, WNOHANG) != 0) {
+            cluster->nodes[i] = 0;
+            return node_refuse(ret_error, "node%u of the throwaway cluster has ended", i + 1);
+        }
+    }
+    return 0;
+}
+
+static int supervise(struct throwaway *cluster, const sigset_t *signals, bool until_eof,
+                     char *ret_error)
+{
+    struct pollfd watched[] = {{.fd = signalfd(-1, signals, 0), .events = POLLIN},
+                               {.fd = until_eof ? STDIN_FILENO : -1, .events = POLLIN}};
+    const uint64_t deadline_ms = clock_us() / 1000 + START_MS;
+    unsigned ready = 0;
+
+    if (watched[0].fd < 0)
+        return node_refuse(ret_error, "cannot wait for signals: %s", strerror(errno));
+    while (check_running(cluster, ret_error) == 0) {
+        struct signalfd_siginfo got;
+        char ignored[PIPE_BUF];
+
+        while (ready < NODES && is_ready(cluster->ports[ready][ADMIN_PORT])) {
+            if (++ready == NODES && !announce(cluster))
+                return node_refuse(ret_error, "cannot write the output");
+        }
+        if (ready < NODES && clock_us() / 1000 > deadline_ms)
+            return node_refuse(
+                ret_error, "the nodes are not ready after a minute; --log-level info shows why");
+        if (poll(watched, ARRAY_SIZE(watched), ready < NODES ? ASK_EVERY_MS : -1) <= 0)
+            continue;
+        if (watched[0].revents && read(watched[0].fd, &got, sizeof(got)) > 0 &&
+            got.ssi_signo != SIGCHLD)
+            return 0;
+        if (watched[1].revents && read(STDIN_FILENO, ignored, sizeof(ignored)) <= 0)
+            return 0;
+    }
+    return NODE_E_CONFIG;
+}
+
+static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *walk)
+{
+    (void)status;
+    (void)type;
+    (void)walk;
+    return remove(path);
+}
+
+/* The nodes have nothing to save, so they get no time for an orderly stop. */
+static bool destroy(const struct throwaway *cluster)
+{
+    enum { OPEN_DIRECTORIES = 8 };
+
+    for (unsigned i = 0; i < NODES; i++) {
+        if (cluster->nodes[i] > 0 && kill(cluster->nodes[i], SIGKILL) == 0)
+            (void)waitpid(cluster->nodes[i], NULL, 0);
+    }
+    return nftw(cluster->directory, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) == 0;
+}
+
+int throwaway_run(const struct config_arguments *arguments, int count, char **values,
+                  throwaway_node_main *node_main, char ret_error[static CONFIG_ERROR_SIZE])
+{
+    static const int awaited[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE, SIGCHLD};
+    const pid_t parent = getpid();
+    struct throwaway cluster = {0};
+    sigset_t signals;
+    int r = read_settings(&cluster, arguments, count, values, ret_error);
+
+    (void)sigemptyset(&signals);
+    for (unsigned i = 0; i < ARRAY_SIZE(awaited); i++)
+        (void)sigaddset(&signals, awaited[i]);
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    if (r != 0 || reserve_ports(&cluster, ret_error) != 0 ||
+        make_directory(&cluster, ret_error) != 0)
+        return NODE_E_CONFIG;
+    for (unsigned i = 0; i < NODES && r == 0; i++) {
+        cluster.nodes[i] = fork();
+        if (cluster.nodes[i] == 0) {
+            become_node(&cluster, i, parent);
+            exit(node_main(arguments, count, values));
+        }
+        if (cluster.nodes[i] < 0)
+            r = node_refuse(ret_error, "cannot start a node: %s", strerror(errno));
+    }
+    if (r == 0)
+        r = supervise(&cluster, &signals, arguments->throwaway.until_eof, ret_error);
+    if (!destroy(&cluster) && r == 0)
+        r = node_refuse(ret_error, "cannot delete %s: %s", cluster.directory, strerror(errno));
+    return r;
+}
