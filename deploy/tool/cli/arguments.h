@@ -61,7 +61,7 @@ struct arguments {
 
     bool reset; /* map add */
 
-    bool if_absent, if_exists; /* register */
+    bool if_absent, if_exists, keep_ttl; /* register */
     struct integer_flag if_match, min, max;
 
     struct integer_flag wait_ms; /* lock, watch */

@@ -89,7 +89,7 @@ COMMAND(MAP, tool_data_type, ROUTES | SIGNED | VERBOSE, "map", "get|set|add|remo
     TYPES_MORE)
 COMMAND(REGISTER, tool_register, ROUTES | SIGNED | VERBOSE, "register",
     "get|put|del|add|touch BUCKET KEY [VALUE]", 3, 4,
-    "ttl-ms if-absent if-exists if-match min max value file", "reads or changes a register, atomically",
+    "ttl-ms keep-ttl if-absent if-exists if-match min max value file", "reads or changes a register, atomically",
     "register put names ann 17 --if-absent",
     "A register has one value and a version, and needs a majority of its owners.\n"
     "Registers are apart from plain keys, even if they have the same name.\n"

@@ -112,6 +112,8 @@ const struct flag help_flags[] = {
 
     {"if-absent", FLAG_ON, ARGUMENT(if_absent), 0, 0, 0, NULL,
      "put, add: only if the register has no value"},
+    {"keep-ttl", FLAG_ON, ARGUMENT(keep_ttl), 0, 0, 0, NULL,
+     "the new value expires when the old one would have"},
     {"if-exists", FLAG_ON, ARGUMENT(if_exists), 0, 0, 0, NULL,
      "write only if the register has a value"},
     {"if-match", FLAG_INTEGER, ARGUMENT(if_match), 0, 0, UINT64_C(1) << 53, "VERSION",

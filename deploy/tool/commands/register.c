@@ -37,6 +37,7 @@ static const char *misplaced_flag(const struct arguments *arguments, enum shoal_
         {"min", arguments->min.given, adds},
         {"max", arguments->max.given, adds},
         {"value", arguments->value != NULL, method == SHOAL_REGISTER_PUT},
+        {"keep-ttl", arguments->keep_ttl, method == SHOAL_REGISTER_PUT},
         {"file", arguments->file != NULL, method == SHOAL_REGISTER_PUT},
         {"ttl-ms", (arguments->options.set & SHOAL_OPTION_TTL_MS) != 0,
          creates || method == SHOAL_REGISTER_TOUCH},
@@ -60,6 +61,8 @@ static enum exit_code check(const struct arguments *arguments, enum shoal_method
         return tool_complain("--%s has no meaning for register %s", flag, verb);
     if (arguments->if_absent + arguments->if_exists + arguments->if_match.given > 1)
         return tool_complain("--if-absent, --if-exists and --if-match exclude each other");
+    if (arguments->keep_ttl && (arguments->options.set & SHOAL_OPTION_TTL_MS))
+        return tool_complain("--keep-ttl and --ttl-ms exclude each other");
     if (method == SHOAL_REGISTER_PUT && !arguments_have_one_value(arguments, 3))
         return tool_complain("register put takes one value: " ARGUMENTS_VALUE_FORMS);
     if (method == SHOAL_REGISTER_ADD && !last)
@@ -82,6 +85,8 @@ static struct shoal_register_options options_of(const struct arguments *argument
                                              .min = arguments->min.value,
                                              .max = arguments->max.value};
 
+    if (arguments->keep_ttl)
+        options.ttl_ms = SHOAL_TTL_KEEP;
     if (arguments->if_absent)
         options.condition = SHOAL_IF_ABSENT;
     if (arguments->if_exists)
