@@ -187,14 +187,14 @@ check_labels()
         sed -E 's/^([^:]*:[0-9]+):.*/\1: cites a label; state the rule instead/'
 }
 
-# pip and npm read only a package's own folder, so these two files repeat the number of meson.build.
+# pip and npm read only a package's own folder, so these files repeat the number of meson.build.
 check_version()
 {
     local version file
     [[ -f meson.build ]] || return 0
     version=$(sed -n "s/^project(.* version: '\([^']*\)'.*/\1/p" meson.build)
-    for file in proto/client/python/pyproject.toml proto/client/node/package.json; do
-        grep -sqE "^ *\"?version\"? ?[=:] \"$version\"" "$file" ||
+    for file in proto/client/python/{pyproject.toml,shoal/__init__.py} proto/client/node/package.json; do
+        grep -sqE "^ *[\"_]*version[\"_]* ?[=:] [\"']${version}[\"']" "$file" ||
             echo "$file:1: the version is $version, as in meson.build"
     done
 }

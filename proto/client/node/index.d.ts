@@ -115,6 +115,12 @@ export interface Codec<Value> {
   decode(bytes: Buffer): Value;
 }
 
+export interface DropOptions extends Omit<ListOptions, 'values' | 'returnBody'> {
+  w?: RegionQuorum;
+  pw?: Quorum;
+  dw?: Quorum;
+}
+
 export interface ListOptions {
   prefix?: Data;
   /** Fetch the values too. */
@@ -272,6 +278,8 @@ export interface RegisterPutOptions extends RegisterWriteOptions {
   ttlMs?: number;
   /** The new version exceeds this one. */
   afterVersion?: number;
+  /** The new value expires when the old one would have. */
+  keepTtl?: boolean;
 }
 
 export interface RegisterTouchOptions extends RegisterWriteOptions {
@@ -444,6 +452,7 @@ export interface Bucket<Value = Buffer, Input = Value> {
   changeSet(key: Data, change: SetChange, options?: Omit<ChangeOptions, 'remove'>): Promise<number>;
   changeMap(key: Data, change: MapChange<Input>, options?: Omit<ChangeOptions, 'remove'>): Promise<ChangedMap>;
   list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
+  drop(options?: DropOptions): Promise<number>;
   scan(options?: ScanOptions): AsyncGenerator<Entry<Value>, void>;
 }
 
@@ -497,6 +506,8 @@ export class Client {
   changeMap(bucket: Data, key: Data, change: MapChange, options?: Omit<ChangeOptions, 'remove'>): Promise<ChangedMap>;
   /** Yields the keys of a bucket, or with `null` of all buckets, unsorted. */
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
+  /** Deletes the keys of a bucket, but not its registers. Returns their number, which is too low if a node failed. */
+  drop(bucket: Data, options?: DropOptions): Promise<number>;
   /** Yields keys of a bucket in byte order. */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<Entry, void>;
   /** The cluster's Unix time, by which values expire. Until a node has told it: this machine's. */

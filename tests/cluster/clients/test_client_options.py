@@ -13,7 +13,7 @@ from harness.python_client import shoal
 NAMES = set(re.findall(r'^ +X\(\w+, (\w+),', (CLIENTS / '../wire/rpc_option_table.h').read_text(), re.M))
 # The packages set these themselves, or leave them to the tool.
 NOT_OFFERED = {'deadline_ms', 'sent_ms', 'after_us', 'cursor', 'clock', 'typed', 'wait_ms', 'version',
-               'registers', 'deleted', 'force', 'whole', 'plan', 'backup_done', 'backup_failed', 'keep_ttl'}
+               'registers', 'deleted', 'force', 'whole', 'plan', 'backup_done', 'backup_failed'}
 KEY = 'b', 'k'
 # A method, its parameters, and the calls of the two packages that send it.
 METHODS = [
@@ -23,6 +23,7 @@ METHODS = [
     ('delete', KEY, 'delete', 'delete'),
     ('change', (*KEY, 'counter', {'add': 1}), 'change', 'changeMap'),
     ('list', ('b',), 'list', 'list'),
+    ('drop', ('b',), 'drop', 'drop'),
     ('scan', ('b',), 'scan', 'scan'),
     ('get_many', ('b', ['k']), 'get_many', 'getMany'),
     ('put_many', ('b', [['k', 'v']]), 'put_many', 'putMany'),

@@ -21,8 +21,8 @@ def copied_package():
 
 
 REQUIRE = """
-Promise.resolve(process.features.require_module ? require('shoal-client') : import('shoal-client'))
-  .then(({ Client, sessionStore }) => sessionStore({ Store: class {} }, new Client()));
+const { Client, sessionStore } = require('shoal-client');
+sessionStore({ Store: class {} }, new Client());
 """
 
 

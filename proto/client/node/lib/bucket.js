@@ -141,7 +141,9 @@ class BucketRegisters {
 
   /** @param {keyof KNOWN} method @param {Options} [own] */
   #options(method, own) {
-    return { ...own, ...defaultsFor(method, this.#defaults), ...given(own) };
+    const defaults = defaultsFor(method, this.#defaults);
+    if (own?.keepTtl) delete defaults.ttlMs;
+    return { ...own, ...defaults, ...given(own) };
   }
 
   /** @template {{value?: Buffer | null}} T @param {T} result @returns {T} */
@@ -257,6 +259,11 @@ export class Bucket {
     for await (const entry of this.#client.scan(this.#name, this.#options('scan', options))) {
       yield this.#decodedValue(this.#decoded(entry));
     }
+  }
+
+  /** @type {Api<any>['drop']} */
+  async drop(options) {
+    return this.#client.drop(this.#name, this.#options('drop', options));
   }
 
   /** Adds the defaults that make sense for this call. @param {keyof KNOWN} method @param {Options} [own] */

@@ -5,6 +5,7 @@ import { checkCount, joined, refuseSurplus } from './arguments.js';
 import { Bucket } from './bucket.js';
 import { Cluster } from './cluster.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
+import { drop } from './drop.js';
 import { ShoalError, errorOf } from './errors.js';
 import { Lock } from './lock.js';
 import { many } from './batches/many.js';
@@ -207,6 +208,13 @@ export class Client {
       left -= page.result.length;
       yield* page.result;
     }
+  }
+
+  /** @type {Api['drop']} */
+  async drop(bucket, options) {
+    const checked = protocolOptions('drop', options);
+    if (checked.prefix) toBytes('prefix', checked.prefix, 1, 1024); // an empty variable must not drop all keys
+    return drop((sent) => this.#request(null, sent), bucket, checked);
   }
 
   /** @type {Api['watch']} */

@@ -27,6 +27,7 @@ export const KNOWN = {
   delete: [...WRITE, 'context', 'requestId', 'retry'],
   list: ['prefix', 'values', 'returnBody', 'r', 'limit', 'timeoutMs'],
   scan: ['prefix', 'after', 'before', 'reverse', 'limit', 'values', 'r', 'timeoutMs'],
+  drop: ['prefix', 'r', 'w', 'pw', 'dw', 'limit', 'timeoutMs'],
   update: [...WRITE, 'ttlMs'],
   getMany: [...READ, 'notfoundOk', 'head'],
   putMany: [...WRITE, 'overwrite', 'ttlMs'],
@@ -40,7 +41,7 @@ export const KNOWN = {
   register_get: ['timeoutMs'],
   watch: [...READ, 'notfoundOk', 'waitMs', 'signal', 'onOutage'],
   register_watch: ['timeoutMs', 'waitMs', 'signal', 'onOutage'],
-  register_put: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'afterVersion'],
+  register_put: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'keepTtl', 'afterVersion'],
   register_delete: CONDITIONAL,
   register_getMany: ['timeoutMs'],
   register_putMany: ['ifAbsent', 'ifExists', 'ttlMs', 'timeoutMs'],
@@ -178,8 +179,10 @@ export function protocolOptions(method, options) {
       }
       throw new TypeError(`unknown option '${name}'; known: ${KNOWN[method].join(', ')}`);
     }
-    // A delete that has lost its context would remove values that nobody has read.
-    if ((value !== undefined && value !== null) || (method === 'delete' && name === 'context')) {
+    // A delete that has lost its context would remove values that nobody has read, and so
+    // would a drop that has lost its prefix.
+    if ((value !== undefined && value !== null) || (method === 'delete' && name === 'context') ||
+        (method === 'drop' && name === 'prefix')) {
       result[PROTOCOL_NAMES[name]] = protocolValue(name, value);
     } else {
       warnOfMissing(method, name, options);

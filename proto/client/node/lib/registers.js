@@ -3,7 +3,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
-import { Conflict, ShoalError, Timeout, errorOf } from './errors.js';
+import { drop } from './drop.js';
+import { Conflict, Timeout, errorOf } from './errors.js';
 import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { manyRegisters } from './batches/register_many.js';
 import { Callers, RegisterWrite } from './register_write.js';
@@ -35,7 +36,7 @@ function entryOf({ bucket, key, values }, withValue) {
 
 /** Settles like `result`, or fails at the deadline. @template T @param {T} result @param {number} deadline */
 async function inTime(result, deadline) {
-  if (!(result instanceof Object && 'then' in result)) return result;
+  if (!('then' in Object(result))) return result;
   let timer;
   const expiry = new Promise((_, reject) => {
     timer = setTimeout(() => reject(errorOf('timeout', 'the function of modify did not return in time')),
@@ -174,20 +175,8 @@ export class Registers {
 
   /** @type {Api['drop']} */
   async drop(bucket, options) {
-    const [name, sent] = [toBytes('bucket', bucket, 1, 255), protocolOptions('register_drop', options)];
-    let dropped = 0;
-    try {
-      for (let cursor = Buffer.alloc(0); cursor !== null;) {
-        const page = await this.#request(null, { ...sent, registers: true, cursor })
-          .page('drop', name, (answer) => Number(answer.dropped));
-        cursor = page.cursor;
-        dropped += page.result;
-      }
-    } catch (error) {
-      if (error instanceof ShoalError) error.mayApply ||= dropped > 0;
-      throw error;
-    }
-    return dropped;
+    return drop((sent) => this.#request(null, sent), bucket,
+      { ...protocolOptions('register_drop', options), registers: true });
   }
 
   get #client() {

@@ -9,6 +9,7 @@ from ._base import BaseClient
 from ._batches import many
 from ._bucket import AsyncBucket, Codec
 from ._cluster import Cluster
+from ._drop import ALL, drop
 from ._engine import closed_error
 from ._loop import Driver
 from ._registers.calls import AsyncRegisters
@@ -19,7 +20,7 @@ from ._steps import follow_async
 from ._system import new_request_id
 from ._turns import STALL_S, TaskTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
-                     Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
+                     DropOptions, Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._typing import Self, Unpack
@@ -152,6 +153,11 @@ class AsyncClient(BaseClient):
         while not scan.done:
             for entry in scan.take(await self._run(scan.next_page(self._request('scan', options)))):
                 yield entry
+
+    async def drop(self, bucket: Data, *, prefix: Data = ALL, **options: Unpack[DropOptions]) -> int:
+        """Deletes the keys of a bucket, but not its registers. Returns their number, which is too low
+        if a node failed."""
+        return await follow_async(drop(self, 'drop', bucket, prefix, options), self._run)
 
     def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Read]:
         """Yields the key's values now, and again after each change. Once its first read has succeeded, it

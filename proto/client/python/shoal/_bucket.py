@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from ._batches.many import triples
 from ._data_types import convert_fields
+from ._drop import ALL
 from ._errors import ShoalError
 from ._options import KNOWN, Options, check_options, to_bytes
 from ._registers.bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DecodedTypedRead, DeleteOptions, Deletes,
-                     Entry, Fields, GetManyOptions, GetOptions, ListOptions, Names, PutManyOptions,
-                     PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions, TypedValue, UpdateOptions,
-                     WatchOptions, WriteOptions, Written)
+                     DropOptions, Entry, Fields, GetManyOptions, GetOptions, ListOptions, Names,
+                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions, TypedValue,
+                     UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._typing import Unpack
 from ._watch import map_async
 
@@ -59,7 +60,7 @@ class _Handle:
             defaults.pop('ttl_ms', None)
         if method == 'list':
             defaults.pop('return_body', None)
-        if method in ('list', 'scan') and defaults.get('r') in ('global_quorum', 'each_quorum'):
+        if method in ('list', 'scan', 'drop') and defaults.get('r') in ('global_quorum', 'each_quorum'):
             defaults['r'] = 'quorum'  # a listing reads only its own region
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
         puts = method in ('put', 'put_many')
@@ -185,6 +186,9 @@ class Bucket(_Handle):
             self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit, values=values,
             **self._options('scan', options)))
 
+    def drop(self, *, prefix: Data = ALL, **options: Unpack[DropOptions]) -> int:
+        return self._client.drop(self.name, prefix=prefix, **self._options('drop', options))
+
     def list(self, *, prefix: Data = b'', values: bool = False,
              **options: Unpack[ListOptions]) -> Iterator[DecodedEntry]:
         return map(self._entry, self._client.list(self.name, prefix=prefix, values=values,
@@ -269,6 +273,9 @@ class AsyncBucket(_Handle):
                 self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit,
                 values=values, **self._options('scan', options)):
             yield self._entry(entry)
+
+    async def drop(self, *, prefix: Data = ALL, **options: Unpack[DropOptions]) -> int:
+        return await self._client.drop(self.name, prefix=prefix, **self._options('drop', options))
 
     async def list(self, *, prefix: Data = b'', values: bool = False,
                    **options: Unpack[ListOptions]) -> AsyncIterator[DecodedEntry]:

@@ -6,9 +6,9 @@ from typing import Any
 from uuid import UUID
 
 from ._errors import error_of, warn
-from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, ExpiryOptions,
-                     GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions, PutManyOptions,
-                     PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteManyOptions,
+from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, DropOptions,
+                     ExpiryOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions,
+                     PutManyOptions, PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteManyOptions,
                      RegisterDeleteOptions, RegisterPutManyOptions, RegisterPutOptions, RegisterTouchOptions,
                      RegisterWatchOptions, ScanOptions, TimeoutOptions, TypedReadOptions, UpdateOptions,
                      WatchOptions, WriteOptions)
@@ -33,7 +33,7 @@ KNOWN = {
     'change': ChangeOptions.__annotations__.keys(),
     'get_many': GetManyOptions.__annotations__.keys(), 'put_many': PutManyOptions.__annotations__.keys(),
     'delete_many': WriteOptions.__annotations__.keys(), 'scan': ScanOptions.__annotations__.keys(),
-    'watch': WatchOptions.__annotations__.keys(),
+    'watch': WatchOptions.__annotations__.keys(), 'drop': DropOptions.__annotations__.keys(),
     'register_watch': RegisterWatchOptions.__annotations__.keys(),
 }
 _KINDS: dict[str, Any] = {
@@ -44,6 +44,7 @@ _KINDS: dict[str, Any] = {
 }  # all others are bool
 _PARAMETERS = {  # keyword arguments that are not options
     'scan': ['prefix', 'after', 'before', 'reverse', 'limit', 'values'], 'list': ['prefix', 'values'],
+    'drop': ['prefix'],
 }
 _OLDER_WORDS: dict[object, str] = {'local_one': 'one', 'local_quorum': 'quorum'}  # for nodes before 0.3
 _CONDITIONS = 'if_absent', 'if_exists', 'if_match', 'min', 'max'

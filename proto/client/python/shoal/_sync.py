@@ -8,6 +8,7 @@ from ._base import BaseClient
 from ._batches import many
 from ._bucket import Bucket, Codec
 from ._cluster import Cluster
+from ._drop import ALL, drop
 from ._pool import Pool
 from ._registers.calls import Registers
 from ._registers.lock import Lock
@@ -17,7 +18,7 @@ from ._steps import follow
 from ._system import new_request_id
 from ._turns import STALL_S, ThreadTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
-                     Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
+                     DropOptions, Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
                      PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
                      UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._typing import Self, Unpack
@@ -122,6 +123,11 @@ class Client(BaseClient):
         scan = Scan(bucket, prefix, after, before, reverse, limit, values)
         while not scan.done:
             yield from scan.take(self._run(scan.next_page(self._request('scan', options))))
+
+    def drop(self, bucket: Data, *, prefix: Data = ALL, **options: Unpack[DropOptions]) -> int:
+        """Deletes the keys of a bucket, but not its registers. Returns their number, which is too low
+        if a node failed."""
+        return follow(drop(self, 'drop', bucket, prefix, options), self._run)
 
     def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Read]:
         """Yields the key's values now, and again after each change. Once its first read has succeeded, it

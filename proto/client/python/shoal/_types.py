@@ -138,6 +138,7 @@ class RegisterTouchOptions(ExpiryOptions, ConditionOptions, total=False):
 class RegisterPutOptions(RegisterTouchOptions, total=False):
     if_absent: bool | None
     after_version: int | None
+    keep_ttl: bool | None
 
 
 class RegisterAddOptions(RegisterTouchOptions, total=False):
@@ -157,6 +158,13 @@ class RegisterPutManyOptions(ExpiryOptions, total=False):
 
 class PageOptions(TimeoutOptions, total=False):
     limit: int | None
+
+
+class DropOptions(PageOptions, total=False):
+    r: LocalQuorum | None
+    w: RegionQuorum | None
+    pw: Quorum | None
+    dw: Quorum | None
 
 
 class LockOptions(ExpiryOptions, total=False):

@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from .._batches.registers import rows
+from .._drop import ALL
 from .._errors import ShoalError, warn
 from .._options import KNOWN, Options, check_options
 from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
@@ -13,7 +14,7 @@ from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register
                       RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
 from .._typing import Unpack
 from .._watch import map_async
-from .calls import ALL, AsyncRegisters, Given, Registers
+from .calls import AsyncRegisters, Given, Registers
 
 if TYPE_CHECKING:
     from .._bucket import Codec
@@ -36,6 +37,8 @@ class _Handle(Generic[R]):
 
     def _options(self, method: str, given: Given) -> Options:
         defaults = {name: value for name, value in self._defaults.items() if name in KNOWN[method]}
+        if given.get('keep_ttl'):
+            defaults.pop('ttl_ms', None)
         return defaults | check_options(method, given)
 
     def _encode(self, value: Any) -> Data:

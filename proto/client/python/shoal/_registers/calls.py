@@ -2,10 +2,11 @@
 """`db.registers` of both clients."""
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, cast
 
 from .._base import BaseClient
 from .._batches import registers as many
+from .._drop import ALL, drop
 from .._errors import Conflict, ShoalError, error_of, warn
 from .._options import Options, check_options, to_amount, to_bytes
 from .._request import Request
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from .._sync import Client
 
 Given = Mapping[str, object]
-ALL: Any = object()  # the prefix of a drop that was given none
 
 # `modify` begins no further round in this last part of its time, because a put that times out
 # leaves its outcome unknown.
@@ -61,16 +61,7 @@ class RegisterCalls:
     def drop(self, bucket: Data, prefix: Data | None, options: Given) -> Steps[int]:
         if prefix is None:
             warn('prefix=None drops all registers of the bucket; give a prefix, or leave it out')
-        prefix = None if prefix is ALL else prefix
-        total, cursor = 0, b''
-        while cursor is not None:
-            try:
-                dropped, cursor = yield self._request('register_drop', options).drop(bucket, prefix, cursor)
-            except ShoalError as error:
-                error.may_apply |= bool(cursor)
-                raise
-            total += dropped
-        return total
+        return drop(self._client, 'register_drop', bucket, ALL if prefix is None else prefix, options)
 
     def modify(self, bucket: Data, key: Data, change: Callable[[bytes | None], object],
                given: Given) -> Steps[Register]:

@@ -3,7 +3,6 @@
 from .._cluster import Node
 from .._errors import ShoalError, error_of
 from .._link import Link
-from .._options import to_bytes
 from .._request import Call, Plan, Request
 from .._types import Answer, Data, Page, Register, RegisterEntry, Sum, Versioned
 from .._typing import Self
@@ -32,14 +31,6 @@ class RegisterRequest(Request):
         self.plan = self._get(self.call)
         return self
 
-    def drop(self, bucket: Data, prefix: Data | None, cursor: bytes) -> Self:
-        """An empty prefix is refused, because an unset variable must not drop all keys."""
-        self._options.update(registers=True, cursor=cursor)
-        if prefix is not None:
-            self._options['prefix'] = to_bytes('prefix', prefix, 1, 1024)
-        self.plan = self._drop(to_bytes('bucket', bucket, 1, 255))
-        return self
-
     def owners(self) -> list[str]:
         if self._owners is None and self._key and (layout := self._cluster.layout):
             bucket, key = self._key
@@ -58,12 +49,11 @@ class RegisterRequest(Request):
         if self._fresh_id and 'request_id' not in options:
             options['request_id'] = self._next_id(now)
         options = {**options, 'timeout_ms': self._left_ms(now)}
-        if self.changes or method == 'drop':
+        if self.changes:
             self._retry, self.may_apply = self.may_apply, True
             if times := link.time_options(self.submitted, self.deadline, 0):
                 options['deadline_ms'] = times['deadline_ms']
-            if self.changes:
-                options['retry'] = self._retry
+            options['retry'] = self._retry
         elif self.wait_until is not None:
             self._add_wait(options, link, now)
         return method, (*params, options)
@@ -129,7 +119,3 @@ class RegisterRequest(Request):
         if any('values' not in each for each in answer['entries']):  # nodes before 0.4 omit the versions
             answer = yield 'list', (bucket,), {**self._options, 'return_body': True}
         return [self._entry(each) for each in answer['entries']], answer['cursor']
-
-    def _drop(self, bucket: bytes) -> Plan[tuple[int, bytes | None]]:
-        answer = yield 'drop', (bucket,), self._options
-        return answer['dropped'], answer['cursor']

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+// Deletes the plain keys or the registers of a bucket, a page at a time.
+import { ShoalError } from './errors.js';
+import { toBytes } from './options.js';
+
+/** @import { Data } from '../index.js' */
+/** @import { Options } from './options.js' */
+/** @import { Request } from './request.js' */
+
+/** @param {(options: Options) => Request} newRequest @param {Data} bucket @param {Options} options */
+export async function drop(newRequest, bucket, options) {
+  const name = toBytes('bucket', bucket, 1, 255);
+  let dropped = 0;
+  try {
+    for (let cursor = Buffer.alloc(0); cursor !== null;) {
+      const page = await newRequest({ ...options, cursor }).page('drop', name, (answer) => Number(answer.dropped));
+      cursor = page.cursor;
+      dropped += page.result;
+    }
+  } catch (error) {
+    if (error instanceof ShoalError) error.mayApply ||= dropped > 0;
+    throw error;
+  }
+  return dropped;
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// A temporary cluster for the tests of an application; testing.d.ts describes it.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { createInterface } from 'node:readline';
+import { Client } from './client.js';
+
+/** @import { AddressInfo } from 'node:net' */
+
+async function freePort() {
+  const probe = createServer().listen(0, '127.0.0.1');
+  await once(probe, 'listening');
+  const { port } = /** @type {AddressInfo} */ (probe.address());
+  await once(probe.close(), 'close');
+  return port;
+}
+
+async function command() {
+  const image = process.env.SHOALD_IMAGE;
+  if (!image) return [process.env.SHOALD || 'shoald', '--port=0'];
+  const port = await freePort();
+  return ['docker', 'run', '--rm', '--interactive', `--publish=127.0.0.1:${port}:${port}`, image,
+    'shoald', '--client-open', `--port=${port}`];
+}
+
+/** @param {AsyncIterable<{bucket: Buffer}>} entries @returns {Promise<Iterable<Buffer>>} */
+async function bucketsOf(entries) {
+  const buckets = new Map();
+  for await (const { bucket } of entries) buckets.set(bucket.toString('hex'), bucket);
+  return buckets.values();
+}
+
+/** @param {string} address */
+async function clear(address) {
+  const db = new Client(address);
+  try {
+    for (const bucket of await bucketsOf(db.list(null, { r: 'all' }))) await db.drop(bucket, { r: 'all', w: 'all' });
+    for (const bucket of await bucketsOf(db.registers.list(null))) await db.registers.drop(bucket);
+  } finally {
+    db.close();
+  }
+}
+
+/** @type {typeof import('shoal-client/testing').throwaway} */
+export async function throwaway(...flags) {
+  const [program, ...words] = [...await command(), '--throwaway', '--until-eof', ...flags];
+  const child = spawn(program, words, { stdio: ['pipe', 'pipe', 'inherit'], env: process.env });
+  const ended = new Promise((resolve) => child.once('close', resolve));
+  /** @type {string} */
+  const address = await new Promise((resolve, reject) => {
+    createInterface(child.stdout).once('line', resolve);
+    child.once('error', (cause) => reject(new Error(`cannot run ${program}; set SHOALD to the path of shoald, ` +
+      'or SHOALD_IMAGE to a Docker image such as shoal:local', { cause })));
+    ended.then(() => reject(new Error(`\`${program} ${words.join(' ')}\` has failed; the reason is on standard error`)));
+  });
+  // A test that forgets `stop` must not keep its process alive.
+  child.stdout.destroy();
+  child.unref();
+  const client = new Client(address);
+  async function stop() {
+    client.close();
+    child.ref();
+    child.stdin.destroy();
+    await ended;
+  }
+  return { address, client, clear: () => clear(address), stop };
+}

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A temporary cluster for the tests of an application."""
+import os
+import shutil
+import socket
+import subprocess
+
+from ._sync import Client
+from ._typing import Self
+
+
+def _free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(('127.0.0.1', 0))
+        return int(probe.getsockname()[1])
+
+
+def _command() -> list[str]:
+    if image := os.environ.get('SHOALD_IMAGE'):
+        port = _free_port()
+        return ['docker', 'run', '--rm', '--interactive', f'--publish=127.0.0.1:{port}:{port}', image,
+                'shoald', '--client-open', f'--port={port}']
+    return [os.environ.get('SHOALD') or 'shoald', '--port=0']
+
+
+class Throwaway:
+    """Runs `shoald --throwaway` with these flags at a free port, and waits until it is ready. The
+    cluster ends with `stop`, or at the latest with this process.
+
+    The variable SHOALD names the program if it is not on the PATH. With SHOALD_IMAGE, Docker runs it
+    from that image."""
+
+    def __init__(self, *flags: str) -> None:
+        command = [*_command(), '--throwaway', '--until-eof', *flags]
+        if not shutil.which(command[0]):
+            raise FileNotFoundError(f'cannot run {command[0]}; set SHOALD to the path of shoald, or '
+                                    'SHOALD_IMAGE to a Docker image such as shoal:local')
+        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        assert self._process.stdout
+        self.address: str = self._process.stdout.readline().strip()
+        if not self.address:
+            self.stop()
+            raise RuntimeError(f'`{" ".join(command)}` has failed; the reason is on standard error')
+
+    def client(self) -> Client:
+        """A new client, which the caller closes."""
+        return Client(self.address)
+
+    def clear(self) -> None:
+        """Deletes the keys and the registers of all buckets."""
+        with self.client() as db:
+            for bucket in {entry.bucket for entry in db.list(r='all')}:
+                db.drop(bucket, r='all', w='all')
+            for bucket in {register.bucket for register in db.registers.list()}:
+                db.registers.drop(bucket)
+
+    def stop(self) -> None:
+        """Ends the nodes, and deletes their data."""
+        with self._process:
+            self._process.terminate()  # a forked process may keep its input open
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
