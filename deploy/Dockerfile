@@ -7,16 +7,18 @@
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 FROM debian:bookworm-slim AS build
+# BUILD_PGO=no builds sooner, and gives slower programs. With BUILD_TYPE=plain as well, the compiler
+# does not optimise at all, which is meant for tests.
+ARG BUILD_PGO=yes
 COPY deploy/install-packages /src/deploy/
 RUN /src/deploy/install-packages image
 
 COPY . /src
 # For --version, as .git is not copied: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
 ARG SOURCE_COMMIT
-ARG BUILD_PGO=yes
-RUN /src/deploy/build /build --buildtype=release --auto-features=disabled --prefix=/usr && \
-    ninja -C /build && \
-    meson install -C /build --no-rebuild --tags runtime --strip
+ARG BUILD_TYPE=release
+RUN /src/deploy/build /build --buildtype="$BUILD_TYPE" --auto-features=disabled && \
+    install --strip /build/node/io/shoald /build/proto/client/shoal /usr/bin/
 
 # Everything goes to /image under the name that the programs look for. The libraries' licences are
 # those of the packages that they come from. OpenSSL looks for the certificate authorities in
@@ -40,6 +42,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/sle
     echo 'shoal:x:7400:7400::/var/lib/shoal:/bin/sh' >/image/etc/passwd && \
     echo 'shoal:x:7400:' >/image/etc/group && \
     mkdir -p /owned/etc/shoal /owned/var/lib/shoal && \
+    mkdir -m 1777 /image/tmp && \
     chroot /image /usr/bin/shoald --version && \
     chroot /image /usr/bin/shoal --version
 
