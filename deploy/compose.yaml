@@ -6,9 +6,10 @@
 #   shoal put fruit apple red
 #   docker compose -f deploy/compose.yaml down            (-v: and remove what they stored, also the backups)
 #
-# Clients of this machine find node N at 127.0.0.1:740N and are sent on to addresses of that kind,
-# which is why node N listens on that port inside its container too. For clients elsewhere, publish
-# another address than 127.0.0.1, and say it in SHOAL_ADVERTISE_CLIENT.
+# Clients on this machine find node N at 127.0.0.1:740N, and clients in containers at nodeN:7401. These
+# are two ports of the node, and each sends its clients on to addresses of the same kind. The dashboard
+# is at http://127.0.0.1:7601/. For clients on other machines, publish another address than 127.0.0.1,
+# and say it in SHOAL_ADVERTISE_CLIENT.
 #
 # manual/operate/compose.md says how to change one node at a time: `up -d` without a service restarts
 # all changed nodes at once. Put these variables in deploy/.env, so that every command sees them:
@@ -16,6 +17,8 @@
 #   SHOAL_PORT_1 to SHOAL_PORT_7                 the client ports, instead of 7401 to 7407
 #   SHOAL_PORT_WEST1 to SHOAL_PORT_WEST3         those of the profile `regions`, instead of 7411 to 7413
 #   SHOAL_PORT_HTTP, SHOAL_PORT_REDIS            those of the profile `gateway`, instead of 7480 and 7479
+#   SHOAL_PORT_DASHBOARD, SHOAL_PORT_CART        those of the dashboard and the example, instead of 7601 and 7470
+#   SHOAL_MEMORY_MAX=1GiB                        the memory of each node, instead of 9 % of the machine's
 #   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (manual/operate/security.md)
 #   SHOAL_GIVE_UP_AFTER, SHOAL_PURGE_DELAY       these settings, instead of 1 h and 1 min
 #   SHOAL_TLS=required                           clients use TLS, with the profile `tls` (manual/operate/tls.md)
@@ -24,9 +27,10 @@
 # mount a token file of your own, also mount compose-health.token and compose-keys.token in
 # /etc/shoal, with a `read` and an `operate` token from it.
 #
-# Each container shows its metrics at 127.0.0.1:7601, to itself. For a Prometheus and a Grafana
-# beside the nodes add two services with their images, SHOAL_LISTEN_ADMIN: 0.0.0.0:7601 to the
-# settings below, and to deploy/prometheus.yml the targets node1:7601 to node6:7601.
+# For a Prometheus and a Grafana beside the nodes, add two services with their images, and give
+# deploy/prometheus.yml the targets node1:7601 to node6:7601.
+#
+# This file sets no project name, because a new name would hide the volumes of existing clusters.
 #
 # A container that starts again may have another address. Its name is looked up when it starts, and
 # gossip tells the others.
@@ -51,9 +55,14 @@ x-settings: &settings
   SHOAL_PURGE_DELAY:
   SHOAL_SEED: node1:7501,node2:7501,node3:7501
   SHOAL_LISTEN_NODE: 0.0.0.0:7501
+  SHOAL_LISTEN_INTERNAL: 0.0.0.0:7401
+  SHOAL_LISTEN_ADMIN: 0.0.0.0:7601
+  # So six nodes may use 56 % of the machine's memory, and all ten of this file 94 %.
+  SHOAL_NODES_PER_MACHINE: "8"
+  SHOAL_MEMORY_MAX:
   SHOAL_CLIENT_OPEN: "true"   # to the containers; the ports below are only published on localhost
   SHOAL_CLIENT_AUTH_FILE: ${SHOAL_CLIENT_AUTH_FILE:-}   # /etc/shoal/clients requires tokens
-  SHOAL_TOKEN_FILE: /etc/shoal/compose-health.token     # for the tool, as is SHOAL_NODES
+  SHOAL_TOKEN_FILE: /etc/shoal/compose-health.token     # for the tool
 
 x-west: &west
   <<: *settings
@@ -64,8 +73,7 @@ x-west: &west
 # For the tool in a container of its own.
 x-tool: &tool
   <<: *tls
-  SHOAL_NODES: "node1:${SHOAL_PORT_1:-7401},node2:${SHOAL_PORT_2:-7402},node3:${SHOAL_PORT_3:-7403},\
-    node4:${SHOAL_PORT_4:-7404},node5:${SHOAL_PORT_5:-7405},node6:${SHOAL_PORT_6:-7406}"
+  SHOAL_NODES: node1:7401,node2:7401,node3:7401,node4:7401,node5:7401,node6:7401
 
 x-confined: &confined
   image: shoal:local
@@ -100,7 +108,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-      args: [SOURCE_COMMIT, BUILD_PGO]   # BUILD_PGO=no builds sooner, and gives slower programs
+      args: [SOURCE_COMMIT, BUILD_PGO, BUILD_TYPE]   # the Dockerfile explains them
     network_mode: none
     volumes: ["key:/etc/shoal", "gateway:/var/lib/shoal"]
     environment: *certify
@@ -137,7 +145,7 @@ services:
     entrypoint: [shoal, key]
 
   # The gateway, for clients of this machine: docker compose up -d gateway
-  # It cannot follow the layout, whose addresses are the host's. With SHOAL_TLS=required it serves TLS too.
+  # With SHOAL_TLS=required it serves TLS too.
   gateway:
     <<: *node
     profiles: [gateway]
@@ -149,13 +157,12 @@ services:
       - -c
       - >-
         [ "$$SHOAL_TLS" != required ] || set -- --serve-certificate-file /etc/shoal/node.pem;
-        exec shoal gateway --no-route --insecure --hosts gateway --http 0.0.0.0:7480
+        exec shoal gateway --insecure --hosts gateway --http 0.0.0.0:7480
         --redis 0.0.0.0:7479 "$$@"
     ports: ["127.0.0.1:${SHOAL_PORT_HTTP:-7480}:7480", "127.0.0.1:${SHOAL_PORT_REDIS:-7479}:7479"]
     volumes: ["gateway:/etc/shoal:ro"]
 
   # A backup every ten minutes (manual/operate/backup.md): docker compose --profile backup up -d backup
-  # The nodes advertise addresses for the host, which this container cannot reach; hence --no-route.
   backup:
     <<: *confined
     profiles: [backup]
@@ -176,7 +183,7 @@ services:
       - -c
       - |
         while :; do
-          shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS --repeat-seconds=600 $$BACKUP_FLAGS --no-route \
+          shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS --repeat-seconds=600 $$BACKUP_FLAGS \
             --keep="$$BACKUP_KEEP" --copy="$$BACKUP_COPY" --verify-every="$$BACKUP_VERIFY_EVERY"
           sleep "$$BACKUP_SECONDS"
         done
@@ -190,8 +197,27 @@ services:
       SHOAL_TOKEN_FILE: /etc/shoal/compose-restore.token
     volumes: ["key:/etc/shoal:ro", "backups:/var/lib/shoal:ro"]
     tmpfs: [/tmp]
-    entrypoint: [shoal, restore, /var/lib/shoal/backups, --no-route]
+    entrypoint: [shoal, restore, /var/lib/shoal/backups]
     command: [--help]
+
+  # An example application, at http://127.0.0.1:7470/carts/ann: docker compose up -d cart
+  cart:
+    <<: *confined
+    profiles: [cart]
+    image: shoal-cart:local
+    build:
+      context: ..
+      dockerfile: deploy/cart/Dockerfile
+    depends_on:   # the cluster forms when all six run
+      node1: {condition: service_healthy}
+      node2: {condition: service_healthy}
+      node3: {condition: service_healthy}
+      node4: {condition: service_healthy}
+      node5: {condition: service_healthy}
+      node6: {condition: service_healthy}
+    environment:
+      SHOAL_NODES: node1:7401,node2:7401,node3:7401
+    ports: ["127.0.0.1:${SHOAL_PORT_CART:-7470}:8000"]
 
   node1:
     <<: *node
@@ -200,10 +226,9 @@ services:
       SHOAL_NAME: node1
       SHOAL_ZONE: a
       SHOAL_ADVERTISE_NODE: node1:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_1:-7401}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7400   # 7401 is its internal port
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_1:-7401}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_1:-7401}
-    ports: ["127.0.0.1:${SHOAL_PORT_1:-7401}:${SHOAL_PORT_1:-7401}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_1:-7401}:7400", "127.0.0.1:${SHOAL_PORT_DASHBOARD:-7601}:7601"]
     volumes: ["key:/etc/shoal:ro", "data1:/var/lib/shoal"]
 
   node2:
@@ -213,10 +238,9 @@ services:
       SHOAL_NAME: node2
       SHOAL_ZONE: b
       SHOAL_ADVERTISE_NODE: node2:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_2:-7402}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7402
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_2:-7402}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_2:-7402}
-    ports: ["127.0.0.1:${SHOAL_PORT_2:-7402}:${SHOAL_PORT_2:-7402}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_2:-7402}:7402"]
     volumes: ["key:/etc/shoal:ro", "data2:/var/lib/shoal"]
 
   node3:
@@ -226,10 +250,9 @@ services:
       SHOAL_NAME: node3
       SHOAL_ZONE: c
       SHOAL_ADVERTISE_NODE: node3:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_3:-7403}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7403
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_3:-7403}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_3:-7403}
-    ports: ["127.0.0.1:${SHOAL_PORT_3:-7403}:${SHOAL_PORT_3:-7403}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_3:-7403}:7403"]
     volumes: ["key:/etc/shoal:ro", "data3:/var/lib/shoal"]
 
   node4:
@@ -239,10 +262,9 @@ services:
       SHOAL_NAME: node4
       SHOAL_ZONE: a
       SHOAL_ADVERTISE_NODE: node4:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_4:-7404}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7404
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_4:-7404}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_4:-7404}
-    ports: ["127.0.0.1:${SHOAL_PORT_4:-7404}:${SHOAL_PORT_4:-7404}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_4:-7404}:7404"]
     volumes: ["key:/etc/shoal:ro", "data4:/var/lib/shoal"]
 
   node5:
@@ -252,10 +274,9 @@ services:
       SHOAL_NAME: node5
       SHOAL_ZONE: b
       SHOAL_ADVERTISE_NODE: node5:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_5:-7405}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7405
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_5:-7405}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_5:-7405}
-    ports: ["127.0.0.1:${SHOAL_PORT_5:-7405}:${SHOAL_PORT_5:-7405}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_5:-7405}:7405"]
     volumes: ["key:/etc/shoal:ro", "data5:/var/lib/shoal"]
 
   node6:
@@ -265,14 +286,13 @@ services:
       SHOAL_NAME: node6
       SHOAL_ZONE: c
       SHOAL_ADVERTISE_NODE: node6:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_6:-7406}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7406
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_6:-7406}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_6:-7406}
-    ports: ["127.0.0.1:${SHOAL_PORT_6:-7406}:${SHOAL_PORT_6:-7406}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_6:-7406}:7406"]
     volumes: ["key:/etc/shoal:ro", "data6:/var/lib/shoal"]
 
   # A seventh node, which joins the running cluster: docker compose up -d node7
-  # While it is a member, keep COMPOSE_PROFILES=grow in .env, and add it to SHOAL_NODES of `x-tool`.
+  # While it is a member, keep COMPOSE_PROFILES=grow in .env.
   # For more nodes, copy this service and its volume.
   node7:
     <<: *node
@@ -283,10 +303,9 @@ services:
       SHOAL_ZONE: a
       SHOAL_EXPECT: ""
       SHOAL_ADVERTISE_NODE: node7:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_7:-7407}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7407
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_7:-7407}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_7:-7407}
-    ports: ["127.0.0.1:${SHOAL_PORT_7:-7407}:${SHOAL_PORT_7:-7407}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_7:-7407}:7407"]
     volumes: ["key:/etc/shoal:ro", "data7:/var/lib/shoal"]
 
   # A second region. Start it, and then add it with `shoal region add`: see manual/operate/compose.md.
@@ -299,10 +318,9 @@ services:
       SHOAL_NAME: west1
       SHOAL_ZONE: a
       SHOAL_ADVERTISE_NODE: west1:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_WEST1:-7411}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7411
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_WEST1:-7411}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_WEST1:-7411}
-    ports: ["127.0.0.1:${SHOAL_PORT_WEST1:-7411}:${SHOAL_PORT_WEST1:-7411}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_WEST1:-7411}:7411"]
     volumes: ["key:/etc/shoal:ro", "west1:/var/lib/shoal"]
 
   west2:
@@ -313,10 +331,9 @@ services:
       SHOAL_NAME: west2
       SHOAL_ZONE: b
       SHOAL_ADVERTISE_NODE: west2:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_WEST2:-7412}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7412
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_WEST2:-7412}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_WEST2:-7412}
-    ports: ["127.0.0.1:${SHOAL_PORT_WEST2:-7412}:${SHOAL_PORT_WEST2:-7412}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_WEST2:-7412}:7412"]
     volumes: ["key:/etc/shoal:ro", "west2:/var/lib/shoal"]
 
   west3:
@@ -327,10 +344,9 @@ services:
       SHOAL_NAME: west3
       SHOAL_ZONE: c
       SHOAL_ADVERTISE_NODE: west3:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_WEST3:-7413}
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:7413
       SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_WEST3:-7413}
-      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_WEST3:-7413}
-    ports: ["127.0.0.1:${SHOAL_PORT_WEST3:-7413}:${SHOAL_PORT_WEST3:-7413}"]
+    ports: ["127.0.0.1:${SHOAL_PORT_WEST3:-7413}:7413"]
     volumes: ["key:/etc/shoal:ro", "west3:/var/lib/shoal"]
 
 volumes:

@@ -57,6 +57,7 @@ def test_it_installs_from_git_and_its_manual_runs_and_type_checks(cluster):
         said = execute(here, sys.executable, '-W', 'always', f'site/example{number}.py')
         assert said == output, said
     (here / 'site/precise.py').write_text(PRECISE_TYPES)
+    (here / 'site/cart.py').write_text((CLIENTS / '../../deploy/cart/cart.py').read_text())
     execute(here / 'site', 'mypy', '--config-file', PACKAGE / 'pyproject.toml', '--cache-dir',
             f'{os.environ["BUILD"]}/mypy', '.')
 

@@ -6,8 +6,11 @@ cluster, two are killed while writers on the host go on.
 
 Each test goes on where the one before it ended. Where an engine, compose or the base image is missing
 they are skipped; with TESTS_ENGINE=install that is installed, and if it is not enough they fail.
-Takes the ports that deploy/compose.yaml publishes, 7401 to 7407 and 7411 to 7413."""
+Takes the ports that deploy/compose.yaml publishes, 7401 to 7407, 7411 to 7413, 7470, 7479, 7480 and
+7601. With TESTS_IMAGE, that image is used instead of a new one."""
+import concurrent.futures
 import datetime
+import http.client
 import io
 import ipaddress
 import json
@@ -17,14 +20,17 @@ import socket
 import ssl
 import subprocess
 import tarfile
+import sys
 import tempfile
+import threading
 import time
 
 import pytest
 
-from harness.cluster import (Client, Node, free_port, is_free, patiently, refused, shoal, wait_delivered,
-                             wait_until, wait_whole)
+from harness.cluster import (Client, Node, environment, free_port, is_free, patiently, refused, shoal,
+                             wait_delivered, wait_until, wait_whole)
 from harness.engine import ROOT, compose_command, engine_or_skip, run
+from harness.manual import snippet
 from harness.memory_load import MEMORY_MAX, bear_crowds, load
 from harness.soak_absences import given_up, wait_given_up
 from harness.writers import WRITERS, Writer, check_present
@@ -41,6 +47,7 @@ VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an o
 USER = 7400
 HEALTHY_S = 20
 IMAGE_BYTES_MAX = 15_000_000  # OpenSSL takes 6.4 MB, and zstd 0.8
+UNOPTIMISED_BYTES = 600_000  # what BUILD_TYPE=plain may add
 ACKS_PER_STEP = 300
 
 
@@ -150,13 +157,15 @@ def project():
     # The caller's variables would change what compose.yaml says.
     for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'COMPOSE_'))]:
         del os.environ[variable]
-    os.environ.setdefault('BUILD_PGO', 'no')  # it takes minutes, and the suite `demo` builds with it
+    # Optimising takes minutes, and the suite `demo` builds with it.
+    os.environ.setdefault('BUILD_PGO', 'no')
+    os.environ.setdefault('BUILD_TYPE', 'plain')
     with engine_or_skip():
         composed = Composed()
         yield composed
         for writer in composed.writers:
             writer.over = True
-        composed.compose('--profile', 'grow', '--profile', 'tls', '--profile', 'regions',
+        composed.compose('--profile', 'grow', '--profile', 'tls', '--profile', 'regions', '--profile', 'cart',
                          '--profile', 'gateway', 'down', '-v', '--remove-orphans', check=False)
 
 
@@ -171,14 +180,20 @@ def composed(project, request):
 def test_six_nodes_built_from_source_are_healthy_soon_after_up(composed):
     for node in composed.nodes:
         assert is_free(node.client_port), f'something listens on 127.0.0.1:{node.client_port}'
-    composed.compose('up', '--build', '-d')
-    print(f'# healthy in {composed.wait_healthy():.1f} s')
+    if given := os.environ.get('TESTS_IMAGE'):
+        run('docker', 'tag', given, IMAGE)
+    with concurrent.futures.ThreadPoolExecutor() as pool:  # both builds begin with a wait for apt
+        cart = pool.submit(composed.compose, '--profile', 'cart', 'build', 'cart')
+        composed.compose('up', '--no-build' if given else '--build', '-d')
+        print(f'# healthy in {composed.wait_healthy():.1f} s')
+    cart.result()
 
 
 def test_the_image_is_small_and_runs_as_nobody_of_note(composed):
     image = json.loads(run('docker', 'image', 'inspect', IMAGE).stdout)[0]
     print(f'# image of {image["Size"]:,} bytes')
-    assert image['Size'] <= IMAGE_BYTES_MAX, image['Size']
+    allowed = IMAGE_BYTES_MAX + (UNOPTIMISED_BYTES if os.environ['BUILD_TYPE'] == 'plain' else 0)
+    assert image['Size'] <= allowed, image['Size']
     assert image['Config']['User'] == f'{USER}:{USER}', image['Config']
     licence = run('docker', 'exec', *composed.ids_of(['node1']), 'sh', '-c',
                   'while read -r line; do echo "$line"; done </usr/share/doc/shoal/LICENSE').stdout
@@ -216,6 +231,75 @@ def test_a_client_on_the_host_is_sent_to_nodes_that_it_reaches(composed):
     # Knowing one node, and a second later all of them.
     bench = shoal('bench', '--seconds', '1', '--node', '127.0.0.1:7401', '--json')
     assert bench.returncode == 0, bench.stderr
+
+
+def fetch(port, method, path):
+    connection = http.client.HTTPConnection('127.0.0.1', port, timeout=30)
+    connection.request(method, path)
+    with connection.getresponse() as answer:
+        body = answer.read().decode()
+    assert answer.status == 200, body
+    return body
+
+
+def test_the_dashboard_opens_and_all_ports_are_published_on_loopback_only(composed):
+    assert '<title>' in fetch(7601, 'GET', '/')
+    assert {binding['HostIp'] for state in composed.inspect(*NAMES)
+            for bindings in state['HostConfig']['PortBindings'].values()
+            for binding in bindings} == {'127.0.0.1'}
+
+
+def test_the_nodes_share_the_memory_of_the_machine(composed):
+    machine = int(run('docker', 'info', '--format', '{{.MemTotal}}').stdout)
+    assert sum(node.status()['memory_max'] for node in composed.nodes) <= 0.75 * machine
+
+
+class Shopper:
+    """Changes one product of a cart that it shares with others, so that siblings arise."""
+
+    def __init__(self, product, pool, over):
+        self.product, self.quantity = product, 0
+        self.running = pool.submit(self.shop, over)
+
+    def shop(self, over):
+        while not over.wait(0.05):
+            path = f'/carts/user{self.quantity % 8}'  # so that every node owns some
+            fetch(7470, 'PUT', f'{path}/{self.product}/{self.quantity + 1}?r=2&w=2')
+            assert json.loads(fetch(7470, 'GET', path))[self.product] == self.quantity + 1
+            self.quantity += 1
+
+    def wait_served(self):
+        goal = self.quantity + 8
+        wait_until('the application serves',
+                   lambda: self.running.done() or self.quantity >= goal)
+        assert not self.running.done(), self.running.exception()
+
+
+def test_no_request_of_the_example_fails_while_each_node_stops_in_turn(composed):
+    # It is given only one node, and must learn the addresses of the others.
+    composed.compose('run', '-d', '--no-deps', '--service-ports', '-e', 'SHOAL_NODES=node1:7401', 'cart')
+    for sibling in '{"tea": [1, 1], "jam": [1, 2]}', '{"tea": [2, 0], "milk": [1, 1]}':
+        composed.nodes[0].call('put', 'example-carts', 'ann', sibling)
+    wait_until('the application listens', lambda: fetch(7470, 'GET', '/carts/nobody'))
+    assert json.loads(fetch(7470, 'GET', '/carts/ann?r=3')) == {'jam': 2, 'milk': 1}
+    cart, *containers = composed.ids_of(['cart', *NAMES])
+    assert all('"GET ' in line for line in run('docker', 'logs', cart).stdout.splitlines()), 'a warning'
+    over = threading.Event()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        shoppers = [Shopper(product, pool, over) for product in ('tea', 'milk')]
+        try:
+            for container in containers:
+                run('docker', 'stop', container)
+                shoppers[0].wait_served()
+                run('docker', 'start', container)
+                wait_whole(composed.nodes)
+                wait_delivered(composed.nodes)
+        finally:
+            over.set()
+    for shopper in shoppers:
+        shopper.running.result()
+    run('docker', 'rm', '-f', cart)
+    print(f'# {2 * sum(shopper.quantity for shopper in shoppers)} requests')
 
 
 def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(composed):
@@ -397,6 +481,12 @@ def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
                lambda: 'certificate-loaded' in run('docker', 'logs', ids[0]).stdout)
     assert 'node6' in composed.compose('run', '-T', '--rm', '--entrypoint', 'shoal', 'keys', 'status')
     composed.compose('--profile', 'tls', 'down', '-v')
+
+
+def test_the_fixture_for_pytest_runs_a_throwaway_cluster_from_the_image(composed, tmp_path):
+    (tmp_path / 'test_app.py').write_text(snippet('deploy/manual/use/testing.md', 'python'))
+    run(sys.executable, '-Bm', 'pytest', '-p', 'shoal.pytest_plugin', cwd=tmp_path,
+        env={**environment(), 'SHOALD_IMAGE': IMAGE, 'PYTHONPATH': str(ROOT / 'proto/client/python')})
 
 
 def test_a_node_serves_in_a_container_of_128_mib(composed):
