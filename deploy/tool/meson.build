@@ -99,6 +99,8 @@ tool_program_sources = files(
   'members/change_wait.c',
   'members/region_view.c',
   'reads/get_many.c',
+  'reads/entries.c',
+  'reads/follow.c',
   'reads/hints.c',
   'reads/scan.c',
   'reads/watch.c',

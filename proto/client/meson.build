@@ -4,7 +4,7 @@ libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib],
   link_with: [tls_lib, proto_lib],
   dependencies: [dep_msgpack, dep_sodium], version: '0.1.0', soversion: '0.1',
   install: true)
-install_headers('shoal.h', 'shoal_batch.h', 'shoal_register.h', 'shoal_scan.h', 'shoal_types.h',
+install_headers('shoal.h', 'shoal_batch.h', 'shoal_follow.h', 'shoal_register.h', 'shoal_scan.h', 'shoal_types.h',
   'shoal_watch.h')
 meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')

@@ -199,7 +199,8 @@ enum shoal_method {
     SHOAL_CHANGES, /* finds changed keys for backups; `value` is packed, as for SHOAL_ADD */
     SHOAL_BUCKETS, /* the sizes and requests of the buckets of one loop */
     SHOAL_COMPACT, /* erases deleted values; `value` is packed: true begins, false only reports */
-    SHOAL_GROUP    /* declares the groups of `bucket`; `key` is their separator */
+    SHOAL_GROUP,   /* declares the groups of `bucket`; `key` is their separator */
+    SHOAL_FOLLOW   /* only in replies: see shoal_follow.h */
 };
 
 /* A view of bytes that belong to somebody else. */

@@ -60,15 +60,6 @@ void gateway_submitted(struct gateway_call *call, int outcome)
     STAILQ_INSERT_TAIL(&connection->gateway->refusals, call, link);
 }
 
-void gateway_watch(struct gateway_call *call, struct shoal_watch_request *request)
-{
-    struct gateway_connection *connection = call->connection;
-
-    request->tag = (uintptr_t)call;
-    gateway_submitted(
-        call, shoal_watch_submit(gateway_handle(connection), request, &connection->wait_id));
-}
-
 void gateway_hold(struct gateway_connection *connection)
 {
     connection->calls++;

@@ -163,7 +163,10 @@ void gateway_submitted(struct gateway_call *call, int outcome);
 
 /* Begins a wait for a change, as the connection's only call. If the client leaves, the call may end
  * without its `done`. */
-void gateway_watch(struct gateway_call *call, struct shoal_watch_request *request);
+#define GATEWAY_WAIT(call, submit, request)                                                        \
+    ((request)->tag = (uintptr_t)(call),                                                           \
+     gateway_submitted((call), submit(gateway_handle((call)->connection), (request),               \
+                                      &(call)->connection->wait_id)))
 
 /* Begins a call that only waits briefly, before a repeat. */
 void gateway_pause(struct gateway_call *call);

@@ -293,6 +293,25 @@ paths:
                    {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}]
       responses: *pages
 
+  /v1/follow/{bucket}:
+    parameters: *inBucket
+    post:
+      operationId: followChanges
+      summary: Returns the keys that have changed since the cursor, or without one, begins with all keys. It writes nothing.
+      parameters: [*base64, *timeout, *returnBody, *prefix,
+                   {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}},
+                   {name: wait_ms, in: query, schema: {type: integer, minimum: 0, maximum: 60000, default: 0}}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, properties: {cursor: {type: string}}}
+      responses:
+        "200":
+          description: The changes, which may be none.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Changes"}}}
+        default: *failure
+
   /v1/batch/{bucket}:
     parameters: *inBucket
     post:
@@ -439,6 +458,8 @@ components:
         version: *time
         expires_ms: *time
         changed: {type: boolean}
+        deleted: {type: boolean}
+        partition: {type: integer, description: The number by which a reset names this key.}
         error: {$ref: "#/components/schemas/Failure"}
     Page:
       type: object
@@ -447,6 +468,16 @@ components:
       properties:
         entries: &states {type: array, items: {$ref: "#/components/schemas/State"}}
         cursor: {type: string, description: The last page has none.}
+    Changes:
+      type: object
+      required: [reset, reset_all, entries, caught_up, cursor]
+      additionalProperties: false
+      properties:
+        reset: {type: array, items: {type: integer}, description: Forget the keys of these partitions first. They all come again.}
+        reset_all: {type: boolean}
+        entries: *states
+        caught_up: {type: boolean}
+        cursor: {type: string}
     Item:
       type: object
       required: [key]

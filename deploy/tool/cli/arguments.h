@@ -85,6 +85,7 @@ struct arguments {
     const char *backup; /* get, list, export: the directory to read in place of the cluster */
 
     const char *after, *before; /* scan */
+    const char *cursor_file;    /* follow */
     bool reverse;
     uint64_t limit; /* 0: none */
 

@@ -128,6 +128,15 @@ COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "keys that may contain line ends. The first scan of a bucket waits until the nodes\n"
     "have built its sorted index, which they keep in memory.\n"
     "A set or map is printed as MessagePack; shoal get shows it readably.\n")
+COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
+    "prefix values cursor-file wait-ms retry-seconds",
+    "prints all keys of a bucket, and then their changes",
+    "follow fruit --values --wait-ms 0",
+    "A line is 'changed' or 'deleted', a tab, and the key as scan --values prints it.\n"
+    "The line 'reset' means that you must forget all keys, because they all come again.\n"
+    "The line 'caught-up' means that you have all changes so far. With --json, each\n"
+    "line is an object with that word as its event. --wait-ms 0 ends at 'caught-up'.\n"
+    "The cursor is saved once the lines are printed, even if nobody has read them.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
     "retry-seconds connections depth", "stores each row of a file",

@@ -175,6 +175,8 @@ const struct flag help_flags[] = {
     {"diff", FLAG_ON, ARGUMENT(diff), 0, 0, 0, NULL,
      "change nothing, and print the keys that differ from the cluster"},
     {"yes", FLAG_ON, ARGUMENT(yes), 0, 0, 0, NULL, "do not ask, even at a terminal"},
+    {"cursor-file", FLAG_TEXT, ARGUMENT(cursor_file), 0, 0, 0, "FILE",
+     "go on from the cursor in this file, and keep it there"},
     {"after", FLAG_TEXT, ARGUMENT(after), 0, 0, 0, "KEY", "only keys above this"},
     {"before", FLAG_TEXT, ARGUMENT(before), 0, 0, 0, "KEY", "only keys below this"},
     {"reverse", FLAG_ON, ARGUMENT(reverse), 0, 0, 0, NULL, "the highest key first"},
@@ -260,7 +262,7 @@ static const struct {
     {"seconds", "status", "wait or watch at most so long"},
     {"seconds", "health", "wait at most so long for the nodes to become healthy"},
     {"ttl-ms", "lock", "the lock expires so long after its last renewal (10000)"},
-    {"wait-ms", "watch", "end when nothing has changed for so long (no limit)"},
+    {"wait-ms", "watch follow", "end when nothing has changed for so long (no limit)"},
 };
 
 static bool has_word(const char *words, const char *word)

@@ -3,50 +3,20 @@
  * scan: asks for page after page of sorted keys, and prints them. */
 #include "deploy/tool/cli/retry.h"
 #include "deploy/tool/io/wait.h"
+#include "deploy/tool/reads/entries.h"
 #include "deploy/tool/reads/hints.h"
 
-static json_t *json_view(struct shoal_bytes view)
-{
-    return json_bytes(bytes_of(view.data, view.size));
-}
-
-static void print_json(struct shoal_entry entry, enum shoal_type type, bool with_values)
-{
-    json_t *values = with_values ? json_array() : NULL;
-
-    for (struct shoal_value value; shoal_entry_next(&entry, &value);)
-        (void)json_array_append_new(values, json_view(value.bytes));
-    json_print(json_pack("{s:o, s:s*, s:o*}", "key", json_view(entry.key), "type",
-                         type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type), "values",
-                         values));
-}
-
 /* A key alone is printed unchanged, as list prints it. */
-static void print_line(struct shoal_entry entry, bool with_values)
-{
-    if (with_values)
-        tool_print_escaped(entry.key, "\t\n\\");
-    else
-        (void)fwrite(entry.key.data, 1, entry.key.size, stdout);
-    for (struct shoal_value value; shoal_entry_next(&entry, &value);) {
-        (void)fputc('\t', stdout);
-        tool_print_escaped(value.bytes, "\t\n\\");
-    }
-    (void)fputc('\n', stdout);
-}
-
-/* A counter, set or map is printed as an untyped get returns it: as digits or as MessagePack. */
 static void print_keys(const struct arguments *arguments, struct shoal_page keys)
 {
-    struct shoal_page typed_keys = keys;
-    struct shoal_entry entry, plain;
-    struct shoal_typed typed;
+    struct shoal_entry entry;
+    enum shoal_type type;
 
-    while (shoal_page_next(&keys, &entry) && shoal_page_next_typed(&typed_keys, &plain, &typed)) {
+    while (entries_next(&keys, &entry, &type)) {
         if (arguments->json)
-            print_json(entry, typed.type, arguments->options.return_body);
+            json_print(entry_json(entry, type, arguments->options.return_body));
         else
-            print_line(entry, arguments->options.return_body);
+            entry_print_line(entry, arguments->options.return_body);
     }
 }
 

@@ -90,6 +90,28 @@ int shoal_scan_call(struct shoal *shoal, const struct shoal_scan_request *reques
     return r ? r : handle_await(shoal, id, ret_reply);
 }
 
+int shoal_follow_submit(struct shoal *shoal, const struct shoal_follow_request *request,
+                        uint64_t *ret_id)
+{
+    uint64_t id = 0;
+    const int r = shoal && request ? client_submit_follow(&shoal->client, request, shoal_now_us(),
+                                                          &shoal->effects, &id)
+                                   : SHOAL_E_ARGUMENT;
+
+    if (r == 0 && ret_id)
+        *ret_id = id;
+    return r;
+}
+
+int shoal_follow_call(struct shoal *shoal, const struct shoal_follow_request *request,
+                      struct shoal_reply *ret_reply)
+{
+    uint64_t id = 0;
+    const int r = ret_reply ? shoal_follow_submit(shoal, request, &id) : SHOAL_E_ARGUMENT;
+
+    return r ? r : handle_await(shoal, id, ret_reply);
+}
+
 int shoal_change_call(struct shoal *shoal, const struct shoal_change_request *request,
                       struct shoal_reply *ret_reply)
 {

@@ -446,6 +446,19 @@ int client_submit_scan(struct client *client, const struct shoal_scan_request *r
     return 0;
 }
 
+int client_submit_follow(struct client *client, const struct shoal_follow_request *request,
+                         uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
+{
+    struct pending *pending;
+    const int r = waits_add_follow(&client->pending, request, now_us, &pending);
+
+    if (r)
+        return r;
+    *ret_id = pending->id;
+    begin(&(struct client_turn){client, effects, now_us}, pending);
+    return 0;
+}
+
 int client_submit_wait(struct client *client, const struct shoal_watch_request *request,
                        bool hidden, uint64_t now_us, struct client_effects *effects,
                        uint64_t *ret_id)

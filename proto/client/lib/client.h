@@ -21,6 +21,7 @@
 #include "proto/client/lib/regions/state.h"
 #include "proto/client/lib/route.h"
 #include "proto/client/lib/scan.h"
+#include "proto/client/shoal_follow.h"
 #include "proto/client/shoal_watch.h"
 
 enum {
@@ -149,6 +150,9 @@ MUST_CHECK static inline int client_submit_hidden(struct client *client,
 
 MUST_CHECK int client_submit_change(struct client *client,
                                     const struct shoal_change_request *request, uint64_t now_us,
+                                    struct client_effects *effects, uint64_t *ret_id);
+MUST_CHECK int client_submit_follow(struct client *client,
+                                    const struct shoal_follow_request *request, uint64_t now_us,
                                     struct client_effects *effects, uint64_t *ret_id);
 MUST_CHECK int client_submit_scan(struct client *client, const struct shoal_scan_request *request,
                                   uint64_t now_us, struct client_effects *effects,

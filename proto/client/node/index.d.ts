@@ -156,6 +156,32 @@ export interface Entry<Value = Buffer> {
   value?: number | bigint | Set<Name> | Map<Name, Value | number | bigint>;
 }
 
+export interface FollowOptions extends RegisterWatchOptions {
+  prefix?: Data;
+  /** Of the last batch that you have applied. It needs `known`. */
+  cursor?: Uint8Array | null;
+  /** Returns the keys that you have. It is called when the nodes cannot tell what has changed. */
+  known?: () => Iterable<Data> | AsyncIterable<Data> | Promise<Iterable<Data>>;
+  /** Default: true. */
+  values?: boolean;
+  /** The most keys that one request fetches. */
+  limit?: number;
+}
+
+/** The latest state of a key. */
+export interface KeyChange<Value = Buffer> extends Entry<Value> {
+  deleted: boolean;
+  /** The Unix time at which all of the key expires, if it does. */
+  expiresMs?: number;
+}
+
+/** Apply the changes, and then save the cursor. After a batch with `caughtUp`, the copy is complete. */
+export interface ChangeBatch<Value = Buffer> {
+  changes: KeyChange<Value>[];
+  cursor: Buffer;
+  caughtUp: boolean;
+}
+
 /** What became of one node of the key's preference list. */
 export interface Explanation {
   node: string;
@@ -453,6 +479,7 @@ export interface Bucket<Value = Buffer, Input = Value> {
   changeMap(key: Data, change: MapChange<Input>, options?: Omit<ChangeOptions, 'remove'>): Promise<ChangedMap>;
   list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
   drop(options?: DropOptions): Promise<number>;
+  follow(options?: FollowOptions): AsyncGenerator<ChangeBatch<Value>, void>;
   scan(options?: ScanOptions): AsyncGenerator<Entry<Value>, void>;
 }
 
@@ -508,6 +535,8 @@ export class Client {
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
   /** Deletes the keys of a bucket, but not its registers. Returns their number, which is too low if a node failed. */
   drop(bucket: Data, options?: DropOptions): Promise<number>;
+  /** Yields all keys with the prefix, and then their changes, in batches. */
+  follow(bucket: Data, options?: FollowOptions): AsyncGenerator<ChangeBatch, void>;
   /** Yields keys of a bucket in byte order. */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<Entry, void>;
   /** The cluster's Unix time, by which values expire. Until a node has told it: this machine's. */

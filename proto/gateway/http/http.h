@@ -218,6 +218,7 @@ void http_key_delete(struct http_request *request);
 void http_wait(struct http_request *request);
 void http_list(struct http_request *request);
 void http_scan(struct http_request *request);
+void http_follow(struct http_request *request);
 void http_typed_get(struct http_request *request);
 void http_typed_change(struct http_request *request);
 void http_register_get(struct http_request *request);

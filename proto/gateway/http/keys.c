@@ -162,7 +162,7 @@ void http_wait(struct http_request *request)
     watch.options.set |= request->options.registers ? SHOAL_OPTION_REGISTERS : SHOAL_OPTION_TYPED;
     request->waits = watch.wait_ms > 0;
     request->call.done = on_wait;
-    gateway_watch(&request->call, &watch);
+    GATEWAY_WAIT(&request->call, shoal_watch_submit, &watch);
 }
 
 /* An absent key is an empty set or map, or a counter of 0. */

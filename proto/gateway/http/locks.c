@@ -85,7 +85,7 @@ static void await_release(struct http_request *request, uint64_t version)
     watch.wait_ms = (uint32_t)((until_us - now_us + 999) / 1000);
     request->waits = request->lock->watched = true;
     request->call.done = on_read;
-    gateway_watch(&request->call, &watch);
+    GATEWAY_WAIT(&request->call, shoal_watch_submit, &watch);
 }
 
 static void on_read(struct gateway_call *call, struct shoal_reply *reply)

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Listings and scans, a page at a time. */
+ * Listings, scans and following, a page at a time. */
+#include "proto/base/memory.h"
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_follow.h"
 #include "proto/client/shoal_scan.h"
 #include "proto/gateway/http/http.h"
 
@@ -28,11 +30,12 @@ static json_t *json_of_entry(const struct http_request *request, struct shoal_en
 }
 
 /* In base64url without padding, so that it needs no escaping in a query. */
-static json_t *json_of_cursor(const struct shoal_scan_page *page)
+static json_t *json_of_cursor(struct shoal_bytes cursor)
 {
-    char text[2 * sizeof(page->cursor)];
+    const size_t size = 2 * cursor.size + 4;
+    CLEANUP(mem_freep) char *text = mem_alloc(size);
 
-    return json_string(sodium_bin2base64(text, sizeof(text), page->cursor, page->cursor_size,
+    return json_string(sodium_bin2base64(text, size, cursor.data, cursor.size,
                                          sodium_base64_VARIANT_URLSAFE_NO_PADDING));
 }
 
@@ -58,7 +61,8 @@ static void on_page(struct gateway_call *call, struct shoal_reply *reply)
         json_array_append_new(entries, json_of_entry(request, &entry, typed));
     json = json_pack("{s:o}", "entries", entries);
     if (page.cursor_size > 0)
-        json_object_set_new(json, "cursor", json_of_cursor(&page));
+        json_object_set_new(json, "cursor",
+                            json_of_cursor(shoal_view(page.cursor, page.cursor_size)));
     http_answer_json(request, 200, json);
 }
 
@@ -89,4 +93,81 @@ void http_scan(struct http_request *request)
 
     request->call.done = on_page;
     GATEWAY_SUBMIT(&request->call, shoal_scan_submit, &scan);
+}
+
+static json_t *json_of_changes(const struct http_request *request, struct shoal_follow_page page)
+{
+    json_t *entries = json_array(), *reset = json_array();
+    struct shoal_follow_change change;
+    struct shoal_entry entry;
+    struct shoal_typed typed;
+
+    for (uint32_t partition; shoal_follow_next_reset(&page, &partition);)
+        json_array_append_new(reset, json_integer(partition));
+    while (shoal_follow_peek(&page, &change) && shoal_page_next_typed(&page.keys, &entry, &typed)) {
+        json_t *json = json_of_entry(request, &entry, typed);
+
+        http_set_number(json, "partition", change.partition);
+        if (change.deleted)
+            json_object_set_new(json, "deleted", json_true());
+        if (change.expires_ms)
+            http_set_number(json, "expires_ms", change.expires_ms);
+        json_array_append_new(entries, json);
+    }
+    return json_pack("{s:o, s:b, s:o, s:b, s:o}", "reset", reset, "reset_all", page.reset_all,
+                     "entries", entries, "caught_up", page.caught_up, "cursor",
+                     json_of_cursor(page.cursor));
+}
+
+static void on_changes(struct gateway_call *call, struct shoal_reply *reply)
+{
+    struct http_request *request = http_request_of(call);
+    struct shoal_follow_page page;
+
+    request->waits = false;
+    if (reply->failed)
+        http_fail(request, reply);
+    else if (!shoal_follow_open(reply, &page))
+        http_refuse(request, 502, "malformed", "the node %s has sent no page", reply->node);
+    else
+        http_answer_json(request, 200, json_of_changes(request, page));
+}
+
+static bool read_cursor(struct http_request *request)
+{
+    const json_t *cursor;
+
+    if (!http_read_object(request, request->json, " cursor "))
+        return false;
+    cursor = json_object_get(request->json, "cursor");
+    if (!cursor || json_is_null(cursor))
+        return true;
+    return (json_is_string(cursor) &&
+            http_decode_base64(bytes_of(json_string_value(cursor), json_string_length(cursor)),
+                               &request->context)) ||
+           HTTP_BAD(request, "cursor is the text that the last answer had");
+}
+
+static void ask_for_changes(struct http_request *request)
+{
+    const struct http_options *options = &request->options;
+    struct shoal_follow_request follow = {.bucket = request->bucket,
+                                          .prefix = options->prefix,
+                                          .cursor = http_view(&request->context),
+                                          .limit = (uint32_t)options->limit,
+                                          .wait_ms = (uint32_t)options->wait_ms,
+                                          .options = options->plain};
+
+    request->waits = follow.wait_ms > 0;
+    request->call.done = on_changes;
+    GATEWAY_WAIT(&request->call, shoal_follow_submit, &follow);
+}
+
+/* This is a POST only because the cursor of a whole bucket is too large for a URL. */
+void http_follow(struct http_request *request)
+{
+    if (!read_cursor(request))
+        return;
+    request->reread = ask_for_changes;
+    ask_for_changes(request);
 }

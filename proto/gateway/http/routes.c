@@ -40,11 +40,12 @@ static const struct route {
     {"wait", HTTP_GET, http_wait, " n r pr sloppy lww notfound_ok wait_ms version registers ", 0},
     {"list", HTTP_GET, http_list, PAGES "registers ", 0},
     {"scan", HTTP_GET, http_scan, PAGES "after before reverse limit ", 0},
+    {"follow", HTTP_POST, http_follow, " prefix return_body limit wait_ms ", 0},
     {"batch", HTTP_POST, http_batch,
      " n r pr w pw dw sloppy lww notfound_ok overwrite ttl_ms registers Idempotency-Key ", 0},
 };
 enum { UNCHECKED_BODY_SIZE_MAX = 4 << 10 }; /* it has arrived with its head anyway */
-static const char without_key[] = " list scan batch ";
+static const char without_key[] = " list scan follow batch ";
 
 struct bytes http_split(struct bytes *rest, char separator)
 {
@@ -203,7 +204,7 @@ static const struct route *find_route(struct http_request *request, struct bytes
     if (allowed.size == 0) {
         http_refuse(request, 404, "unknown_path",
                     "paths are /v1/keys|registers|counters|sets|maps|locks|wait/BUCKET/KEY and "
-                    "/v1/list|scan|batch/BUCKET");
+                    "/v1/list|scan|follow|batch/BUCKET");
         return NULL;
     }
     http_header(request, "Allow", buffer_bytes(&allowed));

@@ -53,5 +53,6 @@ same((await api.acquireLock(at)).status, 409)
 await done(api.renewLock({ ...at, lease, ttlMs: 600000 }))
 same((await api.releaseLock({ ...at, lease })).status, 204)
 
+same((await api.followChanges({ bucket: 'feed', body: {} })).status, 200)
 for (const probe of [api.health, api.readiness, api.metrics]) same((await probe()).status, 200)
 console.log('done')

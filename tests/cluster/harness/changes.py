@@ -24,7 +24,7 @@ def newcomers(cluster, seed, names, loops=1, **settings):
 
 def command(node, words, code=0, seconds=2 * SLOW_S):
     """What the tool prints: its errors too, or with --json the object."""
-    limit = ['--seconds', int(seconds)] if '--wait' in words else []
+    limit = ['--seconds', int(seconds)] if '--wait' in words.split() else []
     done = shoal(*words.split(), '--node', node.address, *limit, timeout=seconds + SLOW_S)
     assert done.returncode == code, (done, shoal('status', '--node', node.address).stdout)
     return json.loads(done.stdout) if '--json' in words else done.stdout + done.stderr

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the answers to `list`, `drop` and `scan` in place. */
+ * Reads the answers to `list`, `drop`, `scan` and `follow` in place. */
 #include "proto/client/lib/answers/items.h"
 #include "proto/client/lib/answers/wanted.h"
+#include "proto/client/shoal_follow.h"
 #include "proto/client/shoal_scan.h"
 
 /* Takes one map of `values`. Its bytes are NULL if the value is missing or nil. */
@@ -149,5 +150,71 @@ bool shoal_scan_open(const struct shoal_reply *reply, struct shoal_scan_page *re
     ret_page->cursor_size = cursor.size;
     if (cursor.size > 0)
         memcpy(ret_page->cursor, cursor.data, cursor.size);
+    return true;
+}
+
+bool shoal_follow_next_reset(struct shoal_follow_page *page, uint32_t *ret_partition)
+{
+    struct reader reader = {0};
+    uint64_t partition;
+
+    if (!page || !ret_partition)
+        return false;
+    reader.rest = bytes_of(page->reset.data, page->reset.size);
+    if (!packed_uint(&reader, UINT32_MAX, &partition))
+        return false;
+    page->reset = shoal_view(reader.rest.data, reader.rest.size);
+    *ret_partition = (uint32_t)partition;
+    return true;
+}
+
+bool shoal_follow_peek(const struct shoal_follow_page *page, struct shoal_follow_change *ret_change)
+{
+    struct wanted keys[] = {{.name = "partition", .type = PACKED_UINT},
+                            {.name = "deleted", .type = PACKED_BOOL},
+                            {.name = "expires_ms", .type = PACKED_UINT}};
+    struct shoal_bytes entries = page ? page->keys.rest : shoal_view(NULL, 0);
+
+    if (!ret_change || !wanted_read(&entries, keys, ARRAY_SIZE(keys)) || !keys[0].found)
+        return false;
+    *ret_change = (struct shoal_follow_change){(uint32_t)keys[0].value.number,
+                                               keys[1].value.number != 0, keys[2].value.number};
+    return true;
+}
+
+static bool changes_are_well_formed(struct shoal_follow_page page)
+{
+    struct shoal_follow_change change;
+    struct shoal_entry entry;
+    uint32_t partition;
+
+    while (page.reset.size > 0)
+        if (!shoal_follow_next_reset(&page, &partition))
+            return false;
+    while (page.keys.rest.size > 0)
+        if (!shoal_follow_peek(&page, &change) || !shoal_page_next(&page.keys, &entry))
+            return false;
+    return page.cursor.size > 0;
+}
+
+bool shoal_follow_open(const struct shoal_reply *reply, struct shoal_follow_page *ret_page)
+{
+    struct wanted keys[] = {{.name = "reset", .type = PACKED_ARRAY},
+                            {.name = "reset_all", .type = PACKED_BOOL},
+                            {.name = "caught_up", .type = PACKED_BOOL}};
+    struct shoal_bytes result = reply ? reply->result : shoal_view(NULL, 0);
+    struct shoal_follow_page page;
+    struct bytes cursor;
+
+    if (!ret_page || !open_page(reply, &page.keys, &cursor) ||
+        !wanted_read(&result, keys, ARRAY_SIZE(keys)) || !keys[0].found)
+        return false;
+    page.cursor = shoal_view(cursor.data, cursor.size);
+    page.reset = wanted_view(&keys[0]);
+    page.reset_all = keys[1].value.number != 0;
+    page.caught_up = keys[2].value.number != 0;
+    if (!changes_are_well_formed(page))
+        return false;
+    *ret_page = page;
     return true;
 }

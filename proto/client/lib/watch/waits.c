@@ -26,6 +26,40 @@ int waits_check(const struct shoal_watch_request *request, struct shoal_request 
     return ret_get->options.set & ~(uint32_t)SHOAL_OPTION_TIMEOUT_MS ? SHOAL_E_OPTIONS : 0;
 }
 
+static void let_wait(struct pending *pending, uint32_t wait_ms)
+{
+    pending->waits = true;
+    pending->wait_until_us = pending->submitted_us + (uint64_t)wait_ms * 1000;
+    pending->deadline_us += (uint64_t)wait_ms * 1000;
+}
+
+/* It is checked and copied as a listing. */
+int waits_add_follow(struct pending_table *table, const struct shoal_follow_request *request,
+                     uint64_t now_us, struct pending **ret_pending)
+{
+    struct shoal_request plain = {.method = SHOAL_LIST,
+                                  .bucket = request->bucket,
+                                  .key = request->prefix,
+                                  .value = request->cursor,
+                                  .options = request->options,
+                                  .tag = request->tag};
+    int r = pending_check(&plain);
+
+    if (request->bucket.size == 0 || request->cursor.size > SHOAL_FOLLOW_CURSOR_SIZE_MAX)
+        return SHOAL_E_SIZE;
+    if (request->limit > RPC_PAGE_KEYS_MAX || request->wait_ms > SHOAL_WAIT_MS_MAX)
+        return SHOAL_E_OPTIONS;
+    plain.method = SHOAL_FOLLOW;
+    if (r == 0)
+        r = pending_add(table, &plain, now_us, ret_pending);
+    if (r)
+        return r;
+    let_wait(*ret_pending, request->wait_ms);
+    (*ret_pending)->request.options.limit = request->limit ? request->limit : RPC_PAGE_KEYS_MAX;
+    (*ret_pending)->request.options.set |= RPC_OPTION_LIMIT;
+    return 0;
+}
+
 int waits_add_pending(struct pending_table *table, const struct shoal_watch_request *request,
                       uint64_t now_us, struct pending **ret_pending)
 {
@@ -37,9 +71,7 @@ int waits_add_pending(struct pending_table *table, const struct shoal_watch_requ
         r = pending_add(table, &get, now_us, &pending);
     if (r)
         return r;
-    pending->waits = true;
-    pending->wait_until_us = pending->submitted_us + (uint64_t)request->wait_ms * 1000;
-    pending->deadline_us += (uint64_t)request->wait_ms * 1000;
+    let_wait(pending, request->wait_ms);
     pending->request.options.version = request->version;
     *ret_pending = pending;
     return 0;
@@ -54,7 +86,7 @@ void waits_set_options(struct pending *pending, const struct link *link, uint64_
     options->wait_ms = (uint32_t)((from_us - now_us + 999) / 1000);
     options->set &= ~(RPC_OPTION_WAIT_MS | RPC_OPTION_VERSION);
     if (link->knows_waits)
-        options->set |= RPC_OPTION_WAIT_MS | RPC_OPTION_VERSION;
+        options->set |= RPC_OPTION_WAIT_MS | (pending_is_page(pending) ? 0 : RPC_OPTION_VERSION);
 }
 
 bool waits_abandon(struct client *client, uint64_t id)

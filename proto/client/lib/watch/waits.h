@@ -22,3 +22,7 @@ bool waits_abandon(struct client *client, uint64_t id);
 
 /* A digest of the values in a reply, for nodes that tell no version. */
 uint64_t waits_digest(const struct shoal_reply *reply);
+
+MUST_CHECK int waits_add_follow(struct pending_table *table,
+                                const struct shoal_follow_request *request, uint64_t now_us,
+                                struct pending **ret_pending);

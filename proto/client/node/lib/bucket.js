@@ -254,6 +254,12 @@ export class Bucket {
     }
   }
 
+  /** @type {Api<any>['follow']} */
+  follow(options) {
+    return converted(() => this.#client.follow(this.#name, this.#options('follow', options)),
+      (batch) => ({ ...batch, changes: batch.changes.map((each) => this.#decodedValue(this.#decoded(each))) }));
+  }
+
   /** @type {Api<any>['scan']} */
   async* scan(options) {
     for await (const entry of this.#client.scan(this.#name, this.#options('scan', options))) {
@@ -304,4 +310,4 @@ export class Bucket {
 }
 
 refuseSurplus(BucketRegisters, ['list', 'watch']);
-refuseSurplus(Bucket, ['list', 'scan', 'watch', 'watchTyped']);
+refuseSurplus(Bucket, ['list', 'scan', 'follow', 'watch', 'watchTyped']);

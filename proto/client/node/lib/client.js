@@ -7,6 +7,7 @@ import { Cluster } from './cluster.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
 import { drop } from './drop.js';
 import { ShoalError, errorOf } from './errors.js';
+import { Follower } from './follow.js';
 import { Lock } from './lock.js';
 import { many } from './batches/many.js';
 import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
@@ -15,7 +16,7 @@ import { Request, readOf } from './request.js';
 import { asksForTls, defaultNodes, defaultToken, parseNodes, parseRegions, parseUrl } from './settings.js';
 import { Tls } from './tls.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
-import { changes } from './watch.js';
+import { changes, waiting } from './watch.js';
 
 export {
   BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge,
@@ -34,6 +35,12 @@ function entryOf({ bucket, key, values = [], type, items }) {
   if (!type) return { bucket, key, values: values.map(({ value }) => value) };
   const plain = values.filter((each) => !each.type).map(({ value }) => value);
   return { bucket, key, values: plain, type, ...items && { value: valueOfItems(type, items) } };
+}
+
+/** @param {any} entry */
+function changeOf(entry) {
+  const expiry = entry.expires_ms && { expiresMs: Number(entry.expires_ms) };
+  return { ...entryOf(entry), deleted: Boolean(entry.deleted), ...expiry };
 }
 
 /** @implements {Api} */
@@ -217,6 +224,14 @@ export class Client {
     return drop((sent) => this.#request(null, sent), bucket, checked);
   }
 
+  /** @type {Api['follow']} */
+  follow(bucket, options) {
+    return waiting((sent, onOutage) =>
+      new Follower((more) => this.#request(null, more), toBytes('bucket', bucket, 1, 255), sent, onOutage),
+    () => protocolOptions('follow', options),
+    ({ entries, cursor, caughtUp }) => ({ changes: entries.map(changeOf), cursor, caughtUp }));
+  }
+
   /** @type {Api['watch']} */
   watch(bucket, key, options) {
     return changes((sent) => this.#request([bucket, key], sent), 'get', () => protocolOptions('watch', options), readOf);
@@ -258,4 +273,4 @@ export class Client {
   }
 }
 
-refuseSurplus(Client, ['list', 'scan', 'watch', 'watchTyped', 'unixMs', 'bucket', 'close']);
+refuseSurplus(Client, ['list', 'scan', 'follow', 'watch', 'watchTyped', 'unixMs', 'bucket', 'close']);

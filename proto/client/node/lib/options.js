@@ -40,6 +40,7 @@ export const KNOWN = {
   changeMap: [...CHANGE, 'set'],
   register_get: ['timeoutMs'],
   watch: [...READ, 'notfoundOk', 'waitMs', 'signal', 'onOutage'],
+  follow: ['prefix', 'cursor', 'known', 'values', 'limit', 'timeoutMs', 'waitMs', 'signal', 'onOutage'],
   register_watch: ['timeoutMs', 'waitMs', 'signal', 'onOutage'],
   register_put: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'keepTtl', 'afterVersion'],
   register_delete: CONDITIONAL,
@@ -119,6 +120,9 @@ function protocolValue(name, value) {
     return value.length > 0 ? toBytes(name, value, 1, 4 << 20) : null; // nodes refuse no bytes
   case 'prefix': case 'after': case 'before':
     return toBytes(name, value, 0, 1024);
+  case 'cursor':
+    if (!isUint8Array(value)) throw new TypeError("option 'cursor' must be a Uint8Array");
+    return toBytes(name, value, 0, 4 << 20);
   case 'requestId':
     if (isUint8Array(value)) return toBytes(name, value, 16, 16);
     if (/^[\da-f]{8}(-[\da-f]{4}){4}[\da-f]{8}$/i.test(value)) {
@@ -140,7 +144,7 @@ function protocolValue(name, value) {
   case 'signal':
     if (value instanceof AbortSignal) return value;
     throw new TypeError("option 'signal' must be an AbortSignal");
-  case 'onRequest': case 'onOutage':
+  case 'onRequest': case 'onOutage': case 'known':
     if (typeof value === 'function') return value;
     break;
   case 'logger':

@@ -68,6 +68,8 @@ export class Request {
   #cluster;
   /** @type {Key} */
   #key;
+  /** Of a request without a key. @type {Buffer?} */
+  #bucket = null;
   /** Decides the owners. @type {Key} */
   #place;
   /** @type {RegisterWrite | undefined} */
@@ -171,10 +173,17 @@ export class Request {
     return this.#run(method, () => this.#call(method, this.#options, params).then(resultOf));
   }
 
+  /** A request for a prefix within one group goes to the owners of that group. @param {Buffer?} bucket */
+  inBucket(bucket) {
+    const group = bucket && this.#options.prefix && this.#cluster.groupOf(bucket, this.#options.prefix);
+    if (group) this.#place = [bucket, group];
+    this.#bucket = bucket;
+    return this;
+  }
+
   /** @template T @param {string} method @param {Buffer?} bucket @param {(page: Answer) => T} resultOf */
   page(method, bucket, resultOf) {
-    const group = bucket && this.#cluster.groupOf(bucket, toBytes('prefix', this.#options.prefix ?? '', 0, 1024));
-    if (group) this.#place = [bucket, group];
+    this.inBucket(bucket);
     return this.#run(method, async () => {
       const page = await this.#call(method, this.#options, [bucket]);
       if (page.cursor === undefined) throw errorOf('malformed', 'a page has no cursor');
@@ -184,7 +193,7 @@ export class Request {
 
   /**
    * A get that waits for a change. The timeout begins after the wait. Returns nothing after an abort.
-   * @param {'get' | 'register_get'} method @param {number} waitMs @param {bigint | undefined} version
+   * @param {'get' | 'register_get' | 'follow'} method @param {number} waitMs @param {bigint | undefined} version
    * @param {AbortSignal} [signal] @returns {Promise<Answer | undefined>}
    */
   async wait(method, waitMs, version, signal) {
@@ -194,7 +203,8 @@ export class Request {
     this.deadline += waitMs;
     signal?.addEventListener('abort', abort);
     try {
-      return await this.#run('watch', () => this.#call(method, this.#options, []));
+      return await this.#run(this.#key ? 'watch' : method,
+        () => this.#call(method, this.#options, this.#key ? [] : [this.#bucket]));
     } finally {
       signal?.removeEventListener('abort', abort);
     }
@@ -411,7 +421,8 @@ export class Request {
     sent.timeout_ms = Math.min(sent.timeout_ms, Math.ceil(this.#timeoutMs));
     if (!connection.waits) return;
     connection.waitsUntil = Math.max(connection.waitsUntil, until);
-    Object.assign(sent, { wait_ms: Math.max(Math.ceil(until - now()), 0), version });
+    sent.wait_ms = Math.max(Math.ceil(until - now()), 0);
+    if (this.#key) sent.version = version;
   }
 
   /**

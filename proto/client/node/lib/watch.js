@@ -33,7 +33,7 @@ export class Watch {
   /** @type {Buffer | undefined} */
   #context;
 
-  /** @param {Ask} ask @param {'get' | 'register_get'} method @param {bigint} [version] that the caller has */
+  /** @param {Ask} ask @param {'get' | 'register_get' | 'follow'} method @param {bigint} [version] that the caller has */
   constructor(ask, method, version) {
     this.#ask = ask;
     this.#method = method;
@@ -83,6 +83,10 @@ export class Watch {
 
   /** @param {Answer} answer */
   #differs(answer) {
+    if (this.#method === 'follow') { // Each of its answers is news.
+      this.#version = 0n;
+      return true;
+    }
     const version = answer.version === undefined ? undefined : BigInt(answer.version);
     // The caller may change the arrays that it was given.
     const content = CONTENT.map((name) => Array.isArray(answer[name]) ? [...answer[name]] : answer[name]);
@@ -125,17 +129,32 @@ export function converted(open, convert) {
  * @param {() => Options} options @param {(answer: Answer) => T} resultOf @returns {AsyncGenerator<T, void>}
  */
 export function changes(request, method, options, resultOf) {
+  return waiting((sent, onOutage) => {
+    request(sent); // checks the arguments
+    const watch = Object.assign(new Watch((context) => request({ ...sent, ...context }), method), { onOutage });
+    return { next: (waitMs, signal) => watch.next(now() + waitMs, signal) };
+  }, options, resultOf);
+}
+
+/** @typedef {{next(waitMs: number, signal: AbortSignal): Promise<Answer | undefined>}} Source */
+
+/**
+ * Yields the answers of a source until it has none, or the caller ends it.
+ * @template T
+ * @param {(sent: Options, onOutage: Watch['onOutage']) => Source} open
+ * @param {() => Options} options @param {(answer: Answer) => T} resultOf @returns {AsyncGenerator<T, void>}
+ */
+export function waiting(open, options, resultOf) {
   const stop = new AbortController();
   const end = () => stop.abort();
   async function* states() {
     const { wait_ms: waitMs = Infinity, signal, on_outage: onOutage, ...sent } = options();
     if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
-    request(sent); // checks the arguments
-    const watch = Object.assign(new Watch((context) => request({ ...sent, ...context }), method), { onOutage });
+    const source = open(sent, onOutage);
     for (;;) {
       signal?.throwIfAborted();
       signal?.addEventListener('abort', end);
-      const answer = await watch.next(now() + waitMs, stop.signal).catch((error) => {
+      const answer = await source.next(waitMs, stop.signal).catch((error) => {
         signal?.throwIfAborted();
         if (!stop.signal.aborted) throw error;
       }).finally(() => signal?.removeEventListener('abort', end));

@@ -4,6 +4,7 @@ from ._async import AsyncClient
 from ._bucket import AsyncBucket, Bucket, Codec, DecodedEntry, DecodedRead, DecodedWritten
 from ._errors import (BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout,
                       TooLarge, TooManySiblings, Unauthorized, Unavailable, WrongType)
+from ._follow import ChangeBatch, KeyChange
 from ._registers.bucket import AsyncBucketRegisters, BucketRegisters, DecodedRegister, DecodedRegisterEntry
 from ._registers.calls import AsyncRegisters, Registers
 from ._registers.lock import AsyncLock, Lock
@@ -15,7 +16,7 @@ __version__ = '0.6.0'
 __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
            'Bucket', 'BucketRegisters', 'ChangedMap', 'Client', 'Codec', 'Conflict', 'ContextExpired',
            'DELETE', 'DecodedEntry', 'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry',
-           'DecodedWritten', 'Delete',
+           'DecodedWritten', 'Delete', 'KeyChange', 'ChangeBatch',
            'Entry', 'Full', 'LocalQuorum', 'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'RegionQuorum',
            'Register', 'RegisterEntry', 'Registers', 'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge',
            'TooManySiblings', 'Typed', 'TypedRead', 'Unauthorized', 'Unavailable', 'Versioned', 'Written',

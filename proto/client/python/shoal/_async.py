@@ -11,6 +11,7 @@ from ._bucket import AsyncBucket, Codec
 from ._cluster import Cluster
 from ._drop import ALL, drop
 from ._engine import closed_error
+from ._follow import ChangeBatch, Follower, Known
 from ._loop import Driver
 from ._registers.calls import AsyncRegisters
 from ._registers.lock import AsyncLock
@@ -20,9 +21,9 @@ from ._steps import follow_async
 from ._system import new_request_id
 from ._turns import STALL_S, TaskTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
-                     DropOptions, Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
-                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
-                     UpdateOptions, WatchOptions, WriteOptions, Written)
+                     DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, ListOptions,
+                     LockOptions, Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead,
+                     TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._typing import Self, Unpack
 from ._update import Update
 from ._watch import Changes
@@ -158,6 +159,14 @@ class AsyncClient(BaseClient):
         """Deletes the keys of a bucket, but not its registers. Returns their number, which is too low
         if a node failed."""
         return await follow_async(drop(self, 'drop', bucket, prefix, options), self._run)
+
+    def follow(self, bucket: Data, *, prefix: Data = b'', cursor: bytes | None = None,
+               known: Known | None = None, values: bool = True,
+               **options: Unpack[FollowOptions]) -> AsyncIterator[ChangeBatch]:
+        """Yields all keys with the prefix, and then their changes, in batches. To go on from a saved
+        `cursor`, also give `known`, a function that returns the keys which you have. It ends when nothing
+        has changed for `wait_ms`; by default never."""
+        return Follower(self, bucket, prefix, cursor, known, values, options).batches_async(self._run)
 
     def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[Read]:
         """Yields the key's values now, and again after each change. Once its first read has succeeded, it

@@ -9,12 +9,13 @@ from ._batches.many import triples
 from ._data_types import convert_fields
 from ._drop import ALL
 from ._errors import ShoalError
+from ._follow import ChangeBatch, Known
 from ._options import KNOWN, Options, check_options, to_bytes
 from ._registers.bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DecodedTypedRead, DeleteOptions, Deletes,
-                     DropOptions, Entry, Fields, GetManyOptions, GetOptions, ListOptions, Names,
-                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions, TypedValue,
-                     UpdateOptions, WatchOptions, WriteOptions, Written)
+                     DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, ListOptions,
+                     Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
+                     TypedValue, UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._typing import Unpack
 from ._watch import map_async
 
@@ -101,6 +102,11 @@ class _Handle:
         return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values), entry.type,
                             self._decode_value(entry.value))
 
+    def _batch(self, batch: ChangeBatch) -> ChangeBatch:
+        return replace(batch, changes=[
+            replace(each, values=self._decode(each.values), value=self._decode_value(each.value))
+            for each in batch.changes])
+
     def _typed(self, seen: Typed) -> DecodedTypedRead:
         return cast(DecodedTypedRead, replace(seen, value=self._decode_value(seen.value)))
 
@@ -178,6 +184,12 @@ class Bucket(_Handle):
         return self._client.change_map(
             self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
             **self._options('change', options))
+
+    def follow(self, *, prefix: Data = b'', cursor: bytes | None = None, known: Known | None = None,
+               values: bool = True, **options: Unpack[FollowOptions]) -> Iterator[ChangeBatch]:
+        return map(self._batch, self._client.follow(
+            self.name, prefix=prefix, cursor=cursor, known=known, values=values,
+            **self._options('follow', options)))
 
     def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
              reverse: bool = False, limit: int | None = None, values: bool = False,
@@ -265,6 +277,12 @@ class AsyncBucket(_Handle):
         return await self._client.change_map(
             self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
             **self._options('change', options))
+
+    def follow(self, *, prefix: Data = b'', cursor: bytes | None = None, known: Known | None = None,
+               values: bool = True, **options: Unpack[FollowOptions]) -> AsyncIterator[ChangeBatch]:
+        return map_async(self._batch, self._client.follow(
+            self.name, prefix=prefix, cursor=cursor, known=known, values=values,
+            **self._options('follow', options)))
 
     async def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
                    reverse: bool = False, limit: int | None = None, values: bool = False,

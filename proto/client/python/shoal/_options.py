@@ -7,11 +7,11 @@ from uuid import UUID
 
 from ._errors import error_of, warn
 from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, DropOptions,
-                     ExpiryOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, PageOptions,
-                     PutManyOptions, PutOptions, ReadOptions, RegisterAddOptions, RegisterDeleteManyOptions,
-                     RegisterDeleteOptions, RegisterPutManyOptions, RegisterPutOptions, RegisterTouchOptions,
-                     RegisterWatchOptions, ScanOptions, TimeoutOptions, TypedReadOptions, UpdateOptions,
-                     WatchOptions, WriteOptions)
+                     ExpiryOptions, FollowOptions, GetManyOptions, GetOptions, ListOptions, LockOptions,
+                     PageOptions, PutManyOptions, PutOptions, ReadOptions, RegisterAddOptions,
+                     RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterPutManyOptions,
+                     RegisterPutOptions, RegisterTouchOptions, RegisterWatchOptions, ScanOptions,
+                     TimeoutOptions, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions)
 
 Options = dict[str, Any]
 
@@ -34,6 +34,7 @@ KNOWN = {
     'get_many': GetManyOptions.__annotations__.keys(), 'put_many': PutManyOptions.__annotations__.keys(),
     'delete_many': WriteOptions.__annotations__.keys(), 'scan': ScanOptions.__annotations__.keys(),
     'watch': WatchOptions.__annotations__.keys(), 'drop': DropOptions.__annotations__.keys(),
+    'follow': FollowOptions.__annotations__.keys(),
     'register_watch': RegisterWatchOptions.__annotations__.keys(),
 }
 _KINDS: dict[str, Any] = {
@@ -43,6 +44,7 @@ _KINDS: dict[str, Any] = {
     'holder': str, 'expires_ms': int, 'key_ttl_ms': (int, timedelta), 'on_outage': Callable,
 }  # all others are bool
 _PARAMETERS = {  # keyword arguments that are not options
+    'follow': ['prefix', 'cursor', 'known', 'values'],
     'scan': ['prefix', 'after', 'before', 'reverse', 'limit', 'values'], 'list': ['prefix', 'values'],
     'drop': ['prefix'],
 }

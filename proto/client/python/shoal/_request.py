@@ -32,6 +32,12 @@ Call = tuple[str, tuple[object, ...], Options]  # method, parameters, options
 Plan = Generator[Call | None, Answer, T]
 
 
+def entry_of(entry: Answer) -> Entry:
+    plain = [each['value'] for each in entry.get('values', ()) if 'type' not in each]
+    value = value_of_items(entry['type'], entry['items']) if 'items' in entry else None
+    return Entry(entry['bucket'], entry['key'], plain, entry.get('type'), value)
+
+
 class Request:
     """One of the methods `get` to `ping` gives it its plan. An Engine then carries that out."""
     plan: Plan[Any]
@@ -111,12 +117,20 @@ class Request:
         return self
 
     def scan(self, bucket: bytes, options: Options) -> 'Request':
+        self._aim_at_prefix(bucket, options)
+        self.plan = self._entries('scan', bucket)
+        return self
+
+    def follow(self, bucket: bytes, options: Options) -> 'Request':
+        self._aim_at_prefix(bucket, options)
+        self.plan = self._follow(bucket)
+        return self
+
+    def _aim_at_prefix(self, bucket: bytes, options: Options) -> None:
         self._options.update(options)
         layout = self._cluster.layout
         if layout and (group := layout.group(bucket, options.get('prefix', b''))):
             self._owners = layout.owners(bucket, group)
-        self.plan = self._entries('scan', bucket)
-        return self
 
     def ping(self) -> 'Request':
         self.plan = self._ping()
@@ -240,8 +254,9 @@ class Request:
         assert self.wait_until is not None
         if link.waits:
             link.waits_until = max(link.waits_until, self.wait_until)
-            options.update(wait_ms=max(math.ceil((self.wait_until - now) * 1000), 0),
-                           version=self.version or 0)
+            options['wait_ms'] = max(math.ceil((self.wait_until - now) * 1000), 0)
+            if self.method != 'follow':
+                options['version'] = self.version or 0
 
     def _put(self, key: tuple[bytes, bytes], value: bytes) -> Plan[Written]:
         if self._options.get('overwrite') and not (yield from self._is_lww(key)):
@@ -289,9 +304,11 @@ class Request:
         return [self._entry(each) for each in answer['entries']], answer['cursor']
 
     def _entry(self, entry: Answer) -> object:
-        plain = [each['value'] for each in entry.get('values', ()) if 'type' not in each]
-        value = value_of_items(entry['type'], entry['items']) if 'items' in entry else None
-        return Entry(entry['bucket'], entry['key'], plain, entry.get('type'), value)
+        return entry_of(entry)
+
+    def _follow(self, bucket: bytes) -> Plan[Answer]:
+        answer = yield 'follow', (bucket,), self._options
+        return {name: answer[name] for name in ('reset', 'reset_all', 'entries', 'cursor', 'caught_up')}
 
     def _ping(self) -> Plan[bool]:
         yield 'ping', (), self._options

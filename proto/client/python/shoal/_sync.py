@@ -9,6 +9,7 @@ from ._batches import many
 from ._bucket import Bucket, Codec
 from ._cluster import Cluster
 from ._drop import ALL, drop
+from ._follow import ChangeBatch, Follower, Known
 from ._pool import Pool
 from ._registers.calls import Registers
 from ._registers.lock import Lock
@@ -18,9 +19,9 @@ from ._steps import follow
 from ._system import new_request_id
 from ._turns import STALL_S, ThreadTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
-                     DropOptions, Entry, Fields, GetManyOptions, GetOptions, ListOptions, LockOptions, Names,
-                     PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead, TypedReadOptions,
-                     UpdateOptions, WatchOptions, WriteOptions, Written)
+                     DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, ListOptions,
+                     LockOptions, Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead,
+                     TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._typing import Self, Unpack
 from ._update import Update
 from ._watch import Changes
@@ -128,6 +129,14 @@ class Client(BaseClient):
         """Deletes the keys of a bucket, but not its registers. Returns their number, which is too low
         if a node failed."""
         return follow(drop(self, 'drop', bucket, prefix, options), self._run)
+
+    def follow(self, bucket: Data, *, prefix: Data = b'', cursor: bytes | None = None,
+               known: Known | None = None, values: bool = True,
+               **options: Unpack[FollowOptions]) -> Iterator[ChangeBatch]:
+        """Yields all keys with the prefix, and then their changes, in batches. To go on from a saved
+        `cursor`, also give `known`, a function that returns the keys which you have. It ends when nothing
+        has changed for `wait_ms`; by default never."""
+        return Follower(self, bucket, prefix, cursor, known, values, options).batches(self._run)
 
     def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Read]:
         """Yields the key's values now, and again after each change. Once its first read has succeeded, it

@@ -181,6 +181,10 @@ class RegisterWatchOptions(TimeoutOptions, total=False):
     on_outage: Callable[[ShoalError | None], object] | None
 
 
+class FollowOptions(RegisterWatchOptions, total=False):
+    limit: int | None
+
+
 class WatchOptions(ReadOptions, total=False):
     notfound_ok: bool | None
     wait_ms: int | None

@@ -16,6 +16,7 @@ from ._system import now
 from ._types import Data, Read, Register, Typed
 
 State = Read | Typed | Register
+Report = Callable[[ShoalError | None], object]
 T = TypeVar('T')
 
 _WAIT_S = 30
@@ -31,7 +32,7 @@ def _content(state: State) -> object:
 
 class Watch:
     def __init__(self, get: Callable[[Options], Request], version: int | None = None,
-                 report: Callable[[ShoalError | None], object] = lambda _: None) -> None:
+                 report: Report = lambda _: None) -> None:
         """`version` is that of a register, if the caller knows it. `report` gets the error with which an
         outage begins, and None at its end."""
         self._get, self._report = get, report
@@ -81,7 +82,7 @@ class Watch:
         return differs
 
 
-class _AsyncCalls(AsyncIterator[T]):
+class AsyncCalls(AsyncIterator[T]):
     """The asynchronous form of iter(call, None). Unlike a generator, it stays usable after an exception
     or a cancellation."""
 
@@ -100,7 +101,18 @@ def map_async(convert: Callable[[Any], T], states: AsyncIterator[Any]) -> AsyncI
     async def call() -> T:
         return convert(await anext(states))
 
-    return _AsyncCalls(call)
+    return AsyncCalls(call)
+
+
+def outage_reporter(subject: str, on_outage: Report | None) -> Report:
+    def report(error: ShoalError | None) -> object:
+        if error:
+            log.warning('%s is cut off, and keeps trying: %s', subject, error)
+        else:
+            log.info('%s works again', subject)
+        return on_outage and on_outage(error)
+
+    return report
 
 
 class Changes:
@@ -124,17 +136,10 @@ class Changes:
                 return client._typed_request('read', options | more).get(*name)
             return client._request('get', options | more).get(*name)
 
-        def report(error: ShoalError | None) -> object:
-            if error:
-                log.warning('the watch of %r in %r is cut off, and keeps trying: %s', key, bucket, error)
-            else:
-                log.info('the watch of %r in %r works again', key, bucket)
-            return on_outage and on_outage(error)
-
-        self._watch = Watch(get, report=report)
+        self._watch = Watch(get, report=outage_reporter(f'the watch of {key!r} in {bucket!r}', on_outage))
 
     def follow(self, run: Callable[[Request], Any]) -> Iterator[Any]:
         return iter(lambda: follow(self._watch.next(now() + self._wait_s), run), None)
 
     def follow_async(self, run: Callable[[Request], Awaitable[Any]]) -> AsyncIterator[Any]:
-        return _AsyncCalls(lambda: follow_async(self._watch.next(now() + self._wait_s), run))
+        return AsyncCalls(lambda: follow_async(self._watch.next(now() + self._wait_s), run))

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * follow: prints the changes of a bucket as they happen. A script should not have to know about
+ * partitions, so any reset becomes one of all keys. */
+#include "deploy/tool/cli/retry.h"
+#include "deploy/tool/io/directory.h"
+#include "deploy/tool/io/wait.h"
+#include "deploy/tool/reads/entries.h"
+#include "proto/client/shoal_follow.h"
+
+#include <errno.h>
+#include <limits.h>
+
+enum { WAIT_MS = 30000 };
+
+struct follower {
+    struct tool *tool;
+    struct patience patience;
+    struct buffer cursor;
+    bool caught_up;
+    uint64_t changed_us;
+};
+
+static enum exit_code load_cursor(const char *path, struct buffer *cursor)
+{
+    FILE *file = file_open(path);
+    uint8_t piece[4096];
+    size_t size;
+
+    if (!file)
+        return errno == ENOENT ? TOOL_OK
+                               : tool_complain("cannot read %s: %s", path, strerror(errno));
+    while (cursor->size <= SHOAL_FOLLOW_CURSOR_SIZE_MAX &&
+           (size = fread(piece, 1, sizeof(piece), file)) > 0)
+        buffer_append(cursor, piece, size);
+    (void)fclose(file);
+    if (cursor->size > SHOAL_FOLLOW_CURSOR_SIZE_MAX)
+        return tool_complain("%s is too large to hold a cursor", path);
+    return TOOL_OK;
+}
+
+/* Returns 0 or a negative errno. A crash leaves either the old cursor or the new one. */
+static int save_cursor(const char *path, struct shoal_bytes cursor)
+{
+    char unfinished[PATH_MAX];
+    FILE *file;
+    int r, closed;
+
+    if (snprintf(unfinished, sizeof(unfinished), "%s.unfinished", path) >= (int)sizeof(unfinished))
+        return -ENAMETOOLONG;
+    (void)file_remove(unfinished);
+    file = file_create(unfinished);
+    if (!file)
+        return -errno;
+    r = fwrite(cursor.data, 1, cursor.size, file) == cursor.size ? 0 : -errno;
+    closed = file_sync_and_close(file);
+    return r ? r : closed ? closed : file_move(unfinished, path);
+}
+
+static void print_event(const struct arguments *arguments, const char *event)
+{
+    if (arguments->json)
+        json_print(json_pack("{s:s}", "event", event));
+    else
+        puts(event);
+}
+
+static void print_changes(const struct arguments *arguments, struct shoal_follow_page page)
+{
+    struct shoal_follow_change change;
+    struct shoal_entry entry;
+    enum shoal_type type;
+
+    while (shoal_follow_peek(&page, &change) && entries_next(&page.keys, &entry, &type)) {
+        const char *event = change.deleted ? "deleted" : "changed";
+        json_t *json;
+
+        if (!arguments->json) {
+            printf("%s\t", event);
+            entry_print_line(entry, true);
+            continue;
+        }
+        json = json_pack("{s:s, s:o*}", "event", event, "expires_ms",
+                         change.expires_ms ? json_integer((json_int_t)change.expires_ms) : NULL);
+        (void)json_object_update_new(json, entry_json(entry, type, arguments->options.return_body));
+        json_print(json);
+    }
+}
+
+static enum exit_code take_page(struct follower *follower, struct shoal_follow_page page)
+{
+    const struct arguments *arguments = &follower->tool->arguments;
+    const bool was_caught_up = follower->caught_up;
+    uint32_t partition;
+    int r = 0;
+
+    buffer_clear(&follower->cursor);
+    follower->caught_up = false;
+    if (!page.reset_all && shoal_follow_next_reset(&page, &partition))
+        return TOOL_OK; /* The next request has no cursor, and so begins anew. */
+    if (page.reset_all)
+        print_event(arguments, "reset");
+    print_changes(arguments, page);
+    if (page.caught_up && !was_caught_up)
+        print_event(arguments, "caught-up");
+    if (fflush(stdout) != 0 || ferror(stdout))
+        return TOOL_ERROR;
+    buffer_append(&follower->cursor, page.cursor.data, page.cursor.size);
+    follower->caught_up = page.caught_up;
+    if (page.keys.count > 0 || !page.caught_up)
+        follower->changed_us = shoal_now_us();
+    if (arguments->cursor_file)
+        r = save_cursor(arguments->cursor_file, page.cursor);
+    return r ? tool_complain("cannot write %s: %s", arguments->cursor_file, strerror(-r)) : TOOL_OK;
+}
+
+static uint32_t wait_left_ms(const struct follower *follower)
+{
+    const struct integer_flag *wait_ms = &follower->tool->arguments.wait_ms;
+    const int64_t left_ms =
+        wait_ms->value - (int64_t)(shoal_now_us() - follower->changed_us) / 1000;
+
+    return wait_ms->given && left_ms < WAIT_MS ? (uint32_t)MAX(left_ms, INT64_C(0)) : WAIT_MS;
+}
+
+static enum exit_code next_page(struct follower *follower)
+{
+    const struct tool *tool = follower->tool;
+    struct shoal_follow_request request = {
+        .bucket = shoal_text(tool->arguments.positional[0]),
+        .prefix = shoal_text(tool->arguments.prefix),
+        .cursor = shoal_view(follower->cursor.data, follower->cursor.size),
+        .wait_ms = follower->caught_up ? wait_left_ms(follower) : 0,
+        .options = tool->arguments.options};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    struct shoal_follow_page page;
+
+    for (uint64_t failing_us = 0;; wait_readable(-1, RETRY_PAUSE_US)) {
+        const int r = shoal_follow_call(tool->shoal, &request, &reply);
+
+        if (r)
+            return tool_refused(r);
+        if (!retry_repeats(&follower->patience, tool, &reply, &failing_us))
+            break;
+        shoal_reply_fini(&reply);
+        request.wait_ms = 0; /* so that the end of the outage shows at once */
+    }
+    if (reply.failed)
+        return tool_failed(tool, &reply);
+    if (!shoal_follow_open(&reply, &page))
+        return tool_complain("%s sent a malformed page", reply.node);
+    return take_page(follower, page);
+}
+
+enum exit_code tool_follow(struct tool *tool)
+{
+    struct follower follower = {.tool = tool, .changed_us = shoal_now_us()};
+    const char *path = tool->arguments.cursor_file;
+    enum exit_code code;
+
+    if (!tool->arguments.positional[0][0] || (path && !path[0]))
+        return tool_complain("the name of the %s is empty", path && !path[0] ? "file" : "bucket");
+    code = path ? load_cursor(path, &follower.cursor) : TOOL_OK;
+    while (code == TOOL_OK && !(follower.caught_up && wait_left_ms(&follower) == 0))
+        code = next_page(&follower);
+    buffer_fini(&follower.cursor);
+    return code;
+}

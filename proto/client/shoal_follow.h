@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Following: the keys of a bucket or a prefix that have changed since a cursor. shoal.h explains
+ * handles, replies, options and pages. This loop keeps a copy in step:
+ *
+ *     #include <shoal.h>
+ *     #include <shoal_follow.h>
+ *
+ *     struct shoal_follow_request request = {.bucket = bucket, .wait_ms = 30000};
+ *     for (;;) {
+ *         request.cursor = load_cursor();              // empty at first
+ *         if (shoal_follow_call(shoal, &request, &reply) || !shoal_follow_open(&reply, &page))
+ *             ...                                      // the same request may be sent again
+ *         while (shoal_follow_next_reset(&page, &partition))
+ *             remove_keys_of(partition);               // they will all come again
+ *         while (shoal_follow_peek(&page, &change) && shoal_page_next(&page.keys, &entry))
+ *             change.deleted ? remove(entry.key) : store(&entry, change.partition);
+ *         save_cursor(page.cursor);
+ *         shoal_reply_fini(&reply);
+ *     }
+ *
+ * manual/use/following.md says what is guaranteed, and when resets happen. */
+#pragma once
+
+#ifndef SHOAL_MUST_CHECK
+#error "include <shoal.h> before <shoal_follow.h>"
+#endif
+
+#if defined(__GNUC__)
+#pragma GCC visibility push(default)
+#endif
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+enum { SHOAL_FOLLOW_CURSOR_SIZE_MAX = 4 << 20 };
+
+struct shoal_follow_request {
+    struct shoal_bytes bucket;
+    struct shoal_bytes prefix;    /* empty: the whole bucket */
+    struct shoal_bytes cursor;    /* of the last page; empty: begin with all keys */
+    uint32_t limit;               /* keys in the page, at most 1,000; 0: that many */
+    uint32_t wait_ms;             /* for a change, at most 60,000; the timeout begins after that */
+    struct shoal_options options; /* return_body, timeout_ms */
+    uint64_t tag;                 /* comes back in the reply */
+};
+
+/* As shoal_submit and shoal_call; the reply's method is SHOAL_FOLLOW. */
+SHOAL_MUST_CHECK int shoal_follow_submit(struct shoal *shoal,
+                                         const struct shoal_follow_request *request,
+                                         uint64_t *ret_id);
+SHOAL_MUST_CHECK int shoal_follow_call(struct shoal *shoal,
+                                       const struct shoal_follow_request *request,
+                                       struct shoal_reply *ret_reply);
+
+/* Its views live as long as the reply. */
+struct shoal_follow_page {
+    struct shoal_page keys; /* for shoal_page_next; its own cursor is not used */
+    struct shoal_bytes cursor;
+    bool caught_up;           /* The copy now has all changes from before the request. */
+    bool reset_all;           /* The reset names every partition that is followed. */
+    struct shoal_bytes reset; /* private: for shoal_follow_next_reset */
+};
+
+struct shoal_follow_change {
+    uint32_t partition; /* the number by which a reset names this key */
+    bool deleted;
+    uint64_t expires_ms; /* the Unix time at which all of the key is gone; 0: never */
+};
+
+/* False: the reply is a failure, or no page; `ret_page` is unchanged. */
+SHOAL_MUST_CHECK bool shoal_follow_open(const struct shoal_reply *reply,
+                                        struct shoal_follow_page *ret_page);
+/* Takes the next partition whose keys will all be sent again. False: there is no further one. */
+bool shoal_follow_next_reset(struct shoal_follow_page *page, uint32_t *ret_partition);
+/* Describes the key that shoal_page_next will give next. False: there is none. */
+bool shoal_follow_peek(const struct shoal_follow_page *page,
+                       struct shoal_follow_change *ret_change);
+
+#ifdef __cplusplus
+}
+#endif
+#if defined(__GNUC__)
+#pragma GCC visibility pop
+#endif
