@@ -58,11 +58,21 @@ static void ask_member(struct loop_poll *poll, const json_t *member)
     }
 }
 
+/* A throwaway cluster in a container names none, and serves all clients at one node. */
+static bool names_addresses(const json_t *layout)
+{
+    JSON_EACH (member, json_object_get(layout, "members")) {
+        if (*json_get_string(member, "address"))
+            return true;
+    }
+    return false;
+}
+
 void tool_poll_loops(struct loop_poll *poll, const json_t *layout)
 {
     const struct arguments *arguments = &poll->tool->arguments;
 
-    if (!arguments->no_route) {
+    if (!arguments->no_route && names_addresses(layout)) {
         JSON_EACH (member, json_object_get(layout, "members"))
             ask_member(poll, member);
         return;

@@ -89,6 +89,7 @@ def test_the_readme_runs_against_it_and_nothing_is_left(tmp_path, is_open):
             assert tool('register', 'put', 'b', 'k', 'v', flag, '--node', address).returncode == 0
         assert re.search(r'expires_ms": ?[1-9]', tool('register', 'get', 'b', 'k', '--json', '--node',
                                                       address).stdout)
+        assert tool('buckets', '--node', address).returncode == 0
         if is_open:
             process.send_signal(signal.SIGINT)
             process.wait(SLOW_S)
