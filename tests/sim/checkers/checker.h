@@ -27,6 +27,7 @@
  *  21 regions break one of those in regions/regions.h
  *  22 a backup or a restore breaks one of those in world/backups.h
  *  23 the removal or the return of an absent member breaks one of those in absences/absences.h
+ *  24 a follower breaks one of those in following/followers.h
  *
  * "Covers" is decided by dots: contexts are opened with the cluster's key. */
 #pragma once

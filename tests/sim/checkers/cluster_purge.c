@@ -38,6 +38,7 @@ void cluster_on_step(void *context, const struct driver_part *part)
     const unsigned machine = part->machine->index;
     unsigned others = 0;
 
+    followers_note_time(&((struct sim_cluster *)context)->followers, part->node->env.wall_ms);
     if (machine >= DRIVER_NODES)
         return;
     if (part->node->replica.store && part->node->replica.store->segments.saved > 0)
@@ -126,8 +127,11 @@ static bool has_waiting(const struct machine *machine, enum purge_kind kind, uin
         struct purge_search search = {
             .kind = kind, .cut = {UINT64_MAX, wall_ms}, .last = UINT64_MAX, .work = UINT32_MAX};
         struct merkle_item item;
+        uint64_t *kept_from = TAKE(store->kept_from); /* Kept tombstones must go in the end, too. */
+        const unsigned found = store_purge_source(store).find(store, &search, &item, 1);
 
-        if (store_purge_source(store).find(store, &search, &item, 1) > 0)
+        store->kept_from = kept_from;
+        if (found > 0)
             return true;
     }
     return false;

@@ -7,6 +7,9 @@
 
 #include <stdio.h>
 
+static const struct node_bucket keeping_buckets[] = {{.name = "carts", .keep_deletes_ms = 4000},
+                                                     {.name = "pages", .keep_deletes_ms = 2000}};
+
 static const char *const zones[DRIVER_NODES] = {"z1", "z2", "z3", "z4", "z5"};
 
 static void end_part(struct driver *driver, struct driver_part *part)
@@ -83,6 +86,8 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .siblings_max = driver->config.siblings_max,
         .epoch_ms = driver->config.epoch_ms,
         .purge_delay_ms = driver->config.purge_delay_ms,
+        .buckets = keeping_buckets,
+        .bucket_count = driver->config.keeps_deletes ? ARRAY_SIZE(keeping_buckets) : 0,
         .give_up_after_ms = driver->config.give_up_after_ms,
         .register_receipts_max = driver->config.register_receipts_max,
         .register_epoch_versions = driver->config.register_epoch_versions,

@@ -232,6 +232,7 @@ static void draw_purging(struct sim_cluster *cluster, struct workload_style *sty
     style->rests = !cluster->options.scripted && prng_chance(&cluster->prng, 500000);
     if (style->rests)
         style->timeout_ms_max = 500;
+    config->keeps_deletes = cluster->options.followers && cluster->options.seed % 2 == 0;
     config->purge_delay_ms = cluster->options.scripted ? 5000 : style->timeout_ms_max;
     config->epoch_ms = style->rests ? 100 : 500;
 }
@@ -329,7 +330,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     uint32_t enabled;
 
     *cluster = (struct sim_cluster){.options = *options, .prng = {.state = options->seed}};
-    network_init(&cluster->network, &cluster->heap, BACKUPS_ENDPOINT + 1,
+    network_init(&cluster->network, &cluster->heap, FOLLOWERS_ENDPOINT + 1,
                  prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     sim_groups_init(cluster);
@@ -390,6 +391,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     regions_watch_fini(&cluster->regions);
     types_fini(&cluster->types);
     waiters_fini(&cluster->waiters);
+    followers_fini(&cluster->followers);
     backups_fini(&cluster->backups);
     types_checker_fini(&cluster->types_checker);
     heap_fini(&cluster->heap);
@@ -416,6 +418,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
             types_network(cluster, &arrived);
         else if (arrived.at == WAITERS_ENDPOINT)
             waiters_network(cluster, &arrived);
+        else if (arrived.at == FOLLOWERS_ENDPOINT)
+            followers_network(cluster, &arrived);
         else if (arrived.at == BACKUPS_ENDPOINT)
             backups_network(cluster, &arrived);
         else if (arrived.at == OVERLOAD_ENDPOINT)
@@ -434,6 +438,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         operator_event(cluster);
     } else if (event->kind == CLUSTER_GROUPS_KIND) {
         sim_groups_event(cluster);
+    } else if (event->kind == CLUSTER_FOLLOWERS_KIND) {
+        followers_event(cluster, event);
     } else if (event->kind == CLUSTER_BACKUPS_KIND) {
         backups_event(cluster, event);
     } else if (event->kind >= CLUSTER_REGISTERS_KIND) {

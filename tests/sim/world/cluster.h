@@ -9,6 +9,7 @@
 #include "tests/sim/absences/absences.h"
 #include "tests/sim/checkers/membership.h"
 #include "tests/sim/checkers/solo_puts.h"
+#include "tests/sim/following/followers.h"
 #include "tests/sim/regions/regions.h"
 #include "tests/sim/types/clients.h"
 #include "tests/sim/waiting/waiters.h"
@@ -24,6 +25,7 @@ enum {
     CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2,
     CLUSTER_BACKUPS_KIND,
     CLUSTER_GROUPS_KIND,
+    CLUSTER_FOLLOWERS_KIND,
     CLUSTER_REGIONS_KIND,
     CLUSTER_WAITERS_KIND = CLUSTER_REGIONS_KIND + REGIONS_EVENTS,
     CLUSTER_TYPES_KIND = CLUSTER_WAITERS_KIND + WAITERS_EVENTS,
@@ -42,6 +44,7 @@ struct cluster_options {
     bool registers;    /* the run has registers; otherwise the seed decides */
     bool types;        /* the same for counters, sets and maps */
     bool waiters;      /* the same for requests that wait for a change */
+    bool followers;    /* clients keep copies with `follow` */
     bool backups;      /* a client takes backups and restores keys */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
     bool groups;       /* most buckets have groups, and more are declared during the run */
@@ -70,6 +73,7 @@ struct sim_cluster {
     struct types_clients types;
     struct types_checker types_checker;
     struct waiters waiters;
+    struct followers followers;
     struct sim_backups backups;
     struct sim_groups groups;
     struct sim_regions regions;

@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/sim/world/cluster.h"
+
+enum {
+    FOLLOW_TIMEOUT_MS = 1000,
+    FOLLOW_PAUSE_US = 60000,
+    AWAY_US_MAX = 5000000,
+    CATCH_UP_US = 20000000,
+};
+
+static uint64_t draw(struct sim_cluster *cluster, uint64_t limit)
+{
+    return prng_below(&cluster->followers.prng, limit);
+}
+
+/* Plans the next request. The answer to an earlier one no longer counts. */
+static void ask_after(struct sim_cluster *cluster, struct sim_follower *follower, uint64_t after_us)
+{
+    heap_push_at(&cluster->heap, cluster->heap.now_us + 1 + after_us, CLUSTER_FOLLOWERS_KIND,
+                 FOLLOWERS_ENDPOINT,
+                 (uint64_t)(follower - cluster->followers.at) << 32 | ++follower->serial);
+}
+
+static void disconnect(struct sim_cluster *cluster, struct sim_follower *follower)
+{
+    if (follower->stream != 0)
+        network_close(&cluster->network, follower->stream, FOLLOWERS_ENDPOINT);
+    follower->stream = 0;
+    buffer_clear(&follower->input);
+}
+
+/* It prefers its region, because a cursor is worth nothing in another. */
+static void reconnect(struct sim_cluster *cluster, struct sim_follower *follower)
+{
+    const struct machine *machines = cluster->driver.machines;
+    const unsigned site = machines[follower->node].site;
+    const unsigned nodes =
+        cluster->followers.ending ? cluster->driver.members : cluster->workload.targets;
+
+    disconnect(cluster, follower);
+    do
+        follower->node = driver_pick(&cluster->followers.prng, nodes);
+    while (machines[follower->node].site != site && draw(cluster, 20) != 0);
+    follower->stream = driver_connect(&cluster->driver, FOLLOWERS_ENDPOINT, follower->node,
+                                      (unsigned)draw(cluster, machines[follower->node].loops));
+}
+
+static void send_follow(struct sim_cluster *cluster, struct sim_follower *follower)
+{
+    CLEANUP(buffer_fini) struct buffer message = {0};
+    struct rpc_request request = {
+        .method = RPC_FOLLOW,
+        .bucket = follower->bucket,
+        .options = {.set = RPC_OPTION_TIMEOUT_MS | RPC_OPTION_WAIT_MS | RPC_OPTION_PREFIX |
+                           RPC_OPTION_CURSOR | RPC_OPTION_LIMIT | RPC_OPTION_RETURN_BODY,
+                    .timeout_ms = FOLLOW_TIMEOUT_MS,
+                    .wait_ms = cluster->followers.ending || draw(cluster, 3) == 0 ? 0 : 2000,
+                    .prefix = follower->prefix,
+                    .cursor = buffer_bytes(&follower->cursor),
+                    .limit = follower->limit,
+                    .return_body = true}};
+
+    if (follower->stream == 0 || follower->waits || draw(cluster, 10) == 0)
+        reconnect(cluster, follower);
+    follower->waits = true;
+    follower->sent_us = cluster->heap.now_us;
+    follower_note_owners(cluster, follower);
+    ask_after(cluster, follower, (request.options.wait_ms + FOLLOW_TIMEOUT_MS) * UINT64_C(1100));
+    request.id = follower->serial;
+    rpc_request_encode(&request, &message);
+    network_write(&cluster->network, follower->stream, FOLLOWERS_ENDPOINT, buffer_bytes(&message));
+}
+
+void followers_event(struct sim_cluster *cluster, const struct heap_event *event)
+{
+    struct sim_follower *follower = &cluster->followers.at[event->number >> 32];
+
+    if ((uint32_t)event->number == follower->serial && cluster->followers.drawing)
+        send_follow(cluster, follower);
+}
+
+static void take_follow_answer(struct sim_cluster *cluster, struct sim_follower *follower,
+                               const struct rpc_response *response)
+{
+    CLEANUP(unpacked_fini) struct unpacked page = {0};
+    const bool leaves = follower->roams && !cluster->followers.ending && draw(cluster, 15) == 0;
+    const bool crashes = follower->roams && draw(cluster, 8) == 0;
+
+    follower->waits = response->failed; /* It then turns to another node. */
+    cluster->followers.failures += response->failed;
+    if (!response->failed && unpack_part(&page, response->result))
+        follower_take_page(cluster, follower, &page.root, !crashes);
+    else if (!response->failed || rpc_error_of(response->code) == RPC_BAD_REQUEST)
+        follower_broken(cluster, follower, NULL, "a correct request gets no page");
+    ask_after(cluster, follower, draw(cluster, leaves ? AWAY_US_MAX : FOLLOW_PAUSE_US));
+}
+
+static void take_bytes(struct sim_cluster *cluster, struct sim_follower *follower,
+                       struct bytes bytes)
+{
+    struct rpc_response response;
+    size_t size;
+
+    buffer_append(&follower->input, bytes.data, bytes.size);
+    if (message_size(buffer_bytes(&follower->input), &scan_answer, &size, NULL) != 0)
+        return;
+    if (rpc_response_decode(bytes_of(follower->input.data, size), &response) != 0)
+        follower_broken(cluster, follower, NULL, "an answer is malformed");
+    else if (response.id == follower->serial)
+        take_follow_answer(cluster, follower, &response);
+    buffer_consume(&follower->input, size);
+}
+
+void followers_network(struct sim_cluster *cluster, const struct network_event *event)
+{
+    for (unsigned i = 0; i < FOLLOWERS && event->kind != NETWORK_CONNECTED; i++) {
+        struct sim_follower *follower = &cluster->followers.at[i];
+
+        if (follower->stream == event->stream && event->kind == NETWORK_BYTES) {
+            take_bytes(cluster, follower, event->bytes);
+        } else if (follower->stream == event->stream) {
+            disconnect(cluster, follower);
+            ask_after(cluster, follower, FOLLOW_PAUSE_US);
+        }
+    }
+}
+
+static void choose_keys(struct sim_cluster *cluster, struct sim_follower *follower, unsigned sample)
+{
+    const struct store_key one = cluster_store_key(cluster, sample);
+
+    follower->bucket = one.bucket;
+    follower->prefix = bytes_of(one.key.data, draw(cluster, 2) * MIN(one.key.size, (size_t)2));
+    for (unsigned key = 0; key < ALL_KEYS; key++) {
+        const struct store_key at = cluster_store_key(cluster, key);
+
+        if (bytes_equal(at.bucket, one.bucket) &&
+            bytes_equal(follower->prefix,
+                        bytes_of(at.key.data, MIN(at.key.size, follower->prefix.size)))) {
+            assert(follower->key_count < FOLLOWED_KEYS_MAX);
+            follower->keys[follower->key_count++].number = key;
+        }
+    }
+}
+
+void followers_start(struct sim_cluster *cluster)
+{
+    struct followers *followers = &cluster->followers;
+
+    followers->prng.state = cluster->options.seed ^ UINT64_C(0x666f6c6c6f770000);
+    followers->drawing = cluster->options.followers;
+    for (unsigned i = 0; followers->drawing && i < FOLLOWERS; i++) {
+        struct sim_follower *follower = &followers->at[i];
+        const bool typed = i == 0 && cluster->types_checker.enabled;
+
+        choose_keys(cluster, follower,
+                    (unsigned)(typed ? FIRST_TYPED + draw(cluster, TYPES_KEYS)
+                                     : draw(cluster, LEDGER_KEYS)));
+        follower->node = driver_pick(&followers->prng, cluster->workload.targets);
+        follower->roams = draw(cluster, 2) == 0;
+        follower->limit = follower->roams ? 1 + (unsigned)draw(cluster, 4) : RPC_PAGE_KEYS_MAX;
+        ask_after(cluster, follower, 0);
+    }
+}
+
+bool followers_catch_up(struct sim_cluster *cluster, bool must)
+{
+    struct followers *followers = &cluster->followers;
+    const uint64_t since_us = cluster->heap.now_us;
+
+    if (!cluster->options.followers)
+        return true;
+    followers->drawing = followers->ending = true;
+    for (unsigned i = 0; i < FOLLOWERS; i++)
+        ask_after(cluster, &followers->at[i], 0);
+    for (struct sim_follower *at = followers->at; at < followers->at + FOLLOWERS; at++) {
+        while (at->compared_us <= since_us && cluster->heap.now_us < since_us + CATCH_UP_US)
+            if (!cluster_run(cluster, cluster->heap.now_us + FOLLOW_PAUSE_US))
+                return false;
+        if (at->compared_us <= since_us && must)
+            follower_broken(cluster, at, NULL, "a follower cannot catch up");
+    }
+    followers->drawing = false;
+    return !cluster->checker.failed;
+}
+
+void followers_fini(struct followers *followers)
+{
+    for (struct sim_follower *at = followers->at; at < followers->at + FOLLOWERS; at++) {
+        buffer_fini(&at->cursor);
+        buffer_fini(&at->input);
+        for (unsigned i = 0; i < at->key_count; i++) {
+            buffer_fini(&at->keys[i].values);
+            buffer_fini(&at->keys[i].gone);
+        }
+    }
+}

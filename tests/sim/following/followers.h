@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * With --followers, some clients keep a copy of a bucket, a prefix or a group. They change nodes,
+ * stay away for a while, and sometimes crash between applying a page and saving its cursor. What
+ * must never happen (promise 24 of checker.h):
+ *
+ *  - a follower has caught up, and its copy of a key differs from a record that all owners have had
+ *    since it asked; in a run whose faults destroy no data, a majority of the owners is enough
+ *  - in such a run, a replaced value comes back without a reset
+ *  - a page is too long, or has a key that was not asked for
+ *  - a cursor that has brought a reset does not bring it again
+ *  - a follower that is never away gets a reset in a run without faults
+ *  - a follower cannot catch up with a healed cluster */
+#pragma once
+
+#include "proto/msgpack/tree.h"
+#include "tests/sim/world/backups.h"
+
+enum { FOLLOWERS = 5, FOLLOWED_KEYS_MAX = 5, FOLLOWERS_ENDPOINT = BACKUPS_ENDPOINT + 1 };
+
+/* What one owner had of a key. It is all zeroes if that owner was down or had no vote. */
+struct witness {
+    uint64_t run, hash;
+    uint64_t sequence; /* of the record; without one, a count that each erasure changes */
+};
+
+struct followed_key {
+    unsigned number;      /* for cluster_store_key */
+    struct buffer values; /* struct copied_value */
+    struct buffer gone;   /* Likewise: those that were replaced since the last reset */
+    bool doubtful;
+    bool awaits_reset; /* The saved cursor has brought one. */
+    struct witness asked[DRIVER_NODES];
+};
+
+struct sim_follower {
+    struct bytes bucket, prefix;
+    struct followed_key keys[FOLLOWED_KEYS_MAX];
+    unsigned key_count, node, limit;
+    bool roams; /* It is sometimes away. */
+    struct buffer cursor, input;
+    network_stream stream; /* 0: none */
+    uint32_t serial;
+    bool waits;
+    uint64_t layout; /* the digest that its node had when it asked */
+    uint64_t sent_us;
+    uint64_t compared_us; /* when it sent the last request after which all keys were compared */
+};
+
+struct followers {
+    struct prng prng;
+    bool drawing, ending;
+    struct sim_follower at[FOLLOWERS];
+    uint64_t latest_wall_ms; /* that any node has had */
+    unsigned pages, entries, resets, compared, failures;
+};
+
+static inline void followers_note_time(struct followers *followers, uint64_t wall_ms)
+{
+    followers->latest_wall_ms = MAX(followers->latest_wall_ms, wall_ms);
+}
+
+void followers_start(struct sim_cluster *cluster);
+/* In a quiet cluster, all catch up and then rest. Unless they `must`, they may fail to, because a
+ * key whose last copy is damaged stops them until it is given up. */
+bool followers_catch_up(struct sim_cluster *cluster, bool must);
+void followers_event(struct sim_cluster *cluster, const struct heap_event *event);
+void followers_network(struct sim_cluster *cluster, const struct network_event *event);
+void followers_fini(struct followers *followers);
+
+/* copies.c */
+void follower_broken(struct sim_cluster *cluster, const struct sim_follower *follower,
+                     const struct followed_key *key, const char *what);
+void follower_note_owners(struct sim_cluster *cluster, struct sim_follower *follower);
+void follower_take_page(struct sim_cluster *cluster, struct sim_follower *follower,
+                        const msgpack_object *page, bool saves_cursor);
