@@ -104,7 +104,7 @@ enum {
     /* The payloads are a follower's marks, and the changes since. The key is its prefix. */       \
     ROW(follow, INTERACTIVE, 1 << 12,                                                              \
         (FOLLOW, 35, F(id) | F(cluster_id) | F(payload),                                           \
-         F(bucket) | F(key) | F(object) | F(epoch) | F(flags) | F(timeout_ms) | F(clock_ms)),      \
+         F(bucket) | F(key) | F(epoch) | F(flags) | F(timeout_ms) | F(clock_ms)),                  \
         (FOLLOWED, 36, F(id) | F(outcome), F(payload)))
 /* clang-format on */
 

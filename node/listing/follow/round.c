@@ -3,6 +3,7 @@
  * One loop's part of a page, from the message that asks for it to the answer. */
 #include "node/listing/follow/follow.h"
 #include "proto/base/memory.h"
+#include "proto/msgpack/read.h"
 #include "proto/wire/rpc_options.h"
 
 enum {
@@ -91,10 +92,9 @@ static void reply_page(struct listing *listing, struct follow_round *round)
     reply_with(listing, round, buffer_bytes(&answer));
 }
 
-/* The next loop gets the request with the new cursor, and the page so far as the `object`. */
+/* The next loop gets the request with the new cursor, and behind it the page so far. */
 static void pass_on(struct listing *listing, struct follow_round *round)
 {
-    CLEANUP(buffer_fini) struct buffer request = {0};
     CLEANUP(buffer_fini) struct buffer page = {0};
     const uint64_t now_ms = listing->env->now_ms;
     struct rpc_request onward = round->request;
@@ -105,14 +105,13 @@ static void pass_on(struct listing *listing, struct follow_round *round)
     follow_cursor_encode(&round->cursor, &listing->env->scratch);
     onward.options.cursor = buffer_bytes(&listing->env->scratch);
     onward.options.set |= RPC_OPTION_CURSOR;
-    rpc_request_encode(&onward, &request);
+    rpc_request_encode(&onward, &page);
     buffer_append(&page, &round->page, sizeof(round->page));
     buffer_append_u32(&page, (uint32_t)round->resets.size);
     buffer_append(&page, round->resets.data, round->resets.size);
     buffer_append(&page, round->entries.data, round->entries.size);
     buffer_fini(&round->entries);
-    message.payload = buffer_bytes(&request);
-    message.object = buffer_bytes(&page);
+    message.payload = buffer_bytes(&page);
     cluster_stamp(round->epoch, &message);
     round->stage = ROUND_PASSED_ON;
     round->onward = peers_call(
@@ -353,22 +352,26 @@ void follow_begin(struct listing *listing, uint64_t link, const struct message *
     const struct node_config *config = &listing->env->config;
     struct follow_round *round = mem_alloc(sizeof(*round) + message->payload.size);
     uint8_t *encoded = round->encoded;
+    struct reader payload = {.rest = message->payload};
+    struct bytes request = {0};
+    const bool has_request = packed_take(&payload, &scan_request, &request);
 
+    assert(has_request); /* This node has made it. */
     round->link = link;
     round->call = message->id;
     round->deadline_ms = listing->env->now_ms + message->timeout_ms;
     round->asking_ends_ms = round->deadline_ms - message->timeout_ms / 4;
-    if (rpc_request_decode(bytes_place(&encoded, message->payload), &round->request,
-                           &round->page.failure) != 0 ||
+    if (rpc_request_decode(bytes_place(&encoded, request), &round->request, &round->page.failure) !=
+            0 ||
         admit_round(listing, round) != 0) {
         reply_failure(listing, round);
         return;
     }
     round->epoch = epoch_ref(listing->cluster->epoch);
     follow_charge(listing, round,
-                  sizeof(*round) + message->payload.size + message->object.size +
+                  sizeof(*round) + message->payload.size +
                       sizeof(struct mark) * round->cursor.count * round->cursor.owners);
-    open_page(listing, round, message->object);
+    open_page(listing, round, payload.rest);
     if (other_loop_for(listing->peers, round->page.first + round->page.loops_done)) {
         pass_on(listing, round);
         return;
