@@ -339,6 +339,42 @@ static void test_a_purge_resets_only_those_who_missed_the_delete(void **state)
     assert_int_not_equal(follower.resets, 0);
 }
 
+static void test_a_write_after_clean_restarts_lies_behind_the_marks(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    /* Each epoch skips a number, and the log does not show that. */
+    for (unsigned i = 0; i < 3; i++)
+        store_skip_sequences(replica_of(f, i)->store, 1000);
+    (void)catch_up(f, 0);
+    for (unsigned i = 0; i < 3; i++)
+        restart(f, i, true);
+    write_keys(f, 0, "a", "2");
+    assert_string_equal(catch_up(f, 0), "a2b1c1");
+    assert_int_equal(follower.resets, 0);
+}
+
+static void test_a_former_owner_knows_no_marks(void **state)
+{
+    struct fixture *f = *state;
+    const struct rpc_options forced = {.set = RPC_OPTION_FORCE, .force = true};
+    const struct replica *replica;
+    CLEANUP(buffer_fini) struct buffer weights = {0};
+    struct mark mark;
+
+    form(f, 4, 3);
+    node_rig_run(&f->rig, 3000);
+    replica = replica_of(f, 3);
+    mark = marks_now(replica);
+    assert_true(marks_is_valid(replica, mark, 0, 1));
+    pack_map(&weights, 1);
+    pack_entry_uint(&weights, replica->env->config.name, 0);
+    assert_string_equal(
+        await(f, node_rig_command(&f->rig, 0, RPC_WEIGHT, buffer_bytes(&weights), &forced)), "");
+    node_rig_run(&f->rig, 10000);
+    assert_false(marks_is_valid(replica, mark, 0, 1));
+}
+
 static void test_deletes_are_kept_as_long_as_the_bucket_says(void **state)
 {
     struct fixture *f = followed(state, keep_for_a_minute);
@@ -426,6 +462,9 @@ static void test_a_search_visits_few_entries_beside_the_changes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_a_write_after_clean_restarts_lies_behind_the_marks,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_former_owner_knows_no_marks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_each_change_comes_once_at_any_node, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_wait_ends_with_a_change_or_before_a_purge, setup,
                                         teardown),
