@@ -7,7 +7,8 @@ base64). node2 has no checkpoint. node3 was down during the last puts and delete
 there is one, is that version's export from before node3 went down.
 
 From 7520a05 on, there are also registers and data types, and node4 with the only copy in the region `far`.
-8311efd adds keys that expire as a whole, saved sorted indexes, and a directory of backups."""
+8311efd adds keys that expire as a whole, saved sorted indexes, and a directory of backups.
+3a33c82 adds a second cluster with a member that was given up, which faults/test_old_stores.py opens."""
 import base64
 import json
 import operator
@@ -207,8 +208,8 @@ def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
         check_types(node, {'r': 'all'}, release)
 
 
-def test_backups_restore_and_their_directories_take_new_ones(cluster):
-    release = RELEASES[3]
+@pytest.mark.parametrize('release', RELEASES[3:], ids=lambda release: release.name)
+def test_backups_restore_and_their_directories_take_new_ones(cluster, release):
     with tarfile.open(release / 'backups.tar.xz') as archive:
         archive.extractall(cluster.directory)
     key = cluster.directory / 'backup.key'
