@@ -139,7 +139,7 @@ void epochs_report(struct node *node)
                       !cluster->previous || cluster->previous->references == 1)) {
         facts.epoch = cluster->epoch->number;
         if (facts.epoch > 1) /* the first one was saved when the node began to serve */
-            replica_save_state(&node->replica, false);
+            replica_save_epoch(&node->replica);
     }
     if (facts.epoch == cluster->epoch->number)
         facts.flags = progress_flags(node);

@@ -281,7 +281,7 @@ static void take_disk_space(struct node *node, const struct event *event)
 
 static void take_old_store(struct node *node, const struct event *event)
 {
-    rescue_take(&node->background, event->bytes, event->again);
+    rescue_take(&node->background, event->bytes, event->again, event->error != 0);
     capacity_report(node);
 }
 
@@ -419,6 +419,12 @@ const struct buffer_limits *node_buffer_limits(const struct node *node)
 enum old_store_work node_old_store_work(const struct node *node)
 {
     return rescue_work(&node->background);
+}
+
+enum member_stores_verdict node_compare_stores(const struct node *node, struct bytes list,
+                                               struct bytes layout)
+{
+    return member_stores_compare(list, layout, &node->cluster);
 }
 
 uint64_t node_hint_count(const struct node *node)

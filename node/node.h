@@ -11,6 +11,7 @@
 #pragma once
 
 #include "node/base/effect.h"
+#include "node/cluster/member_stores.h"
 #include "node/env/buffer_limits.h"
 
 struct node;
@@ -37,6 +38,10 @@ const struct buffer_limits *node_buffer_limits(const struct node *node);
 /* What the driver is to do next with the loop's old store, if config.old_store_bytes said that
  * there is one (node/background/rescue.h). It asks every few milliseconds until nothing is left. */
 enum old_store_work node_old_store_work(const struct node *node);
+/* As member_stores_compare. The driver asks this before it carries out OLD_STORE_DELETE. If it
+ * keeps the store instead, its EVENT_OLD_STORE has the error EEXIST. */
+enum member_stores_verdict node_compare_stores(const struct node *node, struct bytes list,
+                                               struct bytes layout);
 
 /* For the admin port (node/status/observe.c): metrics, readiness, and the packed `status`. */
 void node_metrics(const struct node *node, struct metrics *ret_metrics);

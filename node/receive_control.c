@@ -51,6 +51,7 @@ static void take_member(struct node *node, const struct note *note, struct bytes
 {
     peers_member(&node->peers, cluster_update(&node->cluster, note, bytes));
     peers_follow_layout(&node->peers);
+    replica_note_member(&node->replica, note->id);
 }
 
 static void take_note(struct node *node, unsigned from, const struct note *note, struct bytes bytes)

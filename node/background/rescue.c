@@ -174,7 +174,7 @@ static void stop_holding_copies(struct replica *replica)
     votes_note(replica, (struct repair_event){.kind = REPAIR_ROOM});
 }
 
-void rescue_take(struct background *background, struct bytes portion, bool more)
+void rescue_take(struct background *background, struct bytes portion, bool more, bool kept)
 {
     struct rescue *rescue = &background->rescue;
 
@@ -190,8 +190,8 @@ void rescue_take(struct background *background, struct bytes portion, bool more)
     }
     rescue->stage = RESCUE_DONE;
     stop_holding_copies(background->replica);
-    effects_log(background->env->effects, LOG_INFO,
-                "old-store-deleted loop=%u rescued_keys=%" PRIu64, background->env->config.loop,
+    effects_log(background->env->effects, LOG_INFO, "%s loop=%u rescued_keys=%" PRIu64,
+                kept ? "rescue-ended" : "old-store-deleted", background->env->config.loop,
                 rescue->count);
 }
 

@@ -3,7 +3,7 @@
  * What a loop does with its old store when its node returns after being given up. Once the node is
  * a member again, the driver reads the old store in portions. The loop reduces each record to its
  * solo writes (proto/model/solo.h), and stores the result as a hint for the key's owners. When all
- * hints are delivered, the driver deletes the old store, and the loop refills.
+ * hints are delivered, the driver deletes the old store or sets it aside, and the loop refills.
  *
  * A restart begins again with the first record. That is safe because only a change of members can
  * end the epoch meanwhile: nothing is purged, so the owners recognise each value that they have had
@@ -29,6 +29,6 @@ void rescue_pack(struct buffer *portion, struct bytes solo_runs, const struct st
 
 void rescue_init(struct background *background);
 enum old_store_work rescue_work(const struct background *background);
-void rescue_take(struct background *background, struct bytes portion, bool more);
+void rescue_take(struct background *background, struct bytes portion, bool more, bool kept);
 void rescue_tick(struct background *background);
 void rescue_fini(struct background *background);

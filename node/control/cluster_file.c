@@ -4,6 +4,7 @@
  * its fields, so older ones can read the file until the member table changes. */
 #include "node/base/small_file.h"
 #include "node/control/machine.h"
+#include "node/control/store_fate.h"
 #include "node/store/state_file.h"
 
 #include <inttypes.h>
@@ -144,51 +145,32 @@ static bool read_cluster(struct bytes bytes, struct cluster_file *ret_file)
     return true;
 }
 
-uint64_t control_kept_incarnation(struct bytes cluster_file)
-{
-    struct cluster_file file;
-
-    return read_cluster(cluster_file, &file) ? file.incarnation : 0;
-}
-
-uint64_t control_kept_store_id(struct bytes cluster_file, uint64_t node_id)
+struct kept_cluster kept_cluster_read(struct bytes cluster_file, uint64_t node_id)
 {
     CLEANUP(layout_freep) struct layout *layout = NULL;
     struct cluster_file file;
+    struct kept_cluster kept;
     int self;
 
-    if (!read_cluster(cluster_file, &file) || layout_decode(file.layout, &layout) != 0)
-        return 0;
-    if (file.first_store_id)
-        return file.first_store_id;
+    if (!read_cluster(cluster_file, &file) || file.cut)
+        return (struct kept_cluster){.standing = cluster_file.data ? KEPT_DAMAGED : KEPT_NOTHING};
+    kept = (struct kept_cluster){.incarnation = file.incarnation,
+                                 .store_id = file.first_store_id,
+                                 .store_accepted_in = file.store_accepted_in,
+                                 .layout = file.layout,
+                                 .epoch = file.epoch};
+    if (file.layout.size == 0) {
+        kept.standing = file.removed_in != 0 ? KEPT_RETURNING : KEPT_NOTHING;
+        return kept;
+    }
+    if (layout_decode(file.layout, &layout) != 0)
+        return (struct kept_cluster){.standing = KEPT_DAMAGED};
+    kept.standing = KEPT_MEMBER;
+    kept.single_replica = layout->owner_count == 1;
     self = layout_find(layout, node_id);
-    return self < 0 ? 0 : layout->members[self].store_id;
-}
-
-bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_file)
-{
-    CLEANUP(layout_freep) struct layout *layout = NULL;
-    struct cluster_file file;
-    struct state_file state;
-    uint64_t number;
-
-    if (!read_cluster(cluster_file, &file) || !state_file.data ||
-        state_file_decode(state_file, &state) != 0 || state.layout.size == 0)
-        return false;
-    number = state_file_epoch_number(&state);
-    if (MAX(number, file.store_accepted_in) + OUTDATED_EPOCHS > epoch_encoded_number(file.epoch))
-        return false;
-    /* With one copy of each key, no other node could refill it. */
-    return layout_decode(file.layout, &layout) == 0 && layout->owner_count > 1;
-}
-
-bool control_store_was_given_up(struct bytes cluster_file, struct bytes state_file)
-{
-    struct cluster_file file;
-    struct state_file state;
-
-    return read_cluster(cluster_file, &file) && file.epoch.size == 0 && file.removed_in != 0 &&
-           state_file.data && state_file_decode(state_file, &state) == 0 && state.layout.size > 0;
+    if (kept.store_id == 0 && self >= 0)
+        kept.store_id = layout->members[self].store_id;
+    return kept;
 }
 
 /* Versions without epochs wrote only the first layout. NULL: there is none, or it is malformed. */

@@ -24,18 +24,6 @@ void control_free(struct control *control);
 void control_step(struct control *control, const struct event *event, struct effects *effects);
 uint64_t control_wake_ms(const struct control *control); /* monotonic; UINT64_MAX: never */
 
-/* The incarnation in a file `cluster`; 0: none, or it is damaged, which control_new tells. */
-uint64_t control_kept_incarnation(struct bytes cluster_file);
-/* The id of this node's store when it became a member; 0: the file does not say. */
-uint64_t control_kept_store_id(struct bytes cluster_file, uint64_t node_id);
-/* Whether the store with this file `state` may hold values whose tombstones are purged. The driver
- * must set such a store aside before the node starts. */
-bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_file);
-
-/* Whether the store is from before the node was given up, and the node is about to return. The
- * driver must then set it aside as the loop's old store (node/background/rescue.h). */
-bool control_store_was_given_up(struct bytes cluster_file, struct bytes state_file);
-
 /* Whether this node may switch to these keys without losing contact with a member. `ids` has the
  * primary first. False: `ret_why` names the members. Call it before EVENT_KEYS, which does not
  * check. */

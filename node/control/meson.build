@@ -20,6 +20,8 @@ control_lib = static_library('control',
   'outdated.c',
   'pace.c', 'progress.c',
   'returning.c',
+  'store_fate.c',
   dependencies: [cluster_dep])
 control_dep = declare_dependency(link_with: control_lib, dependencies: [cluster_dep])
 unit_tests += {'node/control/announcements': control_dep}
+unit_tests += {'node/control/store_fate': control_dep}

@@ -13,10 +13,10 @@ io_lib = static_library('io', admin_page,
   'admin/cluster_figures.c', 'admin/events.c', 'admin/figures.c',
   'config/auth_file.c', 'config/bucket.c', 'config/changes.c', 'config/config.c', 'config/memory_limit.c',
   'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c',
-  'disk/data_dir.c', 'disk/disk.c', 'disk/inspect.c', 'disk/mapped_segment.c',
+  'disk/data_dir.c', 'disk/directory.c', 'disk/disk.c', 'disk/inspect.c', 'disk/mapped_segment.c',
   'disk/originals.c', 'disk/read.c',
   'disk/segment_pool.c', 'disk/segments.c', 'disk/space.c', 'disk/store_places.c',
-  'disk/store_switch.c', 'disk/unsaved_pages.c', 'disk/write.c',
+  'disk/store_switch.c', 'disk/unsaved_pages.c', 'disk/whole_file.c', 'disk/write.c',
   'loop/control_loop.c', 'loop/deferred.c', 'loop/event_queue.c', 'loop/loop.c', 'loop/mailbox.c',
   'loop/failure.c', 'loop/worker.c',
   'net/transfer_queue.c', 'net/client_port.c', 'net/connection.c', 'net/datagram.c', 'net/grants.c', 'net/large_messages.c',
@@ -32,6 +32,7 @@ io_dep = declare_dependency(link_with: io_lib, include_directories: root,
 # Whole stores, while no node uses them.
 store_tools_lib = static_library('store_tools',
   'disk/old_store.c', 'disk/reshard.c', 'disk/store_parts.c', 'disk/store_reader.c',
+  'disk/store_start.c',
   include_directories: root, dependencies: [io_dep, node_dep])
 store_tools_dep = declare_dependency(link_with: store_tools_lib, dependencies: [io_dep, node_dep])
 

@@ -131,6 +131,8 @@ void replica_fini(struct replica *replica)
     recent_free(replica->recent);
     mem_free(replica->purge_times.slots_s);
     buffer_fini(&replica->solo_runs);
+    buffer_fini(&replica->files.withheld_runs);
+    buffer_fini(&replica->files.member_stores);
     buffer_fini(&replica->news);
     buffer_fini(&replica->damage.reported.names);
     damaged_names_fini(&replica->damage.names);

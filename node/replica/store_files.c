@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/cluster/member_stores.h"
 #include "node/replica/private.h"
 #include "node/store/state_file.h"
 
@@ -45,6 +46,8 @@ void replica_save_state(struct replica *replica, bool clean)
         marks_save(replica, &marks);
     file.marks = buffer_bytes(&marks);
     file.moments = buffer_bytes(&replica->kept_deletes.moments);
+    file.withheld_runs = buffer_bytes(&replica->files.withheld_runs);
+    file.member_stores = buffer_bytes(&replica->files.member_stores);
     if (replica->files.has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
         epoch_encode(replica->cluster->epoch, &epoch);
@@ -55,6 +58,32 @@ void replica_save_state(struct replica *replica, bool clean)
         (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);
     state_file_encode(&file, &buffer);
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
+}
+
+/* A new epoch proves that the others still count this node as a member. The epoch with which
+ * it has started may be long over. */
+void replica_save_epoch(struct replica *replica)
+{
+    if (replica->cluster->previous && !replica->cluster->is_out) {
+        member_stores_update(&replica->files.member_stores, replica->cluster);
+        buffer_fini(&replica->files.withheld_runs);
+    }
+    replica_save_state(replica, false);
+}
+
+/* A link proves it too, because members refuse those of a node that they have given up. The state
+ * also names the epoch, so it is saved only once all members have confirmed that. */
+void replica_note_member(struct replica *replica, uint64_t id)
+{
+    const struct cluster *cluster = replica->cluster;
+
+    if (replica->env->phase != NODE_SERVING || cluster->is_out ||
+        !member_stores_is_stale(buffer_bytes(&replica->files.member_stores), cluster, id) ||
+        !peers_reach_member(replica->peers))
+        return;
+    member_stores_update(&replica->files.member_stores, cluster);
+    if (!replica->disk_failed && (cluster->all_announced || cluster->epoch->number == 1))
+        replica_save_state(replica, false);
 }
 
 static struct bytes format_text(const struct replica *replica, char ret_text[static FORMAT_SIZE])
@@ -161,8 +190,8 @@ static int load_state(struct replica *replica, char *ret_error)
         return node_refuse(
             ret_error,
             "store/%sstate is %s, and the log cannot be read without it: restore it; if "
-            "it is lost, put an empty file in its place, and this node goes on with its "
-            "copies, as catching up",
+            "it is lost, put an empty file in its place, and this node sets the store "
+            "aside and refills, unless keys have only one replica",
             part,
             !state.data             ? "missing"
             : r == STATE_FILE_E_CUT ? "cut short"
@@ -187,8 +216,12 @@ static int load_state(struct replica *replica, char *ret_error)
     marks_load(replica, file.marks);
     buffer_append(&replica->kept_deletes.moments, file.moments.data, file.moments.size);
     sorted_load(replica, file.sorted);
-    if (!replica->env->config.state_copied) /* the original may have passed its solo writes on */
-        buffer_append(&replica->solo_runs, file.solo_runs.data, file.solo_runs.size);
+    buffer_append(&replica->files.member_stores, file.member_stores.data, file.member_stores.size);
+    buffer_append(&replica->files.withheld_runs, file.withheld_runs.data, file.withheld_runs.size);
+    /* The original of a copy may have passed its solo writes on. */
+    buffer_append(replica->env->config.state_copied ? &replica->files.withheld_runs
+                                                    : &replica->solo_runs,
+                  file.solo_runs.data, file.solo_runs.size);
     return 0;
 }
 

@@ -21,13 +21,18 @@ struct store_files {
     uint64_t note_ms;            /* a failed store saves store/state again then */
     uint64_t stored_incarnation; /* at the start, like the next */
     struct store_log_end log_end;
-    uint64_t stored_epoch;                 /* in store/state at the start */
-    uint64_t purged_below, outdated_below; /* as in struct store_options */
+    uint64_t stored_epoch;                      /* in store/state at the start */
+    uint64_t purged_below, outdated_below;      /* as in struct store_options */
+    struct buffer withheld_runs, member_stores; /* as in struct state_file */
 };
 
 /* Reads store/FORMAT and store/state. NODE_E_CONFIG: they do not fit this node. */
 MUST_CHECK int replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]);
 void replica_start_serving(struct replica *replica);
 void replica_save_state(struct replica *replica, bool clean);
+/* Saves the state, now that the loop has confirmed its epoch. */
+void replica_save_epoch(struct replica *replica);
+/* Saves the state if gossip shows that this member has refilled a new store. */
+void replica_note_member(struct replica *replica, uint64_t id);
 /* Stores that the keys of records below this sequence may be purged from now on. */
 void replica_note_purge_mark(struct replica *replica, uint64_t mark);

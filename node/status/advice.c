@@ -493,10 +493,10 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
         if (flags_of(adviser, i) & MEMBER_ASIDE && !member->removed) {
             advise(
                 adviser, (struct subject){"aside", member->name, false}, "",
-                "%s has set an old store aside. If other owners have lost data too, it holds the "
-                "last copies: export them as manual/operate/recovery.md says. Then move its "
-                "directory aside.N "
-                "out of the data_dir",
+                "%s has set an old store aside. It may hold the last copies of some keys: run it "
+                "as "
+                "a cluster of its own and use `shoal export`, as manual/operate/recovery.md says. "
+                "Then move its directory aside.N out of the data_dir",
                 member->name);
         }
     }

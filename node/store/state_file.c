@@ -68,7 +68,8 @@ void store_format_append_features(struct buffer *format, uint32_t features)
 void state_file_encode(const struct state_file *file, struct buffer *buffer)
 {
     size_t boot_size = strnlen(file->boot_id, STORE_BOOT_SIZE - 1);
-    const struct bytes optional[] = {file->sorted, file->solo_runs, file->marks, file->moments};
+    const struct bytes optional[] = {file->sorted,  file->solo_runs,     file->marks,
+                                     file->moments, file->withheld_runs, file->member_stores};
     size_t count = ARRAY_SIZE(optional);
 
     assert(file->loops <= UINT8_MAX);
@@ -152,6 +153,10 @@ int state_file_decode(struct bytes bytes, struct state_file *ret_file)
         file.marks = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
         file.moments = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0)
+        file.withheld_runs = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0)
+        file.member_stores = reader_bytes(&reader, reader_u32(&reader));
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STATE_FILE_E_CUT;
     if (boot.size > 0)

@@ -2,10 +2,10 @@
 #include "node/io/disk/data_dir.h"
 
 #include "node/io/clock.h"
-#include "node/io/disk/originals.h"
 #include "node/io/disk/segment_pool.h"
 #include "node/io/disk/store_places.h"
 #include "node/io/disk/store_switch.h"
+#include "node/io/disk/whole_file.h"
 #include "node/io/log.h"
 #include "proto/base/memory.h"
 #include "proto/base/secret_mode.h"
@@ -19,8 +19,6 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-enum { SMALL_FILE_SIZE_MAX = 64 << 20 };
 
 const char *data_dir_file_name(enum node_file file)
 {
@@ -43,16 +41,14 @@ static int file_directory(const struct data_dir *data, enum node_file file)
 
 static int open_directory(int at, const char *path, bool create)
 {
-    int fd;
+    const int r = create ? directory_make(at, path) : 0;
+    const int fd = r < 0 ? r : directory_open(at, path);
 
-    if (create && mkdirat(at, path, 0700) < 0 && errno != EEXIST)
-        return -errno;
-    fd = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return -errno;
+        return fd;
     /* So that the new directory's name survives a power loss. */
-    if (create && fsync(fd) == 0 && at != AT_FDCWD)
-        (void)fsync(at);
+    if (create && directory_sync(fd) == 0 && at != AT_FDCWD)
+        (void)directory_sync(at);
     return fd;
 }
 
@@ -135,10 +131,12 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
 static int open_part(const struct data_dir *data, const char *name, bool create,
                      struct data_dir *ret_data, char *ret_error)
 {
-    *ret_data = (struct data_dir){
-        .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
+    *ret_data = (struct data_dir){.path = data->path,
+                                  .directory = directory_open(data->directory, "."),
+                                  .store = -1,
+                                  .lock = -1};
     if (ret_data->directory < 0)
-        return node_refuse(ret_error, "%s: %s", data->path, strerror(errno));
+        return node_refuse(ret_error, "%s: %s", data->path, strerror(-ret_data->directory));
     ret_data->store = open_directory(data->store, name, create);
     if (ret_data->store < 0) {
         return node_refuse(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
@@ -161,62 +159,15 @@ int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loop
     return open_part(data, name.text, loops > 1, ret_data, ret_error);
 }
 
-static int read_all(int fd, size_t size_max, struct buffer *buffer)
-{
-    for (;;) {
-        uint8_t chunk[4096];
-        ssize_t got = read(fd, chunk, sizeof(chunk));
-
-        if (got < 0 && errno == EINTR)
-            continue;
-        if (got <= 0)
-            return got < 0 ? -errno : 0;
-        buffer_append(buffer, chunk, (size_t)got);
-        if (buffer->size > size_max)
-            return -EFBIG;
-    }
-}
-
-static int write_all(int fd, struct bytes bytes)
-{
-    while (bytes.size > 0) {
-        ssize_t written = write(fd, bytes.data, bytes.size);
-
-        if (written < 0 && errno == EINTR)
-            continue;
-        if (written <= 0)
-            return written < 0 ? -errno : -EIO;
-        bytes.data += written;
-        bytes.size -= (size_t)written;
-    }
-    return 0;
-}
-
-static int write_synced(int fd, struct bytes bytes, bool marked)
-{
-    int r = write_all(fd, bytes);
-
-    if (marked)
-        originals_mark(fd);
-    if (r == 0 && fsync(fd) < 0)
-        r = -errno;
-    if (close(fd) < 0 && r == 0)
-        r = -errno;
-    return r;
-}
-
 int data_dir_read(struct data_dir *data, enum node_file file, struct buffer *buffer,
                   bool *ret_exists, char ret_error[static NODE_ERROR_SIZE])
 {
-    int fd = openat(file_directory(data, file), data_dir_file_name(file), O_RDONLY | O_CLOEXEC);
-    int r;
+    const int r =
+        directory_read_whole(file_directory(data, file), data_dir_file_name(file), buffer);
 
-    *ret_exists = fd >= 0;
-    if (fd < 0 && errno == ENOENT)
+    *ret_exists = r != -ENOENT;
+    if (r == -ENOENT)
         return 0;
-    r = fd < 0 ? -errno : read_all(fd, SMALL_FILE_SIZE_MAX, buffer);
-    if (fd >= 0)
-        (void)close(fd);
     if (r < 0) {
         return node_refuse(ret_error, "%s/%s%s cannot be read: %s%s", data->path,
                            file == NODE_FILE_CLUSTER ? "" : "store/", data_dir_file_name(file),
@@ -229,18 +180,13 @@ static int replace(struct data_dir *data, enum node_file file, struct bytes byte
 {
     int directory = file_directory(data, file);
     char fresh[32];
-    int fd, r;
+    int r;
 
     (void)snprintf(fresh, sizeof(fresh), "%s.new", data_dir_file_name(file));
-    fd = openat(directory, fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
-    r = write_synced(fd, bytes, file == NODE_FILE_STATE);
-    if (r < 0)
-        return r;
-    if (renameat(directory, fresh, directory, data_dir_file_name(file)) < 0 || fsync(directory) < 0)
-        return -errno;
-    return 0;
+    r = directory_write_whole(directory, fresh, bytes, file == NODE_FILE_STATE);
+    if (r == 0)
+        r = directory_rename(directory, fresh, directory, data_dir_file_name(file));
+    return r < 0 ? r : directory_sync(directory);
 }
 
 static int open_whole_store(const struct data_dir *data)
@@ -250,14 +196,14 @@ static int open_whole_store(const struct data_dir *data)
 
 uint64_t data_dir_spare_bytes(const struct data_dir *data)
 {
-    CLEANUP(store_place_close) int store = open_whole_store(data);
+    CLEANUP(directory_close) int store = open_whole_store(data);
 
     return segment_pool_node_bytes(store, data->store);
 }
 
 bool data_dir_make_room(const struct data_dir *data, int directory)
 {
-    CLEANUP(store_place_close) int store = open_whole_store(data);
+    CLEANUP(directory_close) int store = open_whole_store(data);
 
     return segment_pool_node_drop(store, directory);
 }
@@ -284,7 +230,7 @@ int secret_file_create(int directory, const char *path, struct bytes bytes)
     fd = openat(directory, fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);
     if (fd < 0)
         return -errno;
-    r = write_synced(fd, bytes, false);
+    r = whole_file_write(fd, bytes, false);
     if (r == 0 && linkat(directory, fresh, directory, path, 0) < 0)
         r = -errno;
     (void)unlinkat(directory, fresh, 0);
@@ -323,7 +269,7 @@ int secret_file_read(int directory, const char *path, size_t size_max, struct bu
         r = node_refuse(ret_error,
                         "%s holds a secret and others may open it (mode %03o): " SECRET_MODE_HINT,
                         path, status.st_mode & 0777U);
-    } else if ((r = read_all(fd, size_max, buffer)) < 0) {
+    } else if ((r = whole_file_read(fd, size_max, buffer)) < 0) {
         r = node_refuse(ret_error, "%s cannot be read: %s%s", path, strerror(-r),
                         secret_remedy(-r));
     }
@@ -426,7 +372,7 @@ int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
     if (data->directory < 0)
         return 0;
     fd = openat(data->directory, "identity", O_RDONLY | O_CLOEXEC);
-    r = fd < 0 ? -errno : read_all(fd, SECRET_FILE_SIZE_MAX, &text);
+    r = fd < 0 ? -errno : whole_file_read(fd, SECRET_FILE_SIZE_MAX, &text);
     if (fd >= 0)
         (void)close(fd);
     if (r == 0)
@@ -441,8 +387,7 @@ void data_dir_close(struct data_dir *data)
     int *all[] = {&data->store, &data->directory, &data->lock};
 
     for (unsigned i = 0; i < ARRAY_SIZE(all); i++) {
-        if (*all[i] >= 0)
-            (void)close(*all[i]);
+        directory_close(all[i]);
         *all[i] = -1;
     }
 }

@@ -33,7 +33,8 @@ static bool begins_with(const char *name, const char *prefix)
 
 static int judge_old_store(const struct inspect_job *inspection, const char *name)
 {
-    static const char *const prefixes[] = {STORE_ASIDE_PREFIX, "given-up.", "deleted.", "copy."};
+    static const char *const prefixes[] = {STORE_ASIDE_PREFIX, STORE_GIVEN_UP_PREFIX,
+                                           STORE_DELETED_PREFIX, "copy."};
 
     (void)inspection;
     for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++) {

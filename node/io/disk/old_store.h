@@ -1,42 +1,47 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store that a loop had before its node was given up. It lies in the subdirectory given-up.N of
- * the loop's new store, where N is the node's last incarnation with it. The loop's thread reads and
- * deletes it in small steps, as the core asks (node/background/rescue.h). */
+ * the loop's new store. The loop's thread reads it in small steps, as the core asks
+ * (node/background/rescue.h). Then it renames the directory: to aside.N if it may still hold a last
+ * copy, and otherwise to deleted.N. Files are deleted only under that name. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"
+#include "node/io/disk/store_places.h"
 #include "node/io/disk/store_reader.h"
-#include "node/io/loop/feed.h"
-#include "node/store/recovery/copy.h"
-
-#include <ev.h>
 
 /* Fields are private. All zeroes: there is no old store. */
 struct old_store {
-    char name[48];
+    char name[STORE_NAME_SIZE];
     int parent, directory; /* the loop's store, which is the caller's, and the old one */
-    struct buffer solo_runs;
+    struct buffer state_bytes;
+    struct state_file state;
 
     struct store_reader reader; /* open only while there are solo runs to look for */
     struct store_copy copy;
     unsigned next_segment;
-    bool in_segment, unreadable;
-
-    ev_timer timer;
-    const struct node *node;
-    struct feed *feed;
+    uint64_t records_read;
+    bool in_segment;
+    bool all_read; /* Every solo write has been given to the loop. */
 };
 
-/* Before the stores are opened. Sets each aside that is from before the node was given up, and
- * deletes the remains of earlier ones. */
-MUST_CHECK int old_stores_prepare(const struct data_dir *data, const struct node_config *config,
-                                  char ret_error[static NODE_ERROR_SIZE]);
+/* For a start, with an open place. Deletes what an interrupted deletion has left. */
+void old_store_finish_deletion(int parent);
+/* Renames the directory `name`, a given-up.N, to aside.N, and updates `name`. 0 or -errno. */
+MUST_CHECK int old_store_keep(int parent, char name[static STORE_NAME_SIZE], const char *reason);
 
-/* Opens the old store beside the loop's, if there is one, and sets `old_store_bytes`. */
-void old_store_open(struct old_store *old, const struct data_dir *data, struct node_config *config);
+/* Opens the old store in the loop's directory, if there is one, and sets `old_store_bytes`. */
+void old_store_open(struct old_store *old, int parent, struct node_config *config);
 
-/* Before the loop runs. The loop must end before old_store_fini. */
-void old_store_start(struct old_store *old, struct ev_loop *ev, const struct node *node,
-                     struct feed *feed);
+enum old_store_outcome {
+    OLD_STORE_E_MORE = 1, /* The next step can follow at once. */
+    OLD_STORE_E_WAIT,
+    OLD_STORE_E_GONE,
+};
+
+/* Does a little of what the node asks for. 0 means that the loop must get `*ret_event`, whose bytes
+ * lie in `portion`. That ends with the record that fills `portion_bytes`. After -errno, try later.
+ */
+MUST_CHECK int old_store_step(struct old_store *old, const struct node *node, size_t portion_bytes,
+                              struct buffer *portion, struct event *ret_event);
 void old_store_fini(struct old_store *old);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/reshard.h"
 
-#include "node/io/clock.h"
-#include "node/io/disk/originals.h"
 #include "node/io/disk/store_parts.h"
 #include "node/io/disk/store_places.h"
 #include "node/io/disk/store_reader.h"
@@ -10,20 +8,17 @@
 #include "node/io/log.h"
 #include "node/store/recovery/copy.h"
 #include "node/store/state_file.h"
-#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 enum { TURN_BYTES = 4 << 20, SETTLE_ROUNDS_MAX = 16 };
 
 /* A store that is being written. */
 struct target {
     struct data_dir data;
-    struct segments segments;
     struct store *store;
     struct effects effects;
     uint64_t turn_bytes; /* put since the last turn */
@@ -39,7 +34,7 @@ struct resharding {
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
     uint64_t purged_below[LOOPS_MAX], outdated_below[LOOPS_MAX];
-    struct buffer format, layout, epoch, sorted, solo_runs;
+    struct buffer format, layout, epoch, sorted, solo_runs, withheld_runs, member_stores;
     uint32_t features; /* of all parts */
     unsigned part;     /* the one being copied */
     bool misplaced;    /* it has a record that belongs to another part */
@@ -55,17 +50,13 @@ static int carry_out_for_target(struct target *target, const struct effect *effe
 {
     struct event done = {.write = effect->write};
     struct store_result result;
-    struct segment *segment;
-    bool created;
+    char name[SEGMENT_NAME_SIZE];
     int r;
 
     if (effect->kind != EFFECT_DISK_WRITE)
         return 0;
-    r = segments_open_alone(&target->segments, effect->file, true, &segment, &created);
-    if (r == 0)
-        r = segment_write(segment, effect->offset, bytes);
-    if (r == 0 && fdatasync(segment->fd) < 0)
-        r = -errno;
+    segment_name(effect->file, name);
+    r = directory_write(target->data.store, name, effect->offset, bytes);
     if (r < 0)
         return r;
     done.kind = EVENT_WRITTEN;
@@ -127,19 +118,6 @@ static int put(struct resharding *resharding, const struct store_record *record,
 
 /* --- reading --------------------------------------------------------------------------------- */
 
-static void read_on(struct store_copy *copy, struct store_reader *reader)
-{
-    uint64_t offset, size;
-    uint8_t *data;
-    ssize_t got;
-
-    store_scan_want(&copy->scan, &offset, &size);
-    data = mem_resize(NULL, size, 1);
-    got = store_reader_read(reader, copy->segment, offset, size, data);
-    store_scan_feed(&copy->scan, bytes_of(data, (size_t)MAX(got, 0)), got < 0 ? (int)-got : 0);
-    mem_free(data);
-}
-
 static int copy_segment(struct resharding *resharding, struct store_reader *reader,
                         const struct store_segment *segment, struct store_copy *copy)
 {
@@ -154,7 +132,7 @@ static int copy_segment(struct resharding *resharding, struct store_reader *read
         if (next == 0)
             r = put(resharding, &record, readable);
         else if (next == STORE_COPY_E_READ)
-            read_on(copy, reader);
+            store_reader_feed(reader, copy);
     }
     return r;
 }
@@ -199,13 +177,24 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
 
 /* --- small files ----------------------------------------------------------------------------- */
 
+/* What a return needs, should the node have been given up. */
+static void merge_return_fields(struct resharding *resharding, const struct state_file *file,
+                                bool is_copy)
+{
+    buffer_append(is_copy ? &resharding->withheld_runs : &resharding->solo_runs,
+                  file->solo_runs.data, file->solo_runs.size);
+    buffer_append(&resharding->withheld_runs, file->withheld_runs.data, file->withheld_runs.size);
+    if (resharding->member_stores.size == 0)
+        buffer_append(&resharding->member_stores, file->member_stores.data,
+                      file->member_stores.size);
+}
+
 static int merge_state(struct resharding *resharding, struct data_dir *part, unsigned index,
                        char *ret_error)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     struct state_file *sum = &resharding->state, file;
     struct bytes format;
-    char boot_id[BOOT_ID_SIZE];
     bool exists = false;
 
     buffer_clear(&resharding->format);
@@ -224,13 +213,13 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
         return RESHARD_E_FAILED;
     resharding->format.size = format.size;
     store_format_append_features(&resharding->format, resharding->features);
-    boot_id_read(boot_id);
     resharding->store_ids[index] = file.store_id;
     resharding->purged_below[index] = file.purged_below;
     resharding->outdated_below[index] = file.outdated_below;
     file.purged_below = file.outdated_below = 0; /* the copy has no old records */
     resharding->log_ends[index] = file.log_end;
-    resharding->crashed[index] = !file.clean && strcmp(file.boot_id, boot_id) != 0;
+    resharding->crashed[index] =
+        !file.clean && strcmp(file.boot_id, resharding->options->boot_id) != 0;
     if (file.incarnation < resharding->options->kept_incarnation)
         file.lost_history = true; /* an older copy of this part was put back */
     if (resharding->epoch.size == 0)
@@ -239,8 +228,7 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
         buffer_append(&resharding->layout, file.layout.data, file.layout.size);
     if (resharding->sorted.size == 0)
         buffer_append(&resharding->sorted, file.sorted.data, file.sorted.size);
-    if (!originals_state_copied(part->store))
-        buffer_append(&resharding->solo_runs, file.solo_runs.data, file.solo_runs.size);
+    merge_return_fields(resharding, &file, directory_state_is_copy(part->store));
     if (index == 0) {
         *sum = file;
         return 0;
@@ -273,6 +261,8 @@ static int write_files(const struct resharding *resharding, struct target *targe
     file.epoch = buffer_bytes(&resharding->epoch);
     file.sorted = buffer_bytes(&resharding->sorted);
     file.solo_runs = buffer_bytes(&resharding->solo_runs);
+    file.withheld_runs = buffer_bytes(&resharding->withheld_runs);
+    file.member_stores = buffer_bytes(&resharding->member_stores);
     file.marks = file.moments = bytes_of(NULL, 0); /* The records have new sequence numbers. */
     state_file_encode(&file, &state);
     small_file_end(&state);
@@ -287,7 +277,7 @@ static int write_files(const struct resharding *resharding, struct target *targe
 static int check_places(const struct resharding *resharding, char *ret_error)
 {
     for (unsigned i = 0; i < LOOPS_MAX; i++) {
-        if (!store_place_elsewhere(resharding->data->store, i))
+        if (!directory_is_elsewhere(resharding->data->store, store_place_name(i).text))
             continue;
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "loops cannot change while %s/store/loop%u is a mount point or a symbolic "
@@ -310,9 +300,10 @@ static int open_targets(struct resharding *resharding, char *ret_error)
         struct target *target = &resharding->targets[i];
 
         if (data_dir_open_loop(&resharding->fresh, i, resharding->options->to, &target->data,
-                               ret_error) != 0)
+                               ret_error) != 0) {
+            data_dir_close(&target->data);
             return RESHARD_E_FAILED;
-        segments_init(&target->segments, target->data.store, resharding->options->segment_bytes);
+        }
         target->store = store_new(&options, NULL, 0, &target->effects);
     }
     return 0;
@@ -376,7 +367,6 @@ static void release_resharding(struct resharding *resharding)
         if (!target->store)
             continue;
         store_free(target->store);
-        segments_fini(&target->segments);
         effects_fini(&target->effects);
         data_dir_close(&target->data);
     }
@@ -385,6 +375,8 @@ static void release_resharding(struct resharding *resharding)
     buffer_fini(&resharding->epoch);
     buffer_fini(&resharding->sorted);
     buffer_fini(&resharding->solo_runs);
+    buffer_fini(&resharding->withheld_runs);
+    buffer_fini(&resharding->member_stores);
     data_dir_close(&resharding->fresh);
 }
 

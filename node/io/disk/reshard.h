@@ -17,6 +17,7 @@ struct reshard_options {
     unsigned from, to; /* loops */
     uint64_t segment_bytes;
     unsigned partitions;
+    const char *boot_id;
     uint64_t kept_incarnation; /* of the file `cluster`: a part with a lower one is an older copy */
 };
 

@@ -208,7 +208,7 @@ uint64_t segment_pool_node_bytes(int store, int directory)
     uint64_t bytes = 0;
 
     for (unsigned place = 0; place < STORE_PLACES; place++) {
-        CLEANUP(store_place_close) int part = store_place_open(store, place);
+        CLEANUP(directory_close) int part = store_place_open(store, place);
 
         bytes += same_file_system(part, directory) ? bytes_in(part) : 0;
     }
@@ -218,7 +218,7 @@ uint64_t segment_pool_node_bytes(int store, int directory)
 bool segment_pool_node_drop(int store, int directory)
 {
     for (unsigned place = STORE_PLACES; place-- > 0;) {
-        CLEANUP(store_place_close) int part = store_place_open(store, place);
+        CLEANUP(directory_close) int part = store_place_open(store, place);
 
         if (same_file_system(part, directory) && segment_pool_drop(part))
             return true;

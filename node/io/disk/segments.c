@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/segments.h"
 
+#include "node/io/disk/directory.h"
 #include "node/io/disk/unsaved_pages.h"
 #include "node/store/log/log.h"
 #include "proto/base/memory.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -46,44 +45,37 @@ static int compare_segments(const void *a, const void *b)
     return (left->id > right->id) - (left->id < right->id);
 }
 
-static int list(DIR *directory, struct store_segment **found, unsigned *count)
+static int list(int directory, struct store_segment **found, unsigned *count)
 {
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    const int r = directory_list(directory, &names);
     unsigned capacity = 0;
-    struct dirent *entry;
+    const char *name;
 
-    while ((errno = 0, entry = readdir(directory))) {
-        struct stat status;
+    for (size_t at = 0; (name = directory_next(&names, &at));) {
+        int64_t size;
         uint64_t id;
 
-        if (!segment_id(entry->d_name, &id))
+        if (!segment_id(name, &id))
             continue;
-        if (fstatat(dirfd(directory), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) < 0)
-            return -errno;
+        size = directory_entry_size(directory, name);
+        if (size < 0)
+            return (int)size;
         if (*count == capacity) {
             capacity = MAX(16U, capacity * 2);
             *found = mem_resize(*found, capacity, sizeof(**found));
         }
-        (*found)[(*count)++] = (struct store_segment){.id = id, .size = (uint64_t)status.st_size};
+        (*found)[(*count)++] = (struct store_segment){.id = id, .size = (uint64_t)size};
     }
-    return -errno;
+    return r;
 }
 
 int segments_list(int directory, struct store_segment **ret_segments, unsigned *ret_count)
 {
     struct store_segment *found = NULL;
-    int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *opened = fd < 0 ? NULL : fdopendir(fd);
     unsigned count = 0;
-    int r;
+    const int r = list(directory, &found, &count);
 
-    if (!opened) {
-        r = -errno;
-        if (fd >= 0)
-            (void)close(fd);
-        return r;
-    }
-    r = list(opened, &found, &count);
-    (void)closedir(opened);
     if (r < 0) {
         mem_free(found);
         return r;
@@ -361,15 +353,6 @@ bool segments_forget(struct segments *segments, uint64_t id)
     if (segment->users == 0)
         close_segment(segment);
     return sound;
-}
-
-int segments_open_alone(struct segments *segments, uint64_t id, bool create,
-                        struct segment **ret_segment, bool *ret_created)
-{
-    assert(segments->count <= 1);
-    if (segments->count == 1 && segments->at[0]->id != id)
-        (void)segments_forget(segments, segments->at[0]->id);
-    return segments_open(segments, id, create, ret_segment, ret_created);
 }
 
 void segments_fini(struct segments *segments)

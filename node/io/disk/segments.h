@@ -68,10 +68,6 @@ MUST_CHECK int segments_sync(int directory, const struct store_segment *segments
  * file system can, if it is a segment: *ret_created tells. Else -errno. */
 MUST_CHECK int segments_open(struct segments *segments, uint64_t id, bool create,
                              struct segment **ret_segment, bool *ret_created);
-/* The same, but closes all others, so that a walk through any store needs one descriptor. No job
- * may be under way. */
-MUST_CHECK int segments_open_alone(struct segments *segments, uint64_t id, bool create,
-                                   struct segment **ret_segment, bool *ret_created);
 /* All of it or -errno. In a file that was a spare, zeroes follow up to the end of the block. */
 MUST_CHECK int segment_write(struct segment *segment, uint64_t offset, struct bytes bytes);
 /* Gives back the space behind `end`, except for one step. No write may be under way. */

@@ -2,7 +2,7 @@
 #include "node/io/disk/store_parts.h"
 
 #include "node/io/disk/store_places.h"
-#include "node/store/state_file.h"
+#include "node/io/disk/store_reader.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -25,23 +25,17 @@ int store_parts_missing(const struct data_dir *data, unsigned part,
 }
 
 /* 0: not known. The loop that opens the part reports a damaged file. */
-static unsigned stated_count(const struct data_dir *data, int directory)
+static unsigned stated_count(int directory)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
-    struct data_dir part = {.path = data->path, .store = directory};
-    char error[NODE_ERROR_SIZE];
     struct state_file file;
-    bool exists;
 
-    if (data_dir_read(&part, NODE_FILE_STATE, &bytes, &exists, error) != 0 ||
-        state_file_decode(buffer_bytes(&bytes), &file) != 0)
-        return 0;
-    return file.loops;
+    return store_reader_state(directory, &bytes, &file) ? file.loops : 0;
 }
 
 static void look_at(const struct data_dir *data, unsigned number, struct parts *parts)
 {
-    CLEANUP(store_place_close) int directory = store_place_open(data->store, number);
+    CLEANUP(directory_close) int directory = store_place_open(data->store, number);
     unsigned stated;
 
     if (directory == -ENOENT)
@@ -49,7 +43,7 @@ static void look_at(const struct data_dir *data, unsigned number, struct parts *
     parts->present |= 1U << number;
     parts->end = number + 1;
     parts->used |= store_place_used(data->store, number);
-    stated = stated_count(data, directory);
+    stated = stated_count(directory);
     parts->disagree |= stated && parts->stated && stated != parts->stated;
     parts->stated = MAX(parts->stated, stated);
 }

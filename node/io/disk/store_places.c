@@ -3,14 +3,11 @@
 
 #include "node/io/disk/segments.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 struct store_place_name store_place_name(unsigned place)
 {
@@ -23,15 +20,7 @@ struct store_place_name store_place_name(unsigned place)
 
 int store_place_open(int store, unsigned place)
 {
-    int fd = openat(store, store_place_name(place).text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-    return fd < 0 ? -errno : fd;
-}
-
-void store_place_close(const int *directory)
-{
-    if (*directory >= 0)
-        (void)close(*directory);
+    return directory_open(store, store_place_name(place).text);
 }
 
 static bool holds_data(const char *name)
@@ -50,19 +39,12 @@ static bool is_own(const char *name)
 /* Calls `visit` for each of the store's files until it returns something other than 0. */
 static int each_file(int directory, int (*visit)(int directory, const char *name, int to), int to)
 {
-    int fd = store_place_open(directory, STORE_PLACE_SINGLE), r = 0;
-    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
-    const struct dirent *entry;
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    int r = directory_list(directory, &names);
+    const char *name;
 
-    if (!listing) {
-        r = -errno;
-        store_place_close(&fd);
-        return r;
-    }
-    while (r == 0 && (errno = 0, entry = readdir(listing)))
-        r = is_own(entry->d_name) ? visit(directory, entry->d_name, to) : 0;
-    r = r != 0 ? r : -errno;
-    (void)closedir(listing);
+    for (size_t at = 0; r == 0 && (name = directory_next(&names, &at));)
+        r = is_own(name) ? visit(directory, name, to) : 0;
     return r;
 }
 
@@ -75,7 +57,7 @@ static int find_data(int directory, const char *name, int to)
 
 bool store_place_used(int store, unsigned place)
 {
-    CLEANUP(store_place_close) int directory = store_place_open(store, place);
+    CLEANUP(directory_close) int directory = store_place_open(store, place);
 
     return directory < 0 ? directory != -ENOENT : each_file(directory, find_data, -1) != 0;
 }
@@ -89,40 +71,32 @@ bool store_places_used(int store)
     return false;
 }
 
-bool store_place_elsewhere(int store, unsigned place)
-{
-    struct statx outer, inner;
-
-    if (statx(store, ".", 0, STATX_TYPE, &outer) < 0 ||
-        statx(store, store_place_name(place).text, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &inner) < 0)
-        return false;
-    return S_ISLNK(inner.stx_mode) || (inner.stx_attributes & STATX_ATTR_MOUNT_ROOT) ||
-           inner.stx_dev_major != outer.stx_dev_major || inner.stx_dev_minor != outer.stx_dev_minor;
-}
-
 /* `to` is -1 to remove the file. */
 static int take_file(int directory, const char *name, int to)
 {
-    int r = to < 0 ? unlinkat(directory, name, 0) : renameat(directory, name, to, name);
+    return to < 0 ? directory_unlink(directory, name) : directory_rename(directory, name, to, name);
+}
 
-    return r < 0 ? -errno : 0;
+static int sync_both(int directory, int to)
+{
+    const int r = to < 0 ? 0 : directory_sync(to);
+
+    return r < 0 ? r : directory_sync(directory);
 }
 
 static int take_files(int store, unsigned place, int to)
 {
-    CLEANUP(store_place_close) int directory = store_place_open(store, place);
+    CLEANUP(directory_close) int directory = store_place_open(store, place);
     int r;
 
     if (directory < 0)
         return directory == -ENOENT ? 0 : directory;
     r = each_file(directory, take_file, to);
-    if (r < 0)
-        return r;
-    if ((to >= 0 && fsync(to) < 0) || fsync(directory) < 0)
-        return -errno;
-    if (place != STORE_PLACE_SINGLE)
-        (void)unlinkat(store, store_place_name(place).text, AT_REMOVEDIR);
-    return 0;
+    if (r == 0)
+        r = sync_both(directory, to);
+    if (r == 0 && place != STORE_PLACE_SINGLE)
+        (void)directory_remove(store, store_place_name(place).text);
+    return r;
 }
 
 int store_place_clear(int store, unsigned place)
@@ -133,13 +107,15 @@ int store_place_clear(int store, unsigned place)
 int store_place_move(int store, unsigned place, int to_store)
 {
     const struct store_place_name name = store_place_name(place);
-    CLEANUP(store_place_close) int to = -1;
+    CLEANUP(directory_close) int to = -1;
+    int r;
 
-    if (faccessat(store, name.text, F_OK, 0) < 0)
-        return errno == ENOENT ? 0 : -errno;
-    if ((mkdirat(to_store, name.text, 0700) < 0 && errno != EEXIST) || fsync(to_store) < 0)
-        return -errno;
-    to = store_place_open(to_store, place);
+    if (directory_entry_size(store, name.text) == -ENOENT)
+        return 0;
+    r = directory_make(to_store, name.text);
+    if (r == 0)
+        r = directory_sync(to_store);
+    to = r < 0 ? r : store_place_open(to_store, place);
     return to < 0 ? to : take_files(store, place, to);
 }
 
@@ -150,41 +126,50 @@ static int take_unless_state(int directory, const char *name, int to)
 
 int store_place_set_aside(int directory, const char *name)
 {
-    CLEANUP(store_place_close) int to = -1;
-    int r;
+    int r = directory_make(directory, name);
+    CLEANUP(directory_close) int to = r < 0 ? r : directory_open(directory, name);
 
-    if (mkdirat(directory, name, 0700) < 0 && errno != EEXIST)
-        return -errno;
-    to = openat(directory, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    r = to < 0 ? -errno : each_file(directory, take_unless_state, to);
-    if (r < 0)
-        return r;
-    if (fsync(to) < 0 || fsync(directory) < 0)
-        return -errno;
-    return take_files(directory, STORE_PLACE_SINGLE, to);
+    r = to < 0 ? to : each_file(directory, take_unless_state, to);
+    if (r == 0)
+        r = sync_both(directory, to);
+    return r < 0 ? r : take_files(directory, STORE_PLACE_SINGLE, to);
 }
 
-static bool has_aside(int store, unsigned place)
+bool store_place_find(int directory, const char *prefix, char ret_name[static STORE_NAME_SIZE])
 {
-    int fd = store_place_open(store, place);
-    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
-    bool found = false;
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    const char *name;
 
-    if (!listing) {
-        store_place_close(&fd);
+    if (directory < 0 || directory_list(directory, &names) < 0)
         return false;
+    for (size_t at = 0; (name = directory_next(&names, &at));) {
+        if (strncmp(name, prefix, strlen(prefix)) == 0 && strlen(name) < STORE_NAME_SIZE) {
+            memcpy(ret_name, name, strlen(name) + 1);
+            return true;
+        }
     }
-    for (const struct dirent *entry; !found && (entry = readdir(listing));)
-        found = fnmatch(STORE_ASIDE_PREFIX "*", entry->d_name, 0) == 0;
-    (void)closedir(listing);
-    return found;
+    return false;
 }
 
-bool store_places_have_aside(int store)
+bool store_places_have(int store, const char *prefix)
 {
     for (unsigned place = 0; place < STORE_PLACES; place++) {
-        if (has_aside(store, place))
+        CLEANUP(directory_close) int directory = store_place_open(store, place);
+        char name[STORE_NAME_SIZE];
+
+        if (store_place_find(directory, prefix, name))
             return true;
     }
     return false;
+}
+
+void store_place_free_name(int directory, const char *prefix, uint64_t number, const char *inner,
+                           char ret_name[static STORE_NAME_SIZE])
+{
+    char path[2 * STORE_NAME_SIZE];
+
+    do {
+        (void)snprintf(ret_name, STORE_NAME_SIZE, "%s%" PRIu64, prefix, number++);
+        (void)snprintf(path, sizeof(path), "%s/%s", ret_name, inner);
+    } while (directory_entry_size(directory, path) >= 0);
 }

@@ -1,26 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/store_reader.h"
 
+#include "node/io/disk/directory.h"
 #include "node/store/log/log.h"
 #include "proto/base/memory.h"
-
-#include <errno.h>
-#include <unistd.h>
 
 ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_t offset,
                           uint64_t size, uint8_t *ret_bytes)
 {
-    struct segment *file;
-    bool created;
-    ssize_t got = segments_open_alone(&reader->segments, segment, false, &file, &created);
+    char name[SEGMENT_NAME_SIZE];
+    ssize_t got;
 
-    if (got == 0) {
-        got = pread(file->fd, ret_bytes, size, (off_t)offset);
-        got = got < 0 ? -errno : got;
-    }
+    segment_name(segment, name);
+    got = (ssize_t)directory_read(reader->directory, name, offset, size, ret_bytes);
     if (got < 0)
         reader->error = (int)-got;
     return got;
+}
+
+void store_reader_feed(struct store_reader *reader, struct store_copy *copy)
+{
+    uint64_t offset, size;
+    uint8_t *data;
+    ssize_t got;
+
+    store_scan_want(&copy->scan, &offset, &size);
+    data = mem_resize(NULL, size, 1);
+    got = store_reader_read(reader, copy->segment, offset, size, data);
+    store_scan_feed(&copy->scan, bytes_of(data, (size_t)MAX(got, 0)), got < 0 ? (int)-got : 0);
+    mem_free(data);
 }
 
 static void answer_read(struct store_reader *reader, const struct effect *effect,
@@ -77,7 +85,7 @@ int store_reader_open(struct store_reader *reader, int directory,
     if (r < 0)
         return r;
     read_only.read_only = true;
-    segments_init(&reader->segments, directory, 0);
+    reader->directory = directory;
     recover(reader, &read_only);
     return 0;
 }
@@ -87,28 +95,32 @@ void store_reader_fini(struct store_reader *reader)
     if (!reader->store)
         return;
     store_free(reader->store);
-    segments_fini(&reader->segments);
     mem_free(reader->listed);
     *reader = (struct store_reader){0};
 }
 
-bool store_reader_knows(int directory, const struct store_segment *files, unsigned count,
-                        uint64_t store_id)
+bool store_reader_knows(int directory, uint64_t store_id)
 {
-    CLEANUP(segments_fini) struct segments segments;
-    uint8_t head[LOG_CHUNK_SIZE];
-    struct log_chunk chunk;
-    bool known = false;
+    CLEANUP(mem_freep) struct store_segment *files = NULL;
+    struct store_reader reader = {.directory = directory};
+    unsigned count = 0;
 
-    segments_init(&segments, directory, 0);
-    for (unsigned i = 0; i < count && !known; i++) {
+    if (segments_list(directory, &files, &count) < 0)
+        return false;
+    for (unsigned i = 0; i < count; i++) {
         const struct log_place place = {.store_id = store_id, .segment = files[i].id};
-        struct segment *file;
-        bool created;
+        uint8_t head[LOG_CHUNK_SIZE];
+        struct log_chunk chunk;
 
-        known = segments_open_alone(&segments, files[i].id, false, &file, &created) == 0 &&
-                pread(file->fd, head, sizeof(head), 0) == sizeof(head) &&
-                log_decode_chunk(place, bytes_of(head, sizeof(head)), &chunk) == 0;
+        if (store_reader_read(&reader, files[i].id, 0, sizeof(head), head) == sizeof(head) &&
+            log_decode_chunk(place, bytes_of(head, sizeof(head)), &chunk) == 0)
+            return true;
     }
-    return known;
+    return false;
+}
+
+bool store_reader_state(int directory, struct buffer *bytes, struct state_file *ret_state)
+{
+    return directory >= 0 && directory_read_whole(directory, "state", bytes) == 0 &&
+           state_file_decode(buffer_bytes(bytes), ret_state) == 0;
 }

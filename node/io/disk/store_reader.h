@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Opens a stopped store read_only and synchronously, for `--check` and for resharding. */
+ * Opens a stopped store read_only and synchronously, for `--check` and for a start. */
 #pragma once
 
 #include "node/io/disk/segments.h"
+#include "node/store/recovery/copy.h"
+#include "node/store/state_file.h"
 
 /* All zeroes is closed. */
 struct store_reader {
-    struct segments segments;
+    int directory;
     struct store_segment *listed;
     unsigned count;
     struct store *store;
@@ -18,9 +20,14 @@ struct store_reader {
 MUST_CHECK int store_reader_open(struct store_reader *reader, int directory,
                                  const struct store_options *options);
 /* Whether the log in `directory` is that of this store: some file begins as only its files do. */
-bool store_reader_knows(int directory, const struct store_segment *files, unsigned count,
-                        uint64_t store_id);
+bool store_reader_knows(int directory, uint64_t store_id);
 /* Reads one of its files: how many bytes, or -errno. */
 MUST_CHECK ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_t offset,
                                      uint64_t size, uint8_t *ret_bytes);
+/* Reads what a copy has asked for with STORE_COPY_E_READ. */
+void store_reader_feed(struct store_reader *reader, struct store_copy *copy);
 void store_reader_fini(struct store_reader *reader);
+
+/* False: the directory has no sound file `state`. The result points into `bytes`. */
+MUST_CHECK bool store_reader_state(int directory, struct buffer *bytes,
+                                   struct state_file *ret_state);

@@ -155,13 +155,15 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
         feed_control(loop, EVENT_TICK);
 }
 
-/* Only a start sets a store aside, so the search ends when the operator has removed it. */
+/* Only a start or the end of a rescue sets a store aside. The rescue renames its directory on
+ * another thread, so the old name is looked for first. */
 static void look_for_aside(struct control_loop *loop)
 {
-    const bool found = store_places_have_aside(loop->data->store);
+    const bool rescues = store_places_have(loop->data->store, STORE_GIVEN_UP_PREFIX);
+    const bool found = store_places_have(loop->data->store, STORE_ASIDE_PREFIX);
 
     control_note_aside(loop->control, found);
-    if (found)
+    if (found || rescues)
         timer_start(loop->ev, &loop->aside, ASIDE_S);
 }
 

@@ -5,13 +5,10 @@
 #include "node/io/clock.h"
 #include "node/io/config/auth_file.h"
 #include "node/io/disk/originals.h"
-#include "node/io/disk/reshard.h"
 #include "node/io/disk/segments.h"
-#include "node/io/disk/store_parts.h"
-#include "node/io/disk/store_places.h"
-#include "node/io/disk/store_reader.h"
+#include "node/io/disk/store_start.h"
 #include "node/io/log.h"
-#include "node/store/state_file.h"
+#include "node/io/loop/timer.h"
 #include "proto/base/memory.h"
 #include "proto/commit.h"
 #include "proto/crypto/noise.h"
@@ -23,6 +20,8 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
+
+enum { RESCUE_PORTION_BYTES = 64 << 10 };
 
 static int read_keys(struct setup *setup, char *ret_error)
 {
@@ -100,31 +99,6 @@ static int sync_store(const struct setup_store *store, const struct node_config 
         r == -EACCES || r == -EPERM ? "let this node's user read and write it" : "check the disk");
 }
 
-/* An empty `state` is how the operator says that the file is lost. Only the store's id can be
- * recovered, so the history counts as lost too: the node catches up before its answers count. */
-static int remake_state(struct setup_store *store, struct node_config *node, char *ret_error)
-{
-    struct state_file file = {.store_id = control_kept_store_id(node->cluster_file, node->node_id),
-                              .lost_history = true};
-
-    if (!store_reader_knows(store->data.store, store->segments, node->segment_count,
-                            file.store_id)) {
-        return node_refuse(ret_error,
-                           "a file \"state\" in %s/store is empty, and the file \"cluster\" does "
-                           "not know the log beside it; " NODE_STORE_LOST,
-                           store->data.path);
-    }
-    /* As if the machine had not crashed: then damage is never excused. */
-    (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", node->boot_id);
-    state_file_encode(&file, &store->state);
-    small_file_end(&store->state);
-    node->state_file = buffer_bytes(&store->state);
-    log_write(LOG_WARNING,
-              "state-lost loop=%u hint=\"this node goes on with its copies, as catching up\"",
-              node->loop);
-    return 0;
-}
-
 static int open_store(struct setup *setup, unsigned loop, char *ret_error)
 {
     struct setup_store *store = &setup->stores[loop];
@@ -149,61 +123,32 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
     node->state_copied = originals_state_copied(store->data.store);
     node->log_copied =
         originals_log_copied(store->data.store, store->segments, node->segment_count);
-    old_store_open(&store->old, &store->data, node);
+    old_store_open(&store->old, store->data.store, node);
     r = sync_store(store, node, ret_error);
-    if (r == 0 && node->state_file.data && node->state_file.size == 0)
-        r = remake_state(store, node, ret_error);
     node->segments = store->segments;
     return r;
 }
 
-/* Compares `loops` with the number of loops that wrote the store. */
-static int check_loops(struct setup *setup, char *ret_error)
+static void on_old_store(struct ev_loop *ev, ev_timer *timer, int events)
 {
-    unsigned loops = 0;
-    int r = store_parts_count(&setup->data, &loops, ret_error);
+    struct setup_store *store = CONTAINER_OF(timer, struct setup_store, old_timer);
+    CLEANUP(buffer_fini) struct buffer portion = {0};
+    struct event event;
+    const int r =
+        old_store_step(&store->old, store->thread->node, RESCUE_PORTION_BYTES, &portion, &event);
 
-    if (r != 0 || loops == 0 || loops == setup->node.loops)
-        return r;
-    return reshard(&setup->data,
-                   &(struct reshard_options){
-                       .from = loops,
-                       .to = setup->node.loops,
-                       .segment_bytes = setup->node.store.segment_bytes,
-                       .partitions = setup->node.partitions,
-                       .kept_incarnation = control_kept_incarnation(setup->node.cluster_file)},
-                   ret_error);
+    (void)events;
+    if (r == 0)
+        feed_event(&store->thread->loop.feed, event);
+    if (r != OLD_STORE_E_GONE)
+        timer_start(ev, timer, r < 0 ? 5 : r == OLD_STORE_E_WAIT ? 0.02 : 0.001);
 }
 
-/* The loop that opens the store reports a file `state` that cannot be read. */
-static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_error)
+static void start_old_store(struct setup_store *store, struct thread *thread)
 {
-    CLEANUP(store_place_close) int directory = store_place_open(setup->data.store, place);
-    CLEANUP(buffer_fini) struct buffer state = {0};
-    struct data_dir part = {.path = setup->data.path, .store = directory};
-    const bool single = place == STORE_PLACE_SINGLE;
-    char name[32];
-    bool exists;
-    int r;
-
-    if (directory < 0 || data_dir_read(&part, NODE_FILE_STATE, &state, &exists, ret_error) != 0 ||
-        !control_store_is_outdated(setup->node.cluster_file, buffer_bytes(&state)))
-        return 0;
-    (void)snprintf(name, sizeof(name), STORE_ASIDE_PREFIX "%" PRIu64,
-                   control_kept_incarnation(setup->node.cluster_file));
-    r = store_place_set_aside(directory, name);
-    if (r < 0) {
-        return node_refuse(ret_error,
-                           "%s/store is an old copy and cannot be set aside: %s; move it away",
-                           part.path, strerror(-r));
-    }
-    log_write(
-        LOG_WARNING,
-        "store-set-aside directory=store/%s%s%s reason=\"this old copy could bring deleted keys "
-        "back\" hint=\"the node refills from its peers; if they have lost data too, that directory "
-        "holds the last copies, so see manual/operate/recovery.md before you delete it\"",
-        single ? "" : store_place_name(place).text, single ? "" : "/", name);
-    return 0;
+    store->thread = thread;
+    ev_init(&store->old_timer, on_old_store);
+    timer_start(thread->loop.ev, &store->old_timer, 0.02);
 }
 
 static int check_file_size_limit(const struct node_config *config, char *ret_error)
@@ -232,11 +177,7 @@ static int open_data(struct setup *setup, char *ret_error)
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
         return node_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
-    r = old_stores_prepare(&setup->data, &setup->node, ret_error);
-    for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
-        r = set_aside_if_outdated(setup, place, ret_error);
-    if (r == 0)
-        r = check_loops(setup, ret_error);
+    r = stores_prepare(&setup->data, &setup->node, ret_error);
     for (unsigned i = 0; i < setup->node.loops && r == 0; i++)
         r = open_store(setup, i, ret_error);
     return r;
@@ -438,9 +379,8 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
     warn_local_clients(setup);
     setup_tell_report(setup, &threads->control_loop);
     for (unsigned i = 0; i < threads->count; i++) {
-        struct thread *thread = threads->all[i];
-
-        old_store_start(&setup->stores[i].old, thread->loop.ev, thread->node, &thread->loop.feed);
+        if (setup->nodes[i].old_store_bytes > 0)
+            start_old_store(&setup->stores[i], threads->all[i]);
     }
     snapshots_init(&setup->snapshots, threads);
     if (setup->admin_address.port == 0)

@@ -19,6 +19,8 @@ struct setup_store {
     struct buffer format, state; /* files */
     struct store_segment *segments;
     struct old_store old;
+    ev_timer old_timer; /* It drives `old` on the thread of the loop. */
+    struct thread *thread;
 };
 
 /* The settings in use, and where they come from. They outlast a restart within the process. */

@@ -203,28 +203,6 @@ def test_files_beside_the_log_are_missed_by_name(cluster):
     check_reads(nodes, {'r': 'all'})
 
 
-def test_a_store_whose_state_is_lost_for_good_keeps_its_copies(cluster):
-    nodes = cluster.start('abc')
-    fill(nodes)
-    node = nodes[1]
-    node.stop()
-    (node.data / 'store/state').write_bytes(b'')
-    status = restart(nodes, node)
-    assert status['keys'] == len(KEYS) and 'lost part' in node.log(), status
-    assert status['corrupt_bytes'] == 0, status
-    check_recovered(nodes, node)
-    node.stop()
-    assert restart(nodes, node)['catching_up'] is None
-    node.stop()
-    node.wipe()  # the cluster file knows nothing of the store that comes now
-    restart(nodes, node)
-    node.call('put', BUCKET, 'another', b'', {'w': 'all'})
-    node.stop()
-    (node.data / 'store/state').write_bytes(b'')
-    result = shoald('--config', node.write_config())
-    assert result.returncode == 1 and 'does not know the log' in result.stderr, result
-
-
 def test_a_cluster_whose_layout_files_are_gone_finds_its_data(cluster):
     nodes = cluster.start('abc')
     fill(nodes)

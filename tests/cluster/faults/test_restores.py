@@ -5,7 +5,8 @@ import shutil
 import pytest
 
 from harness.admin import metrics, with_admin
-from harness.cluster import free_block, patiently, shoal, shoald, wait_until, wait_whole
+from harness.cluster import free_block, patiently, shoal, wait_until, wait_whole
+from harness.old_stores import import_aside
 
 pytestmark = pytest.mark.quick
 
@@ -136,19 +137,8 @@ def test_last_copies_that_were_set_aside_can_be_exported(cluster):
     wait_until('all warn of the store', lambda: all(warned()))
     assert 'a has set an old store aside' in shoal('status', '--node', other.address).stdout
 
-    own_key = cluster.directory / 'own.key'
-    assert shoald('--make-key', own_key).returncode == 0
-    copy = cluster.add('a', cluster_key_file=own_key, **settings)
-    copy.data.mkdir(exist_ok=True)
-    next(old.data.glob('store/aside.*')).rename(copy.data / 'store')
+    import_aside(cluster, old, [other, wiped], **settings)
     wait_until('the warning ends', lambda: not any(warned()))
-    shutil.copy(old.data / 'identity', copy.data)
-    wait_until('the copy serves', copy.start().serves)
-    removed = shoal('remove', 'b', 'c', '--lost', '--force', '--wait', '--node', copy.address)
-    assert removed.returncode == 0, removed.stderr
-    exported = shoal('export', '--node', copy.address)
-    assert exported.returncode == 0, exported.stderr
-    assert shoal('import', '-', '--node', other.address, stdin=exported.stdout).returncode == 0
     assert all(other.call('get', 'b', key)['values'] == [b'v'] for key in keys)
 
 

@@ -39,7 +39,7 @@ def wait_given_up(victim, others):
     wait_until(f'{victim.name} is given up', lambda: is_given_up(victim, others), PATIENCE_S)
 
 
-def wait_returned(victim, nodes):
+def wait_returned(victim, nodes, kept=0):
     def is_back(node):
         status = node.status()
         epoch = status['epoch']
@@ -47,7 +47,8 @@ def wait_returned(victim, nodes):
     wait_until(f'{victim.name} has returned', lambda: all(map(is_back, nodes)), PATIENCE_S)
     wait_recovered(nodes)
     data = pathlib.Path(victim.settings['data_dir'])
-    assert not [*data.rglob('given-up.*'), *data.rglob('aside.*')]
+    assert not [*data.rglob('given-up.*'), *data.rglob('deleted.*')]
+    assert len([*data.rglob('aside.*')]) == kept, victim.log()
 
 
 def cut_off(victim):

@@ -354,7 +354,7 @@ void driver_step(struct driver *driver, struct driver_part *part, struct event *
         part->turn_pending = true;
         driver_push(driver, part, DRIVER_TURN_END, driver->heap->now_us + more_us, NULL);
     }
-    if (part->has_old_store && event->kind == EVENT_TICK)
+    if (part->old_store && event->kind == EVENT_TICK)
         driver_work_on_old_store(driver, part);
 }
 
@@ -481,10 +481,9 @@ void driver_fini(struct driver *driver)
     for (unsigned i = 0; i < DRIVER_MACHINES; i++) {
         if (driver->machines[i].running)
             driver_kill(driver, i);
-        for (unsigned part = 0; part < DRIVER_PARTS_MAX; part++) {
+        for (unsigned part = 0; part < DRIVER_PARTS_MAX; part++)
             disk_fini(&driver->machines[i].parts[part].disk);
-            driver_drop_old_store(&driver->machines[i].parts[part]);
-        }
+        driver_drop_old_stores(&driver->machines[i]);
     }
     driver_wires_fini(driver);
     mem_free(driver->machines);

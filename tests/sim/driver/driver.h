@@ -73,15 +73,11 @@ struct driver_part {
     struct disk disk;
     bool state_copied; /* store/state was restored, and not written since */
     bool lost_sync;    /* a process has ended before it had made up for a failed sync */
-    /* The store from before the node was given up: the portions that a rescue reads, each behind
-     * its size. It outlasts the process. */
-    bool has_old_store;
-    struct buffer old_store;
-    size_t old_store_read; /* by this process */
 
     /* the process; all of it ends with it */
-    struct control *control; /* of MACHINE_CONTROL; NULL: none runs */
-    struct node *node;       /* of a loop; NULL: none runs */
+    struct control *control;     /* of MACHINE_CONTROL; NULL: none runs */
+    struct node *node;           /* of a loop; NULL: none runs */
+    struct old_store *old_store; /* NULL: the loop has started without one */
     struct effects effects;
     bool turn_pending, stopped, restarts, disk_failed;
     uint64_t wake_at_us;
@@ -128,6 +124,7 @@ struct machine {
     bool store_harmed;     /* ever wiped, damaged, restored, or had an I/O error: may catch up */
     uint32_t damaged_life; /* the first process after the latest damage to its store */
     unsigned loops;        /* that its store is dealt out to */
+    int store;             /* the simulated directory with its former stores; 0: none */
     struct driver_part parts[DRIVER_PARTS_MAX];
 
     /* the process; all of it ends with it */
@@ -250,6 +247,9 @@ static inline bool driver_is_member(const struct driver *driver, unsigned index)
 
 /* The machine must have no process. A machine that was off is switched on. */
 void driver_start(struct driver *driver, unsigned index);
+/* The same, but the node may refuse to start, and then says why. */
+bool driver_try_start(struct driver *driver, unsigned index,
+                      char ret_error[static NODE_ERROR_SIZE]);
 void driver_kill(struct driver *driver, unsigned index); /* keeps what was written */
 /* Keeps what was synced; of what was not, the beginning, or, if not `ordered`, any sectors. */
 void driver_power_loss(struct driver *driver, unsigned index, bool ordered);

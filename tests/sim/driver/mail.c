@@ -76,3 +76,16 @@ void driver_drop_mail(struct driver_part *part)
         mem_free((void *)mail.bytes.data);
     }
 }
+
+void driver_threaten(struct driver *driver, unsigned index)
+{
+    const struct note note = {.kind = NOTE_THREAT, .threat_ms = 1};
+    CLEANUP(effects_fini) struct effects effects = {0};
+    struct machine *machine = &driver->machines[index];
+
+    if (!driver_serving(machine) || driver_frozen(driver, machine))
+        return;
+    note_tell(&effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
+    driver_tell(driver, &machine->parts[MACHINE_LOOP], &effects.at[0],
+                effect_bytes(&effects, &effects.at[0]));
+}

@@ -19,10 +19,13 @@ void driver_carry_out(struct driver *driver, struct driver_part *part, const str
 void driver_push(struct driver *driver, struct driver_part *part, uint32_t kind, uint64_t at_us,
                  void *data);
 
-/* driver/old_store.c */
-void driver_set_given_up_aside(struct driver *driver, struct machine *machine); /* before a start */
+/* driver/stores.c */
+int driver_prepare_stores(struct driver *driver, struct machine *machine,
+                          const struct node_config *config, char *ret_error);
+void driver_open_old_store(struct driver_part *part, struct node_config *config);
 void driver_work_on_old_store(struct driver *driver, struct driver_part *part);
-void driver_drop_old_store(struct driver_part *part);
+void driver_close_old_store(struct driver_part *part);
+void driver_drop_old_stores(struct machine *machine); /* No process may run. */
 
 /* driver/clock.c */
 uint64_t driver_clock_us(const struct driver *driver, const struct machine *machine);

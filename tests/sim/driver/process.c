@@ -16,6 +16,7 @@ static void end_part(struct driver *driver, struct driver_part *part)
 {
     driver_disk_end(driver, part);
     driver_drop_mail(part);
+    driver_close_old_store(part);
     control_free(part->control);
     part->control = NULL;
     node_free(part->node);
@@ -141,15 +142,12 @@ static int make_part(struct driver *driver, struct driver_part *part, struct nod
         return control_new(config, states, &part->control, ret_error);
     }
     config->loop = driver_loop(part);
-    /* Like shoald, sync what the last process wrote. */
-    disk_sync(&part->disk, disk_mark(&part->disk));
-    part->unsynced_since_us = 0;
     driver->hooks.synced(driver->hooks.context, part->machine->index, driver_loop(part),
                          part->changes);
     config->format_file = disk_small(&part->disk, NODE_FILE_FORMAT);
     config->state_file = disk_small(&part->disk, NODE_FILE_STATE);
     config->state_copied = part->state_copied;
-    config->old_store_bytes = part->has_old_store;
+    driver_open_old_store(part, config);
     config->segment_count = disk_segments(&part->disk, segments);
     config->segments = segments;
     r = node_new(config, &part->node, ret_error);
@@ -172,49 +170,57 @@ static bool begin(struct driver *driver, struct machine *machine)
     return machine->running;
 }
 
-static void set_outdated_stores_aside(struct driver *driver, struct machine *machine)
+/* The start with the present number comes first, because it may set stores aside. */
+bool driver_reshard(struct driver *driver, unsigned index, unsigned loops)
 {
-    struct bytes cluster = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER);
+    struct machine *machine = &driver->machines[index];
+    char error[NODE_ERROR_SIZE] = "";
+    struct node_config config;
 
-    for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
-        if (!control_store_is_outdated(cluster,
-                                       disk_small(&machine->parts[i].disk, NODE_FILE_STATE)))
-            continue;
-        if (!machine->store_harmed) {
-            driver->hooks.broken(driver->hooks.context,
-                                 "node %u sets a store aside that was never restored",
-                                 machine->index);
-        }
-        driver_wipe(driver, machine->index);
-    }
+    assert(!machine->running && loops >= 1 && loops <= DRIVER_LOOPS_MAX);
+    configure(driver, machine, &config);
+    if (driver_prepare_stores(driver, machine, &config, error) != 0)
+        return false;
+    config.loops = loops;
+    if (driver_prepare_stores(driver, machine, &config, error) == 0)
+        return true;
+    if (!strstr(error, "has not caught up") && !strstr(error, "lacks FORMAT or state") &&
+        !strstr(error, "while this node returns"))
+        driver->hooks.broken(driver->hooks.context, "node %u keeps its loops: %s", index, error);
+    return false;
 }
 
-void driver_start(struct driver *driver, unsigned index)
+bool driver_try_start(struct driver *driver, unsigned index, char ret_error[static NODE_ERROR_SIZE])
 {
     struct machine *machine = &driver->machines[index];
     struct node_config config;
-    char error[NODE_ERROR_SIZE] = "";
-    int r = 0;
+    int r;
 
     assert(!machine->running);
-    set_outdated_stores_aside(driver, machine);
-    driver_set_given_up_aside(driver, machine);
     machine->memory_max = machine->knobs.memory_max;
     configure(driver, machine, &config);
+    r = driver_prepare_stores(driver, machine, &config, ret_error);
     machine->trust_store = false;
     machine->running = true;
     for (unsigned i = 0; i < part_count(machine) && r == 0; i++)
-        r = make_part(driver, &machine->parts[i], &config, error);
+        r = make_part(driver, &machine->parts[i], &config, ret_error);
     if (r != 0) {
-        driver->hooks.broken(driver->hooks.context, "node %u does not start: %d, %s", index, r,
-                             error);
         end_process(driver, machine);
-        return;
+        return false;
     }
     network_bring_up(driver->network, index);
     machine->started_us = driver->heap->now_us;
     if (begin(driver, machine))
         feed_seeds(driver, machine);
+    return true;
+}
+
+void driver_start(struct driver *driver, unsigned index)
+{
+    char error[NODE_ERROR_SIZE] = "";
+
+    if (!driver_try_start(driver, index, error))
+        driver->hooks.broken(driver->hooks.context, "node %u does not start: %s", index, error);
 }
 
 void driver_kill(struct driver *driver, unsigned index)
@@ -264,9 +270,9 @@ void driver_wipe(struct driver *driver, unsigned index)
     assert(!machine->running);
     for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
         disk_wipe(&machine->parts[i].disk);
-        driver_drop_old_store(&machine->parts[i]);
         machine->parts[i].unsynced_since_us = 0;
     }
+    driver_drop_old_stores(machine);
     machine->store_harmed = true;
     driver->hooks.lost(driver->hooks.context, index, true, 0);
 }
@@ -308,6 +314,7 @@ void driver_clone(struct driver *driver, unsigned index)
     struct machine *clone = &driver->machines[DRIVER_NODES + index];
 
     assert(!clone->running);
+    driver_drop_old_stores(clone);
     clone->store_harmed = true;
     clone->id = original->id;
     clone->loops = original->loops;
@@ -328,9 +335,9 @@ void driver_roll_back(struct driver *driver, unsigned index, bool whole)
     machine->loops = backup->loops;
     for (unsigned i = whole ? 0 : MACHINE_LOOP; i < DRIVER_PARTS_MAX; i++) {
         disk_copy(&machine->parts[i].disk, &backup->parts[i].disk);
-        driver_drop_old_store(&machine->parts[i]);
         machine->parts[i].unsynced_since_us = 0;
     }
+    driver_drop_old_stores(machine);
     machine->store_harmed = true;
     driver->hooks.lost(driver->hooks.context, index, true, 1);
 }

@@ -2,6 +2,7 @@
  *
  * An old value hides somewhere while its key is deleted. The checker sees if it is ever stored
  * after the purge, and cluster_judge requires that the purge does happen. */
+#include "node/io/disk/store_places.h"
 #include "node/machine.h"
 #include "node/store/private.h"
 #include "tests/sim/scenarios/scenario.h"
@@ -108,6 +109,80 @@ static bool old_store(struct sim_cluster *cluster)
 static bool old_directory(struct sim_cluster *cluster)
 {
     return restore(cluster, true);
+}
+
+enum restored { RESTORED_NOTHING, RESTORED_STORE, RESTORED_ALL };
+enum harm { HARM_DAMAGED, HARM_EMPTIED, HARM_OLD, HARMS };
+
+/* Harms a small file of the stopped node 1, starts it, and follows the advice of its refusal. */
+static bool start_with_harmed_file(struct sim_cluster *cluster, enum node_file file, enum harm harm)
+{
+    struct driver *driver = &cluster->driver;
+    struct machine *machine = &driver->machines[1];
+    const uint64_t part = file == NODE_FILE_CLUSTER
+                              ? MACHINE_CONTROL
+                              : MACHINE_LOOP + prng_below(&cluster->prng, machine->loops);
+    struct disk *disk = &machine->parts[part].disk;
+    struct buffer *content = &disk->small[file];
+    char error[NODE_ERROR_SIZE] = "";
+
+    machine->store_harmed = true;
+    machine->parts[part].state_copied |= file == NODE_FILE_STATE;
+    if (harm == HARM_DAMAGED)
+        content->data[prng_below(&cluster->prng, content->size)] ^= 1;
+    else if (harm == HARM_EMPTIED)
+        disk_replace(disk, file, bytes_of(NULL, 0));
+    else
+        disk_replace(disk, file,
+                     disk_small(&driver->machines[DRIVER_NODES + 1].parts[part].disk, file));
+    if (driver_try_start(driver, 1, error)) {
+        return expect(cluster,
+                      harm != HARM_DAMAGED || store_places_have(machine->store, STORE_ASIDE_PREFIX),
+                      "a damaged file is refused or set aside");
+    }
+    if (strstr(error, "put an empty file in its place"))
+        disk_replace(disk, NODE_FILE_STATE, bytes_of(NULL, 0));
+    else if (strstr(error, "is damaged: move it away"))
+        buffer_fini(&disk->small[NODE_FILE_CLUSTER]);
+    else if (strstr(error, "store/FORMAT says"))
+        driver_wipe(driver, 1);
+    driver_start(driver, 1);
+    return expect(cluster, harm != HARM_OLD, "an old file needs no operator");
+}
+
+static bool harm_each_small_file(struct sim_cluster *cluster, enum restored restored)
+{
+    static const enum node_file files[] = {NODE_FILE_STATE, NODE_FILE_CLUSTER, NODE_FILE_FORMAT};
+
+    if (!put_everywhere(cluster))
+        return false;
+    driver_clone(&cluster->driver, 1);
+    if (!delete_key(cluster, 0) || !is_purged(cluster))
+        return false;
+    for (unsigned i = 0; i < ARRAY_SIZE(files) * HARMS; i++) {
+        driver_kill(&cluster->driver, 1);
+        if (restored != RESTORED_NOTHING)
+            driver_restore(&cluster->driver, 1, restored == RESTORED_ALL);
+        if (!start_with_harmed_file(cluster, files[i / HARMS], (enum harm)(i % HARMS)) ||
+            !cluster_quiet(cluster))
+            return false;
+    }
+    return true;
+}
+
+static bool small_files(struct sim_cluster *cluster)
+{
+    return harm_each_small_file(cluster, RESTORED_NOTHING);
+}
+
+static bool small_files_of_old_store(struct sim_cluster *cluster)
+{
+    return harm_each_small_file(cluster, RESTORED_STORE);
+}
+
+static bool small_files_of_old_directory(struct sim_cluster *cluster)
+{
+    return harm_each_small_file(cluster, RESTORED_ALL);
 }
 
 /* Logs lose the tombstone and its removal. Another key must outlast the suspicion. */
@@ -266,6 +341,9 @@ const struct scenario scenarios_purge[] = {
     {.name = "purge_wiped_owner", .run = wiped_owner, .nodes = 3},
     {.name = "purge_old_store", .run = old_store, .nodes = 3},
     {.name = "purge_old_directory", .run = old_directory, .nodes = 3},
+    {.name = "purge_small_files", .run = small_files, .nodes = 3},
+    {.name = "purge_small_files_of_old_store", .run = small_files_of_old_store, .nodes = 3},
+    {.name = "purge_small_files_of_old_directory", .run = small_files_of_old_directory, .nodes = 3},
     /* A keeps its old store for the partitions that it shared with C. B has purged the key. */
     {"purge_kept_store", .nodes = 3, .copies = 2,
      .script = "A put; wait 1000; A back_up; A delete; purged; C burn; A cut B; A restore; B lose "

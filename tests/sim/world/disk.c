@@ -66,6 +66,12 @@ static void put(struct buffer *content, uint64_t offset, struct bytes bytes)
         memcpy(content->data + offset, bytes.data, bytes.size);
 }
 
+void disk_file_write_synced(struct disk_file *file, uint64_t offset, struct bytes bytes)
+{
+    put(&file->seen, offset, bytes);
+    put(&file->safe, offset, bytes);
+}
+
 static void begin_stale(struct disk *disk, struct disk_file *file)
 {
     put(&file->safe, 0, buffer_bytes(&disk->stale));

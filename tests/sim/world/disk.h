@@ -29,7 +29,7 @@ struct disk_change { /* a write that no sync has covered; private */
     bool doomed; /* a sync that covered it has failed */
 };
 
-struct disk_file { /* private */
+struct disk_file { /* private, but for directory.c */
     uint64_t id;
     struct buffer seen, safe;
 };
@@ -53,6 +53,7 @@ void disk_fini(struct disk *disk);
 
 /* A file that does not exist is made; a gap in it reads as zeroes, or what was left there. */
 void disk_write(struct disk *disk, uint64_t id, uint64_t offset, struct bytes bytes);
+void disk_file_write_synced(struct disk_file *file, uint64_t offset, struct bytes bytes);
 /* What there is from `offset` on, at most `size` bytes: a view until the next change. False: there
  * is no such file. */
 MUST_CHECK bool disk_read(const struct disk *disk, uint64_t id, uint64_t offset, uint64_t size,

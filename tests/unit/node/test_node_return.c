@@ -257,6 +257,47 @@ static void test_the_epoch_lasts_as_long_if_no_partition_moves(void **state)
     assert_epoch_lasts_for_the_rescue(f, bytes_of(NULL, 0));
 }
 
+static void without_old_store(struct node_config *config)
+{
+    with_old_store(config);
+    config->old_store_bytes = 0;
+}
+
+static void wipe_and_refill(struct fixture *f, unsigned machine)
+{
+    f->rig.configure = without_old_store;
+    node_rig_kill(&f->rig, machine);
+    disk_wipe(&f->rig.machines[machine].disk);
+    f->rig.machines[machine].wipes++;
+    node_rig_start(&f->rig, machine);
+    node_rig_run(&f->rig, LONG_MS);
+    RUN_UNTIL(f, !node_of(f, machine)->replica.votes.catching_up)
+    node_rig_run(&f->rig, LONG_MS);
+}
+
+/* The loss of B's store before the absence is mended, but that of C's during it may not be. */
+static void test_only_a_store_lost_during_the_absence_keeps_the_old_one(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer saved = {0};
+    struct fixture *f = formed(state);
+    struct state_file old;
+    struct bytes file;
+
+    drain(f, AWAY);
+    RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
+    wipe_and_refill(f, B);
+    file = disk_small(&f->rig.machines[AWAY].disk, NODE_FILE_STATE);
+    buffer_append(&saved, file.data, file.size);
+    assert_int_equal(state_file_decode(buffer_bytes(&saved), &old), 0);
+    set_cut(f, true);
+    begin_return(f);
+    assert_int_equal(node_compare_stores(node_of(f, AWAY), old.member_stores, old.layout),
+                     MEMBER_STORES_INTACT);
+    wipe_and_refill(f, C);
+    assert_int_equal(node_compare_stores(node_of(f, AWAY), old.member_stores, old.layout),
+                     MEMBER_STORES_LOST);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -266,6 +307,7 @@ int main(void)
         TEST(test_the_rescue_ends_although_an_owner_is_lost_meanwhile),
         TEST(test_the_epoch_lasts_until_the_old_store_is_deleted),
         TEST(test_the_epoch_lasts_as_long_if_no_partition_moves),
+        TEST(test_only_a_store_lost_during_the_absence_keeps_the_old_one),
     };
 
     if (hash_start() < 0)

@@ -2,6 +2,7 @@
  *
  * Controls whose data directory is old or lost find the present epoch. */
 #include "node/control/machine.h"
+#include "node/control/store_fate.h"
 #include "node/store/state_file.h"
 #include "tests/unit/node/control/epochs_fixture.h"
 
@@ -21,6 +22,8 @@ static bool sets_aside(const struct control_rig *rig, unsigned index, const stru
     CLEANUP(buffer_fini) struct buffer layout = {0};
     CLEANUP(buffer_fini) struct buffer epoch = {0};
     CLEANUP(buffer_fini) struct buffer file = {0};
+    const struct kept_cluster kept = kept_cluster_read(buffer_bytes(&rig->machines[index].file), 0);
+    struct store_facts facts;
 
     layout_encode(of_store->from, &layout);
     if (of_store->number > 1) /* else as a version without epochs */
@@ -29,7 +32,8 @@ static bool sets_aside(const struct control_rig *rig, unsigned index, const stru
         &(struct state_file){.layout = buffer_bytes(&layout), .epoch = buffer_bytes(&epoch)},
         &file);
     small_file_end(&file);
-    return control_store_is_outdated(buffer_bytes(&rig->machines[index].file), buffer_bytes(&file));
+    facts = store_facts_of(&kept, buffer_bytes(&file));
+    return store_decide_fate(&facts) == STORE_SET_ASIDE;
 }
 
 static void restore(struct control_rig *rig, unsigned index)

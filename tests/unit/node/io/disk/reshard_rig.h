@@ -3,6 +3,7 @@
  * A store of several parts on real files, and starts that change their number. */
 #pragma once
 
+#include "node/io/clock.h"
 #include "node/io/disk/reshard.h"
 #include "node/io/disk/store_parts.h"
 #include "node/io/disk/store_reader.h"
@@ -292,12 +293,15 @@ static void reopen(struct fixture *fixture)
 
 static int deal(struct fixture *fixture, unsigned to)
 {
+    char boot_id[BOOT_ID_SIZE];
     struct reshard_options options = {.to = to,
+                                      .boot_id = boot_id,
                                       .segment_bytes = SEGMENT_BYTES,
                                       .partitions = PARTITIONS,
                                       .kept_incarnation = INCARNATION};
     int r = store_parts_count(&fixture->data, &options.from, fixture->error);
 
+    boot_id_read(boot_id);
     if (r != 0 || options.from == to)
         return r;
     return reshard(&fixture->data, &options, fixture->error);

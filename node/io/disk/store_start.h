@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a start does to the stores before the loops open them. It carries out the fate of each
+ * (node/control/store_fate.h), and adapts them to the number of loops. The process may die at any
+ * step, because the next start then comes to the same decisions. shoald and the simulator both run
+ * this code, so it touches files only through directory.h. */
+#pragma once
+
+#include "node/io/disk/data_dir.h"
+
+/* A damaged small file is left as it is, for control_new or node_new to name in its refusal. */
+MUST_CHECK int stores_prepare(struct data_dir *data, const struct node_config *config,
+                              char ret_error[static NODE_ERROR_SIZE]);
