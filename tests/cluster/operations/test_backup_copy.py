@@ -151,3 +151,14 @@ def test_a_copy_that_goes_elsewhere_is_not_up_to_date(cluster):
     assert 'rclone has exited' in site.run('rclone:./copy', code=2, RCLONE_DRY_RUN='true')
     assert 'same file system' in site.run('rclone:./copy', RCLONE_VERBOSE='1')
     assert 'NOTICE' not in site.run('rclone:./copy')
+
+
+def test_another_site_is_not_taken_for_a_directory(cluster):
+    node, = started(cluster, 'a')
+    for command in 'backup', 'backups', 'restore':
+        for name in 'rclone:s3:bucket', 'rsync:./copy', 'vault:/srv/shoal', 's3://bucket':
+            done = subprocess.run([os.path.abspath(SHOAL), command, name], cwd=cluster.directory, text=True,
+                                  env=environment() | {'SHOAL_NODES': node.address}, capture_output=True,
+                                  timeout=SLOW_S, check=False)
+            assert done.returncode == 2 and 'no directory on this machine' in done.stderr, done
+    assert not list(cluster.directory.glob('*:*'))

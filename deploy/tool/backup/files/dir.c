@@ -641,11 +641,30 @@ void dir_admit_thinning(struct backup_dir *dir)
     dir->reader_lock = -1;
 }
 
+/* A new backup there would look like one at another site, and lie on this machine. */
+static bool is_meant_as_remote(const struct backup_dir *dir)
+{
+    const char *name = dir->path, *mark = name + strcspn(name, ":/");
+    struct path path;
+    uint64_t size;
+
+    return (strncmp(name, "rsync:", 6) == 0 || strncmp(name, "rclone:", 7) == 0 ||
+            strncmp(mark, ":/", 2) == 0) &&
+           file_size(dir_path(dir, MANIFESTS, NULL, &path), &size) == -ENOENT;
+}
+
 static bool open_dir(struct backup_dir *dir, const char *key_file, enum backup_access access)
 {
     if (!dir->path[0] || strlen(dir->path) > DIR_PATH_SIZE - 2 * NAME_SIZE)
         return dir_fail(dir, "the name of the directory is %s",
                         dir->path[0] ? "too long" : "empty");
+    if (is_meant_as_remote(dir)) {
+        return dir_fail(
+            dir,
+            "%.700s is no directory on this machine; send backups to another site with --copy, and "
+            "fetch them with rsync or rclone before you use them (manual/operate/restore.md)",
+            dir->path);
+    }
     if (hash_start() < 0)
         return dir_fail(dir, "libsodium does not start");
     if ((key_file && !load_key(dir, key_file)) || !lock(dir, access) ||
