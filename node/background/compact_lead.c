@@ -106,6 +106,7 @@ void compact_lead_answered(struct background *background, const struct arrival *
     report.step = reader_u8(&reader);
     report.left = reader_u64(&reader);
     report.dead_keys = reader_u64(&reader);
+    report.kept_counters = reader_u8(&reader);
     report.is_final = reader_u8(&reader);
     obstacle = reader_bytes(&reader, reader_u8(&reader));
     if (reader.failed || report.run != lead->order.run || obstacle.size >= sizeof(report.obstacle))
@@ -204,9 +205,10 @@ void compact_lead_pack(const struct background *background, struct buffer *buffe
     const struct compact_lead *lead = &background->compact_lead;
     const bool runs = lead->state == COMPACT_RUNNING;
 
-    pack_map(buffer, 6);
+    pack_map(buffer, 7);
     pack_entry_str(buffer, "state", states[lead->state]);
     pack_entry_uint(buffer, "run", lead->order.run);
+    pack_entry_uint(buffer, "begun_ms", lead->order.begun_wall_ms);
     pack_entry_str(buffer, "step", step_names[lead->order.step]);
     pack_entry_uint(buffer, "took_ms",
                     (runs ? background->env->now_ms : lead->ended_ms) - lead->begun_ms);
@@ -215,10 +217,11 @@ void compact_lead_pack(const struct background *background, struct buffer *buffe
     for (unsigned i = 0; i < lead->member_count; i++) {
         const struct compact_member *member = &lead->members[i];
 
-        pack_map(buffer, 4);
+        pack_map(buffer, 5);
         pack_entry_str(buffer, "name", member->name);
         pack_entry_uint(buffer, "left", has_reported(lead, member) ? member->report.left : 1);
         pack_entry_uint(buffer, "dead_keys", member->report.dead_keys);
+        pack_entry_bool(buffer, "kept_counters", member->report.kept_counters);
         pack_entry_str(buffer, "obstacle", runs ? obstacle_of(background, member) : "");
     }
 }

@@ -28,6 +28,7 @@ static void report_store(const struct background *background, struct compact_rep
     const struct store_full_status status = store_full_status(background->replica->store);
 
     report->left = status.left_bytes;
+    report->kept_counters = status.kept_counters;
     switch (status.obstacle) {
     case STORE_FULL_NONE:
         break;
@@ -203,6 +204,7 @@ static void add_report(struct compact_report *sum, const struct compact_report *
     }
     sum->left += part->left;
     sum->dead_keys += part->dead_keys;
+    sum->kept_counters |= part->kept_counters;
     if (part->obstacle[0] && !sum->is_final)
         hinder(sum, part->is_final, "%s", part->obstacle);
 }
@@ -254,6 +256,7 @@ void compact_steps_serve(struct background *background, uint64_t link,
         buffer_append_u8(payload, (uint8_t)report.step);
         buffer_append_u64(payload, report.left);
         buffer_append_u64(payload, report.dead_keys);
+        buffer_append_u8(payload, (uint8_t)report.kept_counters);
         buffer_append_u8(payload, (uint8_t)report.is_final);
         buffer_append_u8(payload, (uint8_t)strlen(report.obstacle));
         buffer_append(payload, report.obstacle, strlen(report.obstacle));

@@ -45,8 +45,8 @@ struct compact_lead {
 
 /* The method `compact` takes true to begin a run, or false. It returns a map about the last run
  * that this loop has led: `state` (none, running, done or failed), `run` (its id), `step`,
- * `took_ms`, `error`, and `members`. Each member has `name`, `left`, `dead_keys` and `obstacle`, as
- * in struct compact_report. */
+ * `begun_ms` (Unix time), `took_ms`, `error`, and `members`. Each member has `name`, `left`,
+ * `dead_keys`, `kept_counters` and `obstacle`, as in struct compact_report. */
 void compact_lead_begin(struct background *background);
 void compact_lead_pack(const struct background *background, struct buffer *buffer);
 void compact_lead_answered(struct background *background, const struct arrival *end);

@@ -31,6 +31,7 @@ struct compact_report {
     uint64_t run, step;
     uint64_t left;                        /* in the step's own unit; 0: the step is done */
     uint64_t dead_keys;                   /* that wait for their purge */
+    uint64_t kept_counters;               /* the rewritten files have a removed counter */
     uint64_t is_final;                    /* waiting will not remove the obstacle */
     char obstacle[COMPACT_OBSTACLE_SIZE]; /* continues "node a ..."; "": there is none */
 };

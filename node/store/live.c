@@ -93,6 +93,8 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     assert(offset <= UINT32_MAX);
     assert(!log_is_removal(record->kind));
     store_candidates_describe(&set, record->record.object);
+    if (store->full.state == FULL_SWEEPING)
+        (void)store_full_note(&store->full, record->record.object);
     entry_set_tag(&set, entry && entry_tag(entry) ? entry_tag(entry) : store_key_tag(key));
     if (store->sorted.sets->count > 0 && key->space == STORE_OWN)
         store_sorted_follow(store, &record->record, entry, &set);

@@ -248,6 +248,7 @@ void store_watch_expired(struct store *store);
 enum { STORE_FILE_NAME_SIZE = 64 };
 struct store_full_status {
     uint64_t left_bytes; /* 0: it is done */
+    bool kept_counters;  /* the new files have the name and the sums of a removed counter */
     enum store_full_obstacle {
         STORE_FULL_NONE,
         STORE_FULL_OLD_STORE, /* in `file` */

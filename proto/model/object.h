@@ -167,6 +167,7 @@ MUST_CHECK bool object_decode(struct object *object, struct bytes bytes);
 /* What purging can take from an object, and when. Times are Unix times; UINT64_MAX: never. */
 struct object_outlook {
     bool deleted;       /* it has no value */
+    bool drops_counter; /* it has a removed counter, and typed_strip finds work */
     uint64_t end_ms;    /* all values have expired, and all timestamps have passed */
     uint64_t expiry_ms; /* the first value expires */
     size_t surplus;     /* bytes that object_strip saves */

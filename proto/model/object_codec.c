@@ -310,8 +310,12 @@ bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
     }
     if (lifetime_ms > 0 && !plain)
         outlook.end_ms = MIN(outlook.end_ms, lifetime_ms);
-    if (empty_counter && !outlook.deleted)
-        outlook.surplus += counter_surplus(bytes);
+    if (empty_counter && !outlook.deleted) {
+        const size_t saved = counter_surplus(bytes);
+
+        outlook.surplus += saved;
+        outlook.drops_counter = saved > 0;
+    }
     *ret_outlook = outlook;
     return !reader.failed && reader.rest.size == 0;
 }

@@ -88,6 +88,34 @@ static enum exit_code ask(struct run *run, bool begins)
     return TOOL_OK;
 }
 
+/* Any of the given nodes may have got the command, and the others may remember earlier runs. So a
+ * node that does not answer is an error: an earlier success must not stand in for its run. */
+static enum exit_code find_latest(struct run *run)
+{
+    const struct arguments *arguments = &run->tool->arguments;
+
+    for (unsigned i = 0; i < arguments->node_count; i++) {
+        struct run other = {.tool = run->tool};
+        const int r = tool_stay_with(run->tool, arguments->nodes[i]);
+
+        if (r)
+            return tool_refused(r);
+        if (ask(&other, false) != TOOL_OK) {
+            return tool_complain("the node at %s may have led the latest run; if another one has, "
+                                 "name it with --node",
+                                 arguments->nodes[i]);
+        }
+        if (i == 0 ||
+            json_get_number(other.report, "begun_ms") > json_get_number(run->report, "begun_ms")) {
+            json_decref(run->report);
+            *run = other;
+        } else {
+            json_decref(other.report);
+        }
+    }
+    return TOOL_OK;
+}
+
 static void show_progress(struct run *run)
 {
     const struct step *step = step_of(run->report);
@@ -147,17 +175,33 @@ static void print_running(const struct run *run, const char *took)
            run->node);
 }
 
+static bool kept_counters(const json_t *report)
+{
+    JSON_EACH (member, json_object_get(report, "members")) {
+        if (json_get_bool(member, "kept_counters"))
+            return true;
+    }
+    return false;
+}
+
 static void print_done(const struct run *run, const char *took)
 {
     const uint64_t dead_keys = sum_of(run->report, "dead_keys");
 
-    printf("done in %s: no file of any member holds a value that was deleted, replaced or "
-           "expired before the command began\n",
-           took);
+    if (kept_counters(run->report)) {
+        printf("partly done in %s: the files still hold the names and sums of counters that were "
+               "deleted, or removed from maps; all other deleted values are erased\n"
+               "the nodes drop such counters by themselves, normally within ten minutes; run "
+               "shoal compact again after that\n",
+               took);
+    } else {
+        printf("done in %s: no file of any member holds a value that was deleted, replaced or "
+               "expired before the command began\n",
+               took);
+    }
     if (dead_keys > 0)
         printf("%llu tombstones still hold the names of deleted keys, until they are purged\n",
                (unsigned long long)dead_keys);
-    puts("a map may still hold the name and the sums of a counter that was removed from it");
     puts("backups and exports are not changed; see manual/operate/erasing.md");
 }
 
@@ -174,6 +218,8 @@ static enum exit_code conclude(const struct run *run, bool waits)
         print_done(run, took);
     else if (runs)
         print_running(run, took);
+    if (done && kept_counters(run->report))
+        return TOOL_INCOMPLETE;
     if (done || runs)
         return done || !waits ? TOOL_OK : TOOL_ERROR;
     if (json_has_string(run->report, "state", "failed"))
@@ -194,7 +240,7 @@ enum exit_code tool_compact(struct tool *tool)
 
     if (word && strcmp(word, "status") != 0)
         return tool_complain("compact takes no argument but 'status'; it always works on all keys");
-    code = ask(&run, !word);
+    code = word && tool->arguments.node_count > 1 ? find_latest(&run) : ask(&run, !word);
     if (code == TOOL_OK) {
         r = tool_stay_with(tool, run.node);
         code = r ? tool_refused(r) : follow(&run, waits);

@@ -75,7 +75,7 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
         return;
     if (outlook.deleted)
         entry->flags |= ENTRY_DELETED;
-    else if (!hint && outlook.surplus * STRIP_GAIN >= object.size)
+    else if (!hint && (outlook.surplus * STRIP_GAIN >= object.size || outlook.drops_counter))
         entry->flags |= ENTRY_SURPLUS;
     due_ms = MIN(outlook.expiry_ms, outlook.end_ms);
     if (outlook.end_ms - due_ms <= CANDIDATES_TOGETHER_MS) {

@@ -56,6 +56,11 @@ static void copy_live(struct store *store, const struct log_record *record, bool
         copy.record.object = bytes_of(NULL, 0);
     } else if (copy.kind == LOG_PUT) {
         store_state_readable(store, entry, plain.record.object);
+        /* In a checkpoint from before 0.6, a large map with a removed counter awaits no purge. */
+        if (store->full.state == FULL_SWEEPING &&
+            store_full_note(&store->full, plain.record.object) &&
+            !(entry->flags & (ENTRY_DELETED | ENTRY_SURPLUS | ENTRY_DUE)))
+            store_candidates_review(store, entry, plain.record.object);
         store_rewrite_record(store, entry, plain.record.object, &copy);
     }
     append_copy(store, &copy, &segment, &offset);

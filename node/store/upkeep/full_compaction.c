@@ -3,6 +3,7 @@
 
 #include "node/store/private.h"
 #include "node/store/upkeep/space.h"
+#include "proto/model/typed.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -50,6 +51,23 @@ void store_full_inspected(struct store *store, const struct event *event)
                    event->bytes.size > 0 ? (const char *)event->bytes.data : "");
     if (full->state == FULL_INSPECTING && full->error == 0)
         full->state = FULL_IDLE;
+}
+
+bool store_full_note(struct store_full *full, struct bytes bytes)
+{
+    CLEANUP(object_fini) struct object object = {0};
+    CLEANUP(context_fini) struct context scattered = {0};
+    unsigned count;
+
+    assert(full->state == FULL_SWEEPING);
+    if (!object_decode(&object, bytes) || !object.typed)
+        return false;
+    count = object.version_count;
+    typed_shed(&object, UINT64_MAX, &scattered);
+    if (object.version_count == count && !scattered.typed)
+        return false;
+    full->kept_counters = true;
+    return true;
 }
 
 /* How many segments must go, from the oldest on. A newer segment needs a retired dictionary if
@@ -141,8 +159,10 @@ struct store_full_status store_full_status(const struct store *store)
     const struct store_full *full = &store->full;
     const bool sweeps = full->state == FULL_DROPPING || full->state == FULL_SWEEPING;
     const unsigned count = sweeps ? count_to_sweep(store) : 0;
-    struct store_full_status status = {
-        .left_bytes = full->state != FULL_IDLE, .error = full->error, .file = full->file};
+    struct store_full_status status = {.left_bytes = full->state != FULL_IDLE,
+                                       .kept_counters = full->kept_counters,
+                                       .error = full->error,
+                                       .file = full->file};
 
     for (unsigned i = 0; i < count; i++)
         status.left_bytes += store->segments.at[i].size;

@@ -32,6 +32,11 @@ struct store_full {
     uint64_t retry_ms; /* the next inspection does not begin earlier */
     int error;         /* of the last inspection, as in EFFECT_DISK_INSPECT */
     char file[STORE_FILE_NAME_SIZE];
+    bool kept_counters; /* as in struct store_full_status */
 };
 
+/* Takes each object that is copied or written during FULL_SWEEPING. A write counts too, because it
+ * carries a removed counter on, and the record that it replaces is then never copied. True: it has
+ * one. */
+bool store_full_note(struct store_full *full, struct bytes bytes);
 void store_full_inspected(struct store *store, const struct event *event);

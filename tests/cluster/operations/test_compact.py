@@ -3,8 +3,9 @@
 import pytest
 
 from harness.changes import command
-from harness.cluster import patiently, wait_until, wait_whole
+from harness.cluster import patiently, shoal, wait_until, wait_whole
 from harness.compression import document, put_documents, ratio, wait_compressed
+from harness.purging import FAST
 from harness.soak_faults import in_bursts
 
 SECRET = b'PRIVATE-TO-ACME'
@@ -147,3 +148,35 @@ def test_a_hold_makes_it_fail(cluster):
     command(node, 'hold 0')
     command(node, 'compact --wait')
     assert not holders([node])
+
+
+def test_a_removed_counter_is_reported_until_it_is_erased(cluster):
+    nodes = first, *_ = cluster.start('abc', segment_bytes='1 MiB', purge_delay='1 h', loops=2)
+    secret = SECRET.decode()
+    # Beside this field, the bytes that a purge saves would not be worth a write.
+    for line in (f'map set b map large {"x" * 50000}', 'map add b map kept 7', f'map add b map {secret} 5',
+                 f'map remove b map {secret}'):
+        command(first, f'{line} --w 3')
+    assert 'partly done' in command(first, 'compact --wait', code=3)
+    assert all(each['kept_counters'] for each in command(first, 'compact status --json', code=3)['members'])
+    assert holders(nodes) and first.status()['purge']['waiting_strip'] == 1
+    before = command(first, 'map get b map')
+    for node in nodes:
+        node.stop()
+        node.settings.update(FAST)
+    wait_whole([node.start() for node in nodes])
+    wait_until('the counter is erased',
+               lambda: shoal('compact', '--wait', '--node', first.address).returncode == 0)
+    assert not holders(nodes)
+    assert command(first, 'map get b map') == before
+
+
+def test_status_shows_the_latest_run_of_the_given_nodes(cluster):
+    first, second = cluster.start('ab', segment_bytes='1 MiB', loops=1)
+    command(first, 'compact --wait')
+    command(second, 'hold 1h')
+    command(second, 'compact', code=2)
+    for one, other in (first, second), (second, first):
+        assert 'on hold' in command(one, f'compact status --node {other.address}', code=2)
+    second.kill()
+    assert 'may have led' in command(first, f'compact status --node {second.address}', code=2)

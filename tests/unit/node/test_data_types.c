@@ -284,7 +284,7 @@ static void test_shares_ask_for_epochs_and_are_folded_behind_the_horizon(void **
     assert_true(*folds > 0);
 }
 
-/* The large values make the removed counter too small a part of the key for a purge. */
+/* The key is too busy for a purge. */
 static void test_a_removed_counter_asks_for_epochs_until_it_is_shed(void **state)
 {
     struct fixture *f = begin(state, 3);
@@ -295,6 +295,7 @@ static void test_a_removed_counter_asks_for_epochs_until_it_is_shed(void **state
     change_map(f, "add", "n", bytes_of(NULL, 0));
     change_map(f, "remove", "n", bytes_of(NULL, 0));
     change_map(f, "set", "busy", text("v"));
+    assert_int_not_equal(replica(f, 0)->unshed_in, 0);
     size = stored_size(f, 0);
     for (unsigned i = 0; i < 400 && stored_size(f, 0) >= size; i++) {
         change_map(f, "set", "busy", text("v"));
