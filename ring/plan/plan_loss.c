@@ -48,10 +48,26 @@ static void name_unsafe_loss(struct planner *planner, const struct loss *loss,
     planner_add_risk(planner, text);
 }
 
+/* A node that is still being added does not count, so that a cancel never needs force. */
+static unsigned count_given_up(const struct epoch *epoch, const struct changes *changes)
+{
+    const struct layout *layout = epoch_read_layout(epoch);
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+
+        count += !member->removed && changes_remove(changes, member->id) &&
+                 !(epoch->goals[i].joining && member->weight == 0);
+    }
+    return count;
+}
+
 void planner_name_losses(struct planner *planner, const struct changes *all)
 {
     const struct plan_input *input = planner->input;
     const struct loss before = loss_of(input->epoch, input->wanted);
+    const unsigned given_up = count_given_up(input->epoch, all);
     struct loss_doubts doubts = {0};
     char text[PLAN_TEXT_SIZE];
     struct loss loss;
@@ -64,6 +80,14 @@ void planner_name_losses(struct planner *planner, const struct changes *all)
         planner->plan->risk[0] = '\0';
         planner->risk_reason = REASON_NONE;
         name_unsafe_loss(planner, &loss, &doubts);
+    } else if (given_up > MAX(count_given_up(input->epoch, input->wanted), 1U) &&
+               loss.regions == before.regions) {
+        /* A fallback's copy counts toward `w`, so the members need not share a partition. */
+        (void)snprintf(text, sizeof(text),
+                       "%u members are given up, and writes that they acknowledged while cut off "
+                       "together are lost",
+                       given_up);
+        planner_add_risk(planner, text);
     }
     for (unsigned left = loss.regions & ~before.regions; left; left &= left - 1) {
         (void)snprintf(text, sizeof(text),
