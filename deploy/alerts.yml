@@ -124,6 +124,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A member is away and cannot be given up, so tombstones pile up: `shoal status` says why"
+      - alert: ShoalNoRoomForLoss
+        expr: max(shoal_no_room_for_loss) == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The cluster has no room to restore the replicas of a lost member: `shoal status` says what is short"
       - alert: ShoalMemberGivenUp
         expr: max(shoal_members_given_up) > 0
         labels: {severity: ticket}

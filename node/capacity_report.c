@@ -1,25 +1,61 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the control what this loop stores, and its share of the room on the disk. */
+ * Tells the control what this loop stores, and its share of the room on the disk and in memory. */
 #include "node/machine.h"
 #include "node/status/status.h"
 
-enum { THREAT_MS = 250 };
+enum {
+    THREAT_MS = 250,
+    KEY_BYTES_MAX = 60, /* an index that takes more for a key is about to shrink */
+};
 
-static void count_partitions(const struct node *node, struct capacity *room)
+/* Returns the number of keys that `moved_bytes` stands for. */
+static uint64_t count_partitions(const struct node *node, struct capacity *room)
 {
     const struct layout *layout = node->cluster.layout;
     const struct merkle_source tree = store_merkle_source(node->replica.store);
     const bool moves = node->cluster.epoch->stage != EPOCH_STABLE ||
                        (node->cluster.epoch->changed > 1 && !node->background.handover.done);
+    uint64_t moved_keys = 0;
 
     for (unsigned p = node->env.config.loop; p < layout->parameters.partitions;
          p += node->env.config.loops) {
-        if (layout_owns(layout, p, (unsigned)node->cluster.self_member))
+        if (layout_owns(layout, p, (unsigned)node->cluster.self_member)) {
             room->partitions++;
-        else if (moves)
-            room->moved_bytes += tree.sum(tree.context, merkle_partition(layout, p)).bytes;
+        } else if (moves) {
+            const struct merkle_sum sum = tree.sum(tree.context, merkle_partition(layout, p));
+
+            room->moved_bytes += sum.bytes;
+            moved_keys += sum.count;
+        }
     }
+    return moved_keys;
+}
+
+/* Hints and dictionaries share the limit with the index, so they are taken off it. */
+static struct capacity_memory memory_of(const struct node *node)
+{
+    const uint64_t index = store_index_memory(node->replica.store);
+    const uint64_t others = store_key_memory(node->replica.store) - index;
+
+    return (struct capacity_memory){
+        .limit_bytes = MAX(node->env.limits.key_bytes, others + 1) - others, .used_bytes = index};
+}
+
+static void count_keys(const struct store *store, uint64_t moved_keys,
+                       struct capacity_memory *memory)
+{
+    struct store_status status;
+    double own;
+
+    store_status(store, &status);
+    if (status.keys <= moved_keys)
+        return;
+    own = (double)(status.keys - moved_keys) *
+          MIN((double)memory->used_bytes / (double)status.keys, (double)KEY_BYTES_MAX);
+    memory->own_bytes = (uint64_t)own;
+    memory->dead_bytes =
+        MIN((uint64_t)(own * (double)status.dead_keys / (double)status.keys), memory->own_bytes);
 }
 
 /* The bytes that were counted so far are uncompressed. A plan adds `moved_bytes` to the free space,
@@ -45,12 +81,13 @@ void capacity_report(struct node *node)
 
     if (!store)
         return;
+    room.memory = memory_of(node);
     room.free_bytes = MIN(store_room_bytes(store), CAPACITY_UNLIMITED);
     room.spare_bytes = MIN(store_spare_bytes(store), CAPACITY_UNLIMITED) - room.free_bytes;
     if (node->background.rescue.stage != RESCUE_DONE) /* it goes before the loop refills */
         room.free_bytes += node->env.config.old_store_bytes;
     if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
-        count_partitions(node, &room);
+        count_keys(store, count_partitions(node, &room), &room.memory);
         room.own_bytes = store_own_bytes(store) - MIN(store_own_bytes(store), room.moved_bytes);
         /* Tombstones are spread evenly over the partitions. */
         room.dead_bytes = (uint64_t)((double)store_dead_bytes(store) * (double)room.own_bytes /

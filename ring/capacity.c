@@ -13,12 +13,24 @@ void capacity_add(struct capacity *sum, const struct capacity *part)
     sum->saved_bytes += part->saved_bytes;
     sum->compresses |= part->compresses;
     sum->partitions += part->partitions;
+    sum->memory.limit_bytes += part->memory.limit_bytes;
+    sum->memory.used_bytes += part->memory.used_bytes;
+    sum->memory.own_bytes += part->memory.own_bytes;
+    sum->memory.dead_bytes += part->memory.dead_bytes;
 }
 
 static bool is_far(uint64_t before, uint64_t now)
 {
     return (before == 0) != (now == 0) ||
            MAX(before, now) - MIN(before, now) > MAX(before / STEPS, (uint64_t)STEP_MIN);
+}
+
+static bool memory_is_news(const struct capacity_memory *before, const struct capacity_memory *now)
+{
+    return is_far(before->limit_bytes, now->limit_bytes) ||
+           is_far(before->own_bytes, now->own_bytes) ||
+           is_far(before->dead_bytes, now->dead_bytes) ||
+           capacity_memory_is_full(before) != capacity_memory_is_full(now);
 }
 
 bool capacity_is_news(const struct capacity *before, const struct capacity *now)
@@ -29,7 +41,8 @@ bool capacity_is_news(const struct capacity *before, const struct capacity *now)
            is_far(before->dead_bytes, now->dead_bytes) ||
            is_far(before->spare_bytes, now->spare_bytes) || before->compresses != now->compresses ||
            is_far(before->saved_bytes, now->saved_bytes) ||
-           is_far(before->moved_bytes, now->moved_bytes);
+           is_far(before->moved_bytes, now->moved_bytes) ||
+           memory_is_news(&before->memory, &now->memory);
 }
 
 void capacity_encode(const struct capacity *room, struct buffer *buffer)
@@ -65,4 +78,26 @@ struct capacity capacity_read(struct reader *reader)
     room.saved_bytes = MIN(room.saved_bytes, room.own_bytes - room.dead_bytes);
     room.compresses = reader_u8(reader) != 0;
     return room;
+}
+
+void capacity_encode_memory(const struct capacity_memory *memory, struct buffer *buffer)
+{
+    buffer_append_u64(buffer, memory->limit_bytes);
+    buffer_append_u64(buffer, memory->used_bytes);
+    buffer_append_u64(buffer, memory->own_bytes);
+    buffer_append_u64(buffer, memory->dead_bytes);
+}
+
+struct capacity_memory capacity_read_memory(struct reader *reader)
+{
+    struct capacity_memory memory = {0};
+
+    if (reader->rest.size == 0) /* from a node before 0.6 */
+        return memory;
+    memory.limit_bytes = reader_u64(reader);
+    memory.used_bytes = reader_u64(reader);
+    memory.own_bytes = reader_u64(reader);
+    memory.dead_bytes = reader_u64(reader);
+    memory.dead_bytes = MIN(memory.dead_bytes, memory.own_bytes);
+    return memory;
 }

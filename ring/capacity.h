@@ -1,14 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a node stores, and how much more its disk can take. Announcements carry it, and plans check
- * against it that a move fits. The `own_bytes` and `partitions` of all members give the size of a
- * partition. Until a new node's first announcement, its member record stands in. */
+ * What a node stores, and how much more its disk and memory can take. Announcements carry it, and
+ * plans check against it that a move fits. The `own_bytes` and `partitions` of all members give the
+ * size of a partition. Until a new node's first announcement, its member record stands in. */
 #pragma once
 
 #include "proto/base/bytes.h"
 
 /* For a disk of unknown size. The rooms of all loops can be added without an overflow. */
 #define CAPACITY_UNLIMITED (UINT64_C(1) << 56)
+
+/* While a move waits for tombstones to be copied, the index may pass its limit by this part. */
+enum { CAPACITY_OVERDRAFT_PART = 4 };
+
+/* The memory of a node's index. */
+struct capacity_memory {
+    uint64_t limit_bytes; /* above it, new keys are refused; 0: a node before 0.6 does not say */
+    uint64_t used_bytes;
+    uint64_t own_bytes;  /* for the keys of the partitions for which reads ask it */
+    uint64_t dead_bytes; /* of `own_bytes`: for tombstones */
+};
 
 struct capacity {
     uint64_t free_bytes;  /* that it can fetch before copying stops, with what compaction frees */
@@ -20,6 +31,7 @@ struct capacity {
     unsigned partitions;  /* that hold `own_bytes` */
     bool compresses;      /* it will compress the records that it fetches */
     bool known;           /* false: its version does not report its room */
+    struct capacity_memory memory;
 };
 
 void capacity_add(struct capacity *sum, const struct capacity *part);
@@ -29,3 +41,12 @@ bool capacity_is_news(const struct capacity *before, const struct capacity *now)
 void capacity_encode(const struct capacity *room, struct buffer *buffer);
 /* The room is not `known` if the reader is at its end. */
 struct capacity capacity_read(struct reader *reader);
+
+/* The memory is encoded separately, because it stands at the end of an announcement. */
+void capacity_encode_memory(const struct capacity_memory *memory, struct buffer *buffer);
+struct capacity_memory capacity_read_memory(struct reader *reader);
+
+static inline bool capacity_memory_is_full(const struct capacity_memory *memory)
+{
+    return memory->limit_bytes > 0 && memory->used_bytes > memory->limit_bytes;
+}

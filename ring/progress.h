@@ -39,6 +39,12 @@ struct give_up_outlook {
     char obstacle[256];
 };
 
+/* A member whose replicas the others could not take over (node/control/rehearsal.c). */
+struct shortfall {
+    char name[NODE_NAME_SIZE_MAX + 1]; /* "": none is known */
+    char lack[256];
+};
+
 struct epoch_progress {
     uint64_t number; /* 0: nothing is known yet */
     enum epoch_stage stage;
@@ -50,6 +56,7 @@ struct epoch_progress {
     bool needs_force;       /* they remove too many members */
     bool may_keep;          /* a cancel would take their removals back */
     struct give_up_outlook give_up;
+    struct shortfall shortfall;
     unsigned goal_count;
     struct progress_goal { /* of a member that the change is about */
         char name[NODE_NAME_SIZE_MAX + 1];

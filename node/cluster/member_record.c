@@ -84,6 +84,8 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
         buffer_append_u64(buffer, meta->defaults_digest);
     buffer_append_u8(buffer, (uint8_t)meta->disk);
     buffer_append_text(buffer, meta->internal);
+    if (meta->memory_bytes > 0)
+        buffer_append_u64(buffer, meta->memory_bytes);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -158,5 +160,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         ret_meta->disk = decode_disk(&reader);
     if (reader.rest.size > 0)
         reader_text(&reader, ret_meta->internal, MEMBER_CLIENT_SIZE_MAX);
+    if (reader.rest.size >= sizeof(uint64_t))
+        ret_meta->memory_bytes = reader_u64(&reader);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

@@ -81,6 +81,7 @@ struct member_meta {
     char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": it does not say */
     uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: it does not say */
     uint64_t room_bytes;    /* MEMBER_ROOM: the free bytes of struct capacity when it started */
+    uint64_t memory_bytes;  /* the limit of its index at that time; 0: it does not say */
     struct member_pace pace;
     bool has_pace; /* decoded: its version knows paces */
     enum disk_health disk;

@@ -117,10 +117,11 @@ static void announce(const struct announcements *announcements, const struct con
     buffer_append_u8(&message, (uint8_t)(own->flags | flags_for(announcements, contact->id)));
     buffer_append_u8(&message, asks_for_answer(announcements, contact, due));
     capacity_encode(&own->room, &message);
-    if (own->absence.id) {
+    if (own->absence.id || own->room.memory.limit_bytes > 0) {
         assert(own->room.known);
         buffer_append_u64(&message, own->absence.id);
         buffer_append_u8(&message, (uint8_t)own->absence.flags);
+        capacity_encode_memory(&own->room.memory, &message);
     }
     announcements->send(announcements->context, contact->id, buffer_bytes(&message));
 }
@@ -152,6 +153,7 @@ static void on_announce(struct announcements *announcements, struct contact *con
     if (reader->rest.size > 0) {
         said.absence.id = reader_u64(reader);
         said.absence.flags = reader_u8(reader);
+        said.room.memory = capacity_read_memory(reader);
     }
     if (reader->failed)
         return;

@@ -72,8 +72,7 @@ bool control_may_keep(const struct control *control)
            agreement_may_keep(&control->agreement);
 }
 
-void control_make_plan(const struct control *control, const struct plan_command *command,
-                       struct plan *ret_plan)
+struct plan_node *control_plan_input(const struct control *control, struct plan_input *ret_input)
 {
     struct plan_input input = {.epoch = control->epoch,
                                .wanted = &control->agreement.wanted,
@@ -81,13 +80,24 @@ void control_make_plan(const struct control *control, const struct plan_command 
                                .wall_ms = control->wall_ms,
                                .lacks_regions = control_find_without(control, FEATURE_REGIONS),
                                .may_keep = control_may_keep(control)};
-    CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &input.node_count);
+    struct plan_node *nodes = list_running(control, &input.node_count);
 
     assert(control->phase == SERVING && control->epoch == control->agreement.epoch);
     input.nodes = nodes;
     for (unsigned i = 0; i < control->layout->member_count; i++)
         input.reports_room[i] = control_room(control, control->layout->members[i].id).known;
+    *ret_input = input;
+    return nodes;
+}
+
+void control_make_plan(const struct control *control, const struct plan_command *command,
+                       struct plan *ret_plan)
+{
+    struct plan_input input;
+    struct plan_node *nodes = control_plan_input(control, &input);
+
     plan_init(ret_plan, &input, command);
+    mem_free(nodes);
 }
 
 void control_want_plan(struct control *control, const char *method,

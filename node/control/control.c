@@ -43,8 +43,10 @@ static struct capacity own_room(const struct control *control)
     for (unsigned i = 0; i < control->config.loops; i++) {
         const struct capacity *room = &control->loops[i].room;
 
-        capacity_add(&sum,
-                     room->known ? room : &(struct capacity){.free_bytes = CAPACITY_UNLIMITED});
+        capacity_add(&sum, room->known
+                               ? room
+                               : &(struct capacity){.free_bytes = CAPACITY_UNLIMITED,
+                                                    .memory.limit_bytes = CAPACITY_UNLIMITED});
     }
     return sum;
 }
@@ -62,8 +64,10 @@ struct capacity control_room(const struct control *control, uint64_t id)
         return said->room;
     /* The record does not tell the spare space. The guess is generous, so that a disk as large as
      * those that tombstones have filled is accepted: their size includes two checkpoints. */
-    return (struct capacity){
-        .free_bytes = meta->room_bytes, .spare_bytes = meta->room_bytes / 2, .known = true};
+    return (struct capacity){.free_bytes = meta->room_bytes,
+                             .spare_bytes = meta->room_bytes / 2,
+                             .known = true,
+                             .memory.limit_bytes = meta->memory_bytes};
 }
 
 void control_set_standing(struct control *control, enum control_standing standing)
@@ -194,6 +198,7 @@ static void begin_gossiping(struct control *control)
 {
     assert(control->incarnation != 0);
     control->first_room_bytes = own_room(control).free_bytes;
+    control->first_memory_bytes = own_room(control).memory.limit_bytes;
     control_persist(control);
     control_start_gossip(control);
     control_commit(control); /* a removed node must not begin to serve */

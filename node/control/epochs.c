@@ -299,6 +299,7 @@ void control_run_epochs(struct control *control)
         control_watch_members(control);
         feed_agreement(control);
         control_consider_giving_up(control);
+        control_rehearse_loss(control);
         agreement->awaits_links = awaits_links(control);
     }
     agreement_step(agreement);

@@ -77,6 +77,11 @@ struct give_up {
     uint64_t replan_ms;
     bool fewer_copies;
     char refusal[PLAN_TEXT_SIZE];
+
+    /* rehearsal.c */
+    struct shortfall shortfall;
+    unsigned rehearsed;   /* the index of the member whose loss is planned next */
+    uint64_t rehearse_ms; /* not before this time */
 };
 
 struct control {
@@ -148,6 +153,7 @@ struct control {
     uint64_t cancel_ms, cancel_until_ms; /* the next and the last check after a cancel */
     uint64_t join_log_ms;                /* a refused join is not logged again before */
     uint64_t first_room_bytes;           /* when gossip began; the member record has it */
+    uint64_t first_memory_bytes;         /* the limit of the index at that time */
     uint64_t joiners_ms;                 /* when to add the nodes that ask to join; 0: none does */
 
     struct give_up give_up; /* absences.c, give_up.c */
@@ -257,6 +263,8 @@ bool control_may_keep(const struct control *control); /* a cancel would take a r
 const char *control_find_without(const struct control *control, enum feature feature);
 void control_make_plan(const struct control *control, const struct plan_command *command,
                        struct plan *ret_plan);
+/* Returns the list of nodes to which the input points. The caller frees it. */
+struct plan_node *control_plan_input(const struct control *control, struct plan_input *ret_input);
 void control_want_plan(struct control *control, const char *method,
                        const struct plan_command *command, const struct plan *plan);
 void control_log_join_refused(struct control *control, const char *name, const char *why);
@@ -305,3 +313,7 @@ MUST_CHECK int control_set_pace(struct control *control, const struct rpc_reques
 
 /* keys.c */
 void control_keys(struct control *control, struct bytes secrets);
+
+/* rehearsal.c */
+
+void control_rehearse_loss(struct control *control);

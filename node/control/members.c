@@ -58,6 +58,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     memcpy(meta->key_ids, control->key_ids, sizeof(meta->key_ids));
     meta->loops = config->loops;
     meta->room_bytes = control->first_room_bytes;
+    meta->memory_bytes = control->first_memory_bytes;
     meta->port_step = config->loop_port_step;
     meta->pace = control->pace;
     meta->disk = control_disk_health(control);

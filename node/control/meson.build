@@ -19,6 +19,7 @@ control_lib = static_library('control',
   'members.c',
   'outdated.c',
   'pace.c', 'progress.c',
+  'rehearsal.c',
   'returning.c',
   'store_fate.c',
   dependencies: [cluster_dep])

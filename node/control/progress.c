@@ -107,7 +107,7 @@ static bool lacks_room(const struct control *control, unsigned index)
     const struct epoch *epoch = control->epoch;
     const struct capacity room = control_room(control, epoch->to->members[index].id);
 
-    if (!room.known || room.free_bytes > 0)
+    if (!room.known || (room.free_bytes > 0 && !capacity_memory_is_full(&room.memory)))
         return false;
     for (unsigned p = 0; p < epoch->to->parameters.partitions; p++)
         if (layout_owns(epoch->to, p, index) && !layout_owns(epoch->from, p, index))
@@ -156,6 +156,7 @@ void control_tell_progress(struct control *control, const struct announcement *o
     if (news) {
         describe_epoch(control, progress);
         progress->give_up = control->give_up.outlook;
+        progress->shortfall = control->give_up.shortfall;
         control->give_up.outlook_is_news = false;
     } else if (control->now_ms < control->progress_ms) {
         control_epochs_due(control, control->progress_ms);

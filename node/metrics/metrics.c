@@ -461,6 +461,9 @@ static void whole_text(const struct metrics *m, struct buffer *text)
         m->give_up.state);
     gauge(text, "shoal_give_up_in_seconds", "Until a member is given up, while that is planned.",
           m->give_up.in_s);
+    gauge(text, "shoal_no_room_for_loss",
+          "1 while the other members would lack room for the replicas of a lost one.",
+          m->give_up.lacks_room);
     gauge(text, "shoal_members_given_up",
           "Members that were given up automatically and have not returned.", m->give_up.members);
     gauge(text, "shoal_store_set_aside",

@@ -111,6 +111,7 @@ struct metrics {
     struct {
         uint64_t state; /* enum give_up_state */
         uint64_t in_s, members;
+        bool lacks_room; /* for the replicas of some member, should it be lost */
     } give_up;
     uint64_t layout_version;
     struct {

@@ -310,7 +310,7 @@ static void advise_to_replace(struct adviser *adviser, const struct layout_membe
     const char *successor = successor_of(adviser, member);
     const char *step = successor == member->name ? "start a new node with the same name and"
                                                  : "keep the new node running and";
-    const bool weakens = count_weakened(adviser, member->id) > 0;
+    const bool weakens = count_weakened(adviser, member->id) > 0 || adviser->removals.count > 0;
 
     if (!weakens && !is_held(adviser->node)) {
         advise(adviser, subject, command_with(replace.words, successor, "").words,
@@ -371,6 +371,17 @@ static void advise_on_absence(struct adviser *adviser)
     } else if (outlook->state == GIVE_UP_BLOCKED) {
         advise(adviser, subject, "", "%s %s, and cannot be given up automatically: %s",
                outlook->name, outlook->ailment, outlook->obstacle);
+    }
+}
+
+static void advise_on_room(struct adviser *adviser)
+{
+    const struct shortfall *shortfall = &adviser->node->progress.shortfall;
+
+    if (shortfall->name[0]) {
+        advise(adviser, (struct subject){"room", shortfall->name, false}, "",
+               "if %s were lost, the other members could not restore its replicas. %s",
+               shortfall->name, shortfall->lack);
     }
 }
 
@@ -477,6 +488,7 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     advise_on_groups(adviser, sum);
     advise_on_removal(adviser);
     advise_on_absence(adviser);
+    advise_on_room(adviser);
     for (unsigned i = 0; i < adviser->node->cluster.epoch->given_up.count; i++)
         advise_on_given_up(adviser, &adviser->node->cluster.epoch->given_up.at[i]);
     for (unsigned i = 0; i < layout->region_count; i++) {

@@ -16,7 +16,7 @@ static const char *advice_for(const struct epoch_waiting *waiting)
 {
     assert(waiting->what != WAIT_NOTHING);
     if (waiting->full)
-        return "make room on its disk, add a node, or run `shoal cancel`";
+        return "make room on its disk or in its memory, add a node, or run `shoal cancel`";
     return advice[waiting->what];
 }
 

@@ -10,6 +10,12 @@ uint64_t store_key_memory(const struct store *store)
            (sizeof(struct candidates_range) << store->candidates.bits);
 }
 
+uint64_t store_index_memory(const struct store *store)
+{
+    return (store->index.slots - MIN(store->index.slots, (uint64_t)store->hints.count)) *
+           sizeof(struct entry);
+}
+
 uint64_t store_hint_memory(const struct store *store)
 {
     return store_hints_memory(&store->hints) + store->hints.count * sizeof(struct entry);

@@ -384,6 +384,8 @@ void store_status(const struct store *store, struct store_status *ret_status);
 uint64_t store_memory(const struct store *store);
 uint64_t store_key_memory(const struct store *store);  /* only the first two */
 uint64_t store_hint_memory(const struct store *store); /* the hints' part of that */
+/* The part of store_key_memory that grows with the number of own keys. */
+uint64_t store_index_memory(const struct store *store);
 /* So many keys can be added before the index grows by an eighth. */
 uint64_t store_keys_until_growth(const struct store *store);
 /* Call it between steps: it may free the record that store_read showed last. */

@@ -12,7 +12,8 @@ struct share {
 /* The bytes of one partition. */
 struct partition_size {
     uint64_t live, dead;
-    uint64_t compressed; /* `live` on a node that compresses */
+    uint64_t compressed;             /* `live` on a node that compresses */
+    double live_memory, dead_memory; /* in the index */
 };
 
 /* Records travel uncompressed. A receiver that compresses does so as soon as its disk is short of
@@ -34,7 +35,7 @@ static uint64_t compressed_size(uint64_t plain, const struct capacity *members)
  * filled is just enough, and the caution in the members' estimates must not refuse it. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
-    struct capacity sum = {0}, compressing = {0};
+    struct capacity sum = {0}, compressing = {0}, indexed = {0};
     struct partition_size size;
 
     for (unsigned i = 0; i < input->node_count; i++) {
@@ -45,12 +46,18 @@ static struct partition_size partition_bytes(const struct plan_input *input)
         capacity_add(&sum, &node->room);
         if (node->room.compresses)
             capacity_add(&compressing, &node->room);
+        if (node->room.memory.limit_bytes > 0)
+            capacity_add(&indexed, &node->room);
     }
     sum.partitions = MAX(sum.partitions, 1U);
     size = (struct partition_size){
         .live = MAX((sum.own_bytes - sum.dead_bytes) / sum.partitions, UINT64_C(1)),
         .dead = (sum.dead_bytes - sum.dead_bytes / 8) / sum.partitions};
     size.compressed = compressed_size(size.live, &compressing);
+    indexed.partitions = MAX(indexed.partitions, 1U);
+    size.live_memory =
+        (double)(indexed.memory.own_bytes - indexed.memory.dead_bytes) / indexed.partitions;
+    size.dead_memory = (double)indexed.memory.dead_bytes / indexed.partitions;
     return size;
 }
 
@@ -71,6 +78,29 @@ static struct share share_of(const struct epoch *epoch, const struct layout *to,
         share.begun += fetches && incoming;
     }
     return share;
+}
+
+/* Live keys must fit below the limit, and tombstones into the overdraft. An index grows by an
+ * eighth at a time, so a member keeps room for one such step. An empty node need not, or it could
+ * not take the place of a member of its own size. */
+static void fit_memory(const struct plan_node *node, struct share share,
+                       struct partition_size partition, struct fit *fit)
+{
+    const struct capacity_memory *memory = &node->room.memory;
+    const uint64_t limit = memory->limit_bytes;
+    const uint64_t overdrawn = limit + limit / CAPACITY_OVERDRAFT_PART;
+    const uint64_t dead = memory->dead_bytes + (uint64_t)(share.fetches * partition.dead_memory);
+    const uint64_t for_live =
+        MIN(share.owned > 0 ? limit - limit / 9 : limit, overdrawn - MIN(overdrawn, dead));
+    uint64_t live = memory->own_bytes - memory->dead_bytes;
+
+    if (limit == 0 || share.fetches == 0)
+        return;
+    if (node->catching_up)
+        live = MAX(live, (uint64_t)(share.owned * partition.live_memory));
+    fit->memory_need_bytes = MAX((uint64_t)(share.fetches * partition.live_memory), UINT64_C(1));
+    fit->memory_room_bytes = for_live - MIN(for_live, live);
+    fit->tight |= fit->memory_need_bytes > fit->memory_room_bytes;
 }
 
 static struct fit fit_of(const struct plan_node *node, struct share share,
@@ -94,6 +124,7 @@ static struct fit fit_of(const struct plan_node *node, struct share share,
     if (share.fetches > 0)
         fit.need_bytes = MAX(fit.need_bytes, UINT64_C(1));
     fit.tight = fit.need_bytes > room->free_bytes - MIN(room->free_bytes, overflow);
+    fit_memory(node, share, partition, &fit);
     return fit;
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether a move fits on the disks of the members that fetch partitions. All partitions count as
- * the same size. A member whose room is not known is taken to have enough. */
+ * Whether a move fits on the disks and in the memory of the members that fetch partitions. All
+ * partitions count as the same size. A member whose room is not known is taken to have enough. */
 #pragma once
 
 #include "ring/plan/plan.h"
@@ -9,7 +9,8 @@
 struct fit {
     uint64_t need_bytes; /* of live data that the member has still to fetch */
     uint64_t room_bytes; /* with the space that it frees meanwhile */
-    bool tight;          /* the need exceeds the space that is free now */
+    uint64_t memory_need_bytes, memory_room_bytes; /* for the live keys of its new partitions */
+    bool tight;                                    /* a need exceeds the room that is free now */
 };
 
 /* For the move from the owners that reads ask now to those of `to`, by the indexes of `to`. */
@@ -17,5 +18,6 @@ void fit_measure(const struct plan_input *input, const struct layout *to, struct
 
 static inline uint64_t fit_lack(const struct fit *fit)
 {
-    return fit->need_bytes - MIN(fit->need_bytes, fit->room_bytes);
+    return fit->need_bytes - MIN(fit->need_bytes, fit->room_bytes) + fit->memory_need_bytes -
+           MIN(fit->memory_need_bytes, fit->memory_room_bytes);
 }

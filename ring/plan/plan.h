@@ -104,3 +104,7 @@ static inline const struct plan_node *plan_running(const struct plan_input *inpu
 void plan_init(struct plan *plan, const struct plan_input *input,
                const struct plan_command *command);
 void plan_fini(struct plan *plan);
+
+/* Says who would lack room if the member with this index were given up, or "" if nobody would. */
+void plan_rehearse_loss(const struct plan_input *input, unsigned member,
+                        char ret_lack[static PLAN_TEXT_SIZE]);

@@ -164,7 +164,7 @@ static void want_marks(struct plan *plan, const struct move *move, const struct 
     }
 }
 
-/* Whether a repeated command has reason to plan again: a disk has filled meanwhile. */
+/* Whether a repeated command has reason to plan again: a member has filled meanwhile. */
 static bool has_filled(const struct move *move, const struct plan_command *command)
 {
     for (unsigned i = 0; i < move->from->member_count; i++) {
@@ -222,6 +222,15 @@ static void describe_lack(const struct move *move, const struct plan_input *inpu
         return;
     if (count > 1)
         (void)snprintf(others, sizeof(others), ", and %u more lack room", count - 1);
+    if (move->fits[worst].need_bytes <= move->fits[worst].room_bytes) {
+        (void)snprintf(ret_risk, PLAN_TEXT_SIZE,
+                       "%s needs %s of memory for more keys but has room for %s%s: raise its "
+                       "memory_max, or add a node",
+                       move->to->members[worst].name,
+                       size_text(move->fits[worst].memory_need_bytes, need),
+                       size_text(move->fits[worst].memory_room_bytes, room), others);
+        return;
+    }
     (void)snprintf(ret_risk, PLAN_TEXT_SIZE, "%s must fetch %s but has room for %s%s: %s",
                    move->to->members[worst].name, size_text(move->fits[worst].need_bytes, need),
                    size_text(move->fits[worst].room_bytes, room), others,
@@ -271,4 +280,32 @@ void plan_place(struct plan *plan, const struct plan_input *input,
     }
     plan->from = TAKE(move.from);
     plan->to = TAKE(move.to);
+}
+
+/* Whether the member's region has another node for each of its replicas. */
+static bool has_successors(const struct layout *layout, const struct layout_member *member)
+{
+    unsigned owners = 0;
+
+    for (unsigned i = 0; i < layout->member_count; i++)
+        owners += layout->members[i].region == member->region && layout->members[i].weight > 0;
+    return member->weight > 0 && owners > layout->regions[member->region].owner_count;
+}
+
+void plan_rehearse_loss(const struct plan_input *input, unsigned member,
+                        char ret_lack[static PLAN_TEXT_SIZE])
+{
+    const struct layout *layout = input->epoch->from;
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    CLEANUP(plan_fini) struct plan plan = {0};
+
+    assert(input->epoch->stage == EPOCH_STABLE && member < layout->member_count);
+    ret_lack[0] = '\0';
+    if (!has_successors(layout, &layout->members[member]))
+        return;
+    command->verb = PLAN_REMOVE;
+    changes_add(&plan.changes, &(struct change){.rev = changes_next_rev(input->wanted),
+                                                .kind = CHANGE_REMOVE,
+                                                .id = layout->members[member].id});
+    plan_place(&plan, input, command, ret_lack);
 }

@@ -149,6 +149,10 @@ CASES = [
     case('ShoalGiveUpBlocked', 'ticket', 17, {},
          'A member is away and cannot be given up, so tombstones pile up: `shoal status` says why',
          of('shoal_give_up_state', a='0 1 3x99', z='2x99')),
+    case('ShoalNoRoomForLoss', 'ticket', 16, {},
+         'The cluster has no room to restore the replicas of a lost member:'
+         ' `shoal status` says what is short',
+         of('shoal_no_room_for_loss', a='0 1x99', z=NO)),
     case('ShoalMemberGivenUp', 'ticket', 1, {},
          'The cluster has given up 1 of its members: start or replace those that `shoal status` names',
          of('shoal_members_given_up', a='0 1', z=NO)),

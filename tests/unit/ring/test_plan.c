@@ -20,6 +20,7 @@ struct fixture {
     unsigned free[NODES], moved[NODES], spare[NODES];
     unsigned compressing;   /* bits: these nodes compress their partitions to a quarter */
     unsigned dead_quarters; /* of each partition, that tombstones take */
+    unsigned memory[NODES]; /* the limit of the index, in partitions of 1 KiB; 0: not reported */
 };
 
 static void fixture_fini(struct fixture *f)
@@ -47,6 +48,9 @@ static struct capacity room_of(const struct fixture *f, unsigned node)
     room.compresses = f->compressing >> node & 1;
     room.saved_bytes = room.compresses ? room.own_bytes / 4 * 3 : 0;
     room.spare_bytes = (uint64_t)f->spare[node] << 20;
+    room.memory = (struct capacity_memory){.limit_bytes = (uint64_t)f->memory[node] << 10,
+                                           .own_bytes = room.own_bytes >> 10,
+                                           .dead_bytes = room.dead_bytes >> 10};
     return f->reporting >> node & 1 ? room : (struct capacity){0};
 }
 
@@ -431,6 +435,53 @@ static void test_tombstones_need_only_the_spare_space(void **state)
     assert_accepted(ask(&f, PLAN_REPLACE, "ce", 0));
 }
 
+static void set_memory(struct fixture *f, unsigned partitions)
+{
+    set_free(f, 1000);
+    for (unsigned i = 0; i < NODES; i++)
+        f->memory[i] = partitions;
+}
+
+static void test_a_plan_counts_memory(void **state)
+{
+    FIXTURE(4);
+
+    (void)state;
+    f.dead = 1 << D;
+    set_memory(&f, 70); /* enough for 64 partitions, but not for the index's next step */
+    assert_says(ask(&f, PLAN_REMOVE, "d", LOST), "raise its memory_max");
+    set_memory(&f, 50);
+    assert_accepted(ask(&f, PLAN_REPLACE, "de", 0));
+    changes_fini(&f.wanted);
+    f.memory[E] = 40;
+    assert_says(ask(&f, PLAN_REPLACE, "de", 0),
+                "of memory for more keys but has room for 40.0 KiB");
+    f.dead_quarters = 3;
+    assert_says(ask(&f, PLAN_REMOVE, "d", LOST), "raise its memory_max");
+    set_memory(&f, 52); /* tombstones may pass the limit by a quarter */
+    assert_accepted(ask(&f, PLAN_REMOVE, "d", LOST));
+}
+
+static void test_giving_up_a_zone_needs_force_even_one_by_one(void **state)
+{
+    FIXTURE(6);
+
+    (void)state;
+    for (unsigned i = A; i <= F; i++) {
+        const struct change change = change_of(CHANGE_ZONE, i, i % 3);
+
+        changes_add(&f.wanted, &change);
+    }
+    while (next(&f) != EPOCH_STABLE) {
+    }
+    f.dead = 1 << C | 1 << F;
+    assert_says(ask(&f, PLAN_REMOVE, "cf", LOST), "while cut off together are lost (--force");
+    assert_accepted(ask(&f, PLAN_REMOVE, "c", LOST));
+    assert_says(ask(&f, PLAN_REPLACE, "fg", 0), "2 members are given up");
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", LOST | FORCE));
+    assert_accepted(ask(&f, PLAN_ADD, "g", 0));
+}
+
 static void test_only_a_receiver_that_compresses_needs_less_room(void **state)
 {
     FIXTURE(3);
@@ -596,6 +647,8 @@ int main(void)
         TEST(test_many_changes_keep_the_balance_and_zones),
         TEST(test_a_move_that_cannot_fit_is_refused_with_its_figures),
         TEST(test_tombstones_need_only_the_spare_space),
+        TEST(test_a_plan_counts_memory),
+        TEST(test_giving_up_a_zone_needs_force_even_one_by_one),
         TEST(test_only_a_receiver_that_compresses_needs_less_room),
         TEST(test_a_plan_counts_changes_that_wait_and_what_a_node_lacks),
         TEST(test_a_full_member_gets_no_partitions_until_the_change_is_complete),

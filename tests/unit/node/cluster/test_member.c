@@ -77,6 +77,7 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
     assert_memory_equal(&decoded, &older, sizeof(older));
     assert_int_equal(member_differs(&known, &older), 0);
 
+    buffer_append_u64(&buffer, known.memory_bytes);
     buffer_append_u64(&buffer, 99); /* of a later version */
     assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
     assert_memory_equal(&decoded, &known, sizeof(known));
@@ -91,6 +92,7 @@ static void test_room_and_region_come_with_their_flags(void **state)
     meta.flags |= MEMBER_ROOM | MEMBER_REGION;
     memcpy(meta.region, "us", 2);
     meta.room_bytes = 12345;
+    meta.memory_bytes = 6789;
     member_meta_encode(&meta, &buffer);
     assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
     assert_memory_equal(&decoded, &meta, sizeof(meta));
@@ -140,6 +142,7 @@ static void test_the_longest_fits_a_gossip_record(void **state)
     memset(longest.region, 'r', REGION_NAME_SIZE_MAX);
     longest.flags |= MEMBER_ROOM | MEMBER_REGION | MEMBER_DEFAULTS;
     longest.key_count = CLUSTER_KEYS_MAX;
+    longest.memory_bytes = 1;
     member_meta_encode(&longest, &buffer);
     assert_true(buffer.size <= GOSSIP_PAYLOAD_SIZE_MAX);
 }

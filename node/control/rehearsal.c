@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out, while all members are up, whether the others would have room for the replicas of each
+ * one. The operator can then add room before a failure needs it. A plan for a large cluster takes a
+ * while, so the members take turns, and a cluster with ample room makes no plans at all. */
+#include "node/control/machine.h"
+#include "proto/base/memory.h"
+
+enum { PAUSE_MS_PER_MEMBER = 250 };
+
+static bool is_whole(const struct control *control)
+{
+    for (unsigned i = 0; i < control->layout->member_count; i++)
+        if (!control_running(control, control->layout->members[i].id))
+            return false;
+    return control->epoch->stage == EPOCH_STABLE && !epoch_has_queued(control->epoch) &&
+           control->agreement.wanted.count == 0;
+}
+
+/* Whether any member could take all that the largest one has, with a margin. */
+static bool has_ample_room(const struct control *control)
+{
+    uint64_t stored = 0, indexed = 0, disk = UINT64_MAX, memory = UINT64_MAX;
+
+    for (unsigned i = 0; i < control->layout->member_count; i++) {
+        const struct capacity room = control_room(control, control->layout->members[i].id);
+
+        stored = MAX(stored, room.own_bytes);
+        indexed = MAX(indexed, room.memory.own_bytes);
+        if (room.known)
+            disk = MIN(disk, room.free_bytes);
+        if (room.memory.limit_bytes > 0)
+            memory = MIN(memory, room.memory.limit_bytes);
+    }
+    return disk > stored + stored / 4 && memory > 2 * indexed + indexed / 2;
+}
+
+/* A member whose loss does not fit keeps its turn, so that the warning is steady. */
+static void rehearse_next(struct control *control, struct shortfall *shortfall)
+{
+    struct give_up *state = &control->give_up;
+    const struct layout *layout = control->layout;
+    struct plan_input input;
+    struct plan_node *nodes = control_plan_input(control, &input);
+
+    state->rehearsed %= layout->member_count;
+    state->rehearse_ms = control->now_ms + (uint64_t)PAUSE_MS_PER_MEMBER * layout->member_count;
+    plan_rehearse_loss(&input, state->rehearsed, shortfall->lack);
+    if (shortfall->lack[0])
+        memcpy(shortfall->name, layout->members[state->rehearsed].name, sizeof(shortfall->name));
+    else
+        state->rehearsed++;
+    mem_free(nodes);
+}
+
+void control_rehearse_loss(struct control *control)
+{
+    struct give_up *state = &control->give_up;
+    struct shortfall shortfall = {0};
+
+    if (control->layout->member_count > control->layout->owner_count && !has_ample_room(control) &&
+        is_whole(control)) {
+        if (control->now_ms >= state->rehearse_ms && control->epoch == control->agreement.epoch)
+            rehearse_next(control, &shortfall);
+        else
+            shortfall = state->shortfall;
+        control_epochs_due(control, state->rehearse_ms);
+    }
+    state->outlook_is_news |= strcmp(shortfall.name, state->shortfall.name) != 0 ||
+                              strcmp(shortfall.lack, state->shortfall.lack) != 0;
+    state->shortfall = shortfall;
+}
