@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
+#include "ring/capacity.h"
 
 enum {
     HEADROOM_PART = 6,    /* of the keys' memory; the index grows by an eighth at a time */
     ALLOWANCE_PART = 128, /* of the keys: so many may be fetched into the headroom in an epoch */
     GROWTH_PART = 32,     /* but none if so few more would make the index grow */
     NEAR_PART = 4,        /* with less than this left of memory or disk, the limit is near */
-    OVERDRAFT_PART = 4,   /* of the keys' memory: two steps of the index's growth */
+    CLOGGED_MS = 2000,    /* beyond purge_delay: compaction gets this long to make room */
     PURGE_KEYS_MIN = 100, /* fewer tombstones free too little to be worth an epoch */
     TOLD_MS = 30000,      /* longer than the pause between two comparisons with one partner */
 };
@@ -82,17 +83,48 @@ bool headroom_wants_purge(const struct replica *replica)
 /* Owners that tombstones have filled are a little over their limit, so a replacement of the same
  * size reaches its own before it has their last keys. The purge that would make room waits for
  * that copy. So it may use some of the buffers' memory, if its live keys alone would fit. */
-bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key)
+static bool has_overdraft(const struct replica *replica)
 {
     const uint64_t used = store_key_memory(replica->store), limit = replica->env->limits.key_bytes;
     struct store_status store;
 
-    if (key->space != STORE_OWN || used > limit + limit / OVERDRAFT_PART ||
-        !replica->votes.repair || !repair_must_fetch(replica->votes.repair, key->partition))
+    if (used > limit + limit / CAPACITY_OVERDRAFT_PART)
         return false;
     store_status(replica->store, &store);
     return store_purge_frees_memory(&store) &&
            (store.keys - store.dead_keys) * (used / store.keys) < limit;
+}
+
+bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key)
+{
+    return key->space == STORE_OWN && replica->votes.repair &&
+           repair_must_fetch(replica->votes.repair, key->partition) && has_overdraft(replica);
+}
+
+static bool tombstones_stop_move(const struct replica *replica)
+{
+    const struct epoch *epoch = replica->cluster->epoch;
+    struct store_status store;
+
+    if (epoch->stage != EPOCH_COPYING || !cluster_settled(replica->cluster))
+        return false;
+    store_status(replica->store, &store);
+    if (store_purge_frees_memory(&store) &&
+        store_key_memory(replica->store) > replica->env->limits.key_bytes &&
+        !has_overdraft(replica))
+        return true;
+    return store_purge_frees_disk(&store) &&
+           !(merkle_copies_fall(epoch->from, epoch->to) ? store_may_repair(replica->store)
+                                                        : store_may_copy(replica->store));
+}
+
+bool headroom_is_clogged(const struct replica *replica)
+{
+    const uint64_t since_ms = replica->headroom.clogged_ms;
+
+    return since_ms != 0 &&
+           replica->env->now_ms >= since_ms + replica->env->config.purge_delay_ms + CLOGGED_MS &&
+           tombstones_stop_move(replica);
 }
 
 void headroom_note_full_disk(struct replica *replica)
@@ -110,6 +142,10 @@ bool headroom_has_held_back(const struct replica *replica)
 /* After a comparison that could store nothing, anti-entropy rests for up to ten minutes. */
 void headroom_tick(struct replica *replica)
 {
+    if (!tombstones_stop_move(replica))
+        replica->headroom.clogged_ms = 0;
+    else if (replica->headroom.clogged_ms == 0)
+        replica->headroom.clogged_ms = replica->env->now_ms;
     if (replica->headroom.held_ms == 0 || store_key_memory(replica->store) > fetch_limit(replica))
         return;
     replica->headroom.held_ms = 0;

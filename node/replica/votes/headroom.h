@@ -13,6 +13,7 @@ struct headroom {
     uint64_t taken;   /* keys that anti-entropy has put there in this epoch */
     uint64_t held_ms; /* when it last held a record back; 0: there has been room since */
     uint64_t full_ms; /* when the disk last had no room for a key that this loop lacks; 0: never */
+    uint64_t clogged_ms; /* since when tombstones have left a move no room; 0: they do not */
 };
 
 /* Whether a fetched record must not be stored now. */
@@ -23,4 +24,6 @@ bool headroom_has_held_back(const struct replica *replica); /* lately, for eithe
 bool headroom_wants_purge(const struct replica *replica);
 /* Whether a copy of a new key may be stored although the keys have used up their memory. */
 bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key);
+/* Whether a move has had no room for a while, and a purge would make some. */
+bool headroom_is_clogged(const struct replica *replica);
 void headroom_tick(struct replica *replica);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
+#include "node/replica/votes/deferral.h"
 
 #include <stdio.h>
 
@@ -70,6 +71,16 @@ bool replica_votes_on_registers(const struct replica *replica, const struct stor
            (epoch && epoch->from->owner_count == 1 && epoch->to->owner_count == 1);
 }
 
+static bool has_room_to_recover(const struct replica *replica)
+{
+    bool has_memory = store_key_memory(replica->store) <= replica->env->limits.key_bytes;
+
+    for (unsigned p = 0; !has_memory && p < replica->env->config.partitions; p++)
+        has_memory =
+            headroom_may_overdraw(replica, &(struct store_key){.space = STORE_OWN, .partition = p});
+    return has_memory && store_may_repair(replica->store);
+}
+
 /* A loop without room cannot finish a recovery, and the change may be what makes room. Its old
  * partitions then stay without a vote, and later recover from the new owners. These have copied
  * from all old owners, unless the number of copies falls. */
@@ -79,9 +90,9 @@ bool votes_copied(const struct replica *replica)
     struct repair_status status;
 
     assert(epoch->stage == EPOCH_COPYING && replica->votes.repair);
-    if (repair_copied(replica->votes.repair))
+    if (repair_copied(replica->votes.repair) || deferral_ends_copy(replica))
         return true;
-    if (store_may_repair(replica->store) || !cluster_settled(replica->cluster) ||
+    if (has_room_to_recover(replica) || !cluster_settled(replica->cluster) ||
         merkle_copies_fall(epoch->from, epoch->to))
         return false;
     for (unsigned p = 0; p < epoch->from->parameters.partitions; p++) {
@@ -243,6 +254,7 @@ void votes_tick(struct replica *replica)
     mark_lost_keys(replica);
     horizon_tick(replica);
     trust_tick(replica);
+    deferral_tick(replica);
     if (!replica->votes.catching_up || !repair_all_vote(replica->votes.repair) ||
         store_purge_source(replica->store).waiting(replica->store, PURGE_UNCONFIRMED) > 0)
         return;

@@ -5,6 +5,7 @@ import itertools
 import os
 import re
 
+from harness.admin import metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, command, newcomers, paste_advice, wait_away
 from harness.cluster import SLOW_S, Refused, shoal, wait_until, wait_whole
 from harness.full_disks import SETTINGS, VALUE, assert_too_large, disk, failures
@@ -102,6 +103,35 @@ def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_disks(cluster):
         lost.stop()
         check_outage_ends(first, 'disk_full', 1000, 'the disk',
                           lambda: newcomer(stack, cluster, first, 'd', 24, **PURGING), 'd')
+
+
+def test_the_status_warns_of_a_loss_that_would_not_fit_in_memory(cluster):
+    first, *_, last = start_with_admin(cluster, 'abcd', partitions=64, memory_max='3 MiB')
+    assert metrics(first)['shoal_no_room_for_loss'] == 0
+    while first.status()['keys'] < 20000:  # about four fifths of what fits
+        assert failures(first, os.urandom(4), 300, b'v') == 0
+    wait_until('the status warns', lambda: re.search(
+        'were lost, the other members could not .* memory_max', ' '.join(command(first, 'status').split())))
+    wait_until('the metric warns', lambda: metrics(first)['shoal_no_room_for_loss'] == 1)
+    last.stop()
+    wait_away(first, 'd')
+    assert 'memory_max' in command(first, 'remove d --lost', code=2)
+
+
+def test_a_removal_ends_although_tombstones_leave_it_no_room(cluster):
+    with contextlib.ExitStack() as stack:
+        *nodes, lost = small_cluster(stack, cluster, 'abcd', **PURGING)
+        first = nodes[0]
+        assert failures(first, 'data', 100, b'v', 'all') == 0
+        lost.stop()
+        fill_with_tombstones(first, 'disk_full', 1000)
+        command(first, 'remove d --lost --force')
+        wait_until('the tombstones are purged',
+                   lambda: not any(node.status()['purge']['waiting'] for node in nodes), 4 * SLOW_S)
+        assert any('copying-deferred' in node.log() for node in nodes)
+        gets = [('get', 'data', str(number), {'r': 'all'}) for number in range(100)]
+        wait_until('all replicas answer', lambda: all(
+            not isinstance(each, Refused) and each['values'] == [b'v'] for each in in_bursts(first, gets)))
 
 
 def test_few_tombstones_are_purged_at_once_near_the_limit(cluster):

@@ -118,6 +118,23 @@ static void learn_owners(struct sim_cluster *cluster, const struct epoch *epoch)
             (uint16_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
 }
 
+/* Reads do not count a new owner that has no vote. It may finish its copy later, provided that no
+ * member stops being an owner of the key. */
+static bool copies_later(struct sim_cluster *cluster, const struct epoch *epoch, unsigned key,
+                         unsigned index)
+{
+    const struct machine *machine = &cluster->driver.machines[index];
+    const unsigned partition = layout_partition(
+        epoch->to, sim_position(cluster, ledger_bucket(key), ledger_key_bytes(key)));
+    const struct node *node = machine->parts[MACHINE_LOOP + partition % machine->loops].node;
+
+    if (owners_of(cluster, epoch->from, key) & cluster->membership.listed &
+        ~owners_of(cluster, epoch->to, key))
+        return false;
+    return !driver_serving(machine) ||
+           !replica_votes(&node->replica, &(struct store_key){.partition = partition});
+}
+
 /* When regions are added or removed, the owners that copy need the writes of all regions. */
 static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
 {
@@ -130,7 +147,7 @@ static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
             owners_of(cluster, epoch->to, key) & (heirs | ~owners_of(cluster, epoch->from, key));
 
         for (unsigned i = 0; i < cluster->driver.nodes; i++)
-            if (added >> i & 1)
+            if (added >> i & 1 && !copies_later(cluster, epoch, key, i))
                 checker_copied(&cluster->checker, key, i, cluster->membership.entered_us, from_all);
     }
 }
