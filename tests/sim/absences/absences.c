@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
 #include "node/machine.h"
+#include "tests/sim/absences/stages.h"
 #include "tests/sim/world/cluster.h"
 
 #include <stdio.h>
@@ -338,6 +339,8 @@ static bool first_absence(struct sim_cluster *cluster)
     draw_illness(cluster, victim);
     if (expected && second_failure_is_drawn(cluster))
         return second_failure_run(cluster, victim);
+    if (expected && full_nodes_are_drawn(cluster))
+        return full_nodes_run(cluster, victim);
     if (!await_removal(cluster, victim, expected) ||
         !absences_run(cluster, now_us(cluster) + below_us(cluster, 2)))
         return false;

@@ -5,6 +5,7 @@
  * must hold afterwards. */
 #include "node/control/machine.h"
 #include "node/machine.h"
+#include "tests/sim/absences/stages.h"
 #include "tests/sim/world/cluster.h"
 
 #include <stdio.h>
@@ -14,17 +15,6 @@ enum {
     STEP_US = 100000,
     PATIENCE_US = 120 * SECOND_US,
     SEED_BLOCK = 64,
-};
-
-enum stage {
-    REMOVAL_WANTED,
-    REMOVAL_COPYING,
-    REMOVAL_SWITCHING,
-    REMOVAL_DONE,
-    RETURN_WANTED,
-    RETURN_COPYING,
-    RETURN_SWITCHING,
-    RETURN_DONE,
 };
 
 /* Seeds come in blocks, so that a short range of them goes through all stages. */
@@ -62,8 +52,7 @@ static int stage_of(const struct sim_cluster *cluster, unsigned victim)
     return stage == EPOCH_COPYING ? RETURN_COPYING : RETURN_SWITCHING;
 }
 
-/* Runs one event at a time, and stops at the first one that reaches the stage. */
-static bool run_to(struct sim_cluster *cluster, unsigned victim, enum stage stage)
+bool stages_run_to(struct sim_cluster *cluster, unsigned victim, enum stage stage)
 {
     const uint64_t until_us = cluster->heap.now_us + PATIENCE_US + 4 * regions_far_us(cluster);
     uint64_t renew_us = 0;
@@ -195,11 +184,11 @@ bool second_failure_run(struct sim_cluster *cluster, unsigned victim)
     const bool heals = stage >= REMOVAL_DONE && __builtin_popcount(neighbours) >= (int)copies &&
                        prng_chance(prng, 700000);
 
-    if (!run_to(cluster, victim, MIN(stage, (enum stage)REMOVAL_DONE)))
+    if (!stages_run_to(cluster, victim, MIN(stage, (enum stage)REMOVAL_DONE)))
         return false;
     if (stage > REMOVAL_DONE || (stage > REMOVAL_WANTED && prng_chance(prng, 500000)))
         repair_victim(cluster);
-    if (!run_to(cluster, victim, stage))
+    if (!stages_run_to(cluster, victim, stage))
         return false;
     do { /* With more deaths, a larger cluster gets down to an owner and one more member, too. */
         const unsigned next = driver_pick(prng, left);
@@ -211,7 +200,7 @@ bool second_failure_run(struct sim_cluster *cluster, unsigned victim)
     if (heals) {
         absences_end(cluster);
         absences_set_clients(cluster, true);
-        if (!run_to(cluster, victim, RETURN_DONE))
+        if (!stages_run_to(cluster, victim, RETURN_DONE))
             return false;
         absences_set_clients(cluster, false);
     }

@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Disks or memory fill up before a removal, or at the moment at which it or the return reaches a
+ * certain stage. Promise 23 of checkers/checker.h is broken if:
+ *
+ *  - the cluster begins a removal in which a member without any room must fetch partitions
+ *  - a move that only restores replicas stays stuck, although a purge would make room
+ *  - the removal and the return do not both end by themselves once there is room again */
+#include "node/machine.h"
+#include "tests/sim/absences/stages.h"
+#include "tests/sim/world/cluster.h"
+
+#include <stdio.h>
+
+enum { SECOND_US = 1000000, STEP_US = 100000, STUCK_US = 20 * SECOND_US, SEED_BLOCK = 32 };
+
+/* Machines, by bit. */
+struct filled {
+    unsigned disk, memory;
+    unsigned brim; /* of either: they have no room for a single copy */
+};
+
+/* These blocks of seeds lie between those of second_failure.c. */
+bool full_nodes_are_drawn(const struct sim_cluster *cluster)
+{
+    return cluster->options.seed / SEED_BLOCK % 6 == 4;
+}
+
+/* NULL: the loop has no open store. */
+static struct node *loop_of(const struct machine *machine, unsigned loop)
+{
+    struct node *node = machine->running ? machine->parts[MACHINE_LOOP + loop].node : NULL;
+
+    return node && node->replica.open ? node : NULL;
+}
+
+/* As a reload does. The keys get about this much of what they take now; 0 lifts the limit. */
+static void limit_memory(const struct machine *machine, unsigned percent)
+{
+    enum { KEYS_PERCENT = 40 }; /* of a small memory_max */
+
+    for (unsigned loop = 0; loop < machine->loops; loop++) {
+        struct node *node = loop_of(machine, loop);
+
+        if (!node)
+            continue;
+        node->env.config.memory_max =
+            store_key_memory(node->replica.store) * percent / KEYS_PERCENT;
+        env_limit_buffers(&node->env, store_key_memory(node->replica.store));
+    }
+}
+
+static struct filled fill(struct sim_cluster *cluster)
+{
+    struct prng *prng = &cluster->absences.prng;
+    struct filled filled = {0};
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const bool brim = prng_chance(prng, 700000);
+
+        if (prng_chance(prng, 300000))
+            continue;
+        filled.brim |= (unsigned)brim << i;
+        if (prng_chance(prng, 500000)) {
+            filled.memory |= 1U << i;
+            limit_memory(&cluster->driver.machines[i], brim ? 50 : 100);
+        } else {
+            filled.disk |= 1U << i;
+            driver_fill(&cluster->driver, i,
+                        brim ? DRIVER_SPACE / 25 : DRIVER_SPACE / 8 + prng_below(prng, 1 << 14));
+            driver_tell_space(&cluster->driver, i);
+        }
+    }
+    if (cluster->options.log) {
+        printf("%11.6f the disks of the nodes %x and the memory of %x fill up\n",
+               (double)cluster->heap.now_us / 1e6, filled.disk, filled.memory);
+    }
+    return filled;
+}
+
+static void make_room(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        limit_memory(&cluster->driver.machines[i], 0);
+        driver_fill(&cluster->driver, i, DRIVER_SPACE);
+        driver_tell_space(&cluster->driver, i);
+    }
+    cluster->faults.changed_us = cluster->heap.now_us;
+}
+
+/* Whether every member of a single region becomes an owner of everything. No partition is handed
+ * over then, and each gets at most one new owner. */
+static bool only_restores(const struct sim_cluster *cluster)
+{
+    const struct epoch *epoch = cluster->membership.epoch;
+
+    return epoch->stage == EPOCH_COPYING && epoch->to->region_count == 1 &&
+           epoch->from->owner_count <= 3 &&
+           __builtin_popcount(cluster->membership.listed) == (int)epoch->to->owner_count;
+}
+
+/* Whether a purge would help each loop that was filled and has not finished its copy. */
+static bool purge_would_help(const struct sim_cluster *cluster, struct filled filled)
+{
+    for (unsigned left = (filled.disk | filled.memory) & cluster->membership.listed; left;
+         left &= left - 1) {
+        const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];
+
+        for (unsigned loop = 0; loop < machine->loops; loop++) {
+            const struct node *node = loop_of(machine, loop);
+            struct store_status store;
+
+            if (!node || !node->replica.votes.repair)
+                return false;
+            store_status(node->replica.store, &store);
+            if (!repair_copied(node->replica.votes.repair) &&
+                !(filled.disk >> machine->index & 1 ? store_purge_frees_disk(&store)
+                                                    : store_purge_frees_memory(&store)))
+                return false;
+        }
+    }
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) { /* Rescued writes need room too. */
+        for (unsigned loop = 0; loop < cluster->driver.machines[i].loops; loop++) {
+            const struct node *node = loop_of(&cluster->driver.machines[i], loop);
+
+            if (node && cluster->membership.listed >> i & 1 &&
+                node->background.rescue.stage != RESCUE_DONE)
+                return false;
+        }
+    }
+    return true;
+}
+
+static void check_fetch_nothing(struct sim_cluster *cluster, unsigned machines)
+{
+    const struct epoch *epoch = cluster->membership.epoch;
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const int index = layout_find(epoch->to, cluster->driver.machines[i].id);
+        unsigned gains = 0;
+
+        for (unsigned p = 0; machines >> i & 1 && index >= 0 && p < cluster->partitions; p++)
+            gains += layout_owns(epoch->to, p, (unsigned)index) &&
+                     !layout_owns(epoch->from, p, (unsigned)index);
+        if (gains > 0)
+            checker_broken(&cluster->checker, 23, -1, "node %u is full, and gets partitions", i);
+    }
+}
+
+/* `known_full`: the machines that were full before the removal was planned. */
+static bool run_while_full(struct sim_cluster *cluster, struct filled filled, unsigned known_full)
+{
+    const uint64_t patience_us = STUCK_US + 2000 * (uint64_t)cluster->driver.config.purge_delay_ms;
+    const uint64_t begun_us = cluster->heap.now_us;
+    uint64_t excused_us = begun_us;
+
+    for (uint64_t at_us = begun_us + STEP_US; at_us < begun_us + patience_us + 5 * SECOND_US;
+         at_us += STEP_US) {
+        if (!absences_step(cluster, at_us))
+            return false;
+        if (at_us == begun_us + 2 * SECOND_US)
+            absences_set_clients(cluster, false);
+        check_fetch_nothing(cluster, known_full);
+        if (!only_restores(cluster) || !purge_would_help(cluster, filled))
+            excused_us = at_us;
+        if (at_us > MAX(excused_us, cluster->membership.entered_us) + patience_us)
+            checker_broken(&cluster->checker, 23, -1, "a move and the purge wait for each other");
+    }
+    return !cluster->checker.failed;
+}
+
+bool full_nodes_run(struct sim_cluster *cluster, unsigned victim)
+{
+    const enum stage stage = (enum stage)(cluster->options.seed % (RETURN_DONE + 1));
+    const bool at_once = stage == RETURN_DONE; /* which is the state before a removal, too */
+    const bool threatens = cluster->absences.threatens;
+    struct filled filled;
+
+    if (!at_once && !stages_run_to(cluster, victim, MIN(stage, (enum stage)REMOVAL_DONE)))
+        return false;
+    if (!at_once && stage >= REMOVAL_DONE) {
+        absences_end(cluster);
+        if (!stages_run_to(cluster, victim, stage))
+            return false;
+    }
+    filled = fill(cluster);
+    if (!run_while_full(cluster, filled, at_once ? filled.brim : 0))
+        return false;
+    make_room(cluster);
+    if (!stages_run_to(cluster, victim, REMOVAL_DONE))
+        return false;
+    absences_end(cluster);
+    cluster->absences.threatens = threatens;
+    return stages_run_to(cluster, victim, RETURN_DONE) && cluster_quiet(cluster);
+}

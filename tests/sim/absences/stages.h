@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The stages of a removal and a return, at which further faults are injected. */
+#pragma once
+
+#include <stdbool.h>
+
+struct sim_cluster;
+
+enum stage {
+    REMOVAL_WANTED,
+    REMOVAL_COPYING,
+    REMOVAL_SWITCHING,
+    REMOVAL_DONE,
+    RETURN_WANTED,
+    RETURN_COPYING,
+    RETURN_SWITCHING,
+    RETURN_DONE,
+};
+
+/* second_failure.c. Runs one event at a time, and stops at the first one that reaches the stage. */
+bool stages_run_to(struct sim_cluster *cluster, unsigned victim, enum stage stage);
+
+/* full_nodes.c. The victim has just fallen ill, and the cluster is quiet again afterwards. */
+bool full_nodes_are_drawn(const struct sim_cluster *cluster);
+bool full_nodes_run(struct sim_cluster *cluster, unsigned victim);
