@@ -53,7 +53,7 @@ def compare_latency(nodes: list[Node], changes: int) -> None:
         random.choice(nodes).call('put', 'b', group + 'k', bytes(100))
         assert client.receive()[1][('values', 'entries')[number % 2]]
         times[number % 2].append((time.perf_counter() - begun) * 1e6)
-    watched, followed = map(statistics.median, times)
+    watched, followed = (statistics.median(each) for each in times)
     print(f'from a put to its follower: {followed:.0f} us, {followed / watched:.2f} times that of a watch')
 
 
