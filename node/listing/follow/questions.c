@@ -100,7 +100,7 @@ void questions_begin(struct listing *listing, struct follow_round *round)
     const size_t size = sizeof(*round->reports) * round->rows * cursor->owners;
     uint64_t topic = 0;
 
-    assert(cursor->layout == listing->cluster->layout && round->rows > 0);
+    assert(cursor->layout == listing->cluster->layout && round->rows > 0 && cursor->owners > 0);
     round->reports = mem_alloc(size);
     follow_charge(listing, round, size);
     for (unsigned row = 0; row < round->rows; row++) {
