@@ -4,7 +4,7 @@
  * certain stage. Promise 23 of checkers/checker.h is broken if:
  *
  *  - the cluster begins a removal in which a member without any room must fetch partitions
- *  - a move that only restores replicas stays stuck, although a purge would make room
+ *  - a node that only restores replicas holds up the move, although a purge would give it room
  *  - the removal and the return do not both end by themselves once there is room again */
 #include "node/machine.h"
 #include "tests/sim/absences/stages.h"
@@ -88,47 +88,47 @@ static void make_room(struct sim_cluster *cluster)
     cluster->faults.changed_us = cluster->heap.now_us;
 }
 
-/* Whether every member of a single region becomes an owner of everything. No partition is handed
- * over then, and each gets at most one new owner. */
-static bool only_restores(const struct sim_cluster *cluster)
+/* Whether the node takes no partition over from a running member. With up to three replicas in one
+ * region, nothing else can oblige it to finish its copy. */
+static bool only_restores(const struct node *node)
 {
-    const struct epoch *epoch = cluster->membership.epoch;
+    const struct layout *from = node->cluster.epoch->from, *to = node->cluster.epoch->to;
+    const unsigned self = (unsigned)node->cluster.self_member;
 
-    return epoch->stage == EPOCH_COPYING && epoch->to->region_count == 1 &&
-           epoch->from->owner_count <= 3 &&
-           __builtin_popcount(cluster->membership.listed) == (int)epoch->to->owner_count;
+    for (unsigned i = 0; i < from->parameters.partitions * from->owner_count; i++) {
+        const unsigned p = i / from->owner_count, owner = from->owners[i];
+
+        if (repair_must_fetch(node->replica.votes.repair, p) && !layout_owns(from, p, self) &&
+            !from->members[owner].removed && !layout_owns(to, p, owner))
+            return false;
+    }
+    return to->region_count == 1 && from->owner_count <= 3;
 }
 
-/* Whether a purge would help each loop that was filled and has not finished its copy. */
-static bool purge_would_help(const struct sim_cluster *cluster, struct filled filled)
+/* A rescue of writes from an old store needs room at other nodes, so it does not count. */
+static bool waits_for_purge(const struct node *node, bool for_disk)
 {
-    for (unsigned left = (filled.disk | filled.memory) & cluster->membership.listed; left;
-         left &= left - 1) {
+    struct store_status store;
+
+    if (!node || !node->replica.votes.repair || node->cluster.epoch->stage != EPOCH_COPYING ||
+        node->background.rescue.stage != RESCUE_DONE || node->epochs.copied.begun)
+        return false;
+    store_status(node->replica.store, &store);
+    return only_restores(node) &&
+           (for_disk ? store_purge_frees_disk(&store) : store_purge_frees_memory(&store));
+}
+
+/* Whether a full member holds up the move, although a purge would give it room. */
+static bool some_wait_for_purge(const struct sim_cluster *cluster, struct filled filled)
+{
+    for (unsigned left = filled.brim & cluster->driver.members; left; left &= left - 1) {
         const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];
 
-        for (unsigned loop = 0; loop < machine->loops; loop++) {
-            const struct node *node = loop_of(machine, loop);
-            struct store_status store;
-
-            if (!node || !node->replica.votes.repair)
-                return false;
-            store_status(node->replica.store, &store);
-            if (!repair_copied(node->replica.votes.repair) &&
-                !(filled.disk >> machine->index & 1 ? store_purge_frees_disk(&store)
-                                                    : store_purge_frees_memory(&store)))
-                return false;
-        }
+        for (unsigned loop = 0; loop < machine->loops; loop++)
+            if (waits_for_purge(loop_of(machine, loop), filled.disk >> machine->index & 1))
+                return true;
     }
-    for (unsigned i = 0; i < cluster->driver.nodes; i++) { /* Rescued writes need room too. */
-        for (unsigned loop = 0; loop < cluster->driver.machines[i].loops; loop++) {
-            const struct node *node = loop_of(&cluster->driver.machines[i], loop);
-
-            if (node && cluster->membership.listed >> i & 1 &&
-                node->background.rescue.stage != RESCUE_DONE)
-                return false;
-        }
-    }
-    return true;
+    return false;
 }
 
 static void check_fetch_nothing(struct sim_cluster *cluster, unsigned machines)
@@ -161,7 +161,7 @@ static bool run_while_full(struct sim_cluster *cluster, struct filled filled, un
         if (at_us == begun_us + 2 * SECOND_US)
             absences_set_clients(cluster, false);
         check_fetch_nothing(cluster, known_full);
-        if (!only_restores(cluster) || !purge_would_help(cluster, filled))
+        if (!some_wait_for_purge(cluster, filled))
             excused_us = at_us;
         if (at_us > MAX(excused_us, cluster->membership.entered_us) + patience_us)
             checker_broken(&cluster->checker, 23, -1, "a move and the purge wait for each other");
