@@ -42,7 +42,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        flags: ['', --absences, --absences --all-features --copies 3]
+        flags: ['', --absences, --absences --all-features --copies 3, --groups --followers --scans]
     steps:
       - *git
       - *checkout

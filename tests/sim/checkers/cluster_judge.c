@@ -400,9 +400,9 @@ bool cluster_judge(struct sim_cluster *cluster)
 
     /* A message that the network held back may still bring news. */
     if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US) || !cluster_ask(cluster) ||
-        !cluster_quiet(cluster) || !give_up_unknown_keys(cluster) || !types_checker_end(cluster) ||
-        !register_checker_end(cluster) || !cluster_purged(cluster) || !cluster_quiet(cluster) ||
-        !types_checker_erased(cluster))
+        !cluster_quiet(cluster) || !give_up_unknown_keys(cluster) || !sim_groups_end(cluster) ||
+        !types_checker_end(cluster) || !register_checker_end(cluster) || !cluster_purged(cluster) ||
+        !cluster_quiet(cluster) || !types_checker_erased(cluster))
         return false;
     solo_puts_judge(cluster);
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
