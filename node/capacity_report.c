@@ -6,6 +6,7 @@
 
 enum {
     THREAT_MS = 250,
+    LARGE_BYTES_MIN = 64 * 1024,
     KEY_BYTES_MAX = 60, /* an index that takes more for a key is about to shrink */
 };
 
@@ -30,6 +31,33 @@ static uint64_t count_partitions(const struct node *node, struct capacity *room)
         }
     }
     return moved_keys;
+}
+
+/* Lists the owned partitions that have more bytes or keys than the average. */
+static void count_large_partitions(const struct node *node, uint64_t moved_keys,
+                                   struct capacity *room)
+{
+    const struct layout *layout = node->cluster.layout;
+    const struct merkle_source tree = store_merkle_source(node->replica.store);
+    struct store_status status;
+
+    store_status(node->replica.store, &status);
+    room->own_keys = status.keys - MIN(status.keys, moved_keys);
+    for (unsigned p = node->env.config.loop; p < layout->parameters.partitions;
+         p += node->env.config.loops) {
+        struct merkle_sum sum;
+
+        if (!layout_owns(layout, p, (unsigned)node->cluster.self_member))
+            continue;
+        sum = tree.sum(tree.context, merkle_partition(layout, p));
+        if (sum.bytes >= LARGE_BYTES_MIN && (sum.bytes >= room->own_bytes / room->partitions ||
+                                             sum.count >= room->own_keys / room->partitions)) {
+            capacity_add_large(room,
+                               (struct large_partition){.partition = p,
+                                                        .keys = (uint32_t)sum.count,
+                                                        .kibibytes = (uint32_t)(sum.bytes / 1024)});
+        }
+    }
 }
 
 /* Hints and dictionaries share the limit with the index, so they are taken off it. */
@@ -87,13 +115,17 @@ void capacity_report(struct node *node)
     if (node->background.rescue.stage != RESCUE_DONE) /* it goes before the loop refills */
         room.free_bytes += node->env.config.old_store_bytes;
     if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
-        count_keys(store, count_partitions(node, &room), &room.memory);
+        const uint64_t moved_keys = count_partitions(node, &room);
+
+        count_keys(store, moved_keys, &room.memory);
         room.own_bytes = store_own_bytes(store) - MIN(store_own_bytes(store), room.moved_bytes);
         /* Tombstones are spread evenly over the partitions. */
         room.dead_bytes = (uint64_t)((double)store_dead_bytes(store) * (double)room.own_bytes /
                                      (double)MAX(store_own_bytes(store), UINT64_C(1)));
         room.dead_bytes = MIN(room.dead_bytes, room.own_bytes);
         count_compression(store, &room);
+        if (node->cluster.epoch->groups.count > 0)
+            count_large_partitions(node, moved_keys, &room);
     }
     if (!capacity_is_news(&node->room, &room))
         return;

@@ -3,6 +3,28 @@
 
 enum { STEPS = 128, STEP_MIN = 4096 };
 
+static double share_of(const struct capacity *room, struct large_partition partition)
+{
+    return MAX(1024.0 * partition.kibibytes / (double)(room->own_bytes + 1),
+               partition.keys / (double)(room->own_keys + 1));
+}
+
+void capacity_add_large(struct capacity *room, struct large_partition partition)
+{
+    struct large_partition *smallest = &room->large[0];
+
+    if (room->large_count < CAPACITY_LARGE_MAX) {
+        room->large[room->large_count++] = partition;
+        return;
+    }
+    for (unsigned i = 1; i < room->large_count; i++) {
+        if (share_of(room, room->large[i]) < share_of(room, *smallest))
+            smallest = &room->large[i];
+    }
+    if (share_of(room, partition) > share_of(room, *smallest))
+        *smallest = partition;
+}
+
 void capacity_add(struct capacity *sum, const struct capacity *part)
 {
     sum->free_bytes += part->free_bytes;
@@ -17,6 +39,9 @@ void capacity_add(struct capacity *sum, const struct capacity *part)
     sum->memory.used_bytes += part->memory.used_bytes;
     sum->memory.own_bytes += part->memory.own_bytes;
     sum->memory.dead_bytes += part->memory.dead_bytes;
+    sum->own_keys += part->own_keys;
+    for (unsigned i = 0; i < part->large_count; i++)
+        capacity_add_large(sum, part->large[i]);
 }
 
 static bool is_far(uint64_t before, uint64_t now)
@@ -33,6 +58,21 @@ static bool memory_is_news(const struct capacity_memory *before, const struct ca
            capacity_memory_is_full(before) != capacity_memory_is_full(now);
 }
 
+/* One group may grow while another shrinks, so that the totals stay the same. */
+static bool large_is_news(const struct capacity *before, const struct capacity *now)
+{
+    if (before->large_count != now->large_count)
+        return true;
+    for (unsigned i = 0; i < now->large_count; i++) {
+        const struct large_partition *old = &before->large[i], *large = &now->large[i];
+
+        if (old->partition != large->partition || is_far(old->keys, large->keys) ||
+            is_far(old->kibibytes, large->kibibytes))
+            return true;
+    }
+    return false;
+}
+
 bool capacity_is_news(const struct capacity *before, const struct capacity *now)
 {
     return before->known != now->known || before->partitions != now->partitions ||
@@ -42,7 +82,7 @@ bool capacity_is_news(const struct capacity *before, const struct capacity *now)
            is_far(before->spare_bytes, now->spare_bytes) || before->compresses != now->compresses ||
            is_far(before->saved_bytes, now->saved_bytes) ||
            is_far(before->moved_bytes, now->moved_bytes) ||
-           memory_is_news(&before->memory, &now->memory);
+           memory_is_news(&before->memory, &now->memory) || large_is_news(before, now);
 }
 
 void capacity_encode(const struct capacity *room, struct buffer *buffer)
@@ -100,4 +140,31 @@ struct capacity_memory capacity_read_memory(struct reader *reader)
     memory.dead_bytes = reader_u64(reader);
     memory.dead_bytes = MIN(memory.dead_bytes, memory.own_bytes);
     return memory;
+}
+
+void capacity_encode_large(const struct capacity *room, struct buffer *buffer)
+{
+    if (room->own_keys == 0)
+        return;
+    buffer_append_u64(buffer, room->own_keys);
+    buffer_append_u8(buffer, (uint8_t)room->large_count);
+    for (unsigned i = 0; i < room->large_count; i++) {
+        buffer_append_u32(buffer, room->large[i].partition);
+        buffer_append_u32(buffer, room->large[i].keys);
+        buffer_append_u32(buffer, room->large[i].kibibytes);
+    }
+}
+
+void capacity_read_large(struct reader *reader, struct capacity *room)
+{
+    if (reader->rest.size == 0)
+        return;
+    room->own_keys = reader_u64(reader);
+    for (unsigned left = reader_u8(reader); left > 0; left--) {
+        struct large_partition large = {.partition = reader_u32(reader)};
+
+        large.keys = reader_u32(reader);
+        large.kibibytes = reader_u32(reader);
+        capacity_add_large(room, large);
+    }
 }

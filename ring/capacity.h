@@ -21,6 +21,14 @@ struct capacity_memory {
     uint64_t dead_bytes; /* of `own_bytes`: for tombstones */
 };
 
+/* Keys spread evenly over the partitions, except that a group lies in a single one. So a cluster
+ * with groups also reports its largest partitions. */
+enum { CAPACITY_LARGE_MAX = 32 };
+
+struct large_partition {
+    uint32_t partition, keys, kibibytes;
+};
+
 struct capacity {
     uint64_t free_bytes;  /* that it can fetch before copying stops, with what compaction frees */
     uint64_t own_bytes;   /* in the partitions for which reads ask it */
@@ -32,9 +40,15 @@ struct capacity {
     bool compresses;      /* it will compress the records that it fetches */
     bool known;           /* false: its version does not report its room */
     struct capacity_memory memory;
+    uint64_t own_keys; /* that hold `own_bytes`; 0 in a cluster without groups */
+    unsigned large_count;
+    struct large_partition large[CAPACITY_LARGE_MAX];
 };
 
 void capacity_add(struct capacity *sum, const struct capacity *part);
+/* If the list of large partitions is full, the one with the smallest share of the node's bytes and
+ * keys drops out. */
+void capacity_add_large(struct capacity *room, struct large_partition partition);
 /* Whether the difference is large enough to report. */
 bool capacity_is_news(const struct capacity *before, const struct capacity *now);
 
@@ -45,6 +59,10 @@ struct capacity capacity_read(struct reader *reader);
 /* The memory is encoded separately, because it stands at the end of an announcement. */
 void capacity_encode_memory(const struct capacity_memory *memory, struct buffer *buffer);
 struct capacity_memory capacity_read_memory(struct reader *reader);
+
+/* The large partitions follow the memory. */
+void capacity_encode_large(const struct capacity *room, struct buffer *buffer);
+void capacity_read_large(struct reader *reader, struct capacity *room);
 
 static inline bool capacity_memory_is_full(const struct capacity_memory *memory)
 {

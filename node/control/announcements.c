@@ -122,6 +122,7 @@ static void announce(const struct announcements *announcements, const struct con
         buffer_append_u64(&message, own->absence.id);
         buffer_append_u8(&message, (uint8_t)own->absence.flags);
         capacity_encode_memory(&own->room.memory, &message);
+        capacity_encode_large(&own->room, &message);
     }
     announcements->send(announcements->context, contact->id, buffer_bytes(&message));
 }
@@ -154,6 +155,7 @@ static void on_announce(struct announcements *announcements, struct contact *con
         said.absence.id = reader_u64(reader);
         said.absence.flags = reader_u8(reader);
         said.room.memory = capacity_read_memory(reader);
+        capacity_read_large(reader, &said.room);
     }
     if (reader->failed)
         return;

@@ -12,7 +12,10 @@
  *                  its room, which nodes before 0.3 omit: free, own and moved bytes,
  *                  partitions u32, and from 0.5 on dead, spare and saved bytes,
  *                  and u8 1 if it compresses;
- *                  if it finds a member away: its id, flags u8 (enum absence_flag)
+ *                  the id of a member that it finds away or 0, flags u8 (enum absence_flag);
+ *                  from 0.6 on the limit of its index, and its used, own and dead bytes;
+ *                  in a cluster with groups its own keys, a count u8, and for so many large
+ *                  partitions their number, keys and KiB, each u32
  *     2 fetch      digest of an epoch or of wanted changes, offset u32
  *     3 part       digest, offset u32, whole size u32, bytes
  *

@@ -1,19 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/plan/fit.h"
 
-/* Partitions of one member. */
+#include "proto/base/memory.h"
+
+/* The data of one member, counted in partitions of average size. */
 struct share {
-    unsigned owned;    /* for which reads ask it */
-    unsigned fetches;  /* in this plan */
-    unsigned incoming; /* that it fetches in the change under way */
-    unsigned begun;    /* both */
+    double owned;    /* for which reads ask it */
+    double fetches;  /* in this plan */
+    double incoming; /* that it fetches in the change under way */
+    double begun;    /* both */
 };
 
-/* The bytes of one partition. */
+enum measure { BY_BYTES, BY_KEYS };
+
+/* No partition counts as empty, so that a member that fetches any needs some room. */
+#define WEIGHT_MIN 1e-6
+
+/* The bytes of a partition of average size. */
 struct partition_size {
     uint64_t live, dead;
     uint64_t compressed;             /* `live` on a node that compresses */
     double live_memory, dead_memory; /* in the index */
+    double bytes, keys;              /* with tombstones, as large partitions are reported */
 };
 
 /* Records travel uncompressed. A receiver that compresses does so as soon as its disk is short of
@@ -30,8 +38,13 @@ static uint64_t compressed_size(uint64_t plain, const struct capacity *members)
     return MIN(size + size / 8 + 1, plain);
 }
 
-/* A node that is catching up lacks some of its data, so it would make partitions look small.
- * Tombstones count an eighth less than they are reported: a disk as large as those that they have
+/* A node that is catching up lacks some of its data, so it would make partitions look small. */
+static bool has_its_data(const struct plan_input *input, const struct plan_node *node)
+{
+    return !node->catching_up && epoch_has_member(input->epoch, node->id);
+}
+
+/* Tombstones count an eighth less than they are reported: a disk as large as those that they have
  * filled is just enough, and the caution in the members' estimates must not refuse it. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
@@ -41,7 +54,7 @@ static struct partition_size partition_bytes(const struct plan_input *input)
     for (unsigned i = 0; i < input->node_count; i++) {
         const struct plan_node *node = &input->nodes[i];
 
-        if (node->catching_up || !epoch_has_member(input->epoch, node->id))
+        if (!has_its_data(input, node))
             continue;
         capacity_add(&sum, &node->room);
         if (node->room.compresses)
@@ -53,6 +66,8 @@ static struct partition_size partition_bytes(const struct plan_input *input)
     size = (struct partition_size){
         .live = MAX((sum.own_bytes - sum.dead_bytes) / sum.partitions, UINT64_C(1)),
         .dead = (sum.dead_bytes - sum.dead_bytes / 8) / sum.partitions};
+    size.bytes = MAX((double)sum.own_bytes / sum.partitions, 1.0);
+    size.keys = (double)MAX(sum.own_keys, UINT64_C(1)) / sum.partitions;
     size.compressed = compressed_size(size.live, &compressing);
     indexed.partitions = MAX(indexed.partitions, 1U);
     size.live_memory =
@@ -61,7 +76,49 @@ static struct partition_size partition_bytes(const struct plan_input *input)
     return size;
 }
 
-static struct share share_of(const struct epoch *epoch, const struct layout *to, unsigned member)
+/* Returns the size of each partition over the average. The partitions that no member reports as
+ * large share what remains, so without groups all weights are 1. The caller frees the array. */
+static double *weigh_partitions(const struct plan_input *input, enum measure measure,
+                                struct partition_size average)
+{
+    const unsigned partitions = input->epoch->to->parameters.partitions;
+    double *weights = mem_alloc(partitions * sizeof(*weights));
+    double rest = 0, rest_partitions = 0;
+    bool any_large = false;
+
+    for (unsigned i = 0; i < input->node_count; i++) {
+        const struct capacity *room = &input->nodes[i].room;
+
+        if (!has_its_data(input, &input->nodes[i]))
+            continue;
+        any_large |= room->large_count > 0;
+        rest += measure == BY_KEYS ? (double)room->own_keys / average.keys
+                                   : (double)room->own_bytes / average.bytes;
+        rest_partitions += (double)room->partitions - room->large_count;
+        for (unsigned k = 0; k < room->large_count; k++) {
+            const struct large_partition *large = &room->large[k];
+            const double weight = measure == BY_KEYS ? large->keys / average.keys
+                                                     : 1024.0 * large->kibibytes / average.bytes;
+
+            rest -= weight;
+            if (large->partition < partitions)
+                weights[large->partition] = MAX(weights[large->partition], weight);
+        }
+    }
+    for (unsigned p = 0; p < partitions; p++) {
+        if (weights[p] == 0)
+            weights[p] = any_large ? MAX(rest / MAX(rest_partitions, 1.0), WEIGHT_MIN) : 1;
+    }
+    return weights;
+}
+
+static uint64_t times(double partitions, uint64_t bytes)
+{
+    return (uint64_t)(partitions * (double)bytes);
+}
+
+static struct share share_of(const struct epoch *epoch, const struct layout *to, unsigned member,
+                             const double *weights)
 {
     const struct layout *now = epoch_read_layout(epoch);
     const int index = layout_find(now, to->members[member].id); /* not of a new node */
@@ -72,10 +129,10 @@ static struct share share_of(const struct epoch *epoch, const struct layout *to,
         const bool incoming = index >= 0 && !owned && layout_owns(epoch->to, p, (unsigned)index);
         const bool fetches = !owned && layout_owns(to, p, member);
 
-        share.owned += owned;
-        share.fetches += fetches;
-        share.incoming += incoming;
-        share.begun += fetches && incoming;
+        share.owned += owned ? weights[p] : 0;
+        share.fetches += fetches ? weights[p] : 0;
+        share.incoming += incoming ? weights[p] : 0;
+        share.begun += fetches && incoming ? weights[p] : 0;
     }
     return share;
 }
@@ -103,40 +160,46 @@ static void fit_memory(const struct plan_node *node, struct share share,
     fit->tight |= fit->memory_need_bytes > fit->memory_room_bytes;
 }
 
-static struct fit fit_of(const struct plan_node *node, struct share share,
-                         struct partition_size partition)
+static struct fit fit_disk(const struct plan_node *node, struct share share,
+                           struct partition_size partition)
 {
     const struct capacity *room = &node->room;
     const uint64_t size = room->compresses ? partition.compressed : partition.live;
-    const uint64_t dead = share.fetches * partition.dead;
+    const uint64_t dead = times(share.fetches, partition.dead);
     const uint64_t stored = room->own_bytes - room->dead_bytes - room->saved_bytes;
     /* Tombstones are copied, too. They take room from live data only if the spare space is full. */
     const uint64_t overflow = dead - MIN(dead, room->spare_bytes);
     const uint64_t fetched =
-        MIN(room->moved_bytes * share.begun / MAX(share.incoming, 1U), share.begun * size);
-    struct fit fit = {.need_bytes = share.fetches * size - fetched,
+        MIN((uint64_t)((double)room->moved_bytes * share.begun / MAX(share.incoming, WEIGHT_MIN)),
+            times(share.begun, size));
+    struct fit fit = {.need_bytes = times(share.fetches, size) - fetched,
                       .room_bytes = room->free_bytes + room->moved_bytes - fetched};
 
     fit.room_bytes -= MIN(fit.room_bytes, overflow);
     if (share.fetches > 0 && node->catching_up)
-        fit.need_bytes += share.owned * size - MIN(share.owned * size, stored);
+        fit.need_bytes += times(share.owned, size) - MIN(times(share.owned, size), stored);
     /* The sizes are estimates, so a full member may lack the last records of any partition. */
     if (share.fetches > 0)
         fit.need_bytes = MAX(fit.need_bytes, UINT64_C(1));
     fit.tight = fit.need_bytes > room->free_bytes - MIN(room->free_bytes, overflow);
-    fit_memory(node, share, partition, &fit);
     return fit;
 }
 
 void fit_measure(const struct plan_input *input, const struct layout *to, struct fit *ret_fits)
 {
     const struct partition_size size = partition_bytes(input);
+    double *by_bytes = weigh_partitions(input, BY_BYTES, size);
+    double *by_keys = weigh_partitions(input, BY_KEYS, size);
 
     for (unsigned i = 0; i < to->member_count; i++) {
         const struct plan_node *node = plan_running(input, to->members[i].id);
 
         ret_fits[i] = (struct fit){.room_bytes = CAPACITY_UNLIMITED};
-        if (node && node->room.known && !to->members[i].removed)
-            ret_fits[i] = fit_of(node, share_of(input->epoch, to, i), size);
+        if (node && node->room.known && !to->members[i].removed) {
+            ret_fits[i] = fit_disk(node, share_of(input->epoch, to, i, by_bytes), size);
+            fit_memory(node, share_of(input->epoch, to, i, by_keys), size, &ret_fits[i]);
+        }
     }
+    mem_free(by_bytes);
+    mem_free(by_keys);
 }

@@ -64,6 +64,19 @@ def test_groups_outlast_a_restart_and_a_change_of_members(cluster):
     assert 'groups' in (d.data / 'store/FORMAT').read_text()
 
 
+def test_a_plan_counts_a_group_where_it_goes(cluster):
+    a, *_ = nodes = cluster.start('abcde', partitions=64)
+    command(a, 'group feed /')
+    put_all(a, 'feed', [f'ann/{number}' for number in range(40)], bytes(100_000))
+
+    def needed_megabytes(leaving):
+        plan = command(a, f'remove {leaving} --plan --json')
+        return sorted(filter(None, (round((each['need_bytes'] or 0) / 1e6, 1) for each in plan['members'])))
+    holders = owners(a, 'ann/')
+    wait_until('one member needs room for the whole group', lambda: needed_megabytes(min(holders)) == [4.0])
+    assert needed_megabytes(min({node.name for node in nodes} - holders)) in ([], [4.0])
+
+
 def test_a_declaration_is_refused_with_its_cause(cluster):
     a, b, c = cluster.start('abc')
     put_all(a, 'used', ['ann/1'])
