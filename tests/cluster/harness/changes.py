@@ -48,7 +48,8 @@ LEAST_MEMORY = '1 MiB'  # for memory_max
 
 
 def overfill(node, count=20000, w='all'):
-    """Stores keys of which a node with LEAST_MEMORY cannot hold two thirds. Returns their number."""
+    """Stores keys of which a node with LEAST_MEMORY cannot hold two thirds. Returns their number.
+    To add such a node afterwards takes --force."""
     pairs = [[str(number), ''] for number in range(count)]
     for at in range(0, count, 1000):
         node.call('put_many', 'ballast', pairs[at:at + 1000], {'w': w, 'timeout_ms': 20000})

@@ -202,7 +202,7 @@ def test_a_region_that_is_being_added_is_named_when_it_stops_registers(cluster):
     first, _ = cluster.start('ab', n_max=1, partitions=16)
     new, = newcomers(cluster, first, ['u1'], n_max=1, region='us', memory_max=LEAST_MEMORY)
     overfill(first)
-    assert 'If it cannot be reached, all registers stop' in command(first, 'region add us u1')
+    assert 'If it cannot be reached, all registers stop' in command(first, 'region add us u1 --force')
     wait_until('it copies', new.serves)
     new.stop()
     wait_until('the alarm', lambda: 'u1 of the region us, which is being added, does not answer'
