@@ -20,6 +20,7 @@ struct adviser {
     struct changes removals; /* that this node wants already */
     struct loss loss;        /* of those */
     unsigned region_up[REGIONS_MAX];
+    struct advice_summary summary;
     struct buffer entries;
     unsigned count;
 };
@@ -85,6 +86,8 @@ __attribute__((format(printf, 4, 5))) static void advise(struct adviser *adviser
     pack_entry_str(&adviser->entries, "text", text);
     pack_entry_str(&adviser->entries, "command", command);
     adviser->count++;
+    adviser->summary.any = true;
+    adviser->summary.alarm |= subject.alarm;
 }
 
 static uint32_t flags_of(const struct adviser *adviser, unsigned index)
@@ -116,6 +119,7 @@ static void survey(struct adviser *adviser, const struct loop_status *sum)
         adviser->doubts.silent[i] =
             !is_in_state(adviser, i, "alive") || status_routed_around(node, sum, member->id);
         adviser->doubts.unsure[i] = flags_of(adviser, i) & (MEMBER_CATCHING_UP | MEMBER_UNCOMPARED);
+        adviser->summary.member_away |= adviser->doubts.silent[i] && !member->removed;
         adviser->region_up[member->region] += !adviser->doubts.silent[i];
         if (!member->removed && !cluster_listens_to(&node->cluster, member->id))
             changes_add(&adviser->removals,
@@ -364,10 +368,12 @@ static void advise_on_absence(struct adviser *adviser)
                rough_time(MAX(outlook->due_ms, now_ms) - now_ms).text,
                outlook->urgent ? ", because the tombstones that wait for it fill a node" : "");
     } else if (outlook->state == GIVE_UP_IF_NEEDED) {
-        advise(adviser, subject, "",
-               "%s %s. Too few members are left to restore its copies, so it will be given up only "
-               "before the tombstones that wait for it fill a node",
-               outlook->name, outlook->ailment);
+        advise(
+            adviser, subject, "",
+            "%s %s. Too few members are left to restore its copies, so the cluster waits for it. "
+            "It is given up only if deleted keys, which cannot be purged meanwhile, threaten to "
+            "fill a node",
+            outlook->name, outlook->ailment);
     } else if (outlook->state == GIVE_UP_BLOCKED) {
         advise(adviser, subject, "", "%s %s, and cannot be given up automatically: %s",
                outlook->name, outlook->ailment, outlook->obstacle);
@@ -514,7 +520,8 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     }
 }
 
-void advice_pack(const struct node *node, const struct loop_status *sum, struct buffer *buffer)
+struct advice_summary advice_pack(const struct node *node, const struct loop_status *sum,
+                                  struct buffer *buffer)
 {
     struct adviser adviser = {.node = node, .layout = node->cluster.layout};
 
@@ -524,4 +531,5 @@ void advice_pack(const struct node *node, const struct loop_status *sum, struct 
     pack_raw(buffer, buffer_bytes(&adviser.entries));
     buffer_fini(&adviser.entries);
     changes_fini(&adviser.removals);
+    return adviser.summary;
 }

@@ -11,6 +11,7 @@ status_lib = static_library('status',
   'regions.c',
   'routing.c',
   'status.c',
+  'verdict.c',
   dependencies: [requests_dep, background_dep])
 status_dep = declare_dependency(link_with: status_lib, dependencies: [requests_dep, background_dep])
 unit_tests += {'node/status/growth': status_dep}

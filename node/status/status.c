@@ -410,6 +410,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
 {
     const struct auth_token *token = client ? client_token(&node->clients, client) : NULL;
     char waiting[NODE_ERROR_SIZE];
+    struct advice_summary advice;
     struct loop_status sum;
     size_t map;
 
@@ -445,7 +446,8 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_entry_uint(buffer, "register_partitions_waiting", sum.doubted);
     pack_entry_text(buffer, "registers_wait", trust_explain((enum doubt)sum.doubt));
     pack_entry_uint(buffer, "register_partitions_stopped", sum.copies.registers_stopped);
-    advice_pack(node, &sum, buffer);
+    advice = advice_pack(node, &sum, buffer);
+    verdict_pack(node, &sum, advice, buffer);
     pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
     pack_entry_uint(buffer, "partitions_below_quorum", sum.copies.partitions_below_quorum);
     pack_entry_bool(buffer, "disk_failed", sum.disk_failed);

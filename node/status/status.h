@@ -43,6 +43,7 @@
  * - `register_partitions_waiting`, `registers_wait`: how many of its partitions do not vote on
  *   registers yet; nil, or the cause and the remedy.
  * - `register_partitions_stopped`: partitions of the cluster whose registers have no majority.
+ * - `verdict`: the state of the cluster, as a `title` such as Healthy, and a sentence in `text`.
  * - `advice`: an array of what an operator should do; see below.
  * - `partitions_degraded`, `partitions_below_quorum`: partitions of the cluster in which not all
  *   owners, or no majority, are reachable, have a working disk and are not behind.
@@ -206,8 +207,15 @@ struct forecast {
 void forecast_tick(struct node *node, bool purging_waits);
 struct forecast forecast_of(const struct node *node);
 
-/* advice.c: an entry of a map. */
-void advice_pack(const struct node *node, const struct loop_status *sum, struct buffer *buffer);
+struct advice_summary {
+    bool any, alarm, member_away;
+};
+
+/* advice.c and verdict.c: an entry of a map each. */
+struct advice_summary advice_pack(const struct node *node, const struct loop_status *sum,
+                                  struct buffer *buffer);
+void verdict_pack(const struct node *node, const struct loop_status *sum,
+                  struct advice_summary advice, struct buffer *buffer);
 
 /* damaged_keys.c */
 void damaged_keys_observe(const struct node *node, struct loop_status *status);

@@ -229,7 +229,6 @@ COMMAND(STATUS, tool_status, 0, "status", "", 0, 0, "seconds wait watch",
     "  state          the cluster's view of the member\n"
     "  answers in     its recent response time, as this node measures it\n"
     "  routed around  it does not answer this node, which asks others instead\n"
-    "  keys           the ids of its secret cluster keys; see shoal key\n"
     "  behind         partitions in which it may lack writes; it fetches them\n"
     "  stray          the node runs, but is not a member\n"
     "--wait follows a change of members, and says whether it was completed or cancelled.\n"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * status and health. */
+#include "deploy/tool/backup/report.h"
 #include "deploy/tool/cli/progress.h"
 #include "deploy/tool/cli/tool.h"
 #include "deploy/tool/io/terminal.h"
@@ -108,7 +109,6 @@ static void print_alarms(const json_t *status, const json_t *layout)
         puts("  insecure       no cluster key: anyone who reaches the node ports can join");
 }
 
-/* Nodes before 0.4 give none. */
 /* Quoted for a shell, if it needs that. */
 static void print_flag(const char *flag, const char *value)
 {
@@ -146,8 +146,10 @@ static void print_advice(const struct tool *tool, const json_t *status)
 {
     JSON_EACH (each, json_object_get(status, "advice")) {
         const char *command = json_get_string(each, "command");
+        /* What the cluster will do by itself asks nothing of the operator. */
+        const char *label = json_has_string(each, "about", "give_up") ? "outlook" : "advice";
 
-        printf("  %-14s %s", json_get_bool(each, "alarm") ? "ALARM" : "advice",
+        printf("  %-14s %s", json_get_bool(each, "alarm") ? "ALARM" : label,
                json_get_string(each, "text"));
         if (command[0]) {
             printf(": shoal %s", command);
@@ -212,31 +214,48 @@ static void print_member_notes(const json_t *member)
     }
     if (json_get_bool(member, "catching_up"))
         begin_note(&count, "catching up");
-    JSON_EACH (each, json_object_get(member, "differs")) {
-        if (each_at == 0)
-            begin_note(&count, "differs in");
-        printf("%s %s", each_at ? "," : "", json_string_value(each));
-    }
-    JSON_EACH (each, json_object_get(member, "keys")) {
-        if (each_at == 0)
-            begin_note(&count, "cluster key");
-        printf("%s%08llx", each_at ? "," : " ", (unsigned long long)json_integer_value(each));
-    }
-    if (json_get_string(member, "refusal")[0]) {
-        begin_note(&count, "no link");
-        printf(": %s", json_get_string(member, "refusal"));
-    }
 }
 
-static void print_member(const json_t *member, bool regions)
+/* The ids of the cluster keys matter only while a key is being replaced. */
+static bool has_several_keys(const json_t *members)
+{
+    const json_t *seen = NULL;
+
+    JSON_EACH (member, members) {
+        JSON_EACH (key, json_object_get(member, "keys")) {
+            if (seen && !json_equal(seen, key))
+                return true;
+            seen = key;
+        }
+    }
+    return false;
+}
+
+#define BELOW_THE_ROW "\n      "
+
+static void print_member_details(const json_t *member, bool keys)
+{
+    JSON_EACH (each, json_object_get(member, "differs"))
+        printf("%s %s", each_at ? "," : BELOW_THE_ROW "differs in", json_string_value(each));
+    JSON_EACH (each, keys ? json_object_get(member, "keys") : NULL) {
+        printf("%s%08llx", each_at ? "," : BELOW_THE_ROW "ids of its cluster keys: ",
+               (unsigned long long)json_integer_value(each));
+    }
+    if (json_get_string(member, "node_address")[0] &&
+        (json_get_bool(member, "stray") || json_get_bool(member, "routed_around")))
+        printf(BELOW_THE_ROW "node address: %s", json_get_string(member, "node_address"));
+    if (json_get_string(member, "refusal")[0])
+        printf(BELOW_THE_ROW "no link: %s", json_get_string(member, "refusal"));
+}
+
+static void print_member(const json_t *member, bool regions, bool keys)
 {
     const json_int_t latency_us = json_get_number(member, "latency_us");
 
     printf("  %-12s ", json_get_string(member, "name"));
     region_print_cell(regions, member);
-    printf("%-8s %-8s %-22s %-22s ", json_get_string(member, "zone"),
-           json_get_string(member, "state"), json_get_string(member, "address"),
-           json_get_string(member, "node_address"));
+    printf("%-8s %-8s %-22s ", json_get_string(member, "zone"), json_get_string(member, "state"),
+           json_get_string(member, "address"));
     if (latency_us > 0 &&
         (json_has_string(member, "state", "alive") || json_has_string(member, "state", "suspect")))
         printf("%7.1f ms", (double)latency_us / 1000);
@@ -244,6 +263,7 @@ static void print_member(const json_t *member, bool regions)
         printf("%10s", "");
     printf("  %-7s", json_get_string(member, "version"));
     print_member_notes(member);
+    print_member_details(member, keys);
     (void)fputc('\n', stdout);
 }
 
@@ -274,13 +294,18 @@ static void print_purge(const json_t *purge)
     print_forecast("disk", "the disk", json_get_number(purge, "disk_left_ms"));
 }
 
-static void print_compression(const json_t *status)
+static void print_sizes(const json_t *status)
 {
     const long long plain = json_get_number(status, "uncompressed_bytes");
     const long long stored = json_get_number(status, "bytes");
+    char size[SIZE_TEXT_SIZE], log_size[SIZE_TEXT_SIZE];
 
+    printf("  keys           %lld on this node (%s live, in a log of %s)\n",
+           json_get_number(status, "keys"), size_text((uint64_t)stored, size),
+           size_text((uint64_t)json_get_number(status, "log_bytes"), log_size));
     if (plain > stored) {
-        printf("  compressed     to %.2f of %lld bytes\n", (double)stored / (double)plain, plain);
+        printf("  compressed     to %.2f of %s\n", (double)stored / (double)plain,
+               size_text((uint64_t)plain, size));
     }
 }
 
@@ -299,8 +324,11 @@ static void print_status(const struct tool *tool, const json_t *status)
     const json_t *layout = json_object_get(status, "layout");
     json_auto_t *members = region_sorted(json_object_get(status, "members"));
     const bool regions = region_is_shown(members);
+    const json_t *verdict = json_object_get(status, "verdict"); /* nodes before 0.6 give none */
     char uptime[DURATION_SIZE];
 
+    if (verdict)
+        printf("%s. %s\n\n", json_get_string(verdict, "title"), json_get_string(verdict, "text"));
     printf("%s of cluster %s", json_get_string(status, "node"), json_get_string(status, "cluster"));
     if (regions)
         printf(", in region %s", json_get_string(status, "region"));
@@ -311,14 +339,12 @@ static void print_status(const struct tool *tool, const json_t *status)
            tool_duration(json_get_number(status, "uptime_ms"), uptime));
     if (json_get_string(status, "commit")[0])
         printf("\n  commit         %s", json_get_string(status, "commit"));
-    printf("\n  keys           %lld (%lld bytes live, log %lld bytes in %lld segments)\n",
-           json_get_number(status, "keys"), json_get_number(status, "bytes"),
-           json_get_number(status, "log_bytes"), json_get_number(status, "segments"));
+    (void)putchar('\n');
+    print_sizes(status);
     if (json_has_string(status, "state", "removed")) { /* its view of the cluster is outdated */
         printf("  %s\n", json_get_string(status, "waiting_for"));
         return;
     }
-    print_compression(status);
     print_purge(json_object_get(status, "purge"));
     printf("  hints pending  %lld\n", json_get_number(status, "hints_pending"));
     if (json_is_object(layout)) {
@@ -334,10 +360,9 @@ static void print_status(const struct tool *tool, const json_t *status)
         print_member_alarms(member);
     printf("\n  %-12s ", "member");
     region_print_cell(regions, NULL);
-    printf("%-8s %-8s %-22s %-22s %10s  version\n", "zone", "state", "clients", "nodes",
-           "answers in");
+    printf("%-8s %-8s %-22s %10s  version\n", "zone", "state", "clients", "answers in");
     JSON_EACH (member, members)
-        print_member(member, regions);
+        print_member(member, regions, has_several_keys(members));
     if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
         !json_has_string(status, "state", "joining"))
         tool_print_replicas(members);

@@ -36,6 +36,21 @@ def test_status_shows_the_version_of_each_member(cluster):
     assert [version in row.split() for row in table.splitlines()[:3]] == [True] * 3, table
 
 
+def test_status_begins_with_the_verdict(cluster):
+    a, b, c = start_with_admin(cluster, 'abc')
+
+    def shown():
+        return shoal('status', '--node', a.address).stdout
+    wait_until('all is well', lambda: shown().startswith('Healthy. '))
+    assert max(map(len, shown().splitlines())) <= 100
+    c.kill()
+    wait_until('one is away', lambda: shown().startswith('Degraded. '))
+    assert shown().count('\n  advice ') == 1
+    b.kill()
+    wait_until('two are away', lambda: shown().startswith('Alarm. Some keys have no quorum'))
+    assert max(map(len, shown().split('answers in')[1].splitlines())) <= 100
+
+
 def test_counters_move_as_the_requests_say(cluster):
     nodes = start_with_admin(cluster)
     before = metrics(nodes[0])

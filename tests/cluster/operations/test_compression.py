@@ -38,7 +38,7 @@ def test_it_is_switched_on_and_off_and_lost_dictionaries_are_made_good(cluster):
         assert 'compression' not in (node.data / 'store/FORMAT').read_text()
         assert reload(node, compression='true')['applied'] == ['compression']
     wait_compressed([one, both])
-    assert re.search(r'compressed +to 0\.[0-3]\d of \d+ bytes', command(one, 'status'))
+    assert re.search(r'compressed +to 0\.[0-3]\d of [\d.]+ [KM]iB', command(one, 'status'))
     assert (one.data / 'store/FORMAT').read_text().endswith('features compression\n')
     assert ratio(plain) == 1 and not dictionaries(plain) and 'compressed' not in command(plain, 'status')
     check_documents(one, count, 'all')

@@ -72,7 +72,7 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
         assert 'was removed' in said and not re.search('ALARM|waiting for|alive|stray', said), said
         for one, other in (first, lost), (lost, first):
             assert command(one, f'repair --wait --json --node {other.address}')['done']
-            assert command(one, f'status --node {other.address}').startswith('a of cluster')
+            assert '\na of cluster' in command(one, f'status --node {other.address}')
     check_members([first, second, heir], keys)
 
 
@@ -82,10 +82,10 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
     port = free_port()
     new, = newcomers(cluster, first, 'd', listen_admin=f'127.0.0.1:{port}', memory_max=LEAST_MEMORY)
     new.admin_port = port
-    plan = command(first, 'add d --plan --json')
+    plan = command(first, 'add d --force --plan --json')
     copies = plan['copies']
     assert re.search(rf'd +zone-d +100 +0 +{copies} +{copies}\n.*nothing was changed',
-                     command(first, 'add d --plan'), re.S)
+                     command(first, 'add d --force --plan'), re.S)
     assert 'the fullest member, b, gets' in command(first, 'weight b=10 --plan')
     wait_until('d says what it needs', lambda: re.search(
         'not serving +this node is not a member yet: run `shoal add d`', command(new, 'status')))
@@ -93,17 +93,18 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
 
     away.stop()
     wait_away(first, 'c')
-    assert re.search(r'\n  c .* left +\S+ +\S+ +[\d.]+ +routed around; ', command(first, 'status'))
-    assert re.findall(r'(\w+) is away: the change waits', command(first, 'add d --plan')) == ['c']
-    late = command(first, 'add d --seconds 1 --json', code=2)
+    assert re.search(r'\n  c .* left +\S+ +[\d.]+ +routed around', command(first, 'status'))
+    assert re.findall(r'(\w+) is away: the change waits', command(first, 'add d --force --plan')) == ['c']
+    late = command(first, 'add d --force --seconds 1 --json', code=2)
     assert not late['done'] and 'is away: start it' in late['waiting_for']['c'], late
     away.start()
 
     def copying():
         shown = command(first, 'status')
-        return re.search(r'd has [\d.]+ KiB of about.*d, which could not store', shown, re.S) and (
+        return re.search(r'd has [\d.]+ KiB of about.*d, which has no room to copy', shown, re.S) and (
             not re.search('ALARM|degraded|catching up', shown))
     wait_until('status shows that d copies and has no room', copying)
+    assert command(first, 'status').startswith('Stuck. ')
     numbers = metrics(new)
     assert numbers['shoal_partitions_incoming'] == copies >= numbers['shoal_partitions_uncopied'] > 0
     assert numbers['shoal_partitions_behind'] == numbers['shoal_store_catching_up'] == 0
@@ -122,7 +123,7 @@ def test_status_advises_a_cancel_for_a_new_node_that_is_away(cluster):
     nodes = first, _ = cluster.start('ab', **SMALL)
     keys, ballast = filled(first, 20), overfill(first)
     new, = newcomers(cluster, first, 'c', memory_max=LEAST_MEMORY)
-    command(first, 'add c')
+    command(first, 'add c --force')
     wait_until('c copies', lambda: first.status()['epoch']['stage'] == 'copying')
     new.stop()
     wait_away(first, 'c')
@@ -182,7 +183,7 @@ def test_weights_zones_holds_and_mistakes(cluster):
     node, = cluster.start('a', **SMALL)
     command(node, 'weight a=7 --wait')
     command(node, 'zone a=east --wait')
-    assert re.search(r'in zone east.*\n  a +east .*weight 7; ', command(node, 'status'), re.S)
+    assert re.search(r'in zone east.*\n  a +east .*weight 7\n', command(node, 'status'), re.S)
     assert re.search('held for (29 min|30 min 0 s)', command(node, 'hold 30m'))
     assert 'shoal hold 0' in command(node, 'weight a=8', code=2)
     command(node, 'hold 0')

@@ -54,7 +54,7 @@ def test_the_key_is_replaced_while_a_stray_node_holds_on_to_it(cluster):
     leaked = shutil.copy(cluster.key(), cluster.directory / 'leaked.key')
     cluster.add('x', seed=[nodes[0].settings['listen_node']], cluster_key_file=leaked).start()
     wait_until('all know it', lambda: all(member(node, 'x').get('stray') for node in nodes))
-    assert shown(nodes[0]).count(' stray; cluster key ') == 1
+    assert shown(nodes[0]).count(' stray\n      node address: ') == 1
 
     def key(step, *arguments):
         done = shoal('key', step, cluster.key(), *arguments, '--json', '--node', nodes[0].address)

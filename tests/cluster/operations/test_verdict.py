@@ -9,8 +9,8 @@ from harness.regions import delaying, found
 from harness.verdict import answer_of, evaluated, verdicts
 
 ARRIVES = 4
-AWAY = "member.state = 'dead'"
-ADVICE = 'status.advice = [{about: "%s", alarm: %s, text: "do so", command: "%s"}]'
+AWAY = "member.state = 'dead'; status.verdict.title = 'Degraded'"
+ADVICE = 'status.advice = [{about: "%s", name: "b", alarm: %s, text: "do so", command: "%s"}]'
 CHANGE = 'status.epoch.changing = true; status.epoch.waits_for = [{name: "b", advice: "do so", %s}]'
 REGION = 'status.regions.push({...status.regions[0], name: "u;s", %s})'
 # Node b is in the region us. `link` is what it says of a third region.
@@ -26,8 +26,9 @@ CASES = [
     ('has.present = false; cluster.gathering = true', 'Checking', ''),
     ('status.members.push({...member, id: 1, stray: true, state: "dead"})', 'Healthy', ''),
     ('member.stray = true; member.name = "x;y"', 'Needs attention', "shoal add 'x;y' --wait"),
-    (f'{AWAY}; ' + ADVICE % ('member', 'false', 'replace b NEW'), 'Degraded', 'do so: shoal replace b NEW'),
-    ('member.repair.behind = status.partitions_degraded = 1', 'Recovering', 'shoal repair --wait'),
+    (f'{AWAY}; ' + ADVICE % ('member', 'false', 'replace b NEW'), 'Degraded', 'Do so: shoal replace b NEW'),
+    ('member.repair.behind = status.partitions_degraded = 1; status.verdict.title = "Recovering"',
+     'Recovering', 'shoal repair --wait'),
     ('member.clock_differs = status.insecure = status.layout.zones_shared = true', 'Needs attention', 'NTP'),
     ('member.differs = ["tokens"]', 'Needs attention', '--print-config'),
     ('status.tls.error = "no key"', 'Needs attention', 'certificate files: no key'),
@@ -62,7 +63,7 @@ CASES = [
     (REGION % 'lag_ms: 59e3', 'Healthy', ''),
     (REGION % 'lag_ms: 61e3', 'Needs attention', 'writes of the last 1\xa0min 1\xa0s'),
     (ADVICE % ('registers', 'true', ''), 'Alarm', 'Do so. shoal status'),
-    (ADVICE % ('aside', 'false', ''), 'Needs attention', 'do so.'),
+    (ADVICE.replace('do so', 'b waits') % ('give_up', 'false', ''), 'Needs attention', 'b waits.'),
     (REGION % 'copies: 5', 'Needs attention', 'too few nodes for 5 copies'),
     (LINK % 'link.queue_ms = 900; link.lag_unknown = 1', 'Healthy', ''),
     (LINK % 'link.members_up = 0', 'Alarm', 'us and ap cannot reach each other'),
@@ -137,7 +138,7 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
                         listen_admin=f'127.0.0.1:{port}').start()
     small.admin_port = port
     wait_until('d is seen', lambda: len(first.status()['members']) == 4)
-    assert shoal('add', 'd', '--node', first.address).returncode == 0
+    assert shoal('add', 'd', '--force', '--node', first.address).returncode == 0
     for node in first, small:
         wait_until('d cannot store its share', lambda: any(
             (member['repair'] or {}).get('failed') for member in node.status()['members']))
@@ -152,6 +153,7 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
     wait_until('the page offers the command of the tool', lambda: all(
         'shoal replace c c' in text
         for text in (verdicts(answer_of(first))[0][1], shoal('status', '--node', first.address).stdout)))
+    assert 'partitions. shoal repair' not in verdicts(answer_of(first))[0][1]
     nodes[2].start()
     wait_for_events(first, 'c', 'down', 'back')
 

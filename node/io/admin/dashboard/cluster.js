@@ -47,8 +47,8 @@ const applying = (cases) => cases.filter(([holds]) => holds).map(([, text, next]
 /** The node's advice, which `shoal status` shows too.
  * @param {Status} status @param {boolean} urgent @param {Member} [self] @returns {Line[]} */
 const adviceOf = (status, urgent, self) => status.advice.filter(({ alarm }) => alarm === urgent)
-  .map(({ about, text, command: words }) => [
-    `${about === 'member' || about === 'aside' ? text : text[0].toUpperCase() + text.slice(1)}${words ? ':' : '.'}`,
+  .map(({ name, text, command: words }) => [
+    `${name && text.startsWith(`${name} `) ? text : text[0].toUpperCase() + text.slice(1)}${words ? ':' : '.'}`,
     command(words || 'status', self)]);
 
 /** This node's status is newer than its figures. @param {Answer} answer @param {Member} member */
@@ -250,7 +250,8 @@ const warnings = (answer, self) => [
   ...seenElsewhere(answer, answer.status.partitions_degraded, 'partitions_degraded',
     (partitions) => `a copy is missing or behind in ${partitions}`),
   ...applying([
-    [answer.status.partitions_degraded,
+    // While a member is away, a repair would only wait for it.
+    [answer.status.partitions_degraded && !membersOf(answer.status).some(isAway),
       `A copy is missing or behind in ${counted(answer.status.partitions_degraded, 'partition')}.`,
       command('repair --wait', self)],
     [answer.status.layout?.zones_shared, 'There are too few zones: some keys have two copies in one.',
@@ -268,12 +269,12 @@ function verdictOf(answer) {
   const urgent = alarms(answer, self);
   const stuck = [...stuckChange(status, self), ...members.flatMap((member) => stuckMember(answer, member, self))];
   const lines = [...urgent, ...stuck, ...warnings(answer, self)];
-  if (status.state === 'removed') return ['warn', 'Removed', [['This node is no longer a member. You may stop it.']]];
-  if (status.state !== 'serving') return ['warn', 'Not serving', urgent];
-  if (urgent.length > 0) return ['bad', 'Alarm', lines];
+  const { title, text } = status.verdict; // from node/status/verdict.c, as in `shoal status`
+  if (title === 'Removed') return ['warn', title, [[text]]];
+  if (title === 'Not serving') return ['warn', title, urgent];
+  if (title === 'Alarm' || urgent.length > 0) return ['bad', 'Alarm', lines];
   if (stuck.length > 0) return ['warn', 'Stuck', lines];
-  if (members.some((member) => stateOf(member)[0] === 'bad')) return ['warn', 'Degraded', lines];
-  if (status.partitions_degraded > 0) return ['warn', 'Recovering', lines];
+  if (title !== 'Healthy') return ['warn', title, lines];
   if (lines.length > 0) return ['warn', 'Needs attention', lines];
   if (answer.cluster.gathering && members.some((member) => !figuresOf(answer, member))) {
     return ['busy', 'Checking', [['This node asks the members for their figures.']]];

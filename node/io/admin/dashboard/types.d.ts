@@ -40,7 +40,8 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
     tls: Numbers<'days_left'> & { error: string | null; overdue: boolean };
     epoch: Epoch | null;
     purge: Numbers<'waiting' | 'purged' | 'memory_left_ms' | 'disk_left_ms'> & { waits_for: string | null };
-    advice: (Texts<'about' | 'text' | 'command'> & Flags<'alarm'>)[];
+    verdict: Texts<'title' | 'text'>;
+    advice: (Texts<'about' | 'name' | 'text' | 'command'> & Flags<'alarm'>)[];
     regions: Region[];
     members: Member[];
   };
