@@ -16,7 +16,7 @@ static const struct {
 } table[EXCUSES] = {
     /* clang-format off */
     [EXCUSE_COPIES_LOST] = {"copies_lost", "results", GUARANTEES,
-        "A write that N nodes have acknowledged survives the loss of any N - 1 of them."},
+        "A write that W nodes have acknowledged survives the loss of any W - 1 of them."},
     [EXCUSE_POWER_LOSS] = {"power_loss", "writes", GUARANTEES,
         "It fetches them from the other owners when it returns, and its answers count while it "
         "does so."},
