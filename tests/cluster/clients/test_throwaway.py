@@ -83,8 +83,8 @@ def test_the_readme_runs_against_it_and_nothing_is_left(tmp_path, is_open):
         address = process.stdout.readline().strip()
         assert address, process.stderr.read()
         example = snippet('README.md', 'python')
-        said = execute(CLIENTS / 'python', sys.executable, '-Bc', example, SHOAL_NODES=address)
-        assert said == ''.join(re.findall(r'print\(.*  # (.*\n)', example))
+        said = execute(CLIENTS / 'python', sys.executable, '-Bc', 2 * example, SHOAL_NODES=address)
+        assert said == 2 * ''.join(re.findall(r'print\(.*  # (.*\n)', example))
         for flag in '--ttl-ms=600000', '--keep-ttl':
             assert tool('register', 'put', 'b', 'k', 'v', flag, '--node', address).returncode == 0
         assert re.search(r'expires_ms": ?[1-9]', tool('register', 'get', 'b', 'k', '--json', '--node',
