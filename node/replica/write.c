@@ -214,6 +214,34 @@ static bool keeps_what_it_took(const struct replica *replica, const struct store
                                        layout_owns(cluster->epoch->from, key->partition, self));
 }
 
+static bool has_dot(const struct object *object, struct dot dot)
+{
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (dot_compare(object->versions[i].dot, dot) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Whether the attempt that this owner took of the same put is gone, or goes in the very merge that
+ * brings the retry. With last write wins, the retry itself may have displaced it in that merge. */
+static bool own_attempt_is_replaced(const struct object *local, const struct object *incoming,
+                                    const struct version *retry)
+{
+    if (!object_has_request(local, &retry->request_id, NULL))
+        return true;
+    if ((retry->flags & VERSION_LWW) || version_is_item(retry))
+        return false;
+    for (unsigned i = 0; i < local->version_count; i++) {
+        const struct version *own = &local->versions[i];
+
+        if (request_id_compare(&own->request_id, &retry->request_id) == 0 &&
+            version_vector_covers(&incoming->clock, own->dot) && !has_dot(incoming, own->dot))
+            return true;
+    }
+    return false;
+}
+
 void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
                        const struct object *incoming)
 {
@@ -229,7 +257,7 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
         if (version_is_item(version) && !(version->flags & VERSION_NAMED))
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
-            !object_has_request(local, id, NULL) && keeps_what_it_took(replica, key) &&
+            own_attempt_is_replaced(local, incoming, version) && keeps_what_it_took(replica, key) &&
             recent_has_put(replica->recent, key->position, &put))
             object_bury(local, id);
         buffer_append(&replica->news, &put, sizeof(put));

@@ -151,6 +151,21 @@ static void test_a_replaced_first_attempt_hides_the_retry_after_restarts(void **
     assert_values(f, 0, 0, NULL);
 }
 
+/* Only owner 0 remembers the put. It learns of the replacement and of the retry in one merge. */
+static void test_a_retry_goes_with_the_first_attempt_that_its_merge_replaces(void **state)
+{
+    struct fixture *f = four_nodes(state);
+
+    split(f, true);
+    write_at(f, 0, "milk", 1, 0);
+    replace(f, 0, 1, "later", 2);
+    for (unsigned i = 0; i < REQUEST_TRACES_MAX; i++)
+        replace(f, 1, 1, "later", (uint8_t)(3 + i));
+    write_at(f, 1, "milk", 1, RETRY);
+    split(f, false);
+    assert_values(f, 0, 1, "later");
+}
+
 static void test_ordinary_puts_do_not_push_out_the_id_of_a_retry(void **state)
 {
     struct fixture *f = put_on_both_sides(state, 0);
@@ -395,6 +410,7 @@ int main(void)
         TEST(test_two_overwrites_become_siblings),
         TEST(test_a_delete_on_the_side_of_the_retry_removes_both_attempts),
         TEST(test_a_replaced_first_attempt_hides_the_retry_after_restarts),
+        TEST(test_a_retry_goes_with_the_first_attempt_that_its_merge_replaces),
         TEST(test_ordinary_puts_do_not_push_out_the_id_of_a_retry),
         TEST(test_a_repeated_overwrite_undoes_no_later_write),
         TEST(test_an_id_that_is_used_again_names_another_put),
