@@ -98,8 +98,8 @@ static int declare(struct control *control, const struct grouped_bucket *bucket,
     if (take_refusal(control, grouped_bucket_name(bucket))) {
         return rpc_refuse(ret_refusal, RPC_REFUSED,
                           "only an empty bucket can get groups, and this one has keys, or deleted "
-                          "keys that are not purged yet, or a store is damaged; declare a new "
-                          "bucket, and copy the keys into it");
+                          "keys that are not purged yet, which takes minutes; declare a new "
+                          "bucket instead. If it never had keys, check `shoal status` for damage");
     }
     if (check_cluster(control, ret_refusal) != 0)
         return RPC_E_REFUSED;

@@ -76,7 +76,7 @@ enum exit_code tool_group(struct tool *tool)
     (void)fflush(stdout);
     if (is_new) {
         (void)fputs("shoal: note: a backup that includes this bucket needs `shoal` 0.6 or later; "
-                    "older tools now fail\n",
+                    "an older tool refuses to take it\n",
                     stderr);
     }
     return TOOL_OK;

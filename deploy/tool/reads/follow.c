@@ -101,7 +101,7 @@ static enum exit_code take_page(struct follower *follower, struct shoal_follow_p
     if (page.reset_all)
         print_event(arguments, "reset");
     print_changes(arguments, page);
-    if (page.caught_up && !was_caught_up)
+    if (page.caught_up && (!was_caught_up || page.keys.count > 0))
         print_event(arguments, "caught-up");
     if (fflush(stdout) != 0 || ferror(stdout))
         return TOOL_ERROR;

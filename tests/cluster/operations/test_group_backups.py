@@ -46,6 +46,10 @@ def test_a_restore_declares_the_groups_first(cluster, source):
     restored(target, backups.path, '--bucket', 'feed', '--as', 'copy')
     assert groups(target)['copy'] == '/'
 
+    command(target, 'group corrected :')
+    restored(target, backups.path, '--bucket', 'feed', '--as', 'corrected')
+    assert groups(target)['corrected'] == ':' and len(content(target, 'corrected')) == 52
+
     fill(target, 'used', ['k'])
     words = f'restore {backups.path} --bucket feed --as used'
     assert '--force stores its keys without them' in command(target, words, code=2)

@@ -13,7 +13,7 @@ bool import_declare_groups(struct import *import, struct groups *of_cluster,
     struct tool plain = *import->tool;
     bool is_new;
 
-    if (known && known->separator == bucket->separator)
+    if (known) /* Its separator may differ: copying a bucket is the way to correct a wrong one. */
         return true;
     plain.arguments.json = false; /* Standard output is for the one report at the end. */
     plain.arguments.options.set &= SHOAL_OPTION_TIMEOUT_MS;
