@@ -389,7 +389,8 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
 
     assert(message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ ||
            message->kind == MESSAGE_JOIN);
-    if (!replica->cluster->layout || !replica->open ||
+    /* A new node that is stopped before it serves has no layout in its store. */
+    if (!replica->cluster->layout || !replica->open || !replica->files.has_served ||
         (replica->env->phase != NODE_SERVING && replica->env->phase != NODE_STOPPING)) {
         send_refusal(replica, link, &reply);
         return;
