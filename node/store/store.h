@@ -233,6 +233,10 @@ void store_note_unexpired(struct store *store, const struct store_record *record
 /* Or the key has expired as a whole, and only a purge may take it. The search then leaves it out.
  */
 void store_note_ended(struct store *store, const struct store_record *record);
+/* Whether background work may write a record again, although that takes space of the reserve. It
+ * must not outrun the compaction that frees the old copies, or it would fill the disk to the brim.
+ */
+bool store_may_rewrite(const struct store *store);
 /* Whether a smaller copy of a record, with an object of this size, fits without a stall. */
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size);
 

@@ -115,6 +115,13 @@ bool store_may_repair(const struct store *store)
     return is_above(store, without_tombstones(store, usual));
 }
 
+bool store_may_rewrite(const struct store *store)
+{
+    return store->free_bytes + store->writer.segment_bytes >= reserve_of(store) ||
+           (store->compaction.state == COMPACTION_IDLE &&
+            store->checkpoint.state == CHECKPOINT_IDLE);
+}
+
 bool store_space_allows_growth(const struct store *store, uint64_t bytes)
 {
     const uint64_t growth = bytes + 2 * store->writer.segment_bytes;

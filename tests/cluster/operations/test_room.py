@@ -124,11 +124,13 @@ def test_a_removal_ends_although_tombstones_leave_it_no_room(cluster):
         first = nodes[0]
         assert failures(first, 'data', 100, b'v', 'all') == 0
         lost.stop()
-        fill_with_tombstones(first, 'disk_full', 1000)
+        for _ in range(20):  # after the first refusals, compaction still frees enough room for the move
+            fill_with_tombstones(first, 'disk_full', 1000)
         command(first, 'remove d --lost --force')
         wait_until('the tombstones are purged',
                    lambda: not any(node.status()['purge']['waiting'] for node in nodes), 4 * SLOW_S)
         assert any('copying-deferred' in node.log() for node in nodes)
+        assert not any('write-failed' in node.log() for node in nodes)
         gets = [('get', 'data', str(number), {'r': 'all'}) for number in range(100)]
         wait_until('all replicas answer', lambda: all(
             not isinstance(each, Refused) and each['values'] == [b'v'] for each in in_bursts(first, gets)))
