@@ -41,6 +41,8 @@ static void count_large_partitions(const struct node *node, uint64_t moved_keys,
     const struct merkle_source tree = store_merkle_source(node->replica.store);
     struct store_status status;
 
+    if (room->partitions == 0)
+        return;
     store_status(node->replica.store, &status);
     room->own_keys = status.keys - MIN(status.keys, moved_keys);
     for (unsigned p = node->env.config.loop; p < layout->parameters.partitions;
