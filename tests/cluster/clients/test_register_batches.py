@@ -155,9 +155,12 @@ def fail_once(proxies, key, error):
 
 def check_repeats(registers, b, proxies):
     forget(proxies)
-    proxies[0].faults = {'register_put_many': WITHHOLD}
+    # A client need not use every node, so the fault goes to one that it does use for these keys.
+    registers.delete_many(b, [f'r{number}' for number in range(60)])
+    used = next(proxy for proxy in proxies if proxy.heard('register_delete_many'))
+    used.faults = {'register_put_many': WITHHOLD}
     registers.put_many(b, [(f'r{number}', bytes(5000)) for number in range(60)], if_absent=True)
-    assert proxies[0].heard('register_put_many')
+    assert used.heard('register_put_many')
     assert all(len({each['request_id'] for each in attempts(proxies, b'r%d' % number)}) == 1
                for number in range(60))
 

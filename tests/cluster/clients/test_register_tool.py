@@ -127,7 +127,7 @@ def check_a_terminal(tool):
         os.setsid()
         os.close(os.open(os.ttyname(terminal), os.O_RDWR))
 
-    with tool.started('lock', 'jobs', 'tty', '--', 'sh', '-c', 'read line; echo "$line"; exec sleep 60',
+    with tool.started('lock', 'jobs', 'tty', '--', 'cat',
                       stdin=terminal, preexec_fn=take_terminal) as it:
         os.write(keyboard, b'typed\n')
         assert select.select([it.stdout], [], [], SLOW_S)[0] and it.stdout.readline() == 'typed\n'
