@@ -52,6 +52,13 @@ static void reload(struct loop *loop, const struct effect *effect)
                                                                     .request = effect->offset});
 }
 
+static void send_on_link(struct loop *loop, const struct effect *effect, struct bytes bytes)
+{
+    links_send(&loop->links, effect->to, bytes);
+    if (effect->size > 0)
+        links_tell(&loop->links, effect->to, effect->size);
+}
+
 /* The close follows all sends to the same client, also those that wait for the disk. */
 static void close_client(struct loop *loop, const struct effect *effect)
 {
@@ -85,9 +92,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
         links_open(&loop->links, effect->to, effect->lane, &effect->address, effect->slack_ms);
         return;
     case EFFECT_LINK_SEND:
-        links_send(&loop->links, effect->to, bytes);
-        if (effect->size > 0)
-            links_tell(&loop->links, effect->to, effect->size);
+        send_on_link(loop, effect, bytes);
         return;
     case EFFECT_LINK_CLOSE:
         links_close(&loop->links, effect->to);
