@@ -214,15 +214,6 @@ static bool keeps_what_it_took(const struct replica *replica, const struct store
                                        layout_owns(cluster->epoch->from, key->partition, self));
 }
 
-static bool has_dot(const struct object *object, struct dot dot)
-{
-    for (unsigned i = 0; i < object->version_count; i++) {
-        if (dot_compare(object->versions[i].dot, dot) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* Whether the attempt that this owner took of the same put is gone, or goes in the very merge that
  * brings the retry. With last write wins, the retry itself may have displaced it in that merge. */
 static bool own_attempt_is_replaced(const struct object *local, const struct object *incoming,
@@ -236,7 +227,8 @@ static bool own_attempt_is_replaced(const struct object *local, const struct obj
         const struct version *own = &local->versions[i];
 
         if (request_id_compare(&own->request_id, &retry->request_id) == 0 &&
-            version_vector_covers(&incoming->clock, own->dot) && !has_dot(incoming, own->dot))
+            version_vector_covers(&incoming->clock, own->dot) &&
+            !object_has_dot(incoming, own->dot))
             return true;
     }
     return false;

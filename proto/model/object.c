@@ -300,6 +300,14 @@ void object_delete(struct object *object, const struct context *context)
     object_check(object);
 }
 
+bool object_has_dot(const struct object *object, struct dot dot)
+{
+    const unsigned at =
+        LOWER_BOUND(i, object->version_count, dot_compare(object->versions[i].dot, dot) < 0);
+
+    return at < object->version_count && dot_compare(object->versions[at].dot, dot) == 0;
+}
+
 bool object_has_request(const struct object *object, const struct request_id *id,
                         const struct version **ret_version)
 {

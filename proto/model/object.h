@@ -140,6 +140,9 @@ enum object_order object_compare(const struct object *a, const struct object *b)
 bool object_has_request(const struct object *object, const struct request_id *id,
                         const struct version **ret_version);
 
+/* Whether it holds the version with this dot. Its clock also covers the replaced ones. */
+bool object_has_dot(const struct object *object, struct dot dot);
+
 /* enum attempt: the attempts of a named write that were applied, live or replaced. */
 unsigned object_attempts(const struct object *object, const struct request_id *id);
 /* The highest timestamp of the live versions; 0: none. */

@@ -44,14 +44,6 @@ static unsigned older_families(const struct object *object, struct bytes runs)
     return families;
 }
 
-static bool has_dot(const struct object *object, struct dot dot)
-{
-    const unsigned at =
-        LOWER_BOUND(i, object->version_count, dot_compare(object->versions[i].dot, dot) < 0);
-
-    return at < object->version_count && dot_compare(object->versions[at].dot, dot) == 0;
-}
-
 /* Counters and lifetimes have no request ids of their own. */
 void solo_note_removals(struct object *object, const struct object *before, struct bytes runs)
 {
@@ -61,7 +53,7 @@ void solo_note_removals(struct object *object, const struct object *before, stru
         const struct version *version = &before->versions[i];
 
         if (family_of(version->dot.actor) & families && version->type != ITEM_LIFETIME &&
-            !is_solo(version->dot.actor, runs) && !has_dot(object, version->dot) &&
+            !is_solo(version->dot.actor, runs) && !object_has_dot(object, version->dot) &&
             !object_has_request(object, &version->request_id, NULL))
             object_bury(object, &version->request_id);
     }
