@@ -186,6 +186,9 @@ bool gateway_has_room(struct gateway_connection *connection, size_t more, enum g
          gateway_memory_used(gateway) + more <= usable(gateway) / 32 * 31) ||
         fits_as_large(connection, wanted) ||
         (need == GATEWAY_TO_FINISH && may_overdraw(connection, more))) {
+        /* It may have waited for something larger, such as other values of the same MGET. */
+        if (connection->wanted)
+            gateway_touch(connection);
         stop_waiting(connection);
         return true;
     }

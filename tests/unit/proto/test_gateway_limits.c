@@ -167,6 +167,23 @@ static void test_a_large_request_waits_for_memory_and_small_ones_go_on(void **st
     gateway_fini(&gateway);
 }
 
+/* An MGET gets room for one value outside its turn, while it waits for room for several others. */
+static void test_a_small_grant_does_not_end_the_wait_for_a_large_one(void **state)
+{
+    struct client hoards, large;
+
+    (void)state;
+    dial(&hoards);
+    dial(&large);
+    hold(&hoards, (size_t)400 * MIB);
+    send_text(&large, asks_to_put);
+    assert_true(gateway_has_room(large.connection, 50000, GATEWAY_TO_BEGIN));
+    hold(&hoards, 0);
+    pass(1);
+    assert_string_equal(large.status, "100");
+    gateway_fini(&gateway);
+}
+
 static void test_a_long_head_waits_for_memory_too(void **state)
 {
     struct client hoards, wordy;
@@ -270,6 +287,7 @@ int main(void)
         cmocka_unit_test_setup(test_slow_clients_are_closed_and_idle_or_steady_ones_are_not,
                                set_up),
         cmocka_unit_test_setup(test_a_large_request_waits_for_memory_and_small_ones_go_on, set_up),
+        cmocka_unit_test_setup(test_a_small_grant_does_not_end_the_wait_for_a_large_one, set_up),
         cmocka_unit_test_setup(test_a_long_head_waits_for_memory_too, set_up),
         cmocka_unit_test_setup(test_a_stalled_client_is_closed_early_only_if_others_wait, set_up),
         cmocka_unit_test_setup(test_past_the_budget_only_the_largest_connection_is_closed, set_up),
