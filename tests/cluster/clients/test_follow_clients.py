@@ -137,7 +137,7 @@ def test_the_gateway_waits_for_a_change(cluster):
     http, path = Gateway(cluster, [node]).start().http(), '/v1/follow/b?return_body=true&wait_ms=20000'
     node.call('put', 'b', 'k', 'v')
     page = http(200, 'POST', path, {}).json
-    assert page['reset'] == list(range(16)) and page['reset_all']
+    assert sorted(page['reset']) == list(range(16)) and page['reset_all']
     page = http(200, 'POST', path, {'cursor': page['cursor']}).json
     partition = node.call('locate', 'b', 'k')['partition']
     assert page['entries'] == [{'key': 'k', 'values': ['v'], 'partition': partition}]
