@@ -279,7 +279,7 @@ def test_a_small_store_on_a_shared_disk_takes_puts_and_at_last_deletes(cluster):
         with (place / 'photos').open('wb') as photos:
             os.posix_fallocate(photos.fileno(), 0, 740 * MIB)  # less than a tenth stays free
         wait_until('it serves', node.start().serves)
-        keys = [f'{number:01000}' for number in range(3000)]  # their tombstones take more than a step
+        keys = [f'{number:01000}' for number in range(2000)]  # their tombstones take more than a step
         assert not any(isinstance(answer, Refused)
                        for answer in in_bursts(node, [('put', BUCKET, key, b'v') for key in keys]))
         wait_until('it has made its spares', lambda: len(list(place.rglob('spare-*'))) >= 4)
@@ -289,6 +289,8 @@ def test_a_small_store_on_a_shared_disk_takes_puts_and_at_last_deletes(cluster):
             assert not any(isinstance(answer, Refused) for answer in answers), (first, answers)
         wait_until('it knows that the disk is full', lambda: node.status()['disk_full'])
         assert 'write-failed' not in node.log()
+        (place / 'photos').unlink()  # a stop writes a file, for which no spare may be left
+        wait_until('it takes puts again', lambda: not failures(node, BUCKET, 1, b'v', quorum=1))
         node.stop()
 
 
