@@ -67,7 +67,14 @@ static bool has_stayed(const struct layout *now, const struct layout_member *mem
     return index >= 0 && !now->members[index].removed && now->members[index].rev == member->rev;
 }
 
-/* One member may have left if keys had a third replica, from which the cluster has copied them. */
+/* The cluster gives a member up only after all replicas were restored. An operator can force that
+ * earlier, and the epoch does not record whether a removal was forced. */
+static bool was_removed_by_operator(const struct epoch *epoch, uint64_t id)
+{
+    return !epoch_has_member(epoch, id) && !epoch_awaits_return(epoch, id);
+}
+
+/* One member may have been given up if keys had a third replica, from which they were copied. */
 enum member_stores_verdict member_stores_compare(struct bytes list, struct bytes layout,
                                                  const struct cluster *cluster)
 {
@@ -82,6 +89,8 @@ enum member_stores_verdict member_stores_compare(struct bytes list, struct bytes
 
         if (member->id == cluster->env->config.node_id || member->removed)
             continue;
+        if (was_removed_by_operator(cluster->epoch, member->id))
+            return MEMBER_STORES_LOST;
         if (!has_stayed(cluster->epoch->from, member))
             departed++;
         else if (!meta)

@@ -47,6 +47,18 @@ def test_a_returning_member_keeps_the_writes_that_it_cannot_deliver(cluster, har
     assert found(victim, 'b', 20) == (owned if harm == 'emptied state' else owned[1:])
 
 
+def test_a_returning_member_keeps_its_store_after_a_forced_loss(cluster):
+    first, second, lost, victim = nodes = cluster.start('abcd', **FAST, partitions=16)
+    wait_recovered(nodes)
+    patiently(first.call, 'put', 'b', '0', b'v', ALL)
+    victim.stop()
+    wait_given_up(victim, nodes[:3])
+    lost.stop()
+    command(first, 'remove c --lost --force --wait')
+    wait_returned(victim.start(), [first, second, victim], kept=1)
+    wait_warned([first, second, victim], victim)
+
+
 def test_a_member_that_0_5_gave_up_returns_and_keeps_its_copied_store(cluster):
     """n4 took the 50 keys of `lone` while it was cut off. The others then purged half of `old`."""
     nodes = cluster.add_group(['n1', 'n2', 'n3', 'n4'], ['z1', 'z2', 'z3', 'z4'], **FAST, partitions=16)
