@@ -6,7 +6,7 @@ import os
 import pytest
 
 from harness.admin import metrics, start_with_admin, wait_advice, with_admin
-from harness.changes import command, newcomers
+from harness.changes import command, newcomers, reload_all
 from harness.cluster import Refused, patiently, refused, shoal, wait_until, wait_whole
 from harness.faults import Faults
 from harness.full_disks import VALUE, disk, failures
@@ -16,13 +16,6 @@ from harness.soak_faults import wait_recovered
 ALL = {'w': 'all', 'pw': 'all', 'timeout_ms': 20000}
 READ_ALL = {'r': 'all', 'pr': 'all', 'timeout_ms': 20000}
 READ_ALONE = {'r': 1, 'pr': 0, 'timeout_ms': 20000}
-
-
-def reload_all(nodes, **settings):
-    for node in nodes:
-        node.settings.update(settings)
-        node.write_config()
-        patiently(node.call, 'reload')
 
 
 def owned_by(node, prefix):
@@ -193,6 +186,21 @@ def test_a_member_stays_out_if_an_operator_has_removed_or_replaced_it_since(clus
     for node in victim, new:
         wait_until(f'{node.name} stays out', lambda node=node: node.status()['state'] == 'removed')
     assert not given_up(first) and len(first.call('layout')['members']) == 3
+
+
+def test_a_removal_that_only_a_removed_member_wants_does_not_happen(cluster):
+    lost, second, third = nodes = cluster.add_group('abc', **{**FAST, 'give_up_after': 'never'})
+    lost.faults = Faults(lost)
+    wait_recovered([node.start() for node in nodes])
+    patiently(second.call, 'put', 'b', 'k', b'v', ALL)
+    cut_off(lost)
+    command(lost, 'remove c --lost --force')
+    command(second, 'remove a --lost --force --wait')
+    lost.faults.only_port = 0
+    wait_until('it has learnt of its removal', lambda: lost.status()['epoch'] is None)
+    assert sorted(each['name'] for each in second.call('layout')['members']) == ['b', 'c']
+    assert not second.status()['epoch']['wanted']
+    assert patiently(third.call, 'get', 'b', 'k', READ_ALL)['values'] == [b'v']
 
 
 def test_a_start_without_its_disk_does_not_shut_a_member_out(cluster):

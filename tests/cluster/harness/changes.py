@@ -30,6 +30,13 @@ def command(node, words, code=0, seconds=2 * SLOW_S):
     return json.loads(done.stdout) if '--json' in words else done.stdout + done.stderr
 
 
+def reload_all(nodes, **settings):
+    for node in nodes:
+        node.settings.update(settings)
+        node.write_config()
+        patiently(node.call, 'reload')
+
+
 def wait_away(node, name):
     wait_until(f'{name} is away', lambda: any(
         (each['name'], each['reason']) == (name, 'away') for each in node.status()['epoch']['waits_for']))

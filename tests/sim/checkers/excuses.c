@@ -35,6 +35,9 @@ static const struct {
     [EXCUSE_DAMAGED_LAST_COPY] = {"damaged_last_copy", "results", GUARANTEES,
         "If it was the last copy, gets and exports of that key fail, and `shoal status` names "
         "the key until you put or delete it."},
+    [EXCUSE_COPY_DEFERRED] = {"copy_deferred", "keys", GUARANTEES,
+        "A node that tombstones fill during a move may catch up afterwards in the same way, "
+        "although it has lost nothing."},
     [EXCUSE_GIVEN_UP] = {"given_up", "members", GUARANTEES,
         "Giving a member up counts as the loss of that node (1), so a write with `w: 1` that "
         "only it has is at risk."},
@@ -91,6 +94,13 @@ static const struct {
         "If the cluster's time goes back by more than `purge_delay` after a register was purged, "
         "a repeat of an earlier write can take effect again, and an expired value that one owner "
         "has not purged yet can return (13)."},
+    [EXCUSE_TYPED_SILENT_LOSS] = {"typed_silent_loss", "overlaps", GUARANTEES,
+        "It fetches them from the other owners when it returns, and its answers count while it "
+        "does so."},
+    [EXCUSE_TYPED_COPIES_LOST] = {"typed_copies_lost", "overlaps", GUARANTEES,
+        "A write that W nodes have acknowledged survives the loss of any W - 1 of them."},
+    [EXCUSE_RESCUED_INCREMENT] = {"rescued_increment", "reads", GUARANTEES,
+        "For counters, a context from the cut-off node stays unreliable after the return"},
     [EXCUSE_REPEATED_ADD] = {"repeated_add", "results", TYPES,
         "One of the two attempts can then outlive a remove that saw only the other."},
     [EXCUSE_DESTROYED_INCREMENT] = {"destroyed_increment", "keys", TYPES,

@@ -118,8 +118,8 @@ static void learn_owners(struct sim_cluster *cluster, const struct epoch *epoch)
             (uint16_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
 }
 
-/* Reads do not count a new owner that has no vote. It may finish its copy later, provided that no
- * member stops being an owner of the key. */
+/* A new owner that tombstones have filled may finish its copy later, provided that it has no vote,
+ * and that no member stops being an owner of the key. */
 static bool copies_later(struct sim_cluster *cluster, const struct epoch *epoch, unsigned key,
                          unsigned index)
 {
@@ -131,8 +131,11 @@ static bool copies_later(struct sim_cluster *cluster, const struct epoch *epoch,
     if (owners_of(cluster, epoch->from, key) & cluster->membership.listed &
         ~owners_of(cluster, epoch->to, key))
         return false;
-    return !driver_serving(machine) ||
-           !replica_votes(&node->replica, &(struct store_key){.partition = partition});
+    return excused(
+        EXCUSE_COPY_DEFERRED,
+        machine->has_deferred &&
+            (!driver_serving(machine) ||
+             !replica_votes(&node->replica, &(struct store_key){.partition = partition})));
 }
 
 /* When regions are added or removed, the owners that copy need the writes of all regions. */
@@ -320,7 +323,9 @@ void membership_on_step(void *context, const struct machine *machine)
     membership->seen[node].digest = epoch->digest;
     membership->seen[node].is_new = is_new_in(epoch, machine->id);
     membership->seen[node].wanted = control->wanted.digest;
-    note_removals(cluster, &control->wanted, epoch->number);
+    /* What a given-up node wants counts only once a member has adopted it. */
+    if (!(membership->given_up >> node & 1))
+        note_removals(cluster, &control->wanted, epoch->number);
     note_removals(cluster, &epoch->changes, epoch->number);
     if (epoch->changed == epoch->number)
         learn_owners(cluster, epoch);

@@ -122,6 +122,7 @@ struct machine {
     int64_t skew_ms;   /* of its wall clock */
     struct driver_machine_knobs knobs;
     bool store_harmed;     /* ever wiped, damaged, restored, or had an I/O error: may catch up */
+    bool has_deferred;     /* tombstones have made it put off a copy */
     uint32_t damaged_life; /* the first process after the latest damage to its store */
     unsigned loops;        /* that its store is dealt out to */
     int store;             /* the simulated directory with its former stores; 0: none */

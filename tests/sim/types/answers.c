@@ -179,11 +179,25 @@ static bool overlaps(const struct sim_cluster *cluster, const struct types_op *w
     return reach_overlaps(&write->reach, &read->reach, sites, 0);
 }
 
+/* A node that knows of its loss has no vote, so one whole replica is enough for the write to show.
+ */
+static bool is_excused(const struct sim_cluster *cluster, const struct types_op *write,
+                       const struct types_op *read)
+{
+    const unsigned losers = types_losers(cluster, write);
+    const unsigned copies = cluster->checker.sites.count == 0 ? write->owners : 1;
+
+    return excused(EXCUSE_TYPED_SILENT_LOSS,
+                   write->unsynced || losers & cluster->types_checker.doubted) ||
+           excused(EXCUSE_OLD_DATA, losers >> read->node & 1) ||
+           excused(EXCUSE_TYPED_COPIES_LOST, (unsigned)__builtin_popcount(losers) >= copies);
+}
+
 static bool must_see(const struct sim_cluster *cluster, const struct types_op *write,
                      const struct types_op *read)
 {
     return write->state == OP_DONE && write->end_us < read->begin_us &&
-           overlaps(cluster, write, read) && !types_losers(cluster, write);
+           overlaps(cluster, write, read) && !is_excused(cluster, write, read);
 }
 
 /* A context has no resets. So the value must be what is left after some of the known ones. `added`
@@ -237,8 +251,9 @@ static void check_counter(struct sim_cluster *cluster, unsigned key, const struc
     }
     ADDS_FOR_EACH(add, &live)
     {
-        if (held->adds[add].rescue_epoch != 0 && adds_have(&sight->removed, add))
-            return; /* the exception of the guarantees */
+        if (held->adds[add].rescue_epoch != 0 &&
+            excused(EXCUSE_RESCUED_INCREMENT, adds_have(&sight->removed, add)))
+            return;
     }
     if (adds_next(&live, 0) < TYPES_ADDS) {
         cluster->types_checker.values++;
