@@ -4,6 +4,7 @@
  * it, and reports when data has moved, and when the control may announce the epoch: only after
  * the requests that began in earlier epochs have ended. */
 #include "node/machine.h"
+#include "node/replica/votes/deferral.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -81,6 +82,8 @@ static uint32_t progress_flags(struct node *node)
         return NOTE_RESCUING;
     if (holds_durably(replica, &node->epochs.copied, copied))
         flags |= NOTE_COPIED;
+    if (!copied && deferral_is_stuck(replica))
+        flags |= NOTE_STUCK;
     /* A crash must not bring back a record that was erased before the search. */
     if (holds_durably(replica, &node->epochs.searched, bucket == BUCKET_EMPTY))
         flags |= NOTE_BUCKET_EMPTY;

@@ -68,3 +68,8 @@ static inline bool capacity_memory_is_full(const struct capacity_memory *memory)
 {
     return memory->limit_bytes > 0 && memory->used_bytes > memory->limit_bytes;
 }
+
+static inline bool capacity_is_full(const struct capacity *room)
+{
+    return room->known && (room->free_bytes == 0 || capacity_memory_is_full(&room->memory));
+}

@@ -79,6 +79,7 @@ enum note_flag {
     NOTE_PURGE_NONE = 1 << 14,  /* none waits: this loop needs no further stable epoch */
     NOTE_GAVE_WAY = 1 << 15,    /* with NOTE_OUT: its cluster was formed by mistake */
     NOTE_RESCUING = 1 << 16,    /* it still has its store from before it was given up */
+    NOTE_STUCK = 1 << 17,       /* tombstones leave it no room for a copy that cannot wait */
     NOTE_DISK_SLOW = 1 << 20,
     NOTE_DISK_FAILED = 1 << 21,
     NOTE_DISK_MENDED = 1 << 22, /* with NOTE_DISK_FAILED: the failed store has saved all writes */

@@ -283,6 +283,8 @@ static void feed_agreement(struct control *control)
     control_add_joiners(control);
     control_admit_returned(control);
     control_finish_cancel(control);
+    if (count_loops(control, NOTE_STUCK) > 0 && count_loops(control, NOTE_RESCUING) == 0)
+        control_end_stuck_move(control);
 }
 
 /* --- the step -------------------------------------------------------------------------------- */

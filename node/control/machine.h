@@ -156,8 +156,9 @@ struct control {
     uint64_t first_memory_bytes;         /* the limit of the index at that time */
     uint64_t joiners_ms;                 /* when to add the nodes that ask to join; 0: none does */
 
-    struct give_up give_up; /* absences.c, give_up.c */
-    uint64_t admit_ms;      /* returning.c: no returned member is admitted before */
+    struct give_up give_up;  /* absences.c, give_up.c */
+    uint64_t stuck_check_ms; /* stuck_move.c: the time of the next check */
+    uint64_t admit_ms;       /* returning.c: no returned member is admitted before */
 
     /* grouping.c */
     struct changes refused_declarations; /* that no client has been told of yet */
@@ -317,3 +318,7 @@ void control_keys(struct control *control, struct bytes secrets);
 /* rehearsal.c */
 
 void control_rehearse_loss(struct control *control);
+
+/* stuck_move.c */
+
+void control_end_stuck_move(struct control *control); /* while a loop reports NOTE_STUCK */

@@ -107,7 +107,7 @@ static bool lacks_room(const struct control *control, unsigned index)
     const struct epoch *epoch = control->epoch;
     const struct capacity room = control_room(control, epoch->to->members[index].id);
 
-    if (!room.known || (room.free_bytes > 0 && !capacity_memory_is_full(&room.memory)))
+    if (!capacity_is_full(&room))
         return false;
     for (unsigned p = 0; p < epoch->to->parameters.partitions; p++)
         if (layout_owns(epoch->to, p, index) && !layout_owns(epoch->from, p, index))

@@ -116,7 +116,8 @@ static int apply_object(struct replica *replica, const struct peer_op *apply, in
     struct replica_merge merge = {.key = &apply->op.key,
                                   .object = apply->object,
                                   .target = apply->target,
-                                  .replaces = outcome == REPLICA_UNREAD};
+                                  .replaces = outcome == REPLICA_UNREAD,
+                                  .is_handoff = apply->flags & MESSAGE_HANDOFF};
     int r;
 
     /* Even a record that needs no change may not have reached the disk. */

@@ -471,7 +471,8 @@ static int store_merged(struct replica *replica, struct replica_merge *merge,
         record->targets[record->target_count++] = merge->target;
     }
     if (replica_no_room(replica, &record->key, result->merged) &&
-        !headroom_may_overdraw(replica, &record->key))
+        !headroom_may_overdraw(replica, &record->key) &&
+        !(merge->is_handoff && headroom_takes_handoff(replica, &record->key)))
         return REPLICA_E_MEMORY;
     if (!object_fits(result->merged))
         return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */

@@ -31,6 +31,7 @@ struct replica_merge {
     struct bytes object; /* encoded */
     uint64_t target;     /* a hint for this owner; 0: none */
     bool replaces;       /* replica_may_replace has just agreed; nothing is `found` */
+    bool is_handoff;     /* a member delivers it as a hint, or hands it over */
     bool changed;        /* set if the record was written */
 };
 

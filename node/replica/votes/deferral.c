@@ -53,6 +53,11 @@ static bool is_due(const struct replica *replica)
     return true;
 }
 
+bool deferral_is_stuck(const struct replica *replica)
+{
+    return headroom_is_clogged(replica) && !is_due(replica);
+}
+
 static bool votes_without_data(const struct replica *replica, unsigned partition)
 {
     return repair_must_fetch(replica->votes.repair, partition) && is_new(replica, partition) &&

@@ -101,6 +101,12 @@ bool headroom_may_overdraw(const struct replica *replica, const struct store_key
            repair_must_fetch(replica->votes.repair, key->partition) && has_overdraft(replica);
 }
 
+bool headroom_takes_handoff(const struct replica *replica, const struct store_key *key)
+{
+    return key->space == STORE_OWN && replica->cluster->epoch->stage == EPOCH_COPYING &&
+           has_overdraft(replica);
+}
+
 static bool tombstones_stop_move(const struct replica *replica)
 {
     const struct epoch *epoch = replica->cluster->epoch;

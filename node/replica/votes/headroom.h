@@ -24,6 +24,9 @@ bool headroom_has_held_back(const struct replica *replica); /* lately, for eithe
 bool headroom_wants_purge(const struct replica *replica);
 /* Whether a copy of a new key may be stored although the keys have used up their memory. */
 bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key);
+/* The same for a hint during a move. A return waits for the hints with the member's own writes,
+ * and the purge waits for the return. */
+bool headroom_takes_handoff(const struct replica *replica, const struct store_key *key);
 /* Whether a move has had no room for a while, and a purge would make some. */
 bool headroom_is_clogged(const struct replica *replica);
 void headroom_tick(struct replica *replica);

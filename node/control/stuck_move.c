@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes back a move that waits for room which only a purge would free. Nothing is purged while data
+ * moves, so such a move never ends, and its tombstones fill one member after another.
+ *
+ * A node that only restores replicas lets the move end without it (node/replica/votes/deferral.h).
+ * One that takes partitions over from running members cannot do that. But those members still have
+ * all the data, so it can leave the partitions with them, by a command that an operator could give
+ * too. That wastes what it has copied, so it waits until a member that serves keys is full. */
+#include "node/control/machine.h"
+#include "proto/base/memory.h"
+
+#include <stdio.h>
+
+enum { CHECK_MS = 1000 };
+
+/* Whether the wait does harm, and every member is there to end it. */
+static bool is_due(const struct control *control)
+{
+    bool some_full = false;
+
+    for (unsigned i = 0; i < control->layout->member_count; i++) {
+        const struct layout_member *member = &control->layout->members[i];
+        const struct capacity room = control_room(control, member->id);
+
+        if (member->removed)
+            continue;
+        if (!control_running(control, member->id))
+            return false;
+        some_full |= room.partitions > 0 && capacity_is_full(&room);
+    }
+    return some_full && control->agreement.wanted.count == 0;
+}
+
+/* A cancel would remove new members for good. So a new member only gives up its own share, and not
+ * even that if it takes the place of a lost one. Returns the method, or NULL if none is safe. */
+static const char *choose_command(const struct control *control, struct plan_command *command)
+{
+    const struct epoch *epoch = control->epoch;
+    const int self = layout_find(epoch->from, control->config.node_id);
+    bool some_join = false, some_lost = false;
+
+    for (unsigned i = 0; i < epoch->from->member_count; i++) {
+        some_join |= epoch->goals[i].joining;
+        some_lost |= epoch->from->members[i].removed;
+    }
+    if (!some_join) {
+        command->verb = PLAN_CANCEL;
+        return "cancel";
+    }
+    if (!epoch->goals[self].joining || some_lost)
+        return NULL;
+    command->verb = PLAN_WEIGHT;
+    command->count = 1;
+    command->targets[0].weight = 0;
+    (void)snprintf(command->targets[0].name, sizeof(command->targets[0].name), "%s",
+                   epoch->from->members[self].name);
+    return "weight";
+}
+
+static void take_back(struct control *control)
+{
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    CLEANUP(plan_fini) struct plan plan = {0};
+    const char *method = choose_command(control, command);
+
+    if (!method)
+        return;
+    control_make_plan(control, command, &plan);
+    if (plan.refusal[0] || plan.changes.count == 0)
+        return;
+    effects_log(control->effects, LOG_WARNING,
+                "change-taken-back hint=\"tombstones left this node no room to finish its copy; "
+                "when they are purged, give it more room, and %s\"",
+                command->verb == PLAN_CANCEL ? "repeat the command"
+                                             : "set its weight again with `shoal weight`");
+    control_want_plan(control, method, command, &plan);
+}
+
+void control_end_stuck_move(struct control *control)
+{
+    assert(control->epoch->stage == EPOCH_COPYING);
+    if (control->now_ms >= control->stuck_check_ms) {
+        control->stuck_check_ms = control->now_ms + CHECK_MS;
+        if (is_due(control))
+            take_back(control);
+    }
+    control_epochs_due(control, control->stuck_check_ms);
+}

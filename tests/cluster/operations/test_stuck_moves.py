@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Nothing is purged while data moves. A move must end even if tombstones take the room that it needs."""
+import os
+
+import pytest
+
+from harness.changes import LEAST_MEMORY, command, newcomers, reload_all
+from harness.cluster import SLOW_S, Refused, patiently, wait_until, wait_whole
+from harness.faults import Faults
+from harness.full_disks import failures
+from harness.soak_absences import ALONE, FAST, cut_off, wait_given_up, wait_returned
+from harness.soak_faults import in_bursts, wait_recovered
+
+CRAWLING = {**FAST, 'give_up_after': 'never', 'partitions': 64, 'repair_bytes_per_second': 1024}
+VALUE, KEYS = bytes(4000), 1000
+
+
+def make_tombstones(node, count):
+    pairs = [[os.urandom(8), ''] for _ in range(count)]
+    node.call('put_many', 'sessions', pairs, {'ttl_ms': 2000, 'w': 'all', 'timeout_ms': 20000})
+
+
+def weights(node):
+    return {each['name']: each['weight'] for each in node.call('layout')['members']}
+
+
+@pytest.mark.parametrize('words', ['remove d', 'add d'])
+def test_a_move_is_taken_back_when_tombstones_leave_it_no_room(cluster, words):
+    nodes = cluster.start('abcd' if words == 'remove d' else 'abc', **CRAWLING)
+    first = nodes[0]
+    assert failures(first, 'data', KEYS, VALUE, 'all') == 0
+    added = newcomers(cluster, first, 'd', **CRAWLING) if words == 'add d' else []
+    nodes = [*nodes, *added]
+    command(first, words)
+    wait_until('all are copying',
+               lambda: all((node.status()['epoch'] or {}).get('stage') == 'copying' for node in nodes))
+    for _ in range(20):
+        patiently(make_tombstones, first, 1000)
+    reload_all([first, *added], memory_max=LEAST_MEMORY)
+    reload_all(nodes, repair_bytes_per_second=0)
+
+    wait_until('the change has ended', lambda: not first.status()['epoch']['changing'], 2 * SLOW_S)
+    assert 'change-taken-back' in (added or nodes)[0].log()
+    assert weights(first) == {'a': 100, 'b': 100, 'c': 100, 'd': 0 if added else 100}
+    wait_until('the tombstones are purged',
+               lambda: not any(node.status()['purge']['waiting'] for node in nodes), 4 * SLOW_S)
+    wait_until('new keys fit', lambda: failures(first, os.urandom(4), 20, b'small', 'all') == 0)
+    again = 'weight d=100' if added else words
+    wait_until('the move fits', lambda: not command(first, f'{again} --plan --force --json')['risk'])
+    command(first, f'{again} --wait')
+    gets = [('get', 'data', str(number), {'r': 'all', 'timeout_ms': 20000}) for number in range(KEYS)]
+    assert all(not isinstance(each, Refused) and each['values'] == [VALUE] for each in in_bursts(first, gets))
+
+
+def test_a_returning_member_delivers_its_writes_to_owners_that_tombstones_have_filled(cluster):
+    *others, victim = nodes = cluster.add_group('abcd', **FAST, partitions=16)
+    victim.faults, first = Faults(victim), nodes[0]
+    wait_recovered([node.start() for node in nodes])
+    key = next(key for key in map(str, range(100))
+               if 'd' in [each['name'] for each in victim.call('locate', 'b', key)['owners']])
+    cut_off(victim)
+    patiently(victim.call, 'put', 'b', key, b'alone', ALONE)
+    victim.stop()
+    wait_given_up(victim, others)
+    command(first, 'status --wait')
+    for node in others:
+        node.stop()
+        node.settings.update(purge_delay='1 h', memory_max=LEAST_MEMORY)
+    wait_whole([node.start() for node in others])
+    for node in others:
+        while not failures(node, os.urandom(4), 1, b'', 1):
+            patiently(make_tombstones, node, 200)
+
+    victim.faults.only_port = 0
+    wait_returned(victim.start(), nodes)
+    assert patiently(first.call, 'get', 'b', key, {'r': 'all'})['values'] == [b'alone']
