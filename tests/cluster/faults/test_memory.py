@@ -204,3 +204,29 @@ def test_a_node_serves_in_a_control_group_of_128_mib(cluster):
         finally:
             if confined.running():
                 confined.kill()
+
+
+def test_followers_that_stop_reading_take_bounded_memory_and_hold_nobody_up(cluster):
+    """Together they ask for about ten times memory_max."""
+    node, = cluster.start('a', loops=1, **SMALL)
+    wait_until('followers work', lambda: 'follow' in node.call('hello')['features'])
+    slow = {'return_body': True, 'cursor': node.call('follow', 'large')['cursor']}
+    quick = {'cursor': node.call('follow', 'small')['cursor'], **PATIENT}
+    for number in range(20):
+        node.call('put', 'large', str(number), bytes(100_000), PATIENT)
+
+    def next_keys():
+        page = node.call('follow', 'small', quick)
+        quick['cursor'] = page['cursor']
+        return [entry['key'] for entry in page['entries']]
+
+    with bounded([node]), contextlib.ExitStack() as stack:
+        for key in (b'%d' % number for number in range(20)):
+            deaf = stack.enter_context(node.connect())
+            with contextlib.suppress(ConnectionError):  # the node may close it to free its answers
+                for _ in range(50):
+                    deaf.send('follow', 'large', slow)
+            node.call('put', 'small', key, 'v', PATIENT)
+            wait_until('the other follower has the key', lambda key=key: key in next_keys())
+    page = patiently(node.call, 'follow', 'large', {**slow, **PATIENT})
+    assert page['entries'] and not page['reset']
