@@ -2,6 +2,7 @@
  *
  * repair, and the table of replicas in status. One node passes the demand on to all members, and
  * its status has their progress. So the tool needs to reach only that node. */
+#include "deploy/tool/backup/report.h"
 #include "deploy/tool/cli/progress.h"
 #include "deploy/tool/cli/tool.h"
 #include "deploy/tool/io/terminal.h"
@@ -50,7 +51,7 @@ void tool_print_time_left(const json_t *member)
 
 void tool_print_replicas(const json_t *members)
 {
-    char since[DURATION_SIZE], oldest[DURATION_SIZE];
+    char since[DURATION_SIZE], oldest[DURATION_SIZE], size[SIZE_TEXT_SIZE];
 
     printf("\n  %-12s %10s %8s %13s %13s %18s\n", "replicas of", "partitions", "behind",
            "bytes behind", "behind for", "oldest comparison");
@@ -67,8 +68,8 @@ void tool_print_replicas(const json_t *members)
             puts(why_silent(member));
             continue;
         }
-        printf("%10lld %8lld %13lld %13s %18s", number_of(member, "partitions"), behind,
-               number_of(member, "behind_bytes"),
+        printf("%10lld %8lld %13s %13s %18s", number_of(member, "partitions"), behind,
+               size_text((uint64_t)number_of(member, "behind_bytes"), size),
                behind ? tool_duration(number_of(member, "behind_ms"), since) : "-",
                oldest_ms ? tool_duration(oldest_ms, oldest) : "-");
         if (number_of(member, "stalled_loops"))

@@ -142,6 +142,29 @@ static void print_connection_flags(const struct arguments *arguments)
     print_flag("--server-name", arguments->tls_settings.server_name);
 }
 
+/* On a terminal, the text is wrapped between words. Scripts get it in one line. */
+static void print_labelled(const char *label, const char *text)
+{
+    enum { INDENT = 16, COLUMNS_MAX = 100 };
+    const size_t columns =
+        terminal_is(stdout) ? MIN(terminal_columns(), (unsigned)COLUMNS_MAX) : SIZE_MAX;
+    size_t column = INDENT;
+
+    printf("  %-14s", label);
+    while (*text) {
+        const size_t size = strcspn(text, " ");
+
+        if (column > INDENT && column + 1 + size >= columns) {
+            printf("\n%*s", INDENT, "");
+            column = INDENT;
+        }
+        printf(" %.*s", (int)size, text);
+        column += 1 + size;
+        text += size + (text[size] == ' ');
+    }
+}
+
+/* A command is never wrapped, so that it can be pasted. */
 static void print_advice(const struct tool *tool, const json_t *status)
 {
     JSON_EACH (each, json_object_get(status, "advice")) {
@@ -149,10 +172,10 @@ static void print_advice(const struct tool *tool, const json_t *status)
         /* What the cluster will do by itself asks nothing of the operator. */
         const char *label = json_has_string(each, "about", "give_up") ? "outlook" : "advice";
 
-        printf("  %-14s %s", json_get_bool(each, "alarm") ? "ALARM" : label,
-               json_get_string(each, "text"));
+        print_labelled(json_get_bool(each, "alarm") ? "ALARM" : label,
+                       json_get_string(each, "text"));
         if (command[0]) {
-            printf(": shoal %s", command);
+            printf(":%sshoal %s", terminal_is(stdout) ? "\n                 " : " ", command);
             print_connection_flags(&tool->arguments);
         }
         (void)putchar('\n');

@@ -145,6 +145,12 @@ static enum exit_code next_page(struct follower *follower)
         shoal_reply_fini(&reply);
         request.wait_ms = 0; /* so that the end of the outage shows at once */
     }
+    if (reply.failed && tool->arguments.cursor_file &&
+        strcmp(shoal_reason_of(&reply), "bad_cursor") == 0) {
+        (void)tool_complain(
+            "the cursor in %s cannot be used; delete that file to get all keys again",
+            tool->arguments.cursor_file);
+    }
     if (reply.failed)
         return tool_failed(tool, &reply);
     if (!shoal_follow_open(&reply, &page))

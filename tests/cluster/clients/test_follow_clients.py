@@ -127,7 +127,7 @@ def test_the_tool_goes_on_from_its_file(cluster, node):
     node.call('put', 'b', 'two\nlines', 'v')
     assert command(node, words) == 'changed\ttwo\\x0alines\tv\ncaught-up\n'
     assert command(node, words + ' --json') == {'event': 'caught-up'}
-    assert 'cursor' in command(node, words + ' --prefix k', code=2)
+    assert 'delete that file' in command(node, words + ' --prefix k', code=2)
     delete_and_purge(node, 'two\nlines')
     assert sorted(command(node, words).splitlines()) == sorted([first, *changes, last])
 

@@ -4,7 +4,7 @@ import os
 import pty
 import subprocess
 
-from harness.cluster import SHOAL, SHOALD, SLOW_S, environment, shoal, shoald
+from harness.cluster import SHOAL, SHOALD, SLOW_S, environment, shoal, shoald, wait_until
 from harness.terminal import on_terminal, redirected
 
 
@@ -96,3 +96,13 @@ def test_help_and_version_have_their_usual_spellings():
                                  (shoald, '-V', '--version')):
         done = program(*short.split())
         assert done.returncode == 0 and done.stdout == program(*long.split()).stdout != '', done
+
+
+def test_advice_is_wrapped_on_a_terminal_and_its_command_is_not(cluster):
+    first, _, last = cluster.start('abc', give_up_after='never')
+    last.stop()
+    advice, = wait_until('there is advice', lambda: [
+        each for each in first.status()['advice'] if each['command'].startswith('replace')])
+    shown = on_terminal('status', '--node', first.address)
+    assert advice['text'] not in shown and advice['text'] in ' '.join(shown.split())
+    assert f'shoal {advice["command"]} --node {first.address}' in map(str.strip, shown.splitlines())
