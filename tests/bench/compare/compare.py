@@ -111,7 +111,7 @@ def find_versions() -> str:
             said = subprocess.check_output([program, '--version'], text=True)
         except FileNotFoundError:
             sys.exit(f'compare: {program} is not on the PATH. If micromamba is, tests/bench/run installs '
-                     'Valkey, Kvrocks and etcd from conda-forge.')
+                     'Valkey and Kvrocks from conda-forge.')
         found.append(' '.join([name, *re.findall(r'\d+\.\d+\.\d+', said)[:1]]))
     return ', '.join(found)
 
