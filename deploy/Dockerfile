@@ -16,8 +16,9 @@ RUN /src/deploy/install-packages image
 COPY . /src
 # For --version, as .git is not copied: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
 ARG SOURCE_COMMIT
-ARG BUILD_TYPE=release
-RUN /src/deploy/build /build --buildtype="$BUILD_TYPE" --auto-features=disabled && \
+# docker-compose 1.29 passes an unset variable as an empty one, so the default stands below.
+ARG BUILD_TYPE
+RUN /src/deploy/build /build --buildtype="${BUILD_TYPE:-release}" --auto-features=disabled && \
     install --strip /build/node/io/shoald /build/proto/client/shoal /usr/bin/
 
 # Everything goes to /image under the name that the programs look for. The libraries' licences are
