@@ -13,6 +13,7 @@ from harness.soak_faults import in_bursts, wait_recovered
 
 CRAWLING = {**FAST, 'give_up_after': 'never', 'partitions': 64, 'repair_bytes_per_second': 1024}
 VALUE, KEYS = bytes(4000), 1000
+TAKEN_BACK_MS = 7000  # more than a node needs to decide that it is stuck
 
 
 def make_tombstones(node, count):
@@ -36,8 +37,13 @@ def test_a_move_is_taken_back_when_tombstones_leave_it_no_room(cluster, words):
                lambda: all((node.status()['epoch'] or {}).get('stage') == 'copying' for node in nodes))
     for _ in range(20):
         patiently(make_tombstones, first, 1000)
-    reload_all([first, *added], memory_max=LEAST_MEMORY)
+    reload_all(added or [first], memory_max=LEAST_MEMORY)
     reload_all(nodes, repair_bytes_per_second=0)
+    if added:  # a full new node harms nobody, so it keeps waiting
+        due_ms = first.status()['epoch']['age_ms'] + TAKEN_BACK_MS
+        wait_until('it has waited', lambda: first.status()['epoch']['age_ms'] > due_ms)
+        assert 'd, which has no room' in command(first, 'status')
+        reload_all([first], memory_max=LEAST_MEMORY)
 
     wait_until('the change has ended', lambda: not first.status()['epoch']['changing'], 2 * SLOW_S)
     assert 'change-taken-back' in (added or nodes)[0].log()

@@ -5,6 +5,7 @@
  *
  *  - the cluster begins a removal in which a member without any room must fetch partitions
  *  - a node that only restores replicas holds up the move, although a purge would give it room
+ *  - the returning node does so, although another member is full too
  *  - the removal and the return do not both end by themselves once there is room again */
 #include "node/machine.h"
 #include "tests/sim/absences/stages.h"
@@ -50,6 +51,13 @@ static void limit_memory(const struct machine *machine, unsigned percent)
     }
 }
 
+/* A real node measures its disk every second, and then reports its room, memory included. */
+static void measure_room(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        driver_tell_space(&cluster->driver, i);
+}
+
 static struct filled fill(struct sim_cluster *cluster)
 {
     struct prng *prng = &cluster->absences.prng;
@@ -68,13 +76,13 @@ static struct filled fill(struct sim_cluster *cluster)
             filled.disk |= 1U << i;
             driver_fill(&cluster->driver, i,
                         brim ? DRIVER_SPACE / 25 : DRIVER_SPACE / 8 + prng_below(prng, 1 << 14));
-            driver_tell_space(&cluster->driver, i);
         }
     }
     if (cluster->options.log) {
         printf("%11.6f the disks of the nodes %x and the memory of %x fill up\n",
                (double)cluster->heap.now_us / 1e6, filled.disk, filled.memory);
     }
+    measure_room(cluster);
     return filled;
 }
 
@@ -83,8 +91,8 @@ static void make_room(struct sim_cluster *cluster)
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         limit_memory(&cluster->driver.machines[i], 0);
         driver_fill(&cluster->driver, i, DRIVER_SPACE);
-        driver_tell_space(&cluster->driver, i);
     }
+    measure_room(cluster);
     cluster->faults.changed_us = cluster->heap.now_us;
 }
 
@@ -105,8 +113,17 @@ static bool only_restores(const struct node *node)
     return to->region_count == 1 && from->owner_count <= 3;
 }
 
+/* Such a node can leave its partitions with their running owners. */
+static bool is_joining(const struct node *node)
+{
+    const struct epoch *epoch = node->cluster.epoch;
+
+    return epoch->goals[node->cluster.self_member].joining && epoch->to->region_count == 1 &&
+           epoch->from->owner_count == epoch->to->owner_count;
+}
+
 /* A rescue of writes from an old store needs room at other nodes, so it does not count. */
-static bool waits_for_purge(const struct node *node, bool for_disk)
+static bool waits_for_purge(const struct node *node, bool for_disk, bool others_full)
 {
     struct store_status store;
 
@@ -114,7 +131,7 @@ static bool waits_for_purge(const struct node *node, bool for_disk)
         node->background.rescue.stage != RESCUE_DONE || node->epochs.copied.begun)
         return false;
     store_status(node->replica.store, &store);
-    return only_restores(node) &&
+    return (only_restores(node) || (others_full && is_joining(node))) &&
            (for_disk ? store_purge_frees_disk(&store) : store_purge_frees_memory(&store));
 }
 
@@ -123,9 +140,11 @@ static bool some_wait_for_purge(const struct sim_cluster *cluster, struct filled
 {
     for (unsigned left = filled.brim & cluster->driver.members; left; left &= left - 1) {
         const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];
+        const bool others_full = filled.brim & cluster->driver.members & ~(1U << machine->index);
 
         for (unsigned loop = 0; loop < machine->loops; loop++)
-            if (waits_for_purge(loop_of(machine, loop), filled.disk >> machine->index & 1))
+            if (waits_for_purge(loop_of(machine, loop), filled.disk >> machine->index & 1,
+                                others_full))
                 return true;
     }
     return false;
@@ -160,6 +179,8 @@ static bool run_while_full(struct sim_cluster *cluster, struct filled filled, un
             return false;
         if (at_us == begun_us + 2 * SECOND_US)
             absences_set_clients(cluster, false);
+        if ((at_us - begun_us) % SECOND_US == 0)
+            measure_room(cluster);
         check_fetch_nothing(cluster, known_full);
         if (!some_wait_for_purge(cluster, filled))
             excused_us = at_us;
