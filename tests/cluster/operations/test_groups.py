@@ -7,6 +7,7 @@ import pytest
 from harness.admin import metrics, start_with_admin, wait_advice
 from harness.changes import command, newcomers, repeating, wait_away
 from harness.cluster import patiently, refused, wait_until, wait_whole
+from harness.faults import Faults
 from harness.python_client import PATIENT, shoal
 
 ALL = {'w': 'all', **PATIENT}
@@ -90,6 +91,20 @@ def test_a_declaration_is_refused_with_its_cause(cluster):
     wait_away(a, 'c')
     assert 'c is down' in command(a, 'group new /', code=2)
     assert command(a, 'group') == 'no bucket has groups\n'
+
+
+def test_reads_wait_for_a_declaration_that_a_slow_member_holds_up(cluster):
+    a, b, slow = nodes = cluster.add_group('abc', io_uring=False)
+    slow.faults = Faults(slow)
+    wait_whole([node.start() for node in nodes])
+    slow.faults.sync_ms = 100
+
+    def read():
+        assert client.call('get', 'feed', 'ann/1', PATIENT)['values'] == []
+    with b.connect() as client, repeating(read, pace_s=0.005):
+        command(a, 'group feed /')
+    put_all(b, 'feed', ['ann/1'])
+    assert scanned(a, prefix='ann/') == ['ann/1']
 
 
 def tag(bucket):

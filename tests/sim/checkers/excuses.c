@@ -109,6 +109,8 @@ static const struct {
     [EXCUSE_STALE_CONTEXT] = {"stale_context", "results", GUARANTEES,
         "The request fails with `stale` if they are cut off, and at times while a region is "
         "being removed."},
+    [EXCUSE_DECLARATION] = {"declaration", "results", GUARANTEES,
+        "While an empty bucket gets its groups, requests for that bucket wait for all regions (15)."},
     [EXCUSE_REGION_CUT_OFF] = {"region_cut_off", "results", GUARANTEES,
         "A request with local quorums does not depend on other regions"},
     /* clang-format on */

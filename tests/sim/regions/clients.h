@@ -23,6 +23,7 @@ struct region_clients {
     bool has_cuts; /* so only local requests must succeed without other faults */
     /* Until when a line was cut, and a region was being removed. UINT64_MAX: it still is. */
     uint64_t cut_until_us, removal_until_us;
+    uint64_t closed_us; /* when a declaration last closed or opened the bucket `users` at a node */
     uint64_t local_us_max; /* that a local request may take; 0: any time */
 };
 

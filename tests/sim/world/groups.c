@@ -126,6 +126,17 @@ void sim_groups_event(struct sim_cluster *cluster)
     plan(cluster, groups->put_is_due ? RACE_US_MAX : PAUSE_US_MAX);
 }
 
+static void note_closing(struct sim_cluster *cluster, const struct driver_part *part)
+{
+    const bool closes =
+        declaration_closes(&part->node->cluster.epoch->declaration, bytes_of_string("users"));
+    bool *closed = &cluster->groups.closed[part->machine->index][part->node->env.config.loop];
+
+    if (closes || *closed)
+        cluster->workload.regions.closed_us = cluster->heap.now_us;
+    *closed = closes;
+}
+
 void sim_groups_stepped(struct sim_cluster *cluster, const struct driver_part *part)
 {
     const struct node *node = part->node;
@@ -134,6 +145,7 @@ void sim_groups_stepped(struct sim_cluster *cluster, const struct driver_part *p
     if (node->env.phase != NODE_SERVING || *checked == node->cluster.epoch->number)
         return;
     *checked = node->cluster.epoch->number;
+    note_closing(cluster, part);
     for (unsigned i = 0; i < cluster->groups.late; i++) {
         const struct store_key own = late_key(cluster, &cluster->groups.early, i);
         struct store_key hint = own;

@@ -22,6 +22,7 @@ struct sim_groups {
     bool drawing, put_is_due;
     unsigned late; /* how many buckets the operator has tried during the run */
     uint64_t checked[DRIVER_NODES][LOOPS_MAX]; /* the epoch in which each loop was last checked */
+    bool closed[DRIVER_NODES][LOOPS_MAX];      /* that epoch closes the bucket `users` */
 };
 
 /* The position that the nodes must give to a key of the clients. */
