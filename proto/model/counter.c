@@ -222,7 +222,8 @@ void counter_add(struct counter *counter, struct share increments)
     share->total += increments.total;
 }
 
-/* The counter lacks a seen increment only if that was deleted and purged. */
+/* The counter lacks a seen increment if that was deleted and purged, or was lost with its only
+ * replica. A share grows in order, so the increments that it still has were all seen. */
 bool counter_reset(struct counter *counter, const struct counter_tally *seen, uint64_t epoch)
 {
     const struct counter_tally *added = &counter->added;
@@ -237,9 +238,10 @@ bool counter_reset(struct counter *counter, const struct counter_tally *seen, ui
         const struct share *share = &seen->shares[i];
         const unsigned index = share_index(added, share);
 
-        if (share->epoch > through &&
-            (!has_share(added, index, share) || added->shares[index].count < share->count))
+        if (share->epoch > through && !has_share(added, index, share))
             continue;
+        if (share->epoch > through && added->shares[index].count < share->count)
+            share = &added->shares[index];
         *share_like(&taken, share) = *share;
         epoch = MAX(epoch, share->epoch);
     }

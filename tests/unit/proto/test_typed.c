@@ -453,6 +453,21 @@ static void test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it(void *
     assert_int_equal(a->object.version_count, 0);
 }
 
+/* The client saw 5 and 2 at one node, which was lost before it had passed the 2 on. */
+static void test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones(void **state)
+{
+    CLEANUP(counter_fini) struct counter lost = {0};
+    CLEANUP(counter_fini) struct counter left = {0};
+
+    (void)state;
+    counter_add(&lost, (struct share){.epoch = 1, .actor = 1, .count = 1, .total = 5});
+    counter_join(&left, &lost);
+    counter_add(&lost, (struct share){.epoch = 1, .actor = 1, .count = 1, .total = 2});
+    counter_add(&left, (struct share){.epoch = 1, .actor = 2, .count = 1, .total = 30});
+    assert_true(counter_reset(&left, &lost.added, 4));
+    assert_int_equal(counter_value(&left).sum, 30);
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, begin, end)
 
 int main(void)
@@ -476,6 +491,7 @@ int main(void)
         TEST(test_a_version_that_a_trim_has_revived_goes_with_its_shed_successor),
         TEST(test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it),
         TEST(test_a_counter_decodes_only_whole),
+        TEST(test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
