@@ -29,7 +29,7 @@ import pytest
 
 from harness.cluster import (Client, Node, environment, free_port, is_free, patiently, refused, shoal,
                              wait_delivered, wait_until, wait_whole)
-from harness.engine import ROOT, compose_command, engine_or_skip, run
+from harness.engine import BASE, ROOT, compose_command, engine_or_skip, run
 from harness.manual import snippet
 from harness.memory_load import MEMORY_MAX, bear_crowds, load
 from harness.soak_absences import given_up, wait_given_up
@@ -487,6 +487,19 @@ def test_the_fixture_for_pytest_runs_a_throwaway_cluster_from_the_image(composed
     (tmp_path / 'test_app.py').write_text(snippet('deploy/manual/use/testing.md', 'python'))
     run(sys.executable, '-Bm', 'pytest', '-p', 'shoal.pytest_plugin', cwd=tmp_path,
         env={**environment(), 'SHOALD_IMAGE': IMAGE, 'PYTHONPATH': str(ROOT / 'proto/client/python')})
+
+
+def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path):
+    recipe = snippet('deploy/manual/use/testing.md', 'dockerfile')
+    (tmp_path / 'Dockerfile').write_text(f'FROM {BASE}\n{recipe}USER nobody\n')
+    image = run('docker', 'build', '--quiet', tmp_path).stdout.split()[-1]
+    try:
+        with subprocess.Popen(['docker', 'run', '--rm', '--interactive', '--network=none', image, 'sh', '-c',
+                               '$SHOALD --throwaway --until-eof'],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+            assert server.stdout.readline() == b'127.0.0.1:7401\n'
+    finally:
+        run('docker', 'rmi', '--force', image, check=False)
 
 
 def test_a_node_serves_in_a_container_of_128_mib(composed):
