@@ -23,7 +23,8 @@ class ShoalError(Exception):
         return self.details.get('region')
 
     def __str__(self) -> str:
-        return f'{self.code}: {self.message}'
+        doubt = ' (the write may have taken effect all the same)' if self.may_apply else ''
+        return f'{self.code}: {self.message}{doubt}'
 
 
 class BadRequest(ShoalError):
