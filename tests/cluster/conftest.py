@@ -24,7 +24,8 @@ def describe_build():
     """Tells the harness where the programs are, and how to compile C programs that link with them."""
     build = pathlib.Path(os.environ.get('BUILD') or ROOT / 'build/quick').resolve()
     if not (build / 'meson-info').is_dir():
-        raise pytest.UsageError(f'{build} is not a build directory; set BUILD, or use tests/run')
+        raise pytest.UsageError(f'{build} is not a build directory; set BUILD, or use tests/run. '
+                                f"To leave out Shoal's own tests, run pytest with --ignore={ROOT}")
 
     def introspect(part):
         return json.loads((build / f'meson-info/intro-{part}.json').read_text())
