@@ -337,6 +337,7 @@ static bool first_absence(struct sim_cluster *cluster)
     if (!cluster_run(cluster, now_us(cluster) + SECOND_US))
         return false;
     draw_illness(cluster, victim);
+    cluster->absences.early_returns = cluster->absences.returns;
     if (expected && second_failure_is_drawn(cluster))
         return second_failure_run(cluster, victim);
     if (expected && full_nodes_are_drawn(cluster))

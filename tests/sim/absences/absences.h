@@ -35,6 +35,7 @@ struct absences {
     uint64_t return_us; /* the absence ends then */
 
     unsigned removals, returns, rescued, sloppy_puts; /* what the run was worth */
+    unsigned early_returns; /* those that faults of the cluster's formation have caused */
 };
 
 void absences_draw(struct sim_cluster *cluster, struct driver_config *config);

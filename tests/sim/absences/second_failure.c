@@ -45,7 +45,7 @@ static int stage_of(const struct sim_cluster *cluster, unsigned victim)
             return return_is_wanted(cluster) ? RETURN_WANTED : REMOVAL_DONE;
         return stage == EPOCH_COPYING ? REMOVAL_COPYING : REMOVAL_SWITCHING;
     }
-    if (cluster->absences.returns == 0)
+    if (cluster->absences.returns == cluster->absences.early_returns)
         return cluster->membership.given_up >> victim & 1 ? REMOVAL_WANTED : -1;
     if (stage == EPOCH_STABLE)
         return RETURN_DONE;
