@@ -9,7 +9,8 @@ import msgpack
 
 from harness.cluster import SLOW_S, environment, shoal
 
-PRINT_KEYS = os.path.join(os.environ.get('BUILD', ''), 'tests/cluster/print_keys')
+PRINT_KEYS = (os.environ.get('PRINT_KEYS')
+              or os.path.join(os.environ.get('BUILD', ''), 'tests/cluster/print_keys'))
 ALL = {'w': 'all'}
 
 
