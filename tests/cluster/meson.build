@@ -4,6 +4,8 @@ faults = shared_library('faults', 'harness/faults.c', name_prefix: '', override_
   build_by_default: dep_cmocka.found())
 # Benchmarks use it too.
 packet_relay = executable('packet_relay', 'harness/packet_relay.c', build_by_default: dep_cmocka.found())
+print_keys = executable('print_keys', 'harness/print_keys.c', dependencies: tool_dep,
+  build_by_default: dep_cmocka.found())
 if not dep_cmocka.found()
   subdir_done()
 endif
@@ -15,7 +17,6 @@ mistakes = executable('libshoal_mistakes', 'clients/libshoal_mistakes.c', link_w
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 many_registers = executable('libshoal_registers', 'clients/libshoal_registers.c', link_with: libshoal,
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
-print_keys = executable('print_keys', 'harness/print_keys.c', dependencies: tool_dep)
 # What the tests in these folders run. pytest finds the tests themselves.
 alias_target('cluster_programs', shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes,
   many_registers, print_keys, compare_load)
