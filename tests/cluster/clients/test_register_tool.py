@@ -124,6 +124,7 @@ def check_a_terminal(tool):
     keyboard, terminal = pty.openpty()
 
     def take_terminal():
+        signal.signal(signal.SIGINT, signal.SIG_DFL)  # a script's background jobs ignore it
         os.setsid()
         os.close(os.open(os.ttyname(terminal), os.O_RDWR))
 
