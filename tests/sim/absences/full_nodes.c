@@ -142,10 +142,11 @@ static bool some_wait_for_purge(const struct sim_cluster *cluster, struct filled
         const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];
         const bool others_full = filled.brim & cluster->driver.members & ~(1U << machine->index);
 
-        for (unsigned loop = 0; loop < machine->loops; loop++)
+        for (unsigned loop = 0; loop < machine->loops; loop++) {
             if (waits_for_purge(loop_of(machine, loop), filled.disk >> machine->index & 1,
                                 others_full))
                 return true;
+        }
     }
     return false;
 }
