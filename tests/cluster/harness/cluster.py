@@ -30,6 +30,9 @@ SHOALD = os.environ.get('SHOALD', '')
 SHOAL = os.environ.get('SHOAL', '')
 QUICK = bool(os.environ.get('TESTS_QUICK'))
 SLOW_S = 30.  # no condition is waited for longer, unless a test says so
+# For one run of the tool. A backup or an export obeys the pace of background work, which nearly stops
+# while the disk is slow, for example because other tests use it.
+TOOL_S = 4 * SLOW_S
 # Programs that run at the same time have ports of their own: single ones, and blocks. All are below
 # those that the system gives to connections that it makes.
 LANES = 24
@@ -163,10 +166,12 @@ def part(ports):
 
 
 def draw_ports(ports):
-    """Keeps the ports of one cluster apart, because a node's further loops listen above its own."""
+    """A node's further loops listen above its own port. So those ports must be free too, and must not
+    have been given to another node that has yet to start."""
     recent = collections.deque(maxlen=16)
     for port in itertools.cycle(random.sample(ports, len(ports))):
-        if all(abs(port - other) not in LOOP_PORTS for other in recent) and is_free(port):
+        if all(abs(port - other) not in LOOP_PORTS for other in recent) and \
+                all(is_free(port + step) for step in (0, *LOOP_PORTS)):
             recent.append(port)
             yield port
 
@@ -214,7 +219,7 @@ def shoald(*arguments, variables=None, timeout=SLOW_S, prepare=None):
                           env={**environment(), **(variables or {})})
 
 
-def shoal(*arguments, variables=None, stdin='', timeout=SLOW_S):
+def shoal(*arguments, variables=None, stdin='', timeout=TOOL_S):
     """Runs the tool to its end."""
     return subprocess.run([SHOAL, *map(str, arguments)], input=stdin, text=True,
                           capture_output=True, timeout=timeout,
