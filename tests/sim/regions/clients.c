@@ -97,9 +97,9 @@ void region_clients_answered(struct workload *workload, const struct workload_cl
                    result.size > 0 && unpack_part(&unpacked, result) ? &unpacked.root : NULL);
     if (workload->regions.local_us_max > 0 && took_us > workload->regions.local_us_max &&
         is_local(&client->request.options, client->request.method) &&
-        !excused(EXCUSE_DECLARATION, client->sent_us < workload->regions.closed_us &&
-                                         (client->shares || bytes_equal(ledger_bucket(op->key),
-                                                                        bytes_of_string("users")))))
+        !excused(EXCUSE_DECLARATION,
+                 client->sent_us < workload->regions.closed_us &&
+                     bytes_equal(ledger_bucket(op->key), bytes_of_string("users"))))
         checker_broken(checker, 21, (int)op->key, "a local request of client %u takes %.1f ms",
                        client->index, (double)took_us / 1e3);
 }
