@@ -184,6 +184,29 @@ static void test_copies_count_before_the_disk_is_measured_again(void **state)
     rig_fini(&rig);
 }
 
+static void test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment(void **state)
+{
+    enum { RESERVE = 4 * SEGMENT };
+
+    (void)state;
+    start(1);
+    for (unsigned i = 0; i < 4; i++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 1U), 1000), 0);
+    store_set_space(rig.store, RESERVE - SEGMENT - 1, DISK);
+    assert_true(
+        store_may_rewrite(rig.store)); /* Nothing is being freed, so waiting gains nothing. */
+    for (unsigned turn = 0; turn < 50 && store_may_rewrite(rig.store); turn++)
+        rig_settle(&rig, 1);
+    assert_false(store_may_rewrite(rig.store));
+    store_set_space(rig.store, RESERVE - SEGMENT, DISK);
+    assert_true(store_may_rewrite(rig.store));
+    store_set_space(rig.store, RESERVE - SEGMENT - 1, DISK);
+    rig_settle(&rig, 50);
+    assert_int_equal(rig_status(&rig).compactions, 1);
+    assert_true(store_may_rewrite(rig.store));
+    rig_fini(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +218,7 @@ int main(void)
         cmocka_unit_test(test_a_store_that_refuses_puts_compacts_for_a_few_percent),
         cmocka_unit_test(test_copies_count_before_the_disk_is_measured_again),
         cmocka_unit_test(test_deletes_give_back_the_space_of_the_open_segment),
+        cmocka_unit_test(test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
