@@ -80,10 +80,13 @@ def test_no_key_is_absent_after_names_were_destroyed_until_they_are_given_up(clu
     assert '64 without a name' in shoal('status', *at).stdout
     assert shoal('export', '--retry-seconds', 0, *at).returncode == 2
     assert shoal('repair', '--wait', *at).returncode == 2
+    result = shoal('group', 'feed', '/', *at)  # a lost key may have been in this bucket
+    assert result.returncode == 2 and 'damage' in result.stderr, result
     result = shoal('repair', '--lost', '--wait', *at)
     assert result.returncode == 0 and 'given up' in result.stdout, result
     wait_unreadable(nodes, 0)
     assert shoal('list', 'b', '--count', *at).stdout == f'{len(KEYS) - 29}\n'
+    wait_until('the bucket gets its groups', lambda: shoal('group', 'feed', '/', *at).returncode == 0)
 
 
 def test_the_only_copy_of_a_key_moves_with_its_damage(cluster):

@@ -4,6 +4,7 @@ knows, peers that come late."""
 import itertools
 import time
 
+from harness.changes import command
 from harness.cluster import refused, wait_until, wait_whole
 from harness.faults import Faults
 
@@ -81,6 +82,20 @@ def test_expiry_and_timestamps_follow_the_clocks_of_most_members(cluster):
         each.clock_s = HOUR_S
     wait_until('all follow the clocks that were set together', lambda: time_is(HOUR_S))
     assert nodes[0].call('get', BUCKET, keys[0], {'notfound_ok': True})['values'] == []
+
+
+def test_the_last_member_follows_its_own_clock(cluster):
+    def hours_ahead():
+        return round((last.call('hello')['unix_ms'] / 1000 - time.time()) / HOUR_S)
+
+    last, *_ = nodes = cluster.add_group('abc', n_max=1, partitions=16)
+    Faults(last).clock_s = HOUR_S
+    wait_whole([node.start() for node in nodes])
+    wait_until('the others outvote its clock', lambda: hours_ahead() == 0)
+    last.call('put', BUCKET, 'k', b'v')
+    command(last, 'remove b c --wait')
+    wait_until('its clock counts', lambda: hours_ahead() == 1)
+    assert last.call('get', BUCKET, 'k')['values'] == [b'v']
 
 
 def test_seeds_that_nobody_knows_are_told_and_tried_again(cluster):
