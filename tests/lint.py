@@ -4,9 +4,11 @@
 
     tests/lint.py BUILD [--changed]
 
-BUILD is a meson build directory; it has the compile commands, and keeps what passed: a file is
-checked again when it, a header it includes, its flags or .clang-tidy changed. With --changed,
-clang-tidy sees only what differs from the commit before the last. Exits with 1 if it has findings.
+BUILD is a meson build directory, which has the compile commands. With --changed, clang-tidy sees only
+what differs from the commit before the last. Exits with 1 if it has findings.
+
+~/.cache/shoal-lint records which files have passed clang-tidy, for all clones. A file is checked again
+when it, a header that it includes, its flags, .clang-tidy or this script has changed.
 """
 import concurrent.futures
 import hashlib
@@ -23,6 +25,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 FOLDERS = ['proto', 'ring', 'gossip', 'repair', 'node', 'tests', 'deploy']
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
 LINTERS = 'clang-format-14', 'clang-tidy-14', 'flake8', 'shellcheck'
+PASSED = pathlib.Path(os.environ.get('XDG_CACHE_HOME') or pathlib.Path.home() / '.cache', 'shoal-lint')
 LINES_SHOWN = 20  # of what is wrong with one file
 
 
@@ -61,21 +64,23 @@ def check_script(command: list[str]) -> tuple[bool, str]:
 
 
 def preprocess(entry):
-    """What the compiler sees, with comments, for they may silence a check."""
+    """What the compiler sees, with the definitions of macros, and with comments, for they may silence
+    a check."""
     arguments = shlex.split(entry['command'])
     for option in ('-o', '-MF', '-MQ'):
         if option in arguments:
             at = arguments.index(option)
             del arguments[at:at + 2]
-    return run([a for a in arguments if a not in ('-c', '-MD')] + ['-E', '-C'], entry['directory'])
+    return run([a for a in arguments if a not in ('-c', '-MD')] + ['-E', '-C', '-dD'], entry['directory'])
 
 
 def check_tidy(build, path, entry):
     seen = hashlib.sha256((ROOT / '.clang-tidy').read_bytes())
+    seen.update(pathlib.Path(__file__).read_bytes())
     seen.update(entry['command'].encode())
     seen.update((ROOT / path).read_bytes())
     seen.update(preprocess(entry).stdout.encode())
-    stamp = build / 'lint' / seen.hexdigest()
+    stamp = PASSED / seen.hexdigest()
     if stamp.exists():
         return True, ''
     # The static analyser takes more time than all other checks, and sanitizers watch each path of a test.
@@ -110,7 +115,7 @@ def main():
         print(f'lint is skipped, because this system lacks {", ".join(absent)}')
         return 0
     build = pathlib.Path(sys.argv[1]).resolve()
-    (build / 'lint').mkdir(exist_ok=True)
+    PASSED.mkdir(parents=True, exist_ok=True)
     os.environ.setdefault('GLIBC_TUNABLES', 'glibc.malloc.hugetlb=1')  # huge pages speed up the analyser
     files = c_files()
     commands = compile_commands(build)
