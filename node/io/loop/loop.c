@@ -2,6 +2,7 @@
 #include "node/io/loop/loop.h"
 
 #include "node/io/clock.h"
+#include "node/io/disk/ballast.h"
 #include "node/io/log.h"
 #include "node/io/loop/timer.h"
 #include "node/io/start/allocator.h"
@@ -23,8 +24,12 @@ static const double sweep_s = 0.5, leave_s = 0.3;
 
 bool loop_replace_file(struct data_dir *data, const struct effect *effect, struct bytes bytes)
 {
-    int r = data_dir_replace(data, (enum node_file)effect->file, bytes);
+    int r;
 
+    do
+        r = data_dir_replace(data, (enum node_file)effect->file, bytes);
+    while ((r == -ENOSPC || r == -EDQUOT) && ballast_release(data->directory));
+    ballast_refill(data->directory);
     if (r == 0)
         return true;
     log_write(LOG_ERROR,

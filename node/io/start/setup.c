@@ -4,6 +4,7 @@
 #include "node/io/admin/snapshots.h"
 #include "node/io/clock.h"
 #include "node/io/config/auth_file.h"
+#include "node/io/disk/ballast.h"
 #include "node/io/disk/originals.h"
 #include "node/io/disk/segments.h"
 #include "node/io/disk/store_start.h"
@@ -174,6 +175,7 @@ static int open_data(struct setup *setup, char *ret_error)
         r = data_dir_identity(&setup->data, config->name, &setup->identity, ret_error);
     if (r != 0)
         return r;
+    ballast_create(setup->data.directory);
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
         return node_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);

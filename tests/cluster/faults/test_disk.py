@@ -289,7 +289,7 @@ def test_a_small_store_on_a_shared_disk_takes_puts_and_at_last_deletes(cluster):
             assert not any(isinstance(answer, Refused) for answer in answers), (first, answers)
         wait_until('it knows that the disk is full', lambda: node.status()['disk_full'])
         assert 'write-failed' not in node.log()
-        (place / 'photos').unlink()  # a stop writes a file, for which no spare may be left
+        (place / 'photos').unlink()
         wait_until('it takes puts again', lambda: not failures(node, BUCKET, 1, b'v', quorum=1))
         node.stop()
 

@@ -7,6 +7,7 @@ import resource
 import shutil
 import subprocess
 
+from harness.changes import command
 from harness.cluster import (SHOALD, Refused, Skipped, environment, free_block, mounted, patiently, refused,
                              shoald, wait_until)
 
@@ -233,6 +234,20 @@ def take_all_space(disk):
         for _ in range(64):
             filler.write(bytes(MIB))
     assert shutil.disk_usage(disk).free == 0
+
+
+def test_a_node_without_any_space_still_records_a_change_and_its_stop(cluster):
+    node = single(cluster)
+    with mounted(node.data, '-t', 'tmpfs', '-o', 'size=6m', 'none') as disk:  # no spares fit
+        put_all(serve(node))
+        take_all_space(disk)
+        members = (node.data / 'cluster').read_bytes()
+        command(node, 'weight a=50 --force')
+        wait_until('it has saved the change', lambda: (node.data / 'cluster').read_bytes() != members)
+        check_all(node)
+        node.stop()
+        check_all(serve(node))
+        node.stop()
 
 
 def test_a_node_without_any_space_answers_reads_and_goes_on_by_itself(cluster):

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/disk/ballast.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+enum {
+    FULL_SIZE = 128 << 10,
+    STEP = 4 << 10, /* It is small, because whatever has filled the disk may take what is freed. */
+};
+
+static int open_ballast(int directory, int flags)
+{
+    return openat(directory, "ballast", O_WRONLY | O_CLOEXEC | O_NOFOLLOW | flags, 0600);
+}
+
+static void fill(int directory, int flags)
+{
+    const int fd = open_ballast(directory, flags);
+    off_t size;
+
+    if (fd < 0)
+        return;
+    size = lseek(fd, 0, SEEK_END);
+    /* Allocating from the start leaves no hole if another thread cuts the file meanwhile. */
+    while (size < FULL_SIZE && fallocate(fd, 0, 0, size + STEP) == 0)
+        size += STEP;
+    (void)close(fd);
+}
+
+void ballast_create(int directory)
+{
+    fill(directory, O_CREAT);
+}
+
+void ballast_refill(int directory)
+{
+    fill(directory, 0);
+}
+
+bool ballast_release(int directory)
+{
+    const int fd = open_ballast(directory, 0);
+    off_t size;
+    bool released;
+
+    if (fd < 0)
+        return false;
+    size = lseek(fd, 0, SEEK_END);
+    released = size >= STEP && ftruncate(fd, size - STEP) == 0;
+    if (released) /* Some file systems hand out freed blocks only after a commit. */
+        (void)fsync(fd);
+    (void)close(fd);
+    return released;
+}
