@@ -125,7 +125,7 @@ static int apply_object(struct replica *replica, const struct peer_op *apply, in
         return replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
     if (!was_read && !merge.replaces && !replace)
         return outcome;
-    if (apply->flags & MESSAGE_HANDOFF && was_read && !replica_may_fetch(replica, &merge, record))
+    if (merge.is_handoff && was_read && !replica_may_fetch(replica, &merge, record))
         return STORE_E_FULL;
     r = replica_merge(replica, &merge, record);
     if (merge.changed)

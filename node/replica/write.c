@@ -184,14 +184,15 @@ bool replica_no_room(const struct replica *replica, const struct store_key *key,
 }
 
 /* The node would hold the keys of its own partitions anyway, had it never been away. So it repairs
- * them even while it forwards puts. A newer version of about the same size needs no room. */
+ * them even while it forwards puts. A newer version of about the same size needs room only until
+ * compaction has freed the old one. */
 bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
                        const struct store_record *found)
 {
     const struct cluster *cluster = replica->cluster;
 
     if (found && merge->object.size <= 2 * found->object.size + GROWTH_FREE)
-        return true;
+        return store_may_rewrite(replica->store);
     return layout_owns(cluster->layout, merge->key->partition, (unsigned)cluster->self_member)
                ? store_may_repair(replica->store)
                : store_may_copy(replica->store) && !replica->holds_copies;

@@ -35,8 +35,7 @@ static bool begin_pass(struct store *store)
     struct candidates_expired *search = &store->candidates.expired;
 
     assert(!search->running);
-    if (search->count == 0 || store->now_ms < search->rests_until_ms ||
-        !store_has_room_to_reclaim(store, 0))
+    if (search->count == 0 || store->now_ms < search->rests_until_ms)
         return false;
     /* In the reserve, the room that the last pass has made must come back first. */
     if (store_space_limit(store) == SPACE_LIMIT_RESERVE &&
@@ -120,7 +119,7 @@ bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *wor
     const struct entry *entry = NULL;
 
     assert(!store->recovery);
-    if (!search->running && !begin_pass(store))
+    if (!store_has_room_to_reclaim(store, 0) || (!search->running && !begin_pass(store)))
         return false;
     while (!entry && search->running && *work > 0) {
         const uint64_t visited = search->visited;
@@ -163,7 +162,10 @@ bool store_has_room_to_reclaim(const struct store *store, uint64_t size)
 {
     const uint64_t for_compaction = store->writer.segment_bytes / 64;
 
-    return store_space_limit(store) != SPACE_LIMIT_RESERVE ||
+    if (store_space_limit(store) != SPACE_LIMIT_RESERVE)
+        return true;
+    /* If the key is larger than its value, the copy is hardly smaller than the record. */
+    return store_may_rewrite(store) &&
            store_space_share(store) >=
                size + store_writer_unsynced(&store->writer) + for_compaction;
 }

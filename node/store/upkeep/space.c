@@ -117,6 +117,8 @@ bool store_may_repair(const struct store *store)
 
 bool store_may_rewrite(const struct store *store)
 {
+    if (store->total_bytes == 0) /* The free space is unknown. */
+        return true;
     return store->free_bytes + store->writer.segment_bytes >= reserve_of(store) ||
            (store->compaction.state == COMPACTION_IDLE &&
             store->checkpoint.state == CHECKPOINT_IDLE);

@@ -139,9 +139,10 @@ static bool has_place(const struct store *store, const struct store_victims *vic
         return false; /* copies that find no space would hold up deletes */
     if (victims->count == 0 || (victims->count < USUAL_COUNT && live <= usual))
         return true;
+    /* A pass frees nothing before its end, and other writes use the same free space until then. */
     return victims->count < STORE_VICTIMS_MAX &&
            victims->room < MIN(2 * debt, (uint64_t)ROOM_MAX) &&
-           live <= MAX(usual, store->options.unsynced_bytes_max / 4);
+           live <= MAX(usual, MIN(store->options.unsynced_bytes_max, store_space_share(store)) / 4);
 }
 
 void store_victims_choose(const struct store *store, uint64_t debt,

@@ -8,6 +8,7 @@ import re
 from harness.admin import metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, command, newcomers, paste_advice, wait_away
 from harness.cluster import SLOW_S, Refused, shoal, wait_until, wait_whole
+from harness.faults import Faults
 from harness.full_disks import SETTINGS, VALUE, assert_too_large, disk, failures
 from harness.soak_faults import in_bursts
 
@@ -73,6 +74,22 @@ def fill_with_tombstones(node, code, key_size):
                                    for number, key in enumerate(keys)])
         return next((each for each in answers if isinstance(each, Refused) and each.code == code), None)
     return wait_until('the nodes are full', burst, 4 * SLOW_S)
+
+
+def test_reclaiming_long_keys_on_slow_disks_leaves_room_for_the_compaction(cluster):
+    with contextlib.ExitStack() as stack:
+        *nodes, lost = cluster.add_group('abc', **SETTINGS, **PURGING)
+        faults = [Faults(node) for node in nodes]
+        for node in nodes:
+            node.settings['data_dir'] = disk(stack, cluster, node.name, 24)
+        wait_whole([node.start() for node in (*nodes, lost)])
+        lost.stop()
+        for sync_ms in 300, 100, 0:
+            for each in faults:
+                each.sync_ms = sync_ms
+            for _ in range(15):
+                fill_with_tombstones(nodes[0], 'disk_full', 1000)
+        assert not any('write-failed' in node.log() for node in nodes)
 
 
 def check_outage_ends(first, code, key_size, forecast, start_successor, successor):

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store on a disk without space. */
+#include "node/replica/replica.h"
+#include "node/store/private.h"
 #include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
@@ -184,6 +186,18 @@ static void test_copies_count_before_the_disk_is_measured_again(void **state)
     rig_fini(&rig);
 }
 
+/* Reclaiming and anti-entropy both write records again, so they must follow the same rule. */
+static void assert_rewriting(bool allowed)
+{
+    const struct replica replica = {.store = rig.store};
+
+    assert_int_equal(store_may_rewrite(rig.store), allowed);
+    assert_int_equal(store_has_room_to_reclaim(rig.store, 0), allowed);
+    assert_int_equal(
+        replica_may_fetch(&replica, &(struct replica_merge){0}, &(struct store_record){0}),
+        allowed);
+}
+
 static void test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment(void **state)
 {
     enum { RESERVE = 4 * SEGMENT };
@@ -193,17 +207,36 @@ static void test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment(
     for (unsigned i = 0; i < 4; i++)
         assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 1U), 1000), 0);
     store_set_space(rig.store, RESERVE - SEGMENT - 1, DISK);
-    assert_true(
-        store_may_rewrite(rig.store)); /* Nothing is being freed, so waiting gains nothing. */
+    assert_rewriting(true); /* Nothing is being freed, so waiting gains nothing. */
     for (unsigned turn = 0; turn < 50 && store_may_rewrite(rig.store); turn++)
         rig_settle(&rig, 1);
-    assert_false(store_may_rewrite(rig.store));
+    assert_rewriting(false);
     store_set_space(rig.store, RESERVE - SEGMENT, DISK);
-    assert_true(store_may_rewrite(rig.store));
+    assert_rewriting(true);
     store_set_space(rig.store, RESERVE - SEGMENT - 1, DISK);
     rig_settle(&rig, 50);
     assert_int_equal(rig_status(&rig).compactions, 1);
-    assert_true(store_may_rewrite(rig.store));
+    assert_rewriting(true);
+    rig_fini(&rig);
+}
+
+static void test_a_large_compaction_leaves_most_free_space_to_other_writes(void **state)
+{
+    enum { FREE = 4 * SEGMENT, RECORDS = 60 };
+    struct store_victims victims;
+
+    (void)state;
+    rig_init(&rig, SEGMENT);
+    rig.key_count = RECORDS;
+    rig_open(&rig);
+    for (unsigned i = 0; i < RECORDS; i++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, i, 800), 0);
+    rig_settle(&rig, 50);
+    for (unsigned i = 0; i < RECORDS; i += 2)
+        assert_int_equal(rig_erase(&rig, STORE_OWN, i), 0);
+    store_set_space(rig.store, FREE, DISK);
+    store_victims_choose(rig.store, DISK, &victims);
+    assert_in_range(victims.live, 1, FREE / 4);
     rig_fini(&rig);
 }
 
@@ -219,6 +252,7 @@ int main(void)
         cmocka_unit_test(test_copies_count_before_the_disk_is_measured_again),
         cmocka_unit_test(test_deletes_give_back_the_space_of_the_open_segment),
         cmocka_unit_test(test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment),
+        cmocka_unit_test(test_a_large_compaction_leaves_most_free_space_to_other_writes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
