@@ -181,6 +181,9 @@ static bool take_messages(struct client_turn *turn, unsigned index, struct link 
 static void received(struct client_turn *turn, unsigned index, struct link *link,
                      struct bytes bytes)
 {
+    /* Only then can the expected size change. Testing the memory for each piece would be slow. */
+    const bool learns_size = link->in.size + bytes.size >= link->need;
+
     link->heard_us = turn->now_us;
     if (link->probe_us) {
         link->probe_us = 0;
@@ -189,7 +192,7 @@ static void received(struct client_turn *turn, unsigned index, struct link *link
     buffer_append(&link->in, bytes.data, bytes.size);
     if (!take_messages(turn, index, link)) {
         hang_up(turn, index, link, "answered something that is not MessagePack-RPC");
-    } else if (link->need > ANSWER_SIZE_LARGE && !mem_available(3 * link->need)) {
+    } else if (learns_size && link->need > ANSWER_SIZE_LARGE && !mem_available(3 * link->need)) {
         hang_up(turn, index, link, "began an answer that is larger than the memory left here");
     } else if (link->refusal[0]) {
         const bool unauthorized = link->unauthorized;

@@ -30,8 +30,8 @@ SHOALD = os.environ.get('SHOALD', '')
 SHOAL = os.environ.get('SHOAL', '')
 QUICK = bool(os.environ.get('TESTS_QUICK'))
 SLOW_S = 30.  # no condition is waited for longer, unless a test says so
-# For one run of the tool. A backup or an export obeys the pace of background work, which nearly stops
-# while the disk is slow, for example because other tests use it.
+# For one run of the tool. A backup obeys the pace of background work, which nearly stops while the
+# disk is slow, for example because other tests use it.
 TOOL_S = 4 * SLOW_S
 # Programs that run at the same time have ports of their own: single ones, and blocks. All are below
 # those that the system gives to connections that it makes.
