@@ -6,7 +6,9 @@
 
 enum {
     FULL_SIZE = 128 << 10,
-    STEP = 4 << 10, /* It is small, because whatever has filled the disk may take what is freed. */
+    /* The file shrinks and grows by one block at a time. If it released more than a small file
+     * needs, the log or another program could take the surplus. */
+    STEP = 4 << 10,
 };
 
 static int open_ballast(int directory, int flags)

@@ -164,7 +164,8 @@ bool store_has_room_to_reclaim(const struct store *store, uint64_t size)
 
     if (store_space_limit(store) != SPACE_LIMIT_RESERVE)
         return true;
-    /* If the key is larger than its value, the copy is hardly smaller than the record. */
+    /* With a long key, the copy is hardly smaller than the record. So reclaiming must not outrun
+     * the compaction that frees the old records. */
     return store_may_rewrite(store) &&
            store_space_share(store) >=
                size + store_writer_unsynced(&store->writer) + for_compaction;

@@ -181,7 +181,8 @@ static bool take_messages(struct client_turn *turn, unsigned index, struct link 
 static void received(struct client_turn *turn, unsigned index, struct link *link,
                      struct bytes bytes)
 {
-    /* Only then can the expected size change. Testing the memory for each piece would be slow. */
+    /* The expected size of an answer changes only when `need` bytes have arrived. The free memory
+     * is tested only then, because a test for each read from the socket would be slow. */
     const bool learns_size = link->in.size + bytes.size >= link->need;
 
     link->heard_us = turn->now_us;
