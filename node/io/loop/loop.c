@@ -422,16 +422,19 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
 }
 
 /* A disk that is full or hangs may hold up a write for hours. Clients whose answers wait for it
- * should ask again. */
+ * should ask again. Closing a connection leaves all its requests in doubt, so a disk that is only
+ * slow is no reason for that: a write hangs only if the previous sweep has already seen it. */
 static void close_stalled_clients(struct loop *loop, uint64_t now_ms)
 {
-    const bool stalls = loop->disk.write_failed || loop->disk.taken > loop->disk.written;
+    const struct disk *disk = &loop->disk;
+    const bool stalls = disk->write_failed || MIN(disk->taken, loop->swept_write) > disk->written;
     const struct effect *effect;
 
+    loop->swept_write = disk->taken;
     for (unsigned i = 0; stalls && (effect = held_at(&loop->deferred, i)); i++) {
         if (effect->kind == EFFECT_CLIENT_SEND &&
-            (loop->disk.write_failed || after_is_overdue(effect->after, now_ms)))
-            client_port_close(&loop->clients, effect->to);
+            (disk->write_failed || after_is_overdue(effect->after, now_ms)))
+            client_port_dismiss(&loop->clients, effect->to, "its answer waits for the disk");
     }
 }
 

@@ -67,6 +67,7 @@ struct loop {
     struct client_port clients;
     struct links links;
     struct disk disk;
+    uint64_t swept_write;     /* the last write that the disk had taken at the previous sweep */
     uint64_t now_us, wall_us; /* the time that events carry */
     unsigned clock_events;    /* since these were read */
     uint64_t wake_ms;         /* that `wake` is set to, while it is active */

@@ -426,6 +426,17 @@ void client_port_close(struct client_port *clients, uint64_t id)
         connection_close(connection);
 }
 
+void client_port_dismiss(struct client_port *clients, uint64_t id, const char *reason)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (!connection || connection->state != CONNECTION_OPEN)
+        return;
+    log_write(LOG_WARNING, "client-closed client=%s reason=\"%s\"",
+              connection_name(connection).text, reason);
+    connection_close(connection);
+}
+
 void client_port_pause(struct client_port *clients, uint64_t id)
 {
     struct connection *connection = connection_find(&clients->connections, id);

@@ -76,6 +76,8 @@ void client_port_promised(struct client_port *clients, uint64_t id, size_t size)
 /* The client is authorised, and is never closed to make room. */
 void client_port_known(struct client_port *clients, uint64_t id);
 void client_port_close(struct client_port *clients, uint64_t id);
+/* Closes the connection too, and logs the reason, because the client cannot be told. */
+void client_port_dismiss(struct client_port *clients, uint64_t id, const char *reason);
 void client_port_pause(struct client_port *clients, uint64_t id);
 void client_port_resume(struct client_port *clients, uint64_t id);
 void client_port_fini(struct client_port *clients);

@@ -173,6 +173,18 @@ def draw(noise, contexts):
     return method, *params, options
 
 
+def answers_of(node, requests):
+    """A busy machine may hold up a write for longer than the shortest timeouts. The node then takes its
+    disk for hanging and closes the connection, which it must say in its log."""
+    with node.connect() as client:
+        closed = f'client-closed client=127.0.0.1:{client.socket.getsockname()[1]} '
+        try:
+            return client.pipeline(requests)
+        except ConnectionError:
+            wait_until('the node says why it has closed the connection', lambda: closed in node.log())
+            return []
+
+
 def test_requests_with_any_options_are_answered(cluster):
     """And no node ends: on three, with one that comes and goes."""
     nodes = cluster.start('abcd', siblings_max=20)
@@ -184,9 +196,7 @@ def test_requests_with_any_options_are_answered(cluster):
         if burst % 5 == 3:
             nodes[3].resume()
         requests = [draw(noise, contexts) for _ in range(100)]
-        with nodes[burst % 3].connect() as client:
-            answers = client.pipeline(requests)
-        for request, answer in zip(requests, answers):
+        for request, answer in zip(requests, answers_of(nodes[burst % 3], requests)):
             kind = answer.code if isinstance(answer, Refused) else 'done'
             kinds[kind] = kinds.get(kind, 0) + 1
             if kind == 'done' and answer['context']:

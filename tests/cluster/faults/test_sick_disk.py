@@ -76,6 +76,28 @@ def test_requests_go_around_a_slow_disk(cluster):
     assert shoald('--check', a.data).returncode == 0
 
 
+@pytest.mark.timed
+def test_a_late_answer_costs_the_connection_only_if_the_disk_hangs(cluster):
+    def get_during_a_write():
+        """The answer to a get waits for all writes before it."""
+        client.send('put', BUCKET, 'k', b'v')
+        client.call('ping')
+        client.send('get', BUCKET, 'other', {'timeout_ms': 20})
+        return client.receive(), client.receive()
+
+    [a], faults = with_faults(cluster, 'a')
+    faults.write_ms = 120
+    a.call('put', BUCKET, 'k', b'v')  # after a slow write, a helper thread does the next ones
+    with a.connect() as client:
+        for _ in range(12):  # the node looks for hanging writes twice a second
+            get_during_a_write()
+        faults.write_ms = 2000
+        with pytest.raises(ConnectionError):
+            get_during_a_write()
+    faults.write_ms = 0
+    assert a.log().count('client-closed') == 1
+
+
 def test_a_node_writes_again_when_write_errors_end(cluster):
     nodes, faults = with_faults(cluster, 'abc')
     a, b, _ = nodes
