@@ -12,7 +12,6 @@ enum {
     LIMITED_PORTIONS = 20, /* in a second, under the operator's limit */
     COPIES_MIN = 4,        /* portions in a tick; fewer are no run of copying */
     REACHED_DEFAULT = 700,
-    PAUSE_MS_MAX = 60000, /* that a message can carry; the rest stays booked for later portions */
 };
 
 static const struct pace {
@@ -184,7 +183,7 @@ unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, 
         budget->booked_until_us = now_us;
     budget->booked_until_us += takes_us;
     return (unsigned)MIN((MAX(budget->booked_until_us, now_us) - now_us) / 1000,
-                         (uint64_t)PAUSE_MS_MAX);
+                         (uint64_t)BUDGET_PAUSE_MS_MAX);
 }
 
 /* --- estimating --- */

@@ -20,6 +20,7 @@ enum budget_limits {
     BUDGET_VISITED_PER_RECORD = 512, /* visiting so many costs as much as moving a record */
     BUDGET_WHOLE = 1000,             /* shares are thousandths */
     BUDGET_LOCAL_PAUSE_MS = 1000,    /* at most, under the operator's limit */
+    BUDGET_PAUSE_MS_MAX = 60000,     /* that a message can carry; the rest stays booked */
 };
 
 /* The numbers are on the wire. */

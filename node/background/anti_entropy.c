@@ -412,6 +412,7 @@ static bool ask_partner(struct background *background, const struct repair_effec
     struct question *question = &background->questions[effects->number];
 
     assert(!question->call);
+    question->skips_pause = false;
     if (!background_works(background) || !exchange_link(peer) || peer->loops != partner.loops)
         return false;
     background->env->counters.repair_tree_bytes += effects->question.size;
@@ -465,7 +466,8 @@ void anti_entropy_answer(struct background *background, struct peer *peer, unsig
         event.bytes = message->payload;
         background->questions[number].old_damage = message->flags & MESSAGE_OLD_DAMAGE;
         event.pause_ms = path_note_fetched(peer, message->payload.size);
-        event.pause_ms = MAX(event.pause_ms, message->timeout_ms);
+        if (!background->questions[number].skips_pause)
+            event.pause_ms = MAX(event.pause_ms, message->timeout_ms);
         event.window = path_repair_window(background->peers, peer);
         event.recovering = message->flags & MESSAGE_RECOVERING;
         background->env->counters.wan_repair_bytes +=
@@ -532,6 +534,13 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
     votes_tick(background->replica);
     headroom_tick(background->replica);
     lag_tick(background->replica);
+}
+
+void anti_entropy_end_pauses(struct background *background)
+{
+    for (unsigned i = 0; i < REPAIR_QUESTIONS_MAX; i++)
+        background->questions[i].skips_pause = true;
+    votes_note(background->replica, (struct repair_event){.kind = REPAIR_RESUME});
 }
 
 void anti_entropy_restart(struct background *background)

@@ -115,10 +115,11 @@ void background_enter_epoch(struct background *background)
     handover_restart(background);
 }
 
-/* What is booked under a limit that still holds stays booked, and lengthens the next pause. */
+/* The news of a higher limit can overtake answers that carry a pause, so those pauses end too. What
+ * is booked under a limit that still holds stays booked, and lengthens the next pause. */
 void background_end_pauses(struct background *background)
 {
-    votes_note(background->replica, (struct repair_event){.kind = REPAIR_RESUME});
+    anti_entropy_end_pauses(background);
     hint_delivery_end_pauses(background);
     background->handover.wake_ms = 0;
 }

@@ -32,6 +32,7 @@ struct reporting {
     uint64_t fetched_before, failed_before; /* the counters when it began */
     uint64_t fetched_settled;               /* the counter before the present catch-up */
     uint64_t settles_ms;
+    uint64_t resume_until_ms; /* so long, peers may hold a pause from before a limit rose */
     struct countdown fetching, handing_over;
     struct fetch_rate rate;
     struct buffer figures; /* of this node, for the peers that ask */
@@ -66,6 +67,7 @@ struct question {
     struct call *call;   /* NULL: there is none with this number */
     struct epoch *epoch; /* in which it was asked */
     bool old_damage;     /* the markers in its answer may stand for purged keys */
+    bool skips_pause;    /* a limit has risen since, so the pause in its answer may be outdated */
 };
 
 /* What a pass over the ring does with the records that are left. The last one is repeated. */

@@ -14,6 +14,7 @@ struct handoff_item {
     struct epoch *epoch; /* in which it was read */
     uint64_t size;       /* of its record: what it counts for in the pace */
     struct hash128 sent; /* digest of the object that was sent */
+    bool skips_pause;    /* a limit has risen since, so the pause in its ack may be outdated */
     uint8_t block[];
 };
 
@@ -139,9 +140,10 @@ void hint_delivery_reply(struct background *background, struct handoff_item *ite
         item_end(background, item, true);
         return;
     }
-    handoff_acked(&item->handoff->sender,
-                  (struct handoff_credit){message->credit, message->pause_ms},
-                  background->env->now_ms);
+    handoff_acked(
+        &item->handoff->sender,
+        (struct handoff_credit){message->credit, item->skips_pause ? 0 : message->pause_ms},
+        background->env->now_ms);
     item->op.exclusive = true;
     item->op.run = remove_delivered;
     replica_begin(background->replica, &item->op);
@@ -236,6 +238,8 @@ static void send_portion(struct background *background, struct peer *peer)
 void hint_delivery_end_pauses(struct background *background)
 {
     MAP_FOR_EACH (struct handoff, handoff, &background->handoffs) {
+        MAP_FOR_EACH (struct handoff_item, item, &handoff->items)
+            item->skips_pause = true;
         handoff->sender.not_before_ms = 0;
         background->hints_wake_ms = background->env->now_ms + 1;
     }

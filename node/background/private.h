@@ -32,6 +32,7 @@ void hint_redirect(struct background *background, const struct store_key *key); 
 void hint_redirect_tick(struct background *background);
 void hint_direct_to_owners(const struct background *background, struct store_record *hint);
 
+void anti_entropy_end_pauses(struct background *background);
 void anti_entropy_restart(struct background *background);
 void anti_entropy_tick(struct background *background, uint64_t gap_ms);
 uint64_t anti_entropy_wake_ms(const struct background *background);

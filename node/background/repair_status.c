@@ -424,6 +424,7 @@ static void ask_for_report(struct background *background, struct peer *peer)
 
 void repair_status_resume_peers(struct background *background)
 {
+    background->reporting.resume_until_ms = background->env->now_ms + BUDGET_PAUSE_MS_MAX;
     MAP_FOR_EACH (struct report_peer, told, &background->reporting.told)
         told->must_resume = true;
 }
@@ -505,6 +506,7 @@ void repair_status_pong(struct background *background, struct peer *peer,
     assert(peer_usable(peer));
     if (first) {
         told = mem_alloc(sizeof(*told));
+        told->must_resume = background->env->now_ms < background->reporting.resume_until_ms;
         map_set(&background->reporting.told, peer->interactive.link, told);
     }
     if (!repair_report_decode(pong->payload, &told->report, &behind, &figures)) {
