@@ -6,7 +6,7 @@
 
 BUILD is a meson build directory, which has the compile commands. Exits with 1 if it has findings.
 
-clang-tidy's static analyser takes four times as long as all its other checks. So it sees only the
+clang-tidy's static analyser takes many times as long as all its other checks. So it sees only the
 changed files, which are those that differ from the commit before the last, unless you pass
 --analyse-all. With --changed, the other checks are limited to those files too.
 
@@ -31,7 +31,9 @@ LINTERS = 'clang-format-14', 'clang-tidy-14', 'flake8', 'shellcheck'
 PASSED = pathlib.Path(os.environ.get('XDG_CACHE_HOME') or pathlib.Path.home() / '.cache', 'shoal-lint')
 INCLUDE = re.compile(rb'^\s*#\s*include\s*["<]([^">]+)', re.MULTILINE)
 INCLUDE_FOLDERS = ROOT, ROOT / 'proto/client', pathlib.Path('/usr/include')
-LINES_SHOWN = 20  # of what is wrong with one file
+LINES_SHOWN = 60  # of what one run of a linter has found
+FILES_PER_RUN = 20  # of clang-tidy
+WITHOUT_ANALYSER = ['--checks=-clang-analyzer-*']
 
 
 def run(command, cwd=ROOT):
@@ -91,20 +93,31 @@ def hash_with_headers(path: pathlib.Path) -> bytes:
     return b''.join(read_source(file)[0] for file in files)
 
 
-def check_tidy(build, path, entry, analyse: bool):
-    # Tests are not analysed, because sanitizers watch each of their paths.
-    fewer = [] if analyse and not path.startswith('tests/') else ['--checks=-clang-analyzer-*']
+def stamp_of(path: str, entry: dict[str, str], flags: list[str]) -> pathlib.Path:
+    """This file exists if the source has passed clang-tidy as it is now."""
     seen = hashlib.sha256((ROOT / '.clang-tidy').read_bytes())
     seen.update(pathlib.Path(__file__).read_bytes())
-    seen.update(' '.join([entry['command'], *fewer]).encode())
+    seen.update(' '.join([entry['command'], *flags]).encode())
     seen.update(hash_with_headers(ROOT / path))
-    stamp = PASSED / seen.hexdigest()
-    if stamp.exists():
-        return True, ''
-    result = run(['clang-tidy-14', '--quiet', *fewer, '-p', str(build), path])
+    return PASSED / seen.hexdigest()
+
+
+def check_tidy(build: pathlib.Path, stamps: dict[str, pathlib.Path], flags: list[str]) -> tuple[bool, str]:
+    result = run(['clang-tidy-14', '--quiet', *flags, '-p', str(build), *stamps])
     if result.returncode == 0:
-        stamp.touch()
+        for stamp in stamps.values():
+            stamp.touch()
     return result.returncode == 0, result.stdout or result.stderr
+
+
+def tidy_runs(commands: dict[str, dict[str, str]], paths: set[str],
+              flags: list[str]) -> list[tuple[dict[str, pathlib.Path], list[str]]]:
+    """Divides the files that have yet to pass among runs of clang-tidy. A run for many files takes half
+    the time of one run for each. But the analyser then reports faults in va_lists that do not exist."""
+    stamps = [(path, stamp_of(path, commands[path], flags)) for path in sorted(paths)]
+    waiting = [(path, stamp) for path, stamp in stamps if not stamp.exists()]
+    size = FILES_PER_RUN if flags == WITHOUT_ANALYSER else 1
+    return [(dict(waiting[at:at + size]), flags) for at in range(0, len(waiting), size)]
 
 
 def compile_commands(build):
@@ -136,11 +149,14 @@ def main():
     changed = changed_files()
     only = changed if '--changed' in sys.argv else None
     files = [path for path in c_files() if only is None or path in only]
-    analysed = set(files) if '--analyse-all' in sys.argv else changed
     commands = compile_commands(build)
     # A file that nothing compiles is found out here too: it is not linted, so it is reported.
     forgotten = [path for path in files if path.endswith('.c') and path not in commands]
     linted = set(commands) & set(files)
+    # Tests are not analysed, because sanitizers watch each of their paths.
+    analysed = {path for path in linted
+                if not path.startswith('tests/') and ('--analyse-all' in sys.argv or path in changed)}
+    runs = tidy_runs(commands, analysed, []) + tidy_runs(commands, linted - analysed, WITHOUT_ANALYSER)
     unformatted = misformatted(files) if files else []
 
     failed = len(forgotten) + len(unformatted)
@@ -149,8 +165,7 @@ def main():
     for path in unformatted:
         print(f'{path}: differs from what clang-format-14 -i makes of it')
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        checks = [pool.submit(check_tidy, build, path, commands[path], path in analysed)
-                  for path in sorted(linted)]
+        checks = [pool.submit(check_tidy, build, stamps, flags) for stamps, flags in runs]
         checks += [pool.submit(check_script, command) for command in script_checks(only)]
         for check in checks:
             good, output = check.result()
