@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A Docker engine for the tests: the one that answers, or Debian's, started by hand with a directory
-of its own and stopped again. If asked to, it installs what is missing: engine, compose, debootstrap.
+of its own and stopped again. If asked to, it installs what is missing: engine, compose, mmdebstrap.
 
 What dockerd would leave in the machine is put back: packet filter, forwarding, bridge."""
 import contextlib
@@ -15,6 +15,8 @@ import time
 
 import pytest
 
+from harness.client_rules import CACHE
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BASE = 'debian:bookworm-slim'  # what deploy/Dockerfile begins with
 MIRROR = 'http://deb.debian.org/debian/'
@@ -27,13 +29,11 @@ PR_SET_PDEATHSIG = 1
 
 # On tmpfs: dpkg syncs every file. Mount and processes go with their namespaces, whatever happens.
 MAKE_BASE = r'''set -e
-mount -t tmpfs tmpfs "$2"
-debootstrap --variant=minbase bookworm "$2" "$3"
-apt-config dump | grep '^Acquire::' >"$2/etc/apt/apt.conf.d/99host"
-echo force-unsafe-io >"$2/etc/dpkg/dpkg.cfg.d/unsafe-io"
-rm -rf "$2"/var/cache/apt/archives/*.deb
-tar -C "$2" -c . | docker import - "$1"
+mount -t tmpfs tmpfs "$TMPDIR"
+apt-config dump | grep '^Acquire::' >"$TMPDIR/99host"
+mmdebstrap --variant=apt --format=tar --aptopt="$TMPDIR/99host" --dpkgopt=force-unsafe-io bookworm "$1" "$2"
 '''
+BASE_ARCHIVE = CACHE / 'bookworm.tar'
 
 _prctl = ctypes.CDLL(None).prctl
 
@@ -72,6 +72,20 @@ def compose_command():
     if shutil.which('docker-compose'):
         return ['docker-compose']
     raise Missing('there is neither docker compose nor docker-compose')
+
+
+def make_base_archive(why_not_pulled):
+    if os.geteuid() != 0 or not shutil.which('mmdebstrap'):
+        raise Missing(f'{BASE} cannot be pulled ({why_not_pulled}), and making it takes root and mmdebstrap')
+    mirrors = run('apt-get', 'indextargets', '--format', '$(REPO_URI) $(RELEASE)',
+                  'Component: main', 'Identifier: Packages', check=False).stdout.splitlines()
+    mirror = next((line.split()[0] for line in mirrors if line.endswith(' bookworm')), MIRROR)
+    CACHE.mkdir(parents=True, exist_ok=True)
+    unfinished = BASE_ARCHIVE.with_suffix('.new')
+    with tempfile.TemporaryDirectory(prefix='shoal-base-') as directory:
+        run('unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c',
+            MAKE_BASE, 'sh', unfinished, mirror, env={**os.environ, 'TMPDIR': directory})
+    unfinished.replace(BASE_ARCHIVE)
 
 
 class Engine:
@@ -157,17 +171,9 @@ class Engine:
         pulled = run('docker', 'pull', BASE, check=False)
         if pulled.returncode == 0:
             return
-        if os.geteuid() != 0 or not shutil.which('debootstrap'):
-            raise Missing(f'{BASE} cannot be pulled ({last_line(pulled.stdout)}), and making '
-                          'it takes root and debootstrap')
-        mirrors = run('apt-get', 'indextargets', '--format', '$(REPO_URI) $(RELEASE)',
-                      'Component: main', 'Identifier: Packages', check=False).stdout.splitlines()
-        mirror = next((line.split()[0] for line in mirrors if line.endswith(' bookworm')), MIRROR)
-        with tempfile.TemporaryDirectory(prefix='shoal-base-') as directory:
-            root = pathlib.Path(directory, 'root')
-            root.mkdir()
-            run('unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c',
-                MAKE_BASE, 'sh', BASE, root, mirror)
+        if not BASE_ARCHIVE.exists():
+            make_base_archive(last_line(pulled.stdout))
+        run('docker', 'import', BASE_ARCHIVE, BASE)
         self.base_made = True
 
 
