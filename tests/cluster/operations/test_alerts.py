@@ -3,6 +3,7 @@
 A rule's cases are in CASES, or in a file *_alerts.yml beside this one."""
 import copy
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -257,4 +258,5 @@ def test_the_rules_fire_as_their_cases_say_whatever_labels_the_targets_have(clus
     tests = CASES + [with_target_labels(each) for each in CASES
                      if any(f',{name}=' in str(each['input_series']) for name in TARGET)]
     cases.write_text(json.dumps({'rule_files': [str(RULES)], 'tests': tests}))
-    subprocess.run(['promtool', 'test', 'rules', cases, *HERE.glob('*_alerts.yml')], check=True)
+    subprocess.run(['promtool', 'test', 'rules', cases, *HERE.glob('*_alerts.yml')], check=True,
+                   env={**os.environ, 'GOGC': '800'})  # collecting garbage less often saves a third
