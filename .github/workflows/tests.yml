@@ -29,7 +29,7 @@ jobs:
           - unit sim corpus
           - cluster
           - timed soak upgrade
-          - gcc slow memory demo
+          - gcc slow slow-cluster memory demo
           - compose
     env:
       SUITES: ${{ matrix.suites }}

@@ -11,7 +11,7 @@
 meson_test=(env "ASAN_OPTIONS=quarantine_size_mb=16:malloc_context_size=8:${ASAN_OPTIONS-}"
     meson test --no-rebuild --print-errorlogs --num-processes "$jobs" --timeout-multiplier 4)
 
-# Sanitizers make a test four times as slow, so the slow tests have a suite of their own, in another
+# Sanitizers make a test four times as slow, so the slow tests have suites of their own, in another
 # build. Only for measuring coverage must all tests run in the same build.
 fast_part=(-C "$out" --no-suite slow)
 [[ -z $coverage || -n $quick ]] || fast_part=(-C "$out")
@@ -22,7 +22,10 @@ fast_part=(-C "$out" --no-suite slow)
 yielding=(--timeout-multiplier 0 --wrapper "\"$PWD/tests/yielding\"")
 
 # The tests of real processes mostly wait, so three of them share a core.
-side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}")
+side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" --dist loadfile)
+
+# The marks of the files that have suites of their own, also for their slow and timed tests.
+elsewhere='soak or upgrade or compose or kubernetes or manifests or debian or redis'
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
 new_seed=${TESTS_SEED:-$(date -u +%y%m%d)0000}
@@ -69,7 +72,12 @@ suite_slow()
 
 suite_slow_sanitized()
 {
-    meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow --logbase slow
+    local status=0
+    meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow \
+        --logbase slow || status=1
+    BUILD=build/test pytest_marked slow -m "slow and not (timed or $elsewhere)" --numprocesses "$jobs" \
+        --dist loadfile || status=1
+    BUILD=build/test pytest_marked memory -m 'memory and not timed' && return "$status"
 }
 
 suite_corpus()
@@ -77,17 +85,20 @@ suite_corpus()
     tests/fuzz/run replay build/test
 }
 
-# The marks of the files that belong to other suites than `cluster` and `timed`.
-elsewhere='soak or upgrade or compose or kubernetes or manifests or debian or redis'
-
 suite_cluster()
 {
+    local others="timed or $elsewhere"
+    [[ -n $coverage ]] || others+=" or slow or memory"
     if [[ -n $quick ]]; then
-        pytest_marked quick -m 'quick and not (slow or timed)' "${side_by_side[@]}" --dist loadfile
+        pytest_marked quick -m 'quick and not (slow or timed)' "${side_by_side[@]}"
     else
-        counted pytest-3 --quiet -m "not (timed or $elsewhere)" "${side_by_side[@]}" --dist loadfile \
-            tests/cluster
+        counted pytest-3 --quiet -m "not ($others)" "${side_by_side[@]}" tests/cluster
     fi
+}
+
+suite_slow_cluster()
+{
+    BUILD=build/quick pytest_marked slow -m "slow and not (timed or $elsewhere)" "${side_by_side[@]}"
 }
 
 suite_timed()

@@ -4,6 +4,8 @@ and two owners down. The cluster has a fourth node, so a fallback is always read
 import dataclasses
 import itertools
 
+import pytest
+
 from harness.cluster import located, wait_until
 from harness.python_client import shoal
 from harness.ways import ways_through
@@ -110,6 +112,7 @@ def check_one_owner_down(ways, make, strict_key):
         assert make(ways[name], 'drop', {'w': 'all', 'pw': 'all'}).code == 'unavailable', name
 
 
+@pytest.mark.slow
 def test_every_call_meets_its_level_or_fails(cluster):
     def make(way, call, *options):
         if call == 'drop':

@@ -11,6 +11,8 @@ import time
 import types
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from harness.certificates import Authority, connect, replace, use_tls
 from harness.client_rules import CLIENTS
 from harness.cluster import SHOAL, SLOW_S, TOOL, environment, free_port, refused, wait_until, wait_whole
@@ -67,6 +69,7 @@ def shown(node):
         return client.socket.getpeercert()['subject'][0][0][1]
 
 
+@pytest.mark.slow
 def test_no_request_fails_while_all_certificates_last_seconds(cluster):
     """Each round replaces the authority by the steps of deploy/manual/operate/tls.md, and restarts a node."""
     ca, own, live = (cluster.directory / f'{name}.pem' for name in ('ca', 'own', 'live'))

@@ -3,7 +3,6 @@
 import json
 
 import msgpack
-
 import pytest
 
 from harness.data_types import LATER, listed, with_types

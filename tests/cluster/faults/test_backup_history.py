@@ -8,6 +8,8 @@ import random
 import subprocess
 import time
 
+import pytest
+
 from harness.changes import command, newcomers, repeating
 from harness.cluster import SLOW_S, TOOL, Refused, environment, wait_until, wait_whole
 from harness.restoring import HOUR_MS, LATER, content, each_kind, restored, send, started, tool, versions
@@ -186,6 +188,7 @@ class Killer:
             after_kill()
 
 
+@pytest.mark.slow
 def test_the_tool_is_killed_during_backups_thinning_and_restores(cluster):
     old, = started(cluster, 'a')
     new, _ = started(cluster, 'xy', partitions=32)

@@ -2,6 +2,8 @@
 """The dashboard's figures, and its verdict as the page's own code gives it in Node.js."""
 import shutil
 
+import pytest
+
 from harness.admin import ask, with_admin
 from harness.changes import LEAST_MEMORY, overfill
 from harness.cluster import Skipped, free_block, free_port, shoal, wait_until, wait_whole
@@ -117,6 +119,7 @@ def wait_for_events(node, name, *kinds):
         event['kind'] for event in answer_of(node)['events'] if event['name'] == name][:len(kinds)])
 
 
+@pytest.mark.slow
 def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stuck(cluster):
     if not shutil.which('node'):
         raise Skipped('needs Node.js')
