@@ -151,22 +151,9 @@ suite_new_soak()
     TESTS_SEED=$new_seed suite_soak
 }
 
-# Each series is one case. A seed that fails prints the command that replays it.
 suite_new_seeds()
 {
-    local series=('' --absences '--absences --all-features --copies 3' '--groups --followers --scans'
-        --levels --cancels --erasing)
-    local count=${TESTS_SEEDS:-500} runs=() bad=0 i
-    for i in "${!series[@]}"; do
-        # shellcheck disable=SC2086  # A list of flags.
-        build/seeds/tests/sim/sim_cluster --seed $((new_seed + i * count)) --seeds "$count" --seconds 6 \
-            --bursts --keep-going ${series[i]} >"build/seeds/series-$i.log" 2>&1 &
-        runs+=($!)
-    done
-    for i in "${!runs[@]}"; do
-        wait "${runs[i]}" || { bad=$((bad + 1)) && cat "build/seeds/series-$i.log"; }
-    done
-    echo "$((${#series[@]} - bad)) passed, $bad failed"
+    end_beside new-seeds
 }
 
 suite_new_fuzzing()
