@@ -27,7 +27,7 @@ A mutant is caught if a case fails with it and passes without it. A timeout does
 BUILD/found gets a line for each mutant that was caught, and --resume leaves those out. The output ends
 with `N passed, N failed`.
 
-Trying all mutants takes hours. --check takes a second, because it plants nothing: it only checks that
+Trying all mutants takes half an hour. --check takes a second, because it plants nothing: it only checks that
 each mutant still applies, and that its test exists. BUILD is then any configured build directory.
 """
 import argparse
@@ -143,8 +143,9 @@ class Copy:
             raise Broken(f'tests/cluster has no file {name}')
         self.compile(['cluster_programs'])
         chosen = [f'{path}::{case}'] if case else [str(path)]
-        return run([*LIMITS, 'pytest-3', '--quiet', '--exitfirst', *chosen], self.tree,
-                   {**os.environ, 'BUILD': str(self.build), 'TESTS_QUICK': '1'})
+        env = {**os.environ, 'BUILD': str(self.build), 'TESTS_QUICK': '1',
+               'TESTS_HISTORY': str(ROOT / '.git')}
+        return run([*LIMITS, 'pytest-3', '--quiet', '--exitfirst', *chosen], self.tree, env)
 
     def run_meson_test(self, name: str, case: str) -> subprocess.CompletedProcess:
         if name not in self.tests:
@@ -202,7 +203,7 @@ def catch(copy: Copy, mutant: Mutant) -> str:
         if result.returncode != 0 and copy.passes(mutant['fails'], case):
             return case
     if result.returncode == 0:
-        raise Broken(f'test {mutant["fails"]} does not notice')
+        raise Broken(f'test {mutant["fails"]} does not notice:\n{last_lines(result)}')
     raise Broken(f'test {mutant["fails"]} fails without it, too, in {case or "some case"}')
 
 

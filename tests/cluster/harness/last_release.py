@@ -7,6 +7,7 @@
 The trees lie in the directory BUILD, and are kept for the next run. This command builds only the last
 release, which each change is tested against. The tests of older releases build those themselves."""
 import fcntl
+import os
 import pathlib
 import subprocess
 import sys
@@ -19,7 +20,8 @@ V0_2 = '6925da1150b2da8a1ae2e97ea5072292e079d77d'
 V0_1 = '7dc81ca0e403a73d5581a95d563155e4c70ea46f'
 LAST = V0_6
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-GIT = ['git', '-c', 'safe.directory=*', f'--git-dir={ROOT}/.git']  # root may test another user's checkout
+HISTORY = os.environ.get('TESTS_HISTORY') or ROOT / '.git'  # tests/mutants.py runs a copy without it
+GIT = ['git', '-c', 'safe.directory=*', f'--git-dir={HISTORY}']  # root may test another user's checkout
 SHOALD, LIBSHOAL = 'node/io/shoald', 'proto/client/libshoal.so.0.1.0'
 TOOL = 'proto/client/shoal'
 BESIDES_SHOALD = {V0_6: [LIBSHOAL, TOOL], V0_5: [LIBSHOAL, TOOL]}  # what the tests use
