@@ -179,6 +179,21 @@ static void test_a_refusal_does_not_make_it_forget_its_solo_writes(void **state)
 }
 
 /* Until an owner has synced the write, a power loss could leave the old store as its only copy. */
+/* Without datagrams, the node does not learn that it was given up, and keeps dialling. */
+static void test_members_refuse_the_links_of_a_node_that_was_given_up(void **state)
+{
+    struct fixture *f = write_alone(state);
+
+    RUN_UNTIL(f, !is_member_at(f, A) && !is_member_at(f, B) && !is_member_at(f, C))
+    f->rig.gets_no_udp = 1U << AWAY;
+    set_cut(f, false);
+    for (unsigned ms = 0; ms < LONG_MS; ms += 10) {
+        node_rig_run(&f->rig, 10);
+        assert_false(f->rig.machines[AWAY].stopped);
+        assert_false(peers_reach_member(&node_of(f, AWAY)->peers));
+    }
+}
+
 static void test_the_old_store_stays_until_every_owner_has_the_rescued_write(void **state)
 {
     CLEANUP(buffer_fini) struct buffer portion = {0};
@@ -303,6 +318,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_delayed_bytes_do_not_make_it_forget_its_solo_writes),
         TEST(test_a_refusal_does_not_make_it_forget_its_solo_writes),
+        TEST(test_members_refuse_the_links_of_a_node_that_was_given_up),
         TEST(test_the_old_store_stays_until_every_owner_has_the_rescued_write),
         TEST(test_the_rescue_ends_although_an_owner_is_lost_meanwhile),
         TEST(test_the_epoch_lasts_until_the_old_store_is_deleted),
