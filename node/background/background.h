@@ -32,7 +32,7 @@ struct reporting {
     uint64_t fetched_before, failed_before; /* the counters when it began */
     uint64_t fetched_settled;               /* the counter before the present catch-up */
     uint64_t settles_ms;
-    uint64_t resume_until_ms; /* so long, peers may hold a pause from before a limit rose */
+    uint64_t resume_until_ms; /* until then, a peer may be in a pause of the former limit */
     struct countdown fetching, handing_over;
     struct fetch_rate rate;
     struct buffer figures; /* of this node, for the peers that ask */
