@@ -115,8 +115,9 @@ void background_enter_epoch(struct background *background)
     handover_restart(background);
 }
 
-/* The news of a higher limit can overtake answers that carry a pause, so those pauses end too. What
- * is booked under a limit that still holds stays booked, and lengthens the next pause. */
+/* The ping that announces a higher limit can overtake an answer that asks for a pause. So the
+ * pauses in answers that are still under way are ignored too. What is booked under a limit that
+ * still holds stays booked, and lengthens the next pause. */
 void background_end_pauses(struct background *background)
 {
     anti_entropy_end_pauses(background);

@@ -3,6 +3,7 @@
 import json
 
 import msgpack
+
 import pytest
 
 from harness.data_types import LATER, listed, with_types

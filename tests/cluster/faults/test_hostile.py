@@ -174,8 +174,8 @@ def draw(noise, contexts):
 
 
 def answers_of(node, requests):
-    """A busy machine may hold up a write for longer than the shortest timeouts. The node then takes its
-    disk for hanging and closes the connection, which it must say in its log."""
+    """A busy machine may hold up a write for longer than the shortest timeouts. The node then concludes
+    that its disk hangs, and closes the connection. It must say so in its log."""
     with node.connect() as client:
         closed = f'client-closed client=127.0.0.1:{client.socket.getsockname()[1]} '
         try:

@@ -10,7 +10,7 @@ from harness.cluster import SLOW_S, environment, wait_voting
 from harness.proxy import Proxy
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[3] / 'proto/client'
-# For what takes long to make and decides no result, such as the caches of compilers. All clones share it.
+# For the caches of compilers and type checkers, and for the base image of Compose. All clones share it.
 CACHE = pathlib.Path(os.environ.get('XDG_CACHE_HOME') or pathlib.Path.home() / '.cache', 'shoal-tests')
 LICENCE = (CLIENTS.parents[1] / 'deploy/LICENSE').read_text()
 

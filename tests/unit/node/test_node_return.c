@@ -178,7 +178,6 @@ static void test_a_refusal_does_not_make_it_forget_its_solo_writes(void **state)
     assert_true(saved_solo_runs(f).size > 0);
 }
 
-/* Until an owner has synced the write, a power loss could leave the old store as its only copy. */
 /* Without datagrams, the node does not learn that it was given up, and keeps dialling. */
 static void test_members_refuse_the_links_of_a_node_that_was_given_up(void **state)
 {
@@ -194,6 +193,7 @@ static void test_members_refuse_the_links_of_a_node_that_was_given_up(void **sta
     }
 }
 
+/* Until an owner has synced the write, a power loss could leave the old store as its only copy. */
 static void test_the_old_store_stays_until_every_owner_has_the_rescued_write(void **state)
 {
     CLEANUP(buffer_fini) struct buffer portion = {0};

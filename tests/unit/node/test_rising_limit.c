@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Under a low rate limit, a node tells its peers to pause for up to a minute. When the limit is
- * lifted, they must go on at once, whatever the order in which its messages reach them. */
+ * lifted, it sends them a ping that ends the pause. Copying must then resume at once, even if that
+ * ping overtakes a message with a pause, or the link is down at that moment. */
 #include "tests/unit/node/machine_fixture.h"
 
 enum {
