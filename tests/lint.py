@@ -4,7 +4,8 @@
 
     tests/lint.py BUILD [--changed | --analyse-all]
 
-BUILD is a meson build directory, which has the compile commands. Exits with 1 if it has findings.
+BUILD is a meson build directory, which has the compile commands. Exits with 1 if it has findings, and
+with 77 if a linter is missing.
 
 clang-tidy's static analyser takes many times as long as all its other checks. So it sees only the
 changed files, which are those that differ from the commit before the last, unless you pass
@@ -142,7 +143,7 @@ def main():
     absent = [name for name in LINTERS if not shutil.which(name)]
     if absent:
         print(f'lint is skipped, because this system lacks {", ".join(absent)}')
-        return 0
+        return 77
     build = pathlib.Path(sys.argv[1]).resolve()
     PASSED.mkdir(parents=True, exist_ok=True)
     os.environ.setdefault('GLIBC_TUNABLES', 'glibc.malloc.hugetlb=1')  # huge pages speed up the analyser

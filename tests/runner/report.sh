@@ -74,14 +74,19 @@ suite()
 }
 
 # linter NAME COMMAND...: a linter is no test, so it adds nothing to the tests that have passed. If it
-# has findings, it counts as one failure.
+# has findings, it counts as one failure. The exit code 77 means that it could not run.
 linter()
 {
     local name=$1 begin=$SECONDS verdict="no findings"
     shift
     is_wanted "$name" || return
     linted=1
-    "$@" || { verdict="HAS FINDINGS" && failed=$((failed + 1)); }
+    "$@"
+    case $? in
+    0) ;;
+    77) verdict="skipped" skipped=$((skipped + 1)) ;;
+    *) verdict="HAS FINDINGS" failed=$((failed + 1)) ;;
+    esac
     printf '%-12s %-34s %5d s\n' "$name" "$verdict" $((SECONDS - begin))
 }
 
