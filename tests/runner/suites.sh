@@ -26,6 +26,7 @@ side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" -
 
 # The marks of the files that have suites of their own, also for their slow and timed tests.
 elsewhere='soak or upgrade or compose or kubernetes or manifests or debian or redis'
+slow_cases="slow and not (timed or $elsewhere)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
 new_seed=${TESTS_SEED:-$(date -u +%y%m%d)0000}
@@ -75,8 +76,7 @@ suite_slow_sanitized()
     local status=0
     meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow \
         --logbase slow || status=1
-    BUILD=build/test pytest_marked slow -m "slow and not (timed or $elsewhere)" --numprocesses "$jobs" \
-        --dist loadfile || status=1
+    BUILD=build/test pytest_marked slow -m "$slow_cases" --numprocesses "$jobs" --dist loadfile || status=1
     BUILD=build/test pytest_marked memory -m 'memory and not timed' && return "$status"
 }
 
@@ -90,6 +90,7 @@ suite_cluster()
     local others="timed or $elsewhere"
     [[ -n $coverage ]] || others+=" or slow or memory"
     if [[ -n $quick ]]; then
+        echo "with --quick, the suite cluster runs only the files that have the mark quick"
         pytest_marked quick -m 'quick and not (slow or timed)' "${side_by_side[@]}"
     else
         counted pytest-3 --quiet -m "not ($others)" "${side_by_side[@]}" tests/cluster
@@ -98,7 +99,7 @@ suite_cluster()
 
 suite_slow_cluster()
 {
-    BUILD=build/quick pytest_marked slow -m "slow and not (timed or $elsewhere)" "${side_by_side[@]}"
+    BUILD=build/quick pytest_marked slow -m "$slow_cases" "${side_by_side[@]}"
 }
 
 suite_timed()
