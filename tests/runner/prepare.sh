@@ -56,11 +56,9 @@ unpack()
         timeout 60 apt-get download "$2" && dpkg-deb --extract ./*.deb .)
 }
 
-# Tests of real processes use real clients, a browser and Prometheus. A test whose program from npm or
-# whose server could not be fetched is reported as skipped.
-install_for_cluster_tests()
+# A test whose program from npm or whose server could not be fetched is reported as skipped.
+fetch_for_cluster_tests()
 {
-    deploy/install-packages cluster || return
     # Debian has no MessagePack for Node.js, and no generator of clients for OpenAPI 3.
     [[ -d build/npm/node_modules/msgpackr ]] ||
         quietly timeout 60 npm install --prefix build/npm --omit=optional --ignore-scripts msgpackr@2.1.4
@@ -69,11 +67,18 @@ install_for_cluster_tests()
             @oazapfts/runtime@1.2.0 typescript@5.9.3
     [[ -d build/jest/node_modules/jest ]] ||
         quietly timeout 120 npm install --prefix build/jest --ignore-scripts jest@30.5.2
-    PATH=$PATH:/usr/sbin:$PWD/build/servers/usr/bin:$PWD/build/servers/usr/sbin
     quietly unpack promtool prometheus
     quietly unpack nginx nginx
     quietly unpack haproxy haproxy
-    return 0
+}
+
+# Tests of real processes use real clients, a browser and Prometheus. The downloads go on in the
+# background, so that the build need not wait for them. Call `wait` before the tests begin.
+install_for_cluster_tests()
+{
+    deploy/install-packages cluster || return
+    PATH=$PATH:/usr/sbin:$PWD/build/servers/usr/bin:$PWD/build/servers/usr/sbin
+    fetch_for_cluster_tests &
 }
 
 # install_packages LIST: a list from the table of the suites. Each includes the compilers.
@@ -90,8 +95,8 @@ install_packages()
 # prepare SUITE...: each build is made once, with the targets of all these suites.
 prepare()
 {
-    local name packages build targets
-    local -A lists=() builds=()
+    local name packages build targets status=0
+    local -A lists=() builds=() configuring=()
     for name; do
         read -r packages build targets <<<"${needs[$name]}"
         [[ -z $packages ]] || lists[$packages]=1
@@ -100,25 +105,34 @@ prepare()
     for packages in "${!lists[@]}"; do
         install_packages "$packages" || return
     done
+    # Meson uses only one processor, so the builds are configured side by side.
+    for build in "${!builds[@]}"; do
+        configure "$build" &
+        configuring[$build]=$!
+    done
     for build in "${!builds[@]}"; do
         # The target build.ninja only reads the meson.build files again, if they have changed.
         # shellcheck disable=SC2086  # A list of names.
-        configure "$build" && compile "$build" build.ninja ${builds[$build]} || return
+        wait "${configuring[$build]}" && compile "$build" build.ninja ${builds[$build]} || status=1
+        ((status == 0)) || break
     done
+    wait
+    return "$status"
 }
 
 # run_one_test NAME [CASE]
 run_one_test()
 {
-    local name=${1##*/} file
+    local name=${1%%::*} file
+    name=${name##*/}
     name=${name#test_}
-    file=$(compgen -G "tests/cluster/*/test_${name%.py}.py")
+    file=$(compgen -G "tests/cluster/*/test_${name%.py}.py" | head -n 1)
     install_packages unit && configure "$main" || exit 1
     if [[ -n $file ]] && grep -q 'mark[.]quick' "$file" && ! grep -q 'mark[.]slow' "$file"; then
         install_packages pytest || exit 1
     elif [[ -n $file ]]; then
-        install_for_cluster_tests || exit 1
+        install_for_cluster_tests && wait || exit 1
     fi
     # A test that is asked for by name runs whole, also with --quick.
-    TESTS_QUICK="" exec tests/one.py "$out" "$@"
+    TESTS_QUICK="" TESTS_SUITES="nightly ${!needs[*]}" exec tests/one.py "$out" "$@"
 }
