@@ -113,5 +113,6 @@ def cluster(request):
         print(f'kept {directory}')
     else:
         shutil.rmtree(directory, ignore_errors=True)
-    if faults:
+    # Ctrl-C reaches the nodes too, so they have not ended by themselves then.
+    if faults and request.session.exitstatus != pytest.ExitCode.INTERRUPTED:
         pytest.fail('\n'.join(faults), pytrace=False)
