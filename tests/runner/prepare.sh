@@ -81,15 +81,18 @@ install_for_cluster_tests()
     fetch_for_cluster_tests &
 }
 
-# install_packages LIST: a list from the table of the suites. Each includes the compilers.
+# install_packages LIST...: lists from the table of the suites. Each includes the compilers.
 install_packages()
 {
-    deploy/install-packages unit || return
-    case $1 in
-    lint) deploy/install-packages lint ;;
-    pytest) deploy/install-packages quick ;;
-    cluster) if [[ -n $quick ]]; then deploy/install-packages quick; else install_for_cluster_tests; fi ;;
-    esac
+    local list
+    (($# == 0)) || deploy/install-packages unit || return
+    for list; do
+        case $list in
+        lint) deploy/install-packages lint ;;
+        pytest) deploy/install-packages quick ;;
+        cluster) if [[ -n $quick ]]; then deploy/install-packages quick; else install_for_cluster_tests; fi ;;
+        esac || return
+    done
 }
 
 # prepare SUITE...: each build is made once, with the targets of all these suites.
@@ -102,9 +105,7 @@ prepare()
         [[ -z $packages ]] || lists[$packages]=1
         [[ -z $build ]] || builds[${build/main/$main}]+=" $targets"
     done
-    for packages in "${!lists[@]}"; do
-        install_packages "$packages" || return
-    done
+    install_packages "${!lists[@]}" || return
     # Meson uses only one processor, so the builds are configured side by side.
     for build in "${!builds[@]}"; do
         configure "$build" &
@@ -129,7 +130,7 @@ run_one_test()
     file=$(compgen -G "tests/cluster/*/test_${name%.py}.py" | head -n 1)
     install_packages unit && configure "$main" || exit 1
     if [[ -n $file ]] && grep -q 'mark[.]quick' "$file" && ! grep -q 'mark[.]slow' "$file"; then
-        install_packages pytest || exit 1
+        deploy/install-packages quick || exit 1
     elif [[ -n $file ]]; then
         install_for_cluster_tests && wait || exit 1
     fi
