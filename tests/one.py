@@ -78,7 +78,7 @@ def takes_scenarios(test: Test) -> bool:
 def program_has(test: Test, case: str) -> bool:
     """cmocka reports success when no function matches, so this looks for the function first."""
     symbols = subprocess.run(['nm', test['cmd'][0]], capture_output=True, text=True).stdout
-    return takes_scenarios(test) or function_of(case) in symbols.split()
+    return function_of(case) in symbols.split()
 
 
 def file_has(file: pathlib.Path, case: str) -> bool:
@@ -127,7 +127,7 @@ def main() -> int:
         return 1
     case = ''.join(cases)
     if case:
-        tests = [test for test in tests if program_has(test, case)]
+        tests = [test for test in tests if takes_scenarios(test) or program_has(test, case)]
         files = [file for file in files if file_has(file, case)]
         if not tests and not files:
             sys.exit(f'{name} has no function {function_of(case)}; to run two tests, call tests/run twice')
