@@ -6,7 +6,8 @@ executables come from SHOALD and SHOAL in the environment. Nothing here sleeps f
 wait_until() polls a condition and gives up.
 
 A slow machine must not fail a test. So each request gets a long timeout unless it names one, and
-Node.call() sends a request again when the node asks for that. Client.call() sends it only once."""
+Node.call() sends it again if the node is overloaded or still starting. Any other refusal fails the test,
+unless the test waits for its end with patiently(). Client.call() sends each request only once."""
 import collections
 import contextlib
 import ctypes
@@ -62,6 +63,9 @@ PARAMETER_COUNTS = {
     'register_delete': 2, 'register_touch': 2, 'register_add': 3, 'register_get_many': 2,
     'register_put_many': 2, 'register_delete_many': 2}
 
+# The code `not_ready` has other causes too, and only its message tells them apart.
+STARTING = re.compile('is still reading its store|does not serve yet|has just started|is building the')
+
 _prctl = ctypes.CDLL(None).prctl
 _thread = threading.local()
 # Ports have no seed, so that a run avoids those that the run before it has left in use. They decide no
@@ -94,7 +98,7 @@ def with_timeout(method, params):
 
 @contextlib.contextmanager
 def without_repeats():
-    """In this block, Node.call() sends each request once. Use it where the first attempt must succeed."""
+    """In this block, Node.call() sends each request once, even to a node that is busy or starting."""
     before, _thread.sends_once = getattr(_thread, 'sends_once', False), True
     try:
         yield
@@ -102,9 +106,17 @@ def without_repeats():
         _thread.sends_once = before
 
 
+def is_busy_or_starting(error):
+    """Whether a slow machine can cause this refusal in a healthy cluster."""
+    if error.code == 'overloaded':
+        return error.details.get('reason') != 'rate_limit'
+    return error.code == 'not_ready' and bool(STARTING.search(error.message))
+
+
 @without_repeats()
-def patiently(call, *arguments, wanted=None, seconds=SLOW_S):
-    """Repeats a call for as long as its error has `retry_after_ms`. An error with the code `wanted` is
+def patiently(call, *arguments, despite='', wanted=None, seconds=SLOW_S):
+    """Repeats a call while the node is busy or starting, or refuses it with one of the codes in `despite`,
+    such as 'unavailable incomplete'. An error with the code `wanted`, or without `retry_after_ms`, is
     raised at once."""
     end = time.monotonic() + seconds
     while True:
@@ -112,7 +124,8 @@ def patiently(call, *arguments, wanted=None, seconds=SLOW_S):
             return call(*arguments)
         except Refused as error:
             later_ms = error.details.get('retry_after_ms')
-            if later_ms is None or error.code == wanted or time.monotonic() > end:
+            tolerated = is_busy_or_starting(error) or error.code in despite.split()
+            if later_ms is None or not tolerated or error.code == wanted or time.monotonic() > end:
                 raise
         time.sleep(later_ms / 1000)
 
@@ -421,7 +434,7 @@ class Node:
         return client
 
     def call(self, method, *params):
-        """Obeys `retry_after_ms`, unless the request names its own timeout."""
+        """Waits for a node that is busy or starting, unless the request names its own timeout."""
         if getattr(_thread, 'sends_once', False) or names_timeout(params):
             return self._call_once(method, *params)
         return patiently(self._call_once, method, *params)
