@@ -66,21 +66,21 @@ bool gate_addresses_hold(const struct gate_addresses *addresses, const struct ad
 /* If the table is full, a new stranger replaces the one that was used least recently. */
 static struct stranger *stranger_at(struct gate *gate, const struct address *address)
 {
-    struct stranger *place = NULL;
+    struct stranger *slot = NULL;
 
     for (unsigned i = 0; i < gate->count; i++) {
         struct stranger *stranger = gate->strangers[i];
 
         if (address_equal(&stranger->address, address))
             return stranger;
-        if (place == NULL || stranger->used_ms < place->used_ms)
-            place = stranger;
+        if (slot == NULL || stranger->used_ms < slot->used_ms)
+            slot = stranger;
     }
     if (gate->count < STRANGERS_MAX)
-        place = gate->strangers[gate->count++] = mem_alloc(sizeof(*place));
-    buffer_fini(&place->held);
-    *place = (struct stranger){.address = *address, .sequence = ++gate->gossip->sequence};
-    return place;
+        slot = gate->strangers[gate->count++] = mem_alloc(sizeof(*slot));
+    buffer_fini(&slot->held);
+    *slot = (struct stranger){.address = *address, .sequence = ++gate->gossip->sequence};
+    return slot;
 }
 
 static struct stranger *stranger_with(const struct gate *gate, uint32_t sequence)

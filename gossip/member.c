@@ -42,7 +42,7 @@ struct member *members_add(struct members *members, const struct record *record,
                            uint64_t now_ms)
 {
     unsigned at = members_lower_bound(members, record->id);
-    unsigned place;
+    unsigned index;
     struct member *member;
 
     if (members->count == GOSSIP_MEMBERS_MAX)
@@ -61,9 +61,9 @@ struct member *members_add(struct members *members, const struct record *record,
     memmove(members->by_id + at + 1, members->by_id + at,
             (members->count - at) * sizeof(struct member *));
     members->by_id[at] = member;
-    place = (unsigned)prng_below(prng, members->count + 1);
-    members->probe_order[members->count] = members->probe_order[place];
-    members->probe_order[place] = member;
+    index = (unsigned)prng_below(prng, members->count + 1);
+    members->probe_order[members->count] = members->probe_order[index];
+    members->probe_order[index] = member;
     members->count++;
     members->in_state[record->state]++;
     return member;
@@ -72,16 +72,16 @@ struct member *members_add(struct members *members, const struct record *record,
 void members_drop(struct members *members, unsigned index)
 {
     struct member *member = members->by_id[index];
-    unsigned place = 0;
+    unsigned order_index = 0;
 
-    while (members->probe_order[place] != member)
-        place++;
+    while (members->probe_order[order_index] != member)
+        order_index++;
     members->count--;
     memmove(members->by_id + index, members->by_id + index + 1,
             (members->count - index) * sizeof(struct member *));
-    memmove(members->probe_order + place, members->probe_order + place + 1,
-            (members->count - place) * sizeof(struct member *));
-    members->probe_next -= place < members->probe_next;
+    memmove(members->probe_order + order_index, members->probe_order + order_index + 1,
+            (members->count - order_index) * sizeof(struct member *));
+    members->probe_next -= order_index < members->probe_next;
     members->in_state[member->is.state]--;
     members->far_count -= member_is_far(member);
     members->digested = false;

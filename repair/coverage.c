@@ -11,20 +11,21 @@ static uint64_t *row_of(const struct coverage *coverage, unsigned partition)
 
 static bool owns(const struct coverage *coverage, unsigned partition)
 {
-    return merkle_place(coverage->layout, coverage->self, partition) >= 0;
+    return merkle_owner_index(coverage->layout, coverage->self, partition) >= 0;
 }
 
 static uint64_t oldest_ms_of(const struct coverage *coverage, unsigned partition, bool far_too)
 {
-    const int self = merkle_place(coverage->layout, coverage->self, partition);
+    const int self = merkle_owner_index(coverage->layout, coverage->self, partition);
     const uint16_t *owners =
         &coverage->layout->owners[(size_t)partition * coverage->layout->owner_count];
     uint64_t oldest_ms = UINT64_MAX;
 
-    for (int place = 0; self >= 0 && place < (int)coverage->layout->owner_count; place++) {
-        if (place != self && owners[place] != MERKLE_NO_OWNER &&
-            (far_too || !coverage->far[owners[place]]))
-            oldest_ms = MIN(oldest_ms, row_of(coverage, partition)[place]);
+    for (int owner_index = 0; self >= 0 && owner_index < (int)coverage->layout->owner_count;
+         owner_index++) {
+        if (owner_index != self && owners[owner_index] != MERKLE_NO_OWNER &&
+            (far_too || !coverage->far[owners[owner_index]]))
+            oldest_ms = MIN(oldest_ms, row_of(coverage, partition)[owner_index]);
     }
     return oldest_ms;
 }
@@ -71,11 +72,11 @@ static void forget_comparisons(struct coverage *coverage, unsigned partition)
     memset(row_of(coverage, partition), 0, coverage->layout->owner_count * sizeof(uint64_t));
 }
 
-void coverage_doubt(struct coverage *coverage, unsigned partition)
+void coverage_distrust(struct coverage *coverage, unsigned partition)
 {
     if (coverage_oldest_ms(coverage, partition) == UINT64_MAX)
         return;
-    set_flag(&coverage->partitions[partition].doubted, &coverage->doubted, true);
+    set_flag(&coverage->partitions[partition].untrusted, &coverage->untrusted, true);
     forget_comparisons(coverage, partition);
 }
 
@@ -85,7 +86,7 @@ void coverage_lose(struct coverage *coverage, unsigned partition)
         return;
     set_flag(&coverage->partitions[partition].recovering, &coverage->recovering, true);
     forget_comparisons(coverage, partition);
-    coverage_doubt(coverage, partition);
+    coverage_distrust(coverage, partition);
 }
 
 void coverage_away(struct coverage *coverage)
@@ -100,9 +101,9 @@ void coverage_away(struct coverage *coverage)
 static void complete(struct coverage *coverage, struct coverage_partition *partition)
 {
     assert(!coverage->unsettled); /* else it may still lack writes */
-    if (partition->doubted && coverage->appended)
+    if (partition->untrusted && coverage->appended)
         partition->fetched = *coverage->appended;
-    set_flag(&partition->doubted, &coverage->doubted, false);
+    set_flag(&partition->untrusted, &coverage->untrusted, false);
     set_flag(&partition->recovering, &coverage->recovering, false);
     set_flag(&partition->uncopied, &coverage->uncopied, false);
 }
@@ -117,8 +118,8 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former, 
 
         if (former->partitions[p].recovering)
             coverage_lose(coverage, p);
-        if (former->partitions[p].doubted || (former->partitions[p].uncopied && !copying))
-            coverage_doubt(coverage, p);
+        if (former->partitions[p].untrusted || (former->partitions[p].uncopied && !copying))
+            coverage_distrust(coverage, p);
         coverage->partitions[p].fetched = former->partitions[p].fetched;
         set_flag(&coverage->partitions[p].stale, &coverage->stale,
                  former->partitions[p].stale && !alone);
@@ -129,7 +130,7 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former, 
 void coverage_expect(struct coverage *coverage, const struct layout *from)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        if ((!from || merkle_place(from, coverage->self, p) < 0) &&
+        if ((!from || merkle_owner_index(from, coverage->self, p) < 0) &&
             coverage_oldest_ms(coverage, p) == 0)
             set_flag(&coverage->partitions[p].uncopied, &coverage->uncopied, true);
     }
@@ -172,16 +173,16 @@ void coverage_end(struct coverage *coverage, struct merkle_owner other, struct m
            begun_ms > 0);
     for (unsigned p = layout_partition(coverage->layout, range.first); p <= last; p++) {
         struct coverage_partition *partition = &coverage->partitions[p];
-        const int place = merkle_place(coverage->layout, other, p);
+        const int owner_index = merkle_owner_index(coverage->layout, other, p);
 
-        if (place < 0 || partition->spoiled[far])
+        if (owner_index < 0 || partition->spoiled[far])
             continue;
-        row_of(coverage, p)[place] = begun_ms;
+        row_of(coverage, p)[owner_index] = begun_ms;
         if (!far)
             set_flag(&partition->stale, &coverage->stale, false);
         if (partition->recovering && has_recovered_in_region(coverage, p))
             set_flag(&partition->recovering, &coverage->recovering, false);
-        if ((partition->recovering || partition->doubted || partition->uncopied) &&
+        if ((partition->recovering || partition->untrusted || partition->uncopied) &&
             !coverage->unsettled && coverage_oldest_ms(coverage, p) > 0)
             complete(coverage, partition);
     }
@@ -198,9 +199,10 @@ static uint64_t latest_ms_in(const struct coverage *coverage, unsigned partition
     const uint16_t *owners = &coverage->layout->owners[(size_t)partition * count];
     uint64_t latest_ms = 0;
 
-    for (unsigned place = 0; place < count; place++) {
-        if (owners[place] != MERKLE_NO_OWNER && coverage->region[owners[place]] == region)
-            latest_ms = MAX(latest_ms, row_of(coverage, partition)[place]);
+    for (unsigned owner_index = 0; owner_index < count; owner_index++) {
+        if (owners[owner_index] != MERKLE_NO_OWNER &&
+            coverage->region[owners[owner_index]] == region)
+            latest_ms = MAX(latest_ms, row_of(coverage, partition)[owner_index]);
     }
     return latest_ms;
 }
@@ -209,7 +211,7 @@ bool coverage_has_region(const struct coverage *coverage, struct merkle_owner ot
                          uint64_t since_ms)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        if (merkle_place(coverage->layout, other, p) >= 0 && owns(coverage, p) &&
+        if (merkle_owner_index(coverage->layout, other, p) >= 0 && owns(coverage, p) &&
             latest_ms_in(coverage, p, coverage->region[other.member]) < since_ms)
             return false;
     }
@@ -221,10 +223,10 @@ uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct merkle_
     uint64_t oldest_ms = UINT64_MAX;
 
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        const int place = merkle_place(coverage->layout, other, p);
+        const int owner_index = merkle_owner_index(coverage->layout, other, p);
 
-        if (place >= 0 && owns(coverage, p))
-            oldest_ms = MIN(oldest_ms, row_of(coverage, p)[place]);
+        if (owner_index >= 0 && owns(coverage, p))
+            oldest_ms = MIN(oldest_ms, row_of(coverage, p)[owner_index]);
     }
     return oldest_ms;
 }

@@ -6,7 +6,7 @@
  *     If it has no other owner it never does. The owners in this loop's region may be enough.
  *   - After the node was away, a partition is stale until it was compared with one other owner in
  *     this region.
- *   - A partition that has lost data, or may be from a backup, is doubted until it was compared
+ *   - A partition that has lost data, or may be from a backup, is untrusted until it was compared
  * with every other owner since. It does not vote on registers meanwhile.
  *   - A new owner has copied a partition when it has compared it with every other owner, old and
  *     new. Like a vote, that needs comparisons which began after all members announced the epoch.
@@ -18,14 +18,14 @@
 struct coverage {
     const struct layout *layout;
     struct merkle_owner self;
-    uint64_t *compared_ms; /* [partition][place]: when the last comparison began; 0: none counts */
+    uint64_t *compared_ms; /* [partition][owner]: when the last comparison began; 0: none counts */
     struct coverage_partition {
-        uint64_t fetched; /* the store's last write when its doubt ended */
-        bool recovering, doubted, stale, uncopied;
+        uint64_t fetched; /* the store's last write when it was trusted again */
+        bool recovering, untrusted, stale, uncopied;
         bool spoiled[2]; /* the comparison under way in this region, or with another, does not count
                           */
     } * partitions;
-    unsigned owned, recovering, doubted, stale, incoming, uncopied; /* partitions */
+    unsigned owned, recovering, untrusted, stale, incoming, uncopied; /* partitions */
     const uint64_t *appended; /* the number of the store's last write; may be NULL */
     bool unsettled;
     bool far[LAYOUT_MEMBERS_MAX]; /* the member is in another region */
@@ -38,15 +38,15 @@ void coverage_init(struct coverage *coverage, const struct layout *layout,
                    struct merkle_owner self);
 void coverage_fini(struct coverage *coverage);
 
-/* The owners have changed. Partitions that were recovering, doubted or stale stay so. */
+/* The owners have changed. Partitions that were recovering, untrusted or stale stay so. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying);
 /* What this loop does not own in `from` must be copied. NULL: everything must. */
 void coverage_expect(struct coverage *coverage, const struct layout *from);
 bool coverage_settle(struct coverage *coverage); /* false: it was settled already */
 
 void coverage_lose(struct coverage *coverage, unsigned partition); /* nothing if it is not owned */
-void coverage_doubt(struct coverage *coverage,
-                    unsigned partition); /* nor if it has no other owner */
+void coverage_distrust(struct coverage *coverage,
+                       unsigned partition); /* nor if it has no other owner */
 void coverage_away(struct coverage *coverage);
 void coverage_spoil(struct coverage *coverage, unsigned partition); /* the comparisons under way */
 

@@ -220,7 +220,7 @@ static bool skips(struct exchange *exchange, struct merkle_range range)
 
     if (!exchange->far || partition != layout_partition(layout, merkle_last(range)))
         return false;
-    for (int left = merkle_place(layout, exchange->view.self, partition); left > 0;
+    for (int left = merkle_owner_index(layout, exchange->view.self, partition); left > 0;
          left--, owner++) {
         if (!exchange->far[*owner]) {
             exchange->skipped = true;

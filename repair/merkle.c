@@ -38,7 +38,7 @@ bool merkle_copies_fall(const struct layout *from, const struct layout *to)
     return false;
 }
 
-int merkle_place(const struct layout *layout, struct merkle_owner owner, unsigned partition)
+int merkle_owner_index(const struct layout *layout, struct merkle_owner owner, unsigned partition)
 {
     const uint16_t *owners = &layout->owners[(size_t)partition * layout->owner_count];
 
@@ -54,8 +54,8 @@ int merkle_place(const struct layout *layout, struct merkle_owner owner, unsigne
 
 bool merkle_shared(const struct merkle_view *view, unsigned partition)
 {
-    return merkle_place(view->layout, view->self, partition) >= 0 &&
-           merkle_place(view->layout, view->other, partition) >= 0;
+    return merkle_owner_index(view->layout, view->self, partition) >= 0 &&
+           merkle_owner_index(view->layout, view->other, partition) >= 0;
 }
 
 /* Returns the part of the range that lies in one of its partitions. */

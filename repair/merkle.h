@@ -137,7 +137,7 @@ bool merkle_copies_fall(const struct layout *from, const struct layout *to);
 
 /* Returns the owner's index among the partition's owners, or -1 if that loop does not store the
  * partition. */
-int merkle_place(const struct layout *layout, struct merkle_owner owner, unsigned partition);
+int merkle_owner_index(const struct layout *layout, struct merkle_owner owner, unsigned partition);
 bool merkle_shared(const struct merkle_view *view, unsigned partition);
 /* These work like the functions of the source, but cover only the shared partitions. */
 struct merkle_sum merkle_sum(const struct merkle_view *view, struct merkle_range range);

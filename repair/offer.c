@@ -109,7 +109,8 @@ bool offer_answer(const struct merkle_view *view, struct bytes question, struct 
 
         if (reader.failed || answer->size == OFFER_ITEMS_MAX ||
             part.first & merkle_last((struct merkle_range){0, bits}) ||
-            merkle_place(view->layout, view->self, layout_partition(view->layout, part.first)) < 0)
+            merkle_owner_index(view->layout, view->self,
+                               layout_partition(view->layout, part.first)) < 0)
             return false;
         buffer_append_u8(answer, view->source.sum(view->source.context, part).hash == theirs);
     }

@@ -17,7 +17,7 @@ static bool may_go_first(const struct repair *repair, const struct partner *part
 
     return coverage_lacks(&repair->coverage, partition) && partner->differing >> sixteenth & 1 &&
            repair->good_copies[partition] >= partner->copies_done[sixteenth] &&
-           merkle_place(&repair->owners, partner->owner, partition) >= 0;
+           merkle_owner_index(&repair->owners, partner->owner, partition) >= 0;
 }
 
 unsigned priority_find(struct repair *repair)

@@ -119,11 +119,11 @@ static bool leads(const struct purge *purge, unsigned partition)
 {
     const struct layout *layout = purge->layout;
     const struct layout_region *region = &layout->regions[partition % layout->region_count];
-    const int place = merkle_place(layout, purge_self(purge), partition);
+    const int owner_index = merkle_owner_index(layout, purge_self(purge), partition);
 
     if (purge->leads_all && purge->kind == PURGE_ERASE)
-        return place >= 0;
-    return place == (region->owner_count > 0 ? (int)region->owner_first : 0);
+        return owner_index >= 0;
+    return owner_index == (region->owner_count > 0 ? (int)region->owner_first : 0);
 }
 
 static void begin_step(struct purge *purge, enum purge_step step)
@@ -162,8 +162,8 @@ static bool partner_owns(const struct purge *purge, struct merkle_owner partner,
     const struct layout *layout = purge->layout;
 
     assert(item < purge->count);
-    return merkle_place(layout, partner, layout_partition(layout, purge->items[item].position)) >=
-           0;
+    return merkle_owner_index(layout, partner,
+                              layout_partition(layout, purge->items[item].position)) >= 0;
 }
 
 static uint64_t question_epoch(const struct purge *purge)

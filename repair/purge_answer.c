@@ -64,7 +64,7 @@ static void append_held(const struct purge *purge, uint64_t mark, struct buffer 
     for (unsigned p = self.loop; p < layout->parameters.partitions; p += self.loops) {
         const struct merkle_range range = merkle_partition(layout, p);
 
-        if (merkle_place(layout, self, p) >= 0 ||
+        if (merkle_owner_index(layout, self, p) >= 0 ||
             source->tree.sum(source->tree.context, range).count == 0)
             continue;
         for (unsigned shard = purge_shard(range.first); shard <= purge_shard(merkle_last(range));
@@ -87,7 +87,7 @@ static bool votes(const struct purge *purge, struct merkle_owner self, uint64_t 
 {
     const unsigned partition = layout_partition(purge->layout, position);
 
-    return merkle_place(purge->layout, self, partition) >= 0 &&
+    return merkle_owner_index(purge->layout, self, partition) >= 0 &&
            purge->config.votes(purge->config.context, partition);
 }
 
@@ -101,7 +101,7 @@ static uint64_t lasting_horizon(const struct purge *purge, uint64_t k)
     if (k <= PURGE_LAG || purge_mark_of(purge, k - PURGE_LAG) == 0)
         return 0;
     for (unsigned p = self.loop; p < purge->layout->parameters.partitions; p += self.loops) {
-        if (merkle_place(purge->layout, self, p) >= 0 && !config->votes(config->context, p))
+        if (merkle_owner_index(purge->layout, self, p) >= 0 && !config->votes(config->context, p))
             return 0;
     }
     return MIN(purge->horizons[(k - PURGE_LAG) % PURGE_EPOCHS], config->horizon(config->context));

@@ -133,10 +133,10 @@ static void demand_exact_pass(struct partner *partner)
     partner->demanded = partner->exact = true;
 }
 
-static void doubt_all(struct repair *repair)
+static void distrust_all(struct repair *repair)
 {
     for (unsigned p = 0; p < repair->owners.parameters.partitions; p++)
-        coverage_doubt(&repair->coverage, p);
+        coverage_distrust(&repair->coverage, p);
     hurry_all(repair);
 }
 
@@ -262,8 +262,8 @@ static void take_event(struct repair *repair, const struct repair_event *event,
     case REPAIR_LOST_ALL:
         lose_all(repair);
         break;
-    case REPAIR_DOUBT:
-        doubt_all(repair);
+    case REPAIR_DISTRUST:
+        distrust_all(repair);
         break;
     case REPAIR_AWAY:
         coverage_away(&repair->coverage);
@@ -367,14 +367,14 @@ bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t syn
 {
     const struct coverage_partition *own = &repair->coverage.partitions[partition];
 
-    return !own->doubted && synced >= own->fetched;
+    return !own->untrusted && synced >= own->fetched;
 }
 
 bool repair_trusts_all(const struct repair *repair, uint64_t synced)
 {
     const struct coverage *coverage = &repair->coverage;
 
-    if (coverage->doubted > 0 || coverage->uncopied > 0 || coverage->owned == 0)
+    if (coverage->untrusted > 0 || coverage->uncopied > 0 || coverage->owned == 0)
         return false;
     for (unsigned p = 0; p < repair->owners.parameters.partitions; p++) {
         if (!repair_trusts(repair, p, synced))
@@ -383,9 +383,9 @@ bool repair_trusts_all(const struct repair *repair, uint64_t synced)
     return true;
 }
 
-unsigned repair_doubted(const struct repair *repair)
+unsigned repair_is_untrusted(const struct repair *repair)
 {
-    return repair->coverage.doubted;
+    return repair->coverage.untrusted;
 }
 
 uint64_t repair_compared_ms(const struct repair *repair, struct merkle_owner partner)

@@ -66,7 +66,7 @@ enum repair_event_kind {
     REPAIR_DOWN,       /* partner: it cannot be reached. */
     REPAIR_LOST,       /* partition: it has lost data here. */
     REPAIR_LOST_ALL,
-    REPAIR_DOUBT,     /* The store may be an old copy. */
+    REPAIR_DISTRUST,  /* The store may be an old copy. */
     REPAIR_AWAY,      /* This node may have missed writes. */
     REPAIR_DEMAND,    /* An operator wants everything compared now. */
     REPAIR_SETTLED,   /* Every member has announced the epoch. */
@@ -150,14 +150,14 @@ bool repair_votes(const struct repair *repair, unsigned partition);
 /* Whether the partition is being refilled, or copied to this loop. */
 bool repair_must_fetch(const struct repair *repair, unsigned partition);
 bool repair_all_vote(const struct repair *repair);
-/* A partition is *doubted* while its store may be an old copy. This returns true if the partition
- * is not doubted, and the records that were fetched to remove the doubt are on disk. `synced` is
+/* A partition is *untrusted* while its store may be an old copy. This returns true if the partition
+ * is trusted, and the records that were fetched to restore that trust are on disk. `synced` is
  * the number of the last write that was synced. */
 bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t synced);
 /* The same for all partitions. False while the loop has none, or has not copied its new ones. */
 bool repair_trusts_all(const struct repair *repair, uint64_t synced);
-/* Returns the number of doubted partitions. */
-unsigned repair_doubted(const struct repair *repair);
+/* Returns the number of untrusted partitions. */
+unsigned repair_is_untrusted(const struct repair *repair);
 /* Returns a time such that this loop has everything that the partner had then, or 0 if no such time
  * is known. */
 uint64_t repair_compared_ms(const struct repair *repair, struct merkle_owner partner);

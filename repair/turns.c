@@ -25,7 +25,7 @@ static struct merkle_range sixteenth_of(unsigned index)
 
 static uint64_t interval_ms_of(const struct repair *repair, const struct turns *turns)
 {
-    if (turns->far && !repair_lacks_data(repair) && repair->coverage.doubted == 0)
+    if (turns->far && !repair_lacks_data(repair) && repair->coverage.untrusted == 0)
         return MAX((unsigned)REPAIR_FAR_INTERVAL_MS, FAR_PARTNER_MS * turns->partner_count);
     return MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * turns->partner_count);
 }
@@ -84,7 +84,7 @@ static void begin_comparing(struct repair *repair, struct turns *turns)
 {
     const unsigned copies = turns->far ? UINT8_MAX : priority_find(repair);
     const struct partner *partner = &turns->partners[turns->turn];
-    const bool exact = turns->far || partner->exact || repair->coverage.doubted > 0 ||
+    const bool exact = turns->far || partner->exact || repair->coverage.untrusted > 0 ||
                        repair->coverage.uncopied > 0 || repair->audit == AUDIT_RUNNING;
 
     turns->stage = STAGE_COMPARING;
@@ -133,7 +133,7 @@ static void begin_turn(struct repair *repair, struct turns *turns)
     turns->exchange.view.other = partner->owner;
     exchange_ask_root(&turns->exchange.view,
                       !repair_lacks_data(repair) && !partner->exact &&
-                          repair->coverage.doubted == 0,
+                          repair->coverage.untrusted == 0,
                       &repair->question);
 }
 

@@ -350,7 +350,8 @@ static bool same_members(const struct layout *a, const struct layout *b)
         memcmp(&a->parameters, &b->parameters, sizeof(a->parameters)) != 0)
         return false;
     for (unsigned i = 0; i < a->member_count; i++) {
-        if (a->members[i].id != b->members[i].id || a->members[i].place != b->members[i].place ||
+        if (a->members[i].id != b->members[i].id ||
+            a->members[i].placement_id != b->members[i].placement_id ||
             a->members[i].region != b->members[i].region)
             return false;
     }

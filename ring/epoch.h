@@ -45,8 +45,8 @@ struct epoch {
     /* The old and the new owners; one pointer when stable. Both have the same members and regions
      * at the same indexes, and differ in weights, zones, copies and perhaps `owner_count`. A region
      * that is being added has no owners in `from`, and one that is being removed none in `to`.
-     * Indexes may differ from those of the epoch before if `changed` equals `number`; places do
-     * not. */
+     * Indexes may differ from those of the epoch before if `changed` equals `number`; placement ids
+     * do not. */
     struct layout *from, *to;
     struct epoch_goal *goals;         /* by the same indexes */
     uint8_t goal_copies[REGIONS_MAX]; /* what operators asked for each region */

@@ -419,8 +419,8 @@ static void compute(struct formation *f, const struct formation_input *input,
         wait_for_records(f, input, count, &missing);
         return;
     }
-    if (input->doubt) {
-        (void)snprintf(f->why, sizeof(f->why), "%s", input->doubt);
+    if (input->objection) {
+        (void)snprintf(f->why, sizeof(f->why), "%s", input->objection);
         return;
     }
     if (!gather_regions(f, input, members, count, &regions))

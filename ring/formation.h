@@ -7,7 +7,7 @@
  * own records, and serve once every member acked. Without `expect` a node is a cluster of one,
  * unless it has seeds: then it waits for a layout. Lists or layouts that differ are refused, and
  * the message says whose and how. A node that has any layout never acks another as its first, and
- * one that has none makes none beside somebody who serves, or while the caller has a `doubt`.
+ * one that has none makes none beside somebody who serves, or while the caller has an `objection`.
  *
  * A pure function of what is known: the node calls it whenever a record or its layout changed. */
 #pragma once
@@ -42,7 +42,8 @@ struct formation_input {
     unsigned member_count;
     const struct layout *layout; /* stored already; NULL: none */
     bool formed;                 /* stored, too: `layout` was once acked by all */
-    const char *doubt; /* why the cluster may exist already: no layout is made; NULL: no reason */
+    const char
+        *objection; /* why the cluster may exist already: no layout is made; NULL: no reason */
 };
 
 struct formation {

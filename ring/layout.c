@@ -8,7 +8,7 @@
 
 enum {
     FORMAT_FIRST = 1,
-    FORMAT_LATER = 2, /* each member is followed by its place, and the last by the owners */
+    FORMAT_LATER = 2, /* each member is followed by its placement id, and the last by the owners */
     /* Either of these, with the regions before the members, and a region behind each zone. */
     FORMAT_REGIONS = 3,
     MEMBER_SIZE_MIN = 8 + 8 + 8 + 4 + 1 + 1 + 1 + 1, /* encoded, with a name of one byte */
@@ -67,7 +67,7 @@ static bool members_valid(const struct layout *head, const struct layout_member 
         if (!text_valid(members[i].zone, ZONE_SIZE_MAX))
             return false;
         for (unsigned k = 0; k < i; k++)
-            if (members[k].place == members[i].place)
+            if (members[k].placement_id == members[i].placement_id)
                 return false;
         any = any || may_own(&members[i]);
     }
@@ -139,7 +139,7 @@ static void append_body(struct buffer *buffer, const struct layout *layout)
         if (layout_uses_regions(layout))
             buffer_append_u8(buffer, layout->members[i].region);
         if (is_later(layout))
-            buffer_append_u64(buffer, layout->members[i].place);
+            buffer_append_u64(buffer, layout->members[i].placement_id);
     }
 }
 
@@ -168,8 +168,8 @@ static struct layout *build(const struct layout *head, const struct layout_membe
     layout->references = 1;
     layout->members = mem_copy(members, head->member_count * sizeof(*members));
     for (unsigned i = 0; i < head->member_count; i++)
-        if (members[i].place == 0 || !is_later(head))
-            layout->members[i].place = members[i].id;
+        if (members[i].placement_id == 0 || !is_later(head))
+            layout->members[i].placement_id = members[i].id;
     sort_members(layout->members, head->member_count);
     if (!members_valid(head, layout->members))
         return NULL;
@@ -388,8 +388,8 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
     for (unsigned i = 0; i < head.member_count; i++) {
         read_member(&reader, &members[i]);
         members[i].region = layout_uses_regions(&head) ? reader_u8(&reader) : 0;
-        members[i].place = is_later(&head) ? reader_u64(&reader) : members[i].id;
-        reader.failed |= members[i].place == 0;
+        members[i].placement_id = is_later(&head) ? reader_u64(&reader) : members[i].id;
+        reader.failed |= members[i].placement_id == 0;
     }
     tables_measure(&head, members);
     if (is_later(&head))

@@ -52,7 +52,7 @@ struct layout_member {
     uint64_t id; /* The node's identity, which is never 0. */
     /* The number that placement hashes for this member, or 0 to use the id. A replacement inherits
      * it, and so gets the same partitions. */
-    uint64_t place;
+    uint64_t placement_id;
     uint64_t rev; /* The epoch in which the node became a member. */
     /* In a first layout, the id of the store with which the node founded the cluster. Any other
      * store may lack data, and must catch up before it counts for a quorum. 0 in later layouts. */
@@ -145,7 +145,7 @@ void layout_encode(const struct layout *layout, struct buffer *buffer);
 MUST_CHECK int layout_decode(struct bytes bytes, struct layout **ret_layout);
 
 /* Layouts of the same cluster that the caller already has. Placement is costly, so its result is
- * reused if one of them has the same places, weights and zones. Entries may be NULL. */
+ * reused if one of them has the same placement ids, weights and zones. Entries may be NULL. */
 struct layouts_known {
     struct layout *at[2];
 };

@@ -67,18 +67,19 @@ static bool is_new(const struct table *table, uint64_t id, const char *name)
     return table_find(table, id) < 0 && table_find_name(table, name) < 0;
 }
 
-static bool place_is_free(const struct table *table, uint64_t place)
+static bool placement_id_is_free(const struct table *table, uint64_t placement_id)
 {
     for (unsigned i = 0; i < table->count; i++)
-        if (table->rows[i].member.place == place)
+        if (table->rows[i].member.placement_id == placement_id)
             return false;
-    return place != 0;
+    return placement_id != 0;
 }
 
 static void add(struct table *table, const struct change *change)
 {
-    struct table_row row = {.member = {.id = change->id, .place = change->id, .rev = table->number},
-                            .goal = {.weight = change->weight, .joining = true}};
+    struct table_row row = {
+        .member = {.id = change->id, .placement_id = change->id, .rev = table->number},
+        .goal = {.weight = change->weight, .joining = true}};
     const int region = table_find_region(table, change->region);
 
     if (table->count == LAYOUT_MEMBERS_MAX || !is_new(table, change->id, change->name))
@@ -86,8 +87,8 @@ static void add(struct table *table, const struct change *change)
     if (region < 0 || !table->regions[region].open)
         return;
     row.member.region = (uint8_t)region;
-    while (!place_is_free(table, row.member.place))
-        row.member.place++;
+    while (!placement_id_is_free(table, row.member.placement_id))
+        row.member.placement_id++;
     memcpy(row.member.name, change->name, sizeof(change->name));
     memcpy(row.member.zone, change->zone, sizeof(change->zone));
     memcpy(row.to_zone, change->zone, sizeof(change->zone));

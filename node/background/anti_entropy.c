@@ -216,13 +216,14 @@ bool anti_entropy_reaches(const struct background *background, unsigned member, 
 
 static bool all_owners_answer(const struct background *background, const struct store_key *key)
 {
-    struct place place;
+    struct key_preflist preflist;
 
     assert(!key->nameless);
-    cluster_place(background->cluster, background->cluster->epoch, key->bucket, key->key, &place);
-    for (unsigned i = 0; i < place.writers; i++) {
-        if ((int)i != place.self && !place_member(&place, i)->removed &&
-            !anti_entropy_reaches(background, place.list.member[i], key->partition))
+    cluster_preflist(background->cluster, background->cluster->epoch, key->bucket, key->key,
+                     &preflist);
+    for (unsigned i = 0; i < preflist.writers; i++) {
+        if ((int)i != preflist.self && !preflist_member(&preflist, i)->removed &&
+            !anti_entropy_reaches(background, preflist.list.member[i], key->partition))
             return false;
     }
     return true;
@@ -353,23 +354,23 @@ static bool begin_merge(struct background *background, struct epoch *epoch,
     buffer_append(&portion->bytes, records.data, records.size);
     reader = (struct reader){.rest = buffer_bytes(&portion->bytes)};
     while (exchange_record_next(&reader, &record)) {
-        struct place place = {.partition =
-                                  layout_partition(background->cluster->layout, record.position),
-                              .self = -1};
+        struct key_preflist preflist = {
+            .partition = layout_partition(background->cluster->layout, record.position),
+            .self = -1};
 
         if (replica_take_nameless_marker(background->replica, &record))
             continue;
         if (record.object.size > 0) {
-            cluster_place(background->cluster, background->cluster->epoch, record.bucket,
-                          record.key, &place);
+            cluster_preflist(background->cluster, background->cluster->epoch, record.bucket,
+                             record.key, &preflist);
         }
-        if (!place_is_own(&place) || other_loop_for(background->peers, place.partition)) {
-            not_merged(background, place.partition);
+        if (!preflist_is_own(&preflist) || other_loop_for(background->peers, preflist.partition)) {
+            not_merged(background, preflist.partition);
             continue;
         }
         repair_portion_add(
             background, portion,
-            (struct replica_op){.key = replica_key(&place, record.bucket, record.key),
+            (struct replica_op){.key = replica_key(&preflist, record.bucket, record.key),
                                 .exclusive = true,
                                 .run = merge_run},
             record.object);

@@ -81,7 +81,7 @@ uint64_t background_wake_ms(const struct background *background)
 {
     const uint64_t freeing_ms =
         MIN(MIN(purging_wake_ms(background), reclaiming_wake_ms(background)),
-            losers_wake_ms(background));
+            overridden_wake_ms(background));
 
     return MIN(MIN(anti_entropy_wake_ms(background), freeing_ms),
                MIN(hint_delivery_wake_ms(background), handover_wake_ms(background)));
@@ -95,8 +95,8 @@ void background_wake(struct background *background)
         purging_wake(background);
     if (background->env->now_ms >= reclaiming_wake_ms(background))
         reclaiming_wake(background);
-    if (background->env->now_ms >= losers_wake_ms(background))
-        losers_wake(background);
+    if (background->env->now_ms >= overridden_wake_ms(background))
+        overridden_wake(background);
     if (background->env->now_ms >= hint_delivery_wake_ms(background))
         hint_delivery_wake(background);
 }
@@ -139,7 +139,7 @@ void background_fini(struct background *background)
     map_free_values(&background->redirects);
     purging_fini(background);
     reclaiming_fini(background);
-    losers_fini(background);
+    overridden_fini(background);
     rescue_fini(background);
     repair_status_fini(background);
     mem_free(background->compact_lead.members);

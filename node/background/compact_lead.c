@@ -101,7 +101,7 @@ void compact_lead_answered(struct background *background, const struct arrival *
     struct reader reader = {.rest = end->message ? end->message->payload : bytes_of(NULL, 0)};
     struct compact_report report = {.run = reader_u64(&reader)};
     struct bytes obstacle;
-    bool keeps_losers;
+    bool keeps_overridden;
 
     if (lead->state != COMPACT_RUNNING || end->call.target >= lead->member_count ||
         lead->members[end->call.target].id != end->peer->id)
@@ -113,13 +113,13 @@ void compact_lead_answered(struct background *background, const struct arrival *
     report.kept_counters = reader_u8(&reader);
     report.is_final = reader_u8(&reader);
     obstacle = reader_bytes(&reader, reader_u8(&reader));
-    keeps_losers = reader.rest.size == 0; /* the answer of 0.6 ends here */
-    report.kept_values = keeps_losers ? 0 : reader_u64(&reader);
+    keeps_overridden = reader.rest.size == 0; /* the answer of 0.6 ends here */
+    report.kept_values = keeps_overridden ? 0 : reader_u64(&reader);
     if (reader.failed || report.run != lead->order.run || obstacle.size >= sizeof(report.obstacle))
         return;
     if (obstacle.size > 0)
         memcpy(report.obstacle, obstacle.data, obstacle.size);
-    lead->members[end->call.target].keeps_losers = keeps_losers;
+    lead->members[end->call.target].keeps_overridden = keeps_overridden;
     take_report(background, &lead->members[end->call.target], &report);
 }
 
@@ -143,7 +143,7 @@ static void ask(struct background *background, unsigned index)
         buffer_append_u64(payload, lead->order.run);
         buffer_append_u8(payload, (uint8_t)lead->order.step);
         buffer_append_u64(payload, lead->order.begun_wall_ms);
-        buffer_append_u8(payload, (uint8_t)lead->order.drops_losers);
+        buffer_append_u8(payload, (uint8_t)lead->order.drops_overridden);
         message.payload = buffer_bytes(payload);
         member->asked = peers_call(background->peers, peer,
                                    (struct call_for){.kind = CALL_PLAIN, .target = index}, &message,
@@ -174,9 +174,9 @@ static void end_step(struct background *background)
     assert(lead->state == COMPACT_RUNNING);
     for (unsigned i = 0; i < lead->member_count; i++)
         assert(has_reported(lead, &lead->members[i]) && lead->members[i].report.left == 0);
-    lead->order.drops_losers = true;
+    lead->order.drops_overridden = true;
     for (unsigned i = 0; i < lead->member_count; i++)
-        lead->order.drops_losers &= !lead->members[i].keeps_losers;
+        lead->order.drops_overridden &= !lead->members[i].keeps_overridden;
     if (lead->order.step + 1 < COMPACT_STEPS) {
         lead->order.step++;
         return;
@@ -239,7 +239,7 @@ void compact_lead_pack(const struct background *background, struct buffer *buffe
         pack_entry_uint(buffer, "dead_keys", member->report.dead_keys);
         pack_entry_bool(buffer, "kept_counters", member->report.kept_counters);
         pack_entry_uint(buffer, "kept_values", member->report.kept_values);
-        pack_entry_bool(buffer, "keeps_losers", member->keeps_losers);
+        pack_entry_bool(buffer, "keeps_losers", member->keeps_overridden);
         pack_entry_str(buffer, "obstacle", runs ? obstacle_of(background, member) : "");
     }
 }

@@ -69,30 +69,31 @@ static uint64_t ring_parts_from(uint64_t position)
     return (~position >> (64 - RING_PARTS_BITS)) + 1;
 }
 
-static void report_losers(struct background *background, struct compact_report *report)
+static void report_overridden(struct background *background, struct compact_report *report)
 {
-    const struct compact_losers *losers = &background->compact_steps.losers;
+    const struct compact_overridden *overridden = &background->compact_steps.overridden;
 
-    if (losers->run != report->run)
-        losers_begin(background);
-    if (losers->done)
+    if (overridden->run != report->run)
+        overridden_begin(background);
+    if (overridden->done)
         return;
-    report->left = 1 + (ring_parts_from(losers->position) * background->env->config.partitions >>
-                        RING_PARTS_BITS) /
-                           background->env->config.loops;
-    if (losers->stuck)
+    report->left =
+        1 + (ring_parts_from(overridden->position) * background->env->config.partitions >>
+             RING_PARTS_BITS) /
+                background->env->config.loops;
+    if (overridden->stuck)
         hinder(report, false, "cannot read or rewrite some of its records; see shoal status");
 }
 
-/* The steps COMPACT_HINTS and COMPACT_COMPARE. losers.c says why both compare. */
+/* The steps COMPACT_HINTS and COMPACT_COMPARE. overridden.c says why both compare. */
 static void report_replicas(struct background *background, struct compact_report *report)
 {
-    const bool drops_losers = background->compact_steps.order.drops_losers;
+    const bool drops_overridden = background->compact_steps.order.drops_overridden;
 
-    if (report->left == 0 && (drops_losers || report->step == COMPACT_COMPARE))
+    if (report->left == 0 && (drops_overridden || report->step == COMPACT_COMPARE))
         report_comparison(background, report);
-    if (report->left == 0 && drops_losers && report->step == COMPACT_COMPARE)
-        report_losers(background, report);
+    if (report->left == 0 && drops_overridden && report->step == COMPACT_COMPARE)
+        report_overridden(background, report);
 }
 
 /* If a purge has reached only some owners, anti-entropy brings the record back to the others. It
@@ -196,7 +197,7 @@ static void report_step(struct background *background, uint64_t oldest_request_u
         else
             report->left = 1;
         report->dead_keys = steps->dead_keys;
-        report->kept_values = steps->losers.run == report->run ? steps->losers.kept : 0;
+        report->kept_values = steps->overridden.run == report->run ? steps->overridden.kept : 0;
         if (!steps->searched || expired_value_came_back(background))
             hinder(report, true, "has received an expired value meanwhile; run the command again");
         break;
@@ -370,7 +371,8 @@ struct compact_report compact_steps_follow(struct background *background,
                                               : order->step == COMPACT_CHECK);
         steps->order = *order;
         steps->order.taken_ms = taken_ms;
-        if (order->step == COMPACT_COMPARE || (order->step == COMPACT_HINTS && order->drops_losers))
+        if (order->step == COMPACT_COMPARE ||
+            (order->step == COMPACT_HINTS && order->drops_overridden))
             repair_status_demand_here(background);
     }
     add_reports(background, &sum);
@@ -387,7 +389,7 @@ void compact_steps_serve(struct background *background, uint64_t link,
 
     order.step = reader_u8(&reader);
     order.begun_wall_ms = reader_u64(&reader);
-    order.drops_losers = reader.rest.size > 0 && reader_u8(&reader); /* 0.6 does not send it */
+    order.drops_overridden = reader.rest.size > 0 && reader_u8(&reader); /* 0.6 does not send it */
     buffer_clear(payload);
     if (!reader.failed && order.run != 0 && order.step < COMPACT_STEPS &&
         background->cluster->epoch && request->cluster_id == background->cluster->epoch->cluster) {

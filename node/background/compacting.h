@@ -20,12 +20,12 @@ struct background;
  * at most so much later than the run's beginning. */
 enum { COMPACT_SKEW_MS = 500 };
 
-/* The search for values that have lost by their timestamps (losers.c). */
-struct compact_losers {
-    uint64_t run;                   /* for which it has begun */
-    struct losers_portion *portion; /* NULL: none is under way */
-    uint64_t position, next_ms;     /* of the next portion */
-    uint64_t kept;                  /* keys whose hidden values must stay */
+/* The search for values that have lost by their timestamps (overridden.c). */
+struct compact_overridden {
+    uint64_t run;                       /* for which it has begun */
+    struct overridden_portion *portion; /* NULL: none is under way */
+    uint64_t position, next_ms;         /* of the next portion */
+    uint64_t kept;                      /* keys whose hidden values must stay */
     unsigned logged;
     bool done;
     bool stuck; /* the last portion has failed */
@@ -38,7 +38,7 @@ struct compact_steps {
     uint64_t position;            /* of the search for expired values */
     bool searched;                /* that search has reached the end of the ring */
     uint64_t owed_bytes, next_ms; /* the rewriting that is not booked in the budget yet */
-    struct compact_losers losers;
+    struct compact_overridden overridden;
     uint64_t dead_keys; /* when the step COMPACT_REWRITE began */
     bool rewrites;      /* in that step: the sorted indexes are clean, and the store has begun */
     enum { REMAINS_THERE, REMAINS_ERASING, REMAINS_GONE } remains; /* after the node's removal */
@@ -50,7 +50,7 @@ struct compact_member {
     struct compact_report report;
     uint64_t heard_ms, unhindered_ms; /* in `awake_ms` of the peers */
     bool asked;
-    bool keeps_losers; /* it runs 0.6 */
+    bool keeps_overridden; /* it runs 0.6 */
 };
 
 struct compact_lead {
@@ -67,7 +67,7 @@ struct compact_lead {
  * that this loop has led: `state` (none, running, done or failed), `run` (its id), `step`,
  * `begun_ms` (Unix time), `took_ms`, `error`, and `members`. Each member has `name`, `left`,
  * `dead_keys`, `kept_counters`, `kept_values` and `obstacle`, as in struct compact_report. If
- * `keeps_losers` is true for any member, no values that lost by their timestamps are erased. */
+ * `keeps_overridden` is true for any member, no values that lost by their timestamps are erased. */
 void compact_lead_begin(struct background *background);
 void compact_lead_pack(const struct background *background, struct buffer *buffer);
 void compact_lead_answered(struct background *background, const struct arrival *end);

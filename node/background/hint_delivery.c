@@ -193,8 +193,8 @@ static void send_item(struct background *background, struct handoff *handoff,
     item->size = record->object.size;
     handoff_sent(&handoff->sender, item->size);
     item->op.key = *key;
-    item->op.key.bucket = bytes_place(&at, key->bucket);
-    item->op.key.key = bytes_place(&at, key->key);
+    item->op.key.bucket = bytes_copy_to(&at, key->bucket);
+    item->op.key.key = bytes_copy_to(&at, key->key);
     item->op.run = send_hint;
     item->op.owner = background;
     map_set(&handoff->items, item_key(key), item);

@@ -14,13 +14,13 @@ struct redirect {
 
 static bool is_misdirected(const struct background *background, const struct store_record *hint)
 {
-    struct place place;
+    struct key_preflist preflist;
 
     assert(hint->key.space == STORE_HINT);
-    cluster_place(background->cluster, background->cluster->epoch, hint->key.bucket, hint->key.key,
-                  &place);
+    cluster_preflist(background->cluster, background->cluster->epoch, hint->key.bucket,
+                     hint->key.key, &preflist);
     for (unsigned i = 0; i < hint->target_count; i++)
-        if (!place_has_owner(&place, hint->targets[i]))
+        if (!preflist_has_owner(&preflist, hint->targets[i]))
             return true;
     return false;
 }
@@ -88,8 +88,8 @@ void hint_redirect(struct background *background, const struct store_key *key)
     at = redirect->names;
     redirect->op = (struct replica_op){
         .key = *key, .exclusive = true, .run = redirect_run, .owner = background};
-    redirect->op.key.bucket = bytes_place(&at, key->bucket);
-    redirect->op.key.key = bytes_place(&at, key->key);
+    redirect->op.key.bucket = bytes_copy_to(&at, key->bucket);
+    redirect->op.key.key = bytes_copy_to(&at, key->key);
     map_set(&background->redirects, key->position | 1, redirect);
     replica_begin(background->replica, &redirect->op);
 }

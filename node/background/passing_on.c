@@ -28,14 +28,15 @@ void passing_on_add(const struct background *background, struct buffer *parcels,
                     const struct store_key *key, struct bytes object)
 {
     const struct exchange_record record = {0, key->bucket, key->key, object};
-    struct place place;
+    struct key_preflist preflist;
 
     if (replica_is_marker(object))
         return;
-    cluster_place(background->cluster, background->cluster->epoch, key->bucket, key->key, &place);
-    for (unsigned i = 0; i < place.writers; i++) {
+    cluster_preflist(background->cluster, background->cluster->epoch, key->bucket, key->key,
+                     &preflist);
+    for (unsigned i = 0; i < preflist.writers; i++) {
         struct peer *peer =
-            peer_for_partition(background->peers, place.list.member[i], place.partition);
+            peer_for_partition(background->peers, preflist.list.member[i], preflist.partition);
 
         if (peer_usable(peer) && !peer->path)
             exchange_record_append(&parcel_for(parcels, peer)->question, &record);

@@ -61,10 +61,10 @@ uint64_t reclaiming_wake_ms(const struct background *background);
 void reclaiming_wake(struct background *background);
 void reclaiming_fini(struct background *background);
 
-void losers_begin(struct background *background);
-uint64_t losers_wake_ms(const struct background *background);
-void losers_wake(struct background *background);
-void losers_fini(struct background *background);
+void overridden_begin(struct background *background);
+uint64_t overridden_wake_ms(const struct background *background);
+void overridden_wake(struct background *background);
+void overridden_fini(struct background *background);
 
 void time_left_report(struct background *background); /* completes the loop's new report */
 

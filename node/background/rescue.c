@@ -134,18 +134,18 @@ static void add_record(struct background *background, struct bytes bucket, struc
 {
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct rescued_record *record;
-    struct place place;
+    struct key_preflist preflist;
     uint8_t *at;
 
     object_encode(object, &encoded);
     record = mem_alloc(sizeof(*record) + bucket.size + key.size + encoded.size);
     at = record->bytes;
-    cluster_place(background->cluster, background->cluster->epoch, bucket, key, &place);
+    cluster_preflist(background->cluster, background->cluster->epoch, bucket, key, &preflist);
     record->op.key = (struct store_key){
-        .space = STORE_HINT, .partition = place.partition, .position = place.position};
-    record->op.key.bucket = bytes_place(&at, bucket);
-    record->op.key.key = bytes_place(&at, key);
-    record->object = bytes_place(&at, buffer_bytes(&encoded));
+        .space = STORE_HINT, .partition = preflist.partition, .position = preflist.position};
+    record->op.key.bucket = bytes_copy_to(&at, bucket);
+    record->op.key.key = bytes_copy_to(&at, key);
+    record->object = bytes_copy_to(&at, buffer_bytes(&encoded));
     LIST_INSERT_HEAD(&background->rescue.records, record, in_rescue);
 }
 

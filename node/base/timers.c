@@ -8,7 +8,7 @@ enum { CHILDREN = 4 }; /* of a heap's entry: they lie side by side */
 static void set_entry(struct timers *timers, unsigned index, struct timers_entry entry)
 {
     timers->at[index] = entry;
-    entry.timer->place = index + 1;
+    entry.timer->position = index + 1;
 }
 
 static void rise(struct timers *timers, unsigned index)
@@ -49,37 +49,37 @@ static void sink(struct timers *timers, unsigned index)
 
 void timers_set(struct timers *timers, struct timer *timer, uint64_t at_ms)
 {
-    const bool is_new = timer->place == 0;
+    const bool is_new = timer->position == 0;
 
     if (is_new) {
         if (timers->count == timers->capacity) {
             timers->capacity = MAX(64U, timers->capacity * 2);
             timers->at = mem_resize(timers->at, timers->capacity, sizeof(*timers->at));
         }
-        timer->place = ++timers->count;
+        timer->position = ++timers->count;
     }
-    timers->at[timer->place - 1] = (struct timers_entry){.at_ms = at_ms, .timer = timer};
-    rise(timers, timer->place - 1);
+    timers->at[timer->position - 1] = (struct timers_entry){.at_ms = at_ms, .timer = timer};
+    rise(timers, timer->position - 1);
     if (!is_new)
-        sink(timers, timer->place - 1);
-    assert(timers->at[timer->place - 1].timer == timer);
+        sink(timers, timer->position - 1);
+    assert(timers->at[timer->position - 1].timer == timer);
 }
 
 void timers_cancel(struct timers *timers, struct timer *timer)
 {
-    unsigned index = timer->place - 1;
+    unsigned index = timer->position - 1;
     struct timer *moved;
 
-    if (timer->place == 0)
+    if (timer->position == 0)
         return;
     assert(timers->at[index].timer == timer);
-    timer->place = 0;
+    timer->position = 0;
     if (index == --timers->count)
         return;
     moved = timers->at[timers->count].timer;
     set_entry(timers, index, timers->at[timers->count]);
     rise(timers, index);
-    sink(timers, moved->place - 1);
+    sink(timers, moved->position - 1);
 }
 
 uint64_t timers_next_ms(const struct timers *timers)
@@ -94,7 +94,7 @@ struct timer *timers_pop(struct timers *timers, uint64_t now_ms)
     if (timers->count == 0 || timers->at[0].at_ms > now_ms)
         return NULL;
     timer = timers->at[0].timer;
-    assert(timer->place == 1);
+    assert(timer->position == 1);
     timers_cancel(timers, timer);
     return timer;
 }

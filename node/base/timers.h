@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A heap of deadlines. Each timer is embedded in its owner and knows its place, so moving or
+ * A heap of deadlines. Each timer is embedded in its owner and knows its position, so moving or
  * cancelling it costs O(log n). The heap holds the deadlines itself, so comparing them does not
  * touch the owners' memory. */
 #pragma once
@@ -8,7 +8,7 @@
 #include "proto/base/base.h"
 
 struct timer {
-    unsigned place; /* in the heap, from 1; 0: not in it */
+    unsigned position; /* in the heap, from 1; 0: not in it */
 };
 
 struct timers { /* all zeroes: none */

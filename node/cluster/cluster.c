@@ -65,14 +65,14 @@ bool cluster_listens_to(const struct cluster *cluster, uint64_t id)
 }
 
 /* The members are in order of id. */
-static unsigned place_of(const struct cluster *cluster, uint64_t id)
+static unsigned index_of(const struct cluster *cluster, uint64_t id)
 {
     return LOWER_BOUND(i, cluster->member_count, cluster->members[i].id < id);
 }
 
 const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id)
 {
-    const unsigned at = place_of(cluster, id);
+    const unsigned at = index_of(cluster, id);
 
     return at < cluster->member_count && cluster->members[at].id == id ? &cluster->members[at]
                                                                        : NULL;
@@ -80,7 +80,7 @@ const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_
 
 static struct cluster_member *find_or_add(struct cluster *cluster, uint64_t id)
 {
-    const unsigned at = place_of(cluster, id);
+    const unsigned at = index_of(cluster, id);
 
     if (at < cluster->member_count && cluster->members[at].id == id)
         return &cluster->members[at];

@@ -49,7 +49,7 @@ struct cluster {
 /* Where a key belongs in one epoch and region. The list has the owners that reads ask, then those
  * that only the epoch's other layout has, then the fallbacks. If the region has owners in only one
  * layout, the list is that layout's. So a list always has owners. */
-struct place {
+struct key_preflist {
     struct epoch *epoch; /* borrowed */
     uint64_t position;
     unsigned partition;
@@ -77,20 +77,22 @@ static inline bool cluster_region_serves(const struct cluster *cluster)
     "this node's region is being added or removed, or has no weight; use another region"
 
 /* The only way to find the owners of a key. They are those of the home region. */
-void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
-                   struct bytes key, struct place *ret_place);
+void cluster_preflist(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                      struct bytes key, struct key_preflist *ret_preflist);
 
 /* The same for the register of that bucket and key. */
-void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
-                            struct bytes key, struct place *ret_place);
+void cluster_register_preflist(const struct cluster *cluster, struct epoch *epoch,
+                               struct bytes bucket, struct bytes key,
+                               struct key_preflist *ret_preflist);
 
 /* Whether all keys with this prefix belong to one group, and therefore lie in one partition. Their
  * positions then agree with the prefix's own epoch_position in the group_shared_bits. */
 bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket,
                               struct bytes prefix, unsigned *ret_partition);
 
-/* Turns a filled place into that of another region, which must have owners in some layout. */
-void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region);
+/* Turns a filled list into that of another region, which must have owners in some layout. */
+void cluster_preflist_in(const struct cluster *cluster, struct key_preflist *preflist,
+                         unsigned region);
 
 /* The owners to which this node's hints and former records go: the new ones in its home region. A
  * region that is being removed has only old ones. */
@@ -99,21 +101,22 @@ void cluster_home_owners(const struct cluster *cluster, const struct epoch *epoc
 
 /* Appends the region's members that own nothing, as far as there is room. They may still have
  * records. */
-void place_add_former_owners(const struct cluster *cluster, struct place *place);
+void preflist_add_former_owners(const struct cluster *cluster, struct key_preflist *preflist);
 
-static inline bool place_is_own(const struct place *place)
+static inline bool preflist_is_own(const struct key_preflist *preflist)
 {
-    return place->self >= 0 && place->self < (int)place->writers;
+    return preflist->self >= 0 && preflist->self < (int)preflist->writers;
 }
 
-static inline const struct layout_member *place_member(const struct place *place, unsigned index)
+static inline const struct layout_member *preflist_member(const struct key_preflist *preflist,
+                                                          unsigned index)
 {
-    assert(index < place->list.count);
-    return &place->epoch->from->members[place->list.member[index]];
+    assert(index < preflist->list.count);
+    return &preflist->epoch->from->members[preflist->list.member[index]];
 }
 
 /* Whether the node is an owner in either layout, and was not removed. */
-bool place_has_owner(const struct place *place, uint64_t id);
+bool preflist_has_owner(const struct key_preflist *preflist, uint64_t id);
 
 /* Sets `layout` and `epoch` of a request to a peer. */
 static inline void cluster_stamp(const struct epoch *epoch, struct message *request)

@@ -12,7 +12,7 @@
  *
  * While the members change, an epoch has an old and a new layout. The list then has the owners of
  * both, so that a write reaches whichever of them later reads will ask. The result is a
- * `struct place`, which cluster.h describes.
+ * `struct key_preflist`, which cluster.h describes.
  *
  * Source: sections 4.2, 4.3 and 6.2 of the Dynamo paper. */
 #include "node/cluster/cluster.h"
@@ -32,32 +32,32 @@ static unsigned list_add(struct preflist *list, uint16_t member)
     return at;
 }
 
-/* On entry, the place has the list of the layout that reads ask. Afterwards, its list has that
+/* On entry, `preflist` has the list of the layout that reads ask. Afterwards, its list has that
  * layout's owners, the other layout's owners, and then the fallbacks of both in the same order. */
-static void add_other_layout(struct place *place, const struct layout *other)
+static void add_other_layout(struct key_preflist *preflist, const struct layout *other)
 {
-    const struct preflist read = place->list;
+    const struct preflist read = preflist->list;
     struct preflist more;
 
-    assert(place->epoch->stage != EPOCH_STABLE);
+    assert(preflist->epoch->stage != EPOCH_STABLE);
     static_assert(2 * LAYOUT_OWNERS_MAX <= PREFLIST_MAX, "the owners of both layouts fit");
-    layout_preflist(other, place->region, place->partition, &more);
+    layout_preflist(other, preflist->region, preflist->partition, &more);
     if (read.owner_count == 0) { /* Only the other layout has owners in this region. */
-        place->list = more;
-        place->writers = more.owner_count;
+        preflist->list = more;
+        preflist->writers = more.owner_count;
         return;
     }
-    place->list.count = read.owner_count;
+    preflist->list.count = read.owner_count;
     for (unsigned i = 0; i < more.owner_count; i++)
-        place->other_owners |= UINT32_C(1) << list_add(&place->list, more.member[i]);
-    if (place->other_owners == (UINT32_C(1) << read.owner_count) - 1)
-        place->other_owners = 0; /* Both layouts have the same owners, so nothing moves. */
-    place->writers = place->list.count;
+        preflist->other_owners |= UINT32_C(1) << list_add(&preflist->list, more.member[i]);
+    if (preflist->other_owners == (UINT32_C(1) << read.owner_count) - 1)
+        preflist->other_owners = 0; /* Both layouts have the same owners, so nothing moves. */
+    preflist->writers = preflist->list.count;
     for (unsigned i = read.owner_count; i < read.count; i++)
-        (void)list_add(&place->list, read.member[i]);
+        (void)list_add(&preflist->list, read.member[i]);
     for (unsigned i = more.owner_count; i < more.count; i++)
-        (void)list_add(&place->list, more.member[i]);
-    assert(place->writers <= place->list.count);
+        (void)list_add(&preflist->list, more.member[i]);
+    assert(preflist->writers <= preflist->list.count);
 }
 
 unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *epoch)
@@ -88,23 +88,23 @@ void cluster_home_owners(const struct cluster *cluster, const struct epoch *epoc
 }
 
 /* `layout` is the one that reads ask, and `self` this node's index in it. */
-static inline void fill_list(struct place *place, const struct layout *layout, int self)
+static inline void fill_list(struct key_preflist *preflist, const struct layout *layout, int self)
 {
-    const struct epoch *epoch = place->epoch;
+    const struct epoch *epoch = preflist->epoch;
 
-    layout_preflist(layout, place->region, place->partition, &place->list);
-    place->writers = place->list.owner_count;
-    place->other_owners = 0;
+    layout_preflist(layout, preflist->region, preflist->partition, &preflist->list);
+    preflist->writers = preflist->list.owner_count;
+    preflist->other_owners = 0;
     if (epoch->stage != EPOCH_STABLE)
-        add_other_layout(place, layout == epoch->from ? epoch->to : epoch->from);
-    place->self = -1;
-    for (unsigned i = 0; i < place->list.count && place->self < 0; i++)
-        if (place->list.member[i] == self)
-            place->self = (int)i;
+        add_other_layout(preflist, layout == epoch->from ? epoch->to : epoch->from);
+    preflist->self = -1;
+    for (unsigned i = 0; i < preflist->list.count && preflist->self < 0; i++)
+        if (preflist->list.member[i] == self)
+            preflist->self = (int)i;
 }
 
-void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
-                   struct bytes key, struct place *ret_place)
+void cluster_preflist(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                      struct bytes key, struct key_preflist *ret_preflist)
 {
     const bool present = epoch == cluster->epoch;
     const struct layout *layout = present ? cluster->layout : epoch_read_layout(epoch);
@@ -112,12 +112,12 @@ void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct by
         present ? cluster->self_member : layout_find(layout, cluster->env->config.node_id);
 
     assert(epoch);
-    ret_place->epoch = epoch;
-    ret_place->position = epoch_position(epoch, bucket, key);
-    ret_place->partition = layout_partition(layout, ret_place->position);
-    ret_place->region = present ? cluster->home_region : cluster_home_region(cluster, epoch);
-    fill_list(ret_place, layout, self);
-    assert(ret_place->list.owner_count > 0);
+    ret_preflist->epoch = epoch;
+    ret_preflist->position = epoch_position(epoch, bucket, key);
+    ret_preflist->partition = layout_partition(layout, ret_preflist->position);
+    ret_preflist->region = present ? cluster->home_region : cluster_home_region(cluster, epoch);
+    fill_list(ret_preflist, layout, self);
+    assert(ret_preflist->list.owner_count > 0);
 }
 
 bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket,
@@ -130,45 +130,48 @@ bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket
     return true;
 }
 
-void cluster_place_in(const struct cluster *cluster, struct place *place, unsigned region)
+void cluster_preflist_in(const struct cluster *cluster, struct key_preflist *preflist,
+                         unsigned region)
 {
-    const struct layout *layout = epoch_read_layout(place->epoch);
+    const struct layout *layout = epoch_read_layout(preflist->epoch);
 
     assert(region < layout->region_count);
-    place->region = region;
-    fill_list(place, layout, layout_find(layout, cluster->env->config.node_id));
-    assert(place->list.owner_count > 0);
+    preflist->region = region;
+    fill_list(preflist, layout, layout_find(layout, cluster->env->config.node_id));
+    assert(preflist->list.owner_count > 0);
 }
 
-void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
-                            struct bytes key, struct place *ret_place)
+void cluster_register_preflist(const struct cluster *cluster, struct epoch *epoch,
+                               struct bytes bucket, struct bytes key,
+                               struct key_preflist *ret_preflist)
 {
     uint8_t room[REGISTER_NAME_SIZE_MAX];
 
-    cluster_place(cluster, epoch, bytes_of(NULL, 0), register_name(bucket, key, room), ret_place);
+    cluster_preflist(cluster, epoch, bytes_of(NULL, 0), register_name(bucket, key, room),
+                     ret_preflist);
 }
 
-bool place_has_owner(const struct place *place, uint64_t id)
+bool preflist_has_owner(const struct key_preflist *preflist, uint64_t id)
 {
-    for (unsigned i = 0; i < place->writers; i++)
-        if (place_member(place, i)->id == id)
-            return !place_member(place, i)->removed;
+    for (unsigned i = 0; i < preflist->writers; i++)
+        if (preflist_member(preflist, i)->id == id)
+            return !preflist_member(preflist, i)->removed;
     return false;
 }
 
-void place_add_former_owners(const struct cluster *cluster, struct place *place)
+void preflist_add_former_owners(const struct cluster *cluster, struct key_preflist *preflist)
 {
-    const struct layout *layout = place->epoch->from;
+    const struct layout *layout = preflist->epoch->from;
 
-    assert(place->list.count >= place->writers);
-    for (unsigned i = 0; place->epoch->changed > 1 && i < layout->member_count; i++) {
+    assert(preflist->list.count >= preflist->writers);
+    for (unsigned i = 0; preflist->epoch->changed > 1 && i < layout->member_count; i++) {
         const struct layout_member *member = &layout->members[i];
         const unsigned at =
-            member->weight == 0 && !member->removed && member->region == place->region
-                ? list_add(&place->list, (uint16_t)i)
+            member->weight == 0 && !member->removed && member->region == preflist->region
+                ? list_add(&preflist->list, (uint16_t)i)
                 : PREFLIST_MAX;
 
         if (at < PREFLIST_MAX && member->id == cluster->env->config.node_id)
-            place->self = (int)at;
+            preflist->self = (int)at;
     }
 }

@@ -46,7 +46,7 @@ bool control_note_addresses(struct control *control)
 }
 
 /* Another node may have taken a member's address before gossip misses that member. */
-void control_doubt_address(struct control *control, const struct address *address)
+void control_recheck_address(struct control *control, const struct address *address)
 {
     for (unsigned i = 0; i < control->address_count; i++) {
         if (!address_equal(&control->addresses[i].address, address))

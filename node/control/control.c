@@ -320,7 +320,7 @@ static void take_loop_note(struct control *control, const struct event *event)
         break;
     case NOTE_REFUSED:
         control_refused(control, &note.address, bytes);
-        control_doubt_address(control, &note.address);
+        control_recheck_address(control, &note.address);
         break;
     case NOTE_EPOCH_FACTS:
         loop->epoch = note.epoch;

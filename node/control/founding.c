@@ -81,8 +81,8 @@ static bool lacks_a_record(const struct control *control)
     return false;
 }
 
-const char *control_founding_doubt(const struct control *control,
-                                   char text[static FORMATION_WHY_SIZE])
+const char *control_founding_objection(const struct control *control,
+                                       char text[static FORMATION_WHY_SIZE])
 {
     const uint64_t waited_ms = control->now_ms - control->gossip_started_ms;
     char address[ADDRESS_TEXT_SIZE];

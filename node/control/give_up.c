@@ -21,12 +21,12 @@ enum {
 
 /* What this node knows in one look at the members. */
 struct survey {
-    int absent;   /* the member that has been away longest, by index in the layout; -1: none */
-    int other;    /* a second one; -1: none */
-    int doubter;  /* a member that does not confirm the absence; -1: all do */
-    bool leads;   /* this node is the first member that stays */
-    bool overdue; /* at all members */
-    bool urgent;  /* at some member */
+    int absent;    /* the member that has been away longest, by index in the layout; -1: none */
+    int other;     /* a second one; -1: none */
+    int dissenter; /* a member that does not confirm the absence; -1: all do */
+    bool leads;    /* this node is the first member that stays */
+    bool overdue;  /* at all members */
+    bool urgent;   /* at some member */
 };
 
 static uint64_t floor_ms(const struct control *control)
@@ -132,7 +132,7 @@ static void count_votes(const struct control *control, struct survey *survey)
             continue;
         survey->leads = layout->members[i].id == control->config.node_id;
         if (!(flags & ABSENCE_CONFIRMED) || control->give_up.watches[i].unwell_ms)
-            survey->doubter = (int)i;
+            survey->dissenter = (int)i;
         survey->overdue &= (flags & ABSENCE_OVERDUE) != 0;
         survey->urgent |= (flags & ABSENCE_URGENT) != 0;
     }
@@ -369,15 +369,15 @@ static void decide(struct control *control, const struct survey *survey,
     if (!survey->urgent)
         outlook->due_ms =
             MAX(outlook->due_ms, outlook->since_ms + control->config.give_up_after_ms);
-    if (helps && survey->doubter < 0 && survey->leads) {
+    if (helps && survey->dissenter < 0 && survey->leads) {
         publish_outlook(control, outlook);
         ask_planner(control, survey, true);
     } else if (control->now_ms >= outlook->due_ms + floor_ms(control) + control_grace_ms(control)) {
-        if (survey->doubter >= 0) {
+        if (survey->dissenter >= 0) {
             (void)block(outlook,
                         "%s does not confirm that it is the only member that is away. That node "
                         "may have give_up_after = never; `shoal status` there shows its reason",
-                        control->layout->members[survey->doubter].name);
+                        control->layout->members[survey->dissenter].name);
         } else if (!helps) {
             (void)block(outlook,
                         "another member has restarted since, or has a longer give_up_after");
@@ -408,7 +408,7 @@ static void consider(struct control *control, struct survey *survey,
 void control_consider_giving_up(struct control *control)
 {
     struct give_up *state = &control->give_up;
-    struct survey survey = {.absent = -1, .other = -1, .doubter = -1};
+    struct survey survey = {.absent = -1, .other = -1, .dissenter = -1};
     struct give_up_outlook outlook = {0};
 
     assert(control->phase == SERVING && state->watched_change == control->epoch->changed);

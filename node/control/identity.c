@@ -10,7 +10,7 @@
 
 enum {
     NEWCOMER_MS = 5000, /* a node that serves and has run longer does not give way to a duplicate */
-    DOUBT_MS = 3000,    /* a seed's objection counts for so long; the gate asks again sooner */
+    OBJECTION_MS = 3000, /* a seed's objection counts for so long; the gate asks again sooner */
     LOG_PAUSE_MS = 10000,
 };
 
@@ -40,12 +40,12 @@ void control_settle(struct control *control)
     control_persist(control);
 }
 
-const char *control_identity_doubt(const struct control *control)
+const char *control_identity_objection(const struct control *control)
 {
     if (!knows_nobody(control))
         return NULL;
-    if (control->now_ms < control->doubt_until_ms)
-        return control->doubt;
+    if (control->now_ms < control->objection_until_ms)
+        return control->objection;
     if (control_has_moved(control) && control->config.has_seeds &&
         control->now_ms < control->gossip_started_ms + GATE_SEEDS_WAIT_MS)
         return "an answer from a seed: this node has a new address, so it could be a copy";
@@ -141,8 +141,8 @@ void control_gate_refused(void *context, const struct gate_refusal *refusal)
     }
     /* Only this node's own seeds can stop it: a copy that calls must not stop the original. */
     if (refusal->is_seed) {
-        memcpy(control->doubt, why, sizeof(why));
-        control->doubt_until_ms = control->now_ms + DOUBT_MS;
+        memcpy(control->objection, why, sizeof(why));
+        control->objection_until_ms = control->now_ms + OBJECTION_MS;
     }
     if (!refusal->certain)
         return;

@@ -165,12 +165,12 @@ struct control {
     uint64_t declaring_until_ms;         /* until then, a client may ask for the result */
 
     /* identity.c; the first two are kept in the cluster file */
-    struct address served_at;       /* where this node last settled; port 0: unknown */
-    struct gate_addresses banned;   /* seeds that belong to another copy of this cluster */
-    bool has_duplicate;             /* another process had this identity first: send nothing */
-    uint64_t duplicates;            /* how often such a process was seen */
-    char doubt[FORMATION_WHY_SIZE]; /* why a seed was last refused */
-    uint64_t doubt_until_ms, gossip_started_ms, duplicate_log_ms, gate_log_ms;
+    struct address served_at;           /* where this node last settled; port 0: unknown */
+    struct gate_addresses banned;       /* seeds that belong to another copy of this cluster */
+    bool has_duplicate;                 /* another process had this identity first: send nothing */
+    uint64_t duplicates;                /* how often such a process was seen */
+    char objection[FORMATION_WHY_SIZE]; /* why a seed was last refused */
+    uint64_t objection_until_ms, gossip_started_ms, duplicate_log_ms, gate_log_ms;
 };
 
 /* control.c */
@@ -190,7 +190,7 @@ const struct layout_member *control_unseen(const struct control *control, unsign
 /* addresses.c */
 bool control_note_addresses(struct control *control); /* true: the cluster file is outdated */
 void control_call_absent(struct control *control);
-void control_doubt_address(struct control *control, const struct address *address);
+void control_recheck_address(struct control *control, const struct address *address);
 
 /* disks.c */
 enum disk_health control_disk_health(const struct control *control);
@@ -202,8 +202,8 @@ void control_end_read_only(struct control *control);
 /* founding.c */
 void control_ask_seeds(struct control *control);
 /* Why this node must not form a cluster yet; NULL: it may. The result may lie in `text`. */
-const char *control_founding_doubt(const struct control *control,
-                                   char text[static FORMATION_WHY_SIZE]);
+const char *control_founding_objection(const struct control *control,
+                                       char text[static FORMATION_WHY_SIZE]);
 void control_check_claims(struct control *control);
 void control_end_probation(struct control *control); /* when that is due */
 
@@ -299,7 +299,7 @@ const char *control_name_of(const struct control *control, uint64_t id);
 bool control_has_moved(const struct control *control); /* and has not settled yet */
 void control_settle(struct control *control);          /* notes a new address, when that is due */
 /* Why this process must not serve yet, as it could be a copy; NULL: it may serve. */
-const char *control_identity_doubt(const struct control *control);
+const char *control_identity_objection(const struct control *control);
 void control_meet_duplicate(struct control *control, const struct address *duplicate,
                             bool may_give_way);
 void control_gate_refused(void *context, const struct gate_refusal *refusal);

@@ -219,18 +219,18 @@ void control_form(struct control *control)
                                     .layout = control->layout,
                                     .formed = control->formed};
     char text[FORMATION_WHY_SIZE];
-    const char *doubt;
+    const char *objection;
 
     if (control->has_duplicate || control->standing != STANDING_GOOD || control->phase != JOINING)
         return;
-    doubt = control_identity_doubt(control);
+    objection = control_identity_objection(control);
     if (!control->epoch && control->agreement.returns_from)
-        doubt = "this node was given up while it was away, and waits until the members take it "
-                "back; `shoal status` at a member says when they will";
+        objection = "this node was given up while it was away, and waits until the members take it "
+                    "back; `shoal status` at a member says when they will";
     if (!control->epoch && control->agreement.epoch)
-        doubt = "this node is a member, and more members must confirm the epoch to it";
-    if (doubt) {
-        note_forming(control, doubt, false);
+        objection = "this node is a member, and more members must confirm the epoch to it";
+    if (objection) {
+        note_forming(control, objection, false);
         return;
     }
     memcpy(parameters.ring_seed, control->keys.ring_seed, HASH_KEY_SIZE);
@@ -238,7 +238,7 @@ void control_form(struct control *control)
     members = mem_alloc(gossip_count(control->gossip) * sizeof(*members));
     input.members = members;
     input.member_count = list_members(control, members);
-    input.doubt = control->layout ? NULL : control_founding_doubt(control, text);
+    input.objection = control->layout ? NULL : control_founding_objection(control, text);
     formation_init(&formation, &input);
     if (formation.state == FORMATION_WAITING) {
         (void)strncat(formation.why, why_alone(control),

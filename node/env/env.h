@@ -17,9 +17,9 @@ enum { CLUSTER_ID_SIZE = 17 };
 struct env {
     enum node_phase phase;
     uint64_t now_ms, now_us, busy_us, started_ms;
-    uint64_t wall_ms, wall_us; /* the cluster's time (node/peers/cluster_time.h) */
-    uint64_t wall_doubt_ms;    /* it may be so far ahead; UINT64_MAX: no other clock was heard */
-    bool wall_is_known;        /* it rests on the clocks of most members, and is no guess */
+    uint64_t wall_ms, wall_us;    /* the cluster's time (node/peers/cluster_time.h) */
+    uint64_t wall_uncertainty_ms; /* it may be so far ahead; UINT64_MAX: no other clock was heard */
+    bool wall_is_known;           /* it rests on the clocks of most members, and is no guess */
     uint64_t store_id, incarnation; /* incarnation 0: not known yet */
     uint64_t start; /* INCARNATION_STEP times the loop's count of starts, plus a random part */
     struct node_config config; /* with its own copies of what it points to */
@@ -52,7 +52,7 @@ struct env {
 /* A Unix time that has surely passed. Only what had expired by then may be destroyed. */
 static inline uint64_t env_passed_ms(const struct env *env)
 {
-    return env->wall_ms - MIN(env->wall_ms, env->wall_doubt_ms);
+    return env->wall_ms - MIN(env->wall_ms, env->wall_uncertainty_ms);
 }
 
 void env_init(struct env *env, const struct node_config *config);

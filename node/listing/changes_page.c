@@ -130,9 +130,9 @@ void changes_page_begin(struct listing *listing, struct page *page,
     page->changes =
         mem_alloc(sizeof(*page->changes) + names.size + query.ranges.size + query.sums.size);
     at = page->changes->question;
-    query.names = bytes_place(&at, buffer_bytes(&names));
-    query.ranges = bytes_place(&at, query.ranges);
-    query.sums = bytes_place(&at, query.sums);
+    query.names = bytes_copy_to(&at, buffer_bytes(&names));
+    query.ranges = bytes_copy_to(&at, query.ranges);
+    query.sums = bytes_copy_to(&at, query.sums);
     page->changes->query = query;
     page->changes->allows_large = asker.allows_large;
     page->query.first = bytes_load64(query.ranges.data);

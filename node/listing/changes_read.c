@@ -252,7 +252,7 @@ void changes_read_begin(struct listing *listing, uint64_t link, const struct mes
 
     if (listing->env->peer_bytes > listing->env->config.inflight_bytes_max / 4)
         reply.outcome = MESSAGE_OVERLOADED; /* puts and gets come first */
-    else if (changes_query_decode(bytes_place(&question, message->payload), &work->query) &&
+    else if (changes_query_decode(bytes_copy_to(&question, message->payload), &work->query) &&
              changes_query_fits(&work->query, listing->env->config.partitions))
         reply.outcome = vote_for(listing, &work->query);
     if (reply.outcome == MESSAGE_DONE && !cluster_epoch_for(listing->cluster, message))

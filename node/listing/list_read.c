@@ -92,8 +92,8 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     buffer_reserve(&read->names, query->bucket.size + query->prefix.size + 1);
     names = read->names.data;
     read->query = *query;
-    read->query.bucket = bytes_place(&names, query->bucket);
-    read->query.prefix = bytes_place(&names, query->prefix);
+    read->query.bucket = bytes_copy_to(&names, query->bucket);
+    read->query.prefix = bytes_copy_to(&names, query->prefix);
     if (count == 0 && found > 0)
         read->trouble = MESSAGE_UNREADABLE;
     slice_shorten(&read->slice, selection.last);

@@ -511,8 +511,8 @@ void listing_begin(struct listing *listing, struct client *client,
         page->token = *token;
     page->query =
         (struct slice_query){.values = options->return_body, .registers = options->registers};
-    page->query.bucket = bytes_place(&names, request->bucket);
-    page->query.prefix = bytes_place(&names, options->prefix);
+    page->query.bucket = bytes_copy_to(&names, request->bucket);
+    page->query.prefix = bytes_copy_to(&names, options->prefix);
     page->deadline_ms = listing->env->now_ms + options->timeout_ms;
     if (options->deadline_ms)
         page->deadline_ms = MIN(page->deadline_ms, options->deadline_ms);

@@ -79,7 +79,7 @@ static unsigned records_wanted(const struct scan_query *query, unsigned count, u
     return MIN(expected + 3 * deviation, query->records_max);
 }
 
-static struct names_cursor first_place(const struct names *names, const struct scan_query *query)
+static struct names_cursor first_position(const struct names *names, const struct scan_query *query)
 {
     if (!query->reverse)
         return names_seek(names, query->low);
@@ -114,7 +114,7 @@ static void begin_ops(struct listing *listing, struct owner_read *read, struct s
     const unsigned all = query->in_group ? 1 : listing->env->config.partitions;
     const unsigned wanted = records_wanted(query, count, all);
     const uint64_t bytes_max = MIN(2 * (uint64_t)count, (uint64_t)all) * SLICE_BYTES / all;
-    struct names_cursor cursor = first_place(&index->set.names, query);
+    struct names_cursor cursor = first_position(&index->set.names, query);
     uint64_t bytes = 0;
     struct bytes name;
 

@@ -64,7 +64,7 @@ static struct bucket_row *row_of(const struct listing *listing, struct bytes nam
         return row;
     row = mem_alloc(sizeof(*row) + name.size);
     room = row->room;
-    row->name = bytes_place(&room, name);
+    row->name = bytes_copy_to(&room, name);
     map_set(&listing->survey->rows, hash, row);
     return row;
 }

@@ -7,10 +7,10 @@
 
 /* The numbers are on the wire. */
 enum compact_step {
-    COMPACT_CHECK,       /* no old store is in the way */
-    COMPACT_HINTS,       /* every delete has reached an owner */
-    COMPACT_COMPARE,     /* every delete has reached all owners, and losers are dropped */
-    COMPACT_REQUESTS,    /* no request that has read an outdated replica is under way */
+    COMPACT_CHECK,    /* no old store is in the way */
+    COMPACT_HINTS,    /* every delete has reached an owner */
+    COMPACT_COMPARE,  /* every delete has reached all owners, and overridden values are dropped */
+    COMPACT_REQUESTS, /* no request that has read an outdated replica is under way */
     COMPACT_LATER_HINTS, /* the hints of such requests are gone */
     COMPACT_EXPIRED,     /* no live record has an expired value */
     COMPACT_REWRITE,     /* no file has a dead record from before this step */
@@ -24,8 +24,8 @@ struct compact_order {
     uint64_t run; /* names one `shoal compact`; 0: there was none */
     uint64_t step;
     uint64_t begun_wall_ms;
-    uint64_t drops_losers; /* all members can (node/background/losers.c) */
-    uint64_t taken_ms;     /* by this node; its loops follow the latest order */
+    uint64_t drops_overridden; /* all members can (node/background/overridden.c) */
+    uint64_t taken_ms;         /* by this node; its loops follow the latest order */
 };
 
 struct compact_report {

@@ -45,7 +45,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
     }
     sum->region_lag_unknown |= part->region_lag_unknown;
     sum->space_limit = MAX(sum->space_limit, part->space_limit);
-    sum->doubt = MAX(sum->doubt, part->doubt);
+    sum->distrust = MAX(sum->distrust, part->distrust);
     for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
         sum->routed_around[i] |= part->routed_around[i];
     if (!sum->catching_up[0])
@@ -457,7 +457,7 @@ static void whole_text(const struct metrics *m, struct buffer *text)
           m->load.catching_up[0] != '\0');
     gauge(text, "shoal_register_partitions_waiting",
           "Partitions that must be compared with their other owners before they vote on registers.",
-          m->load.doubted);
+          m->load.untrusted);
     gauge(text, "shoal_register_partitions_stopped",
           "Partitions of the cluster whose registers have no majority, as this node sees it.",
           m->load.copies.registers_stopped);

@@ -46,11 +46,11 @@ struct loop_status {
     uint64_t hints, hint_bytes;
     uint64_t purge_waiting, strip_waiting, unconfirmed, purged, dead_bytes;
     uint64_t disk_slow, disk_failed, machine_crashed; /* loops */
-    uint64_t doubted;                                 /* partitions that do not vote on registers */
+    uint64_t untrusted;                               /* partitions that do not vote on registers */
     struct report_copies copies;
     /* These do not. */
     uint64_t space_limit;                             /* enum store_space_limit */
-    uint64_t doubt;                                   /* enum doubt */
+    uint64_t distrust;                                /* enum distrust */
     uint64_t purge_since_ms, purge_blocker;           /* as in struct purge_status */
     uint64_t memory_left_ms, disk_left_ms, threat_ms; /* as in struct forecast */
     uint64_t region_lag_ms[REGIONS_MAX];              /* by the index of the region */

@@ -122,7 +122,7 @@ static int64_t guess(struct peers *peers, const struct clocks *clocks)
     struct cluster_time *time = &peers->time;
     const unsigned needed = clocks->count / 2 + 1;
 
-    peers->env->wall_doubt_ms = clocks->count > 1 ? 0 : UINT64_MAX;
+    peers->env->wall_uncertainty_ms = clocks->count > 1 ? 0 : UINT64_MAX;
     if (clocks->count == 0)
         return time->own_offset_us;
     if (spread_us(clocks, needed) > DISPUTE_US)
@@ -140,7 +140,7 @@ static int64_t agree(struct peers *peers, const struct clocks *clocks, unsigned 
     if (!clocks->teller && !most_agree)
         return time->known ? offset_us : guess(peers, clocks);
     time->known = time->agreed = true;
-    peers->env->wall_doubt_ms = 0;
+    peers->env->wall_uncertainty_ms = 0;
     peers->env->facts_changed = true;
     if (clocks->teller)
         return told_offset_us(clocks, offset_us);
@@ -205,9 +205,9 @@ void cluster_time_disturbed(struct cluster_time *time, struct env *env, uint64_t
 {
     if (!time->known) {
         time->offset_us = own_offset_us;
-        env->wall_doubt_ms = UINT64_MAX;
+        env->wall_uncertainty_ms = UINT64_MAX;
     } else if (now_us > env->now_us + TIME_STALL_US) {
-        env->wall_doubt_ms += (now_us - env->now_us) / 1000;
+        env->wall_uncertainty_ms += (now_us - env->now_us) / 1000;
     }
     time->asked_ms = time->update_ms = now_us / 1000;
     time->agreed = false;

@@ -55,7 +55,7 @@ static void store_has_opened(struct replica *replica)
                     "peers' copies repair them\"",
                     status.unreadable);
     }
-    marks_store_opened(replica, !replica->files.lost_history && status.torn_bytes == 0);
+    bookmarks_store_opened(replica, !replica->files.lost_history && status.torn_bytes == 0);
     kept_deletes_store_opened(replica);
     replica->open = true;
     sorted_opened(replica);

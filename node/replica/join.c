@@ -20,7 +20,7 @@ int replica_register_outcome(const struct replica *replica, const struct replica
 {
     if (replica->disk_failed || replica->disk_stalled)
         return replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
-    if (op->marked) /* the lost record may have had a promise */
+    if (op->has_damage_marker) /* the lost record may have had a promise */
         return STORE_E_UNREADABLE;
     return outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD ? 0 : outcome;
 }

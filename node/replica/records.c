@@ -84,11 +84,11 @@ static void finish_op(struct replica *replica, struct replica_op *op, int outcom
     } else if (op->exclusive) {
         (void)map_remove(&replica->locks, lock_of(&op->key));
     }
-    op->marked = outcome == STORE_E_MARKED;
-    if (op->marked || outcome == STORE_E_UNREADABLE) {
+    op->has_damage_marker = outcome == STORE_E_DAMAGE_MARKER;
+    if (op->has_damage_marker || outcome == STORE_E_UNREADABLE) {
         replica->damage.unreadable_bucket = record->key.bucket;
         replica->damage.unreadable_key = record->key.key;
-        outcome = op->marked && op->exclusive ? STORE_E_ABSENT : STORE_E_UNREADABLE;
+        outcome = op->has_damage_marker && op->exclusive ? STORE_E_ABSENT : STORE_E_UNREADABLE;
     }
     op->run(op->owner, op, outcome, outcome == 0 ? record : NULL);
     if (waiting)

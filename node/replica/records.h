@@ -15,7 +15,7 @@ struct replica_op {
     bool exclusive;
     /* Set for `run`: only a damage marker is there. The outcome is STORE_E_ABSENT if the operation
      * is exclusive, so that any write replaces the marker. Otherwise it is STORE_E_UNREADABLE. */
-    bool marked;
+    bool has_damage_marker;
     void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
     /* May be NULL. True: `item_hash` tells enough, so `run` follows at once with REPLICA_UNREAD. */
     bool (*skips_read)(void *owner, struct replica_op *op);
@@ -39,12 +39,12 @@ struct replica_list {
 enum replica_outcome { REPLICA_E_OVERLOADED = 100, REPLICA_E_MEMORY, REPLICA_UNREAD };
 
 /* An owner has a record of its own. Any other node can only have a hint. */
-static inline struct store_key replica_key(const struct place *place, struct bytes bucket,
+static inline struct store_key replica_key(const struct key_preflist *preflist, struct bytes bucket,
                                            struct bytes key)
 {
-    return (struct store_key){.space = place_is_own(place) ? STORE_OWN : STORE_HINT,
-                              .partition = place->partition,
-                              .position = place->position,
+    return (struct store_key){.space = preflist_is_own(preflist) ? STORE_OWN : STORE_HINT,
+                              .partition = preflist->partition,
+                              .position = preflist->position,
                               .bucket = bucket,
                               .key = key};
 }

@@ -12,7 +12,7 @@ void replica_init(struct replica *replica, struct env *env, const struct cluster
                                 .run = env->config.run,
                                 .votes.good_copies = mem_alloc(env->config.partitions),
                                 .recent = recent_new(env->keys.tree_key)};
-    replica->marks.partition_floors = mem_alloc(env->config.partitions * sizeof(uint64_t));
+    replica->bookmarks.partition_floors = mem_alloc(env->config.partitions * sizeof(uint64_t));
     TAILQ_INIT(&replica->subscriptions.by_age);
 }
 
@@ -125,7 +125,7 @@ void replica_fini(struct replica *replica)
     map_free_values(&replica->reply_links);
     repair_free(replica->votes.repair);
     mem_free(replica->votes.good_copies);
-    mem_free(replica->marks.partition_floors);
+    mem_free(replica->bookmarks.partition_floors);
     buffer_fini(&replica->kept_deletes.moments);
     store_free(replica->store);
     recent_free(replica->recent);

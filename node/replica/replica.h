@@ -10,8 +10,8 @@
 
 #include "node/replica/damage/markers.h"
 #include "node/replica/disk_watch.h"
+#include "node/replica/following/bookmarks.h"
 #include "node/replica/following/kept_deletes.h"
-#include "node/replica/following/marks.h"
 #include "node/replica/groups/bucket_search.h"
 #include "node/replica/groups/large_groups.h"
 #include "node/replica/join.h"
@@ -88,7 +88,7 @@ struct replica {
     struct lag lag;
     struct sorted_indexes sorted;
     struct subscriptions subscriptions;
-    struct marks marks;
+    struct bookmarks bookmarks;
     struct kept_deletes kept_deletes;
     struct horizon horizon;
     struct purge_times purge_times;

@@ -211,7 +211,7 @@ static uint32_t standing_flags(const struct replica *replica, const struct peer_
     if (replica_votes(replica, &read->op.key))
         flags |= MESSAGE_CAUGHT_UP;
     if (outcome == STORE_E_UNREADABLE)
-        flags |= read->op.marked ? MESSAGE_MARKED : MESSAGE_DAMAGED;
+        flags |= read->op.has_damage_marker ? MESSAGE_DAMAGE_MARKER : MESSAGE_DAMAGED;
     return flags;
 }
 
@@ -282,10 +282,11 @@ static void serve_join(void *owner, struct replica_op *op, int outcome,
 }
 
 static enum message_outcome check_request(const struct replica *replica,
-                                          const struct message *message, const struct place *place,
+                                          const struct message *message,
+                                          const struct key_preflist *preflist,
                                           const struct store_key *key)
 {
-    const bool mine = place_is_own(place);
+    const bool mine = preflist_is_own(preflist);
 
     if (replica->env->peer_bytes > replica->env->config.inflight_bytes_max)
         return MESSAGE_OVERLOADED;
@@ -300,7 +301,7 @@ static enum message_outcome check_request(const struct replica *replica,
     if (message->kind != MESSAGE_READ && message->target == 0 && !mine)
         return MESSAGE_STALE;
     if (message->kind == MESSAGE_APPLY && message->target != 0 &&
-        !place_has_owner(place, message->target))
+        !preflist_has_owner(preflist, message->target))
         return MESSAGE_STALE;
     return MESSAGE_DONE;
 }
@@ -362,9 +363,9 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
         op->horizon = message->flags & MESSAGE_HORIZON ? replica->horizon.epoch : 0;
         op->op.link = message->flags & MESSAGE_DIGEST ? 0 : link;
     }
-    op->op.key.bucket = bytes_place(&at, message->bucket);
-    op->op.key.key = bytes_place(&at, message->key);
-    op->object = bytes_place(&at, message->object);
+    op->op.key.bucket = bytes_copy_to(&at, message->bucket);
+    op->op.key.key = bytes_copy_to(&at, message->key);
+    op->object = bytes_copy_to(&at, message->object);
     return op;
 }
 
@@ -389,7 +390,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     enum message_outcome outcome = MESSAGE_NOT_READY;
     struct epoch *epoch = cluster_epoch_for(replica->cluster, message);
     struct store_key key;
-    struct place place;
+    struct key_preflist preflist;
     struct peer_op *op;
 
     assert(message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ ||
@@ -404,12 +405,12 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
         send_refusal(replica, link, message, MESSAGE_STALE, replica->cluster->epoch->cluster);
         return;
     }
-    cluster_place(replica->cluster, epoch, message->bucket, message->key, &place);
-    key = replica_key(&place, message->bucket, message->key);
+    cluster_preflist(replica->cluster, epoch, message->bucket, message->key, &preflist);
+    key = replica_key(&preflist, message->bucket, message->key);
     if (message->target != 0) /* an owner has hints from before it became one */
         key.space = STORE_HINT;
     if (!other_loop_for(replica->peers, key.partition)) /* else it is for another loop */
-        outcome = check_request(replica, message, &place, &key);
+        outcome = check_request(replica, message, &preflist, &key);
     if (outcome != MESSAGE_DONE) {
         if (message->target != 0)
             hint_intake_count(replica, outcome);

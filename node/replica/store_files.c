@@ -16,7 +16,7 @@ void replica_save_state(struct replica *replica, bool clean)
     CLEANUP(buffer_fini) struct buffer layout = {0}, epoch = {0};
     CLEANUP(buffer_fini) struct buffer peer_starts = {0};
     CLEANUP(buffer_fini) struct buffer sorted = {0};
-    CLEANUP(buffer_fini) struct buffer marks = {0};
+    CLEANUP(buffer_fini) struct buffer bookmarks = {0};
     struct store_status status = {.log_end = replica->files.log_end};
     struct state_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
@@ -37,7 +37,7 @@ void replica_save_state(struct replica *replica, bool clean)
     file.horizon = replica->horizon.epoch;
     file.entered_wall_ms = replica->purge_times.entered_wall_ms;
     file.log_end = status.log_end;
-    file.trusted = replica->trust.doubt == DOUBT_NONE;
+    file.trusted = replica->trust.distrust == DISTRUST_NONE;
     file.starts = replica->trust.starts;
     peers_save_starts(replica->peers, &peer_starts);
     file.peer_starts = buffer_bytes(&peer_starts);
@@ -45,8 +45,8 @@ void replica_save_state(struct replica *replica, bool clean)
     file.sorted = buffer_bytes(&sorted);
     file.solo_runs = buffer_bytes(&replica->solo_runs);
     if (file.clean)
-        marks_save(replica, &marks);
-    file.marks = buffer_bytes(&marks);
+        bookmarks_save(replica, &bookmarks);
+    file.bookmarks = buffer_bytes(&bookmarks);
     file.moments = buffer_bytes(&replica->kept_deletes.moments);
     file.withheld_runs = buffer_bytes(&replica->files.withheld_runs);
     file.member_stores = buffer_bytes(&replica->files.member_stores);
@@ -217,7 +217,7 @@ static int load_state(struct replica *replica, char *ret_error)
         !file.clean && strcmp(file.boot_id, replica->env->config.boot_id) != 0;
     replica->files.crash_unnoted = replica->files.machine_crashed;
     trust_load(replica, &file);
-    marks_load(replica, file.marks);
+    bookmarks_load(replica, file.bookmarks);
     buffer_append(&replica->kept_deletes.moments, file.moments.data, file.moments.size);
     sorted_load(replica, file.sorted);
     buffer_append(&replica->files.member_stores, file.member_stores.data, file.member_stores.size);

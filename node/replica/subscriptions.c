@@ -3,7 +3,7 @@
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
-enum { LIFE_MS = 10000, ENTRY_BYTES = 128 /* with its place in the table */ };
+enum { LIFE_MS = 10000, ENTRY_BYTES = 128 /* with its slot in the table */ };
 
 struct subscription {
     uint64_t slot, link, until_ms;
@@ -50,12 +50,13 @@ static void unsubscribe(struct subscriptions *all, struct subscription *entry)
 static void subscribe_at_owners(struct replica *replica, const struct message *request)
 {
     const struct message onward = {.kind = MESSAGE_WATCH, .id = request->id};
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place(replica->cluster, replica->cluster->epoch, request->bucket, request->key, &place);
-    for (unsigned i = 0; i < place.writers; i++) {
+    cluster_preflist(replica->cluster, replica->cluster->epoch, request->bucket, request->key,
+                     &preflist);
+    for (unsigned i = 0; i < preflist.writers; i++) {
         const struct peer *peer =
-            peer_for_partition(replica->peers, place.list.member[i], place.partition);
+            peer_for_partition(replica->peers, preflist.list.member[i], preflist.partition);
 
         if (peer_usable(peer) && peer_serves(peer, MESSAGE_WATCH))
             peers_send(replica->peers, peer->interactive.link, &onward, (struct after){0});

@@ -51,7 +51,7 @@ int replica_erase(struct replica *replica, const struct merkle_item *items, unsi
     int r;
 
     assert(replica->cluster->self_member >= 0);
-    marks_note_erased(replica, items, count);
+    bookmarks_note_erased(replica, items, count);
     r = store_erase_items(replica->store, items, count, &write);
     replica->sorted.erasures += count;
     for (unsigned i = 0; i < count; i++) {

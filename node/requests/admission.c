@@ -149,13 +149,13 @@ static int64_t retry_after_ms(enum rpc_error error)
 /* The local loop that has the request's key. NULL: this loop, or there is no layout yet. */
 static struct peer *hop_target(struct requests *requests, const struct rpc_request *request)
 {
-    struct place place;
+    struct key_preflist preflist;
 
     if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    operation_of(request)->place(requests->cluster, requests->cluster->epoch, request->bucket,
-                                 request->key, &place);
-    return other_loop_for(requests->peers, place.partition);
+    operation_of(request)->preflist(requests->cluster, requests->cluster->epoch, request->bucket,
+                                    request->key, &preflist);
+    return other_loop_for(requests->peers, preflist.partition);
 }
 
 static bool waits_for_answers(const struct requests *requests, const struct request *request)

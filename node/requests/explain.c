@@ -91,8 +91,8 @@ static unsigned find_lines(const struct requests *requests, const struct request
     if (!write && count > 0 && read->has_merged)
         object_encode(&read->merged, &merged);
     for (unsigned i = 0; i < count; i++) {
-        lines[i] = (struct line){place_member(&request->place, i)->name,
-                                 i < request->place.writers ? "owner" : "fallback",
+        lines[i] = (struct line){preflist_member(&request->preflist, i)->name,
+                                 i < request->preflist.writers ? "owner" : "fallback",
                                  write ? write_verdict(requests, request, i)
                                        : read_verdict(requests, request, i, buffer_bytes(&merged)),
                                  write ? written[i].asked_us : read->targets[i].asked_us,

@@ -14,7 +14,7 @@ int forwarding_cheapest_owner(const struct requests *requests, const struct requ
 {
     int best = -1;
 
-    for (unsigned i = 0; i < request->place.list.owner_count; i++) {
+    for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
         const struct peer *peer = request_peer(requests, request, i);
 
         if (request->forwarding.tried & (1U << i) || !peer_usable(peer))
@@ -31,11 +31,11 @@ static int first_fallback(const struct requests *requests, const struct request 
 {
     assert(request->options.sloppy);
     if (request->forwarded_here)
-        return request->place.self;
-    for (unsigned i = request->place.list.owner_count; i < request->place.list.count; i++) {
+        return request->preflist.self;
+    for (unsigned i = request->preflist.list.owner_count; i < request->preflist.list.count; i++) {
         bool tried = request->forwarding.tried & (1U << i);
 
-        if ((int)i == request->place.self ||
+        if ((int)i == request->preflist.self ||
             (!tried && peer_usable(request_peer(requests, request, i))))
             return (int)i;
     }
@@ -149,12 +149,12 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
     request->stage = REQUEST_FORWARDED;
     request->forwarding.tried |= 1U << target;
     if (is_too_old(request, request_peer(requests, request, target))) {
-        request->forwarding.too_old = place_member(&request->place, target)->name;
+        request->forwarding.too_old = preflist_member(&request->preflist, target)->name;
         request->forwarded_us[target] = 0;
         return false;
     }
     encode_for_owner(requests, request, target, &raw);
-    cluster_stamp(request->place.epoch, &message);
+    cluster_stamp(request->preflist.epoch, &message);
     message.payload = buffer_bytes(&raw);
     request->forwarding.call =
         peers_call(requests->peers, request_peer(requests, request, target),
@@ -174,7 +174,7 @@ static bool gives_up(const struct request *request)
 /* If all owners are reachable and full, a hint would not help: they could not take it either. */
 static bool all_owners_full(const struct request *request)
 {
-    const uint32_t owners = (UINT32_C(1) << request->place.list.owner_count) - 1;
+    const uint32_t owners = (UINT32_C(1) << request->preflist.list.owner_count) - 1;
     bool full = request->forwarding.refusal == MESSAGE_DISK_FULL ||
                 request->forwarding.refusal == MESSAGE_MEMORY_FULL;
 
@@ -192,16 +192,16 @@ static bool may_ask_fallback(const struct request *request)
 static bool is_hopeless_here(const struct request *request)
 {
     return request_level(request) != CONSISTENCY_NONE && request->pw > 1 &&
-           !place_is_own(&request->place);
+           !preflist_is_own(&request->preflist);
 }
 
 /* An owner that is still copying may lack the key's siblings, so it prefers to forward. */
 static bool coordinates(const struct request *request)
 {
-    const struct place *place = &request->place;
+    const struct key_preflist *preflist = &request->preflist;
 
-    return place_is_own(place) &&
-           (place->self < (int)place->list.owner_count || request->forwarded_here);
+    return preflist_is_own(preflist) &&
+           (preflist->self < (int)preflist->list.owner_count || request->forwarded_here);
 }
 
 static bool has_owner_with_good_disk(const struct requests *requests, const struct request *request)
@@ -238,9 +238,9 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
         target = gives_up(request) ? -1 : request->operation->choose_owner(requests, request);
         if (target < 0 && may_ask_fallback(request))
             target = first_fallback(requests, request);
-        if (target < 0 || (target == request->place.self && is_hopeless_here(request)))
+        if (target < 0 || (target == request->preflist.self && is_hopeless_here(request)))
             return request->operation->fail_unreachable(requests, request);
-        if (target == request->place.self)
+        if (target == request->preflist.self)
             return request->operation->here;
     } while (!forward_to(requests, request, (unsigned)target));
     request_arm(requests, request);
@@ -255,11 +255,11 @@ enum request_next forwarding_decline(struct requests *requests, struct request *
         return request->operation->fail_unreachable(requests, request);
     if (request->forwarded_here)
         return request_refuse(requests, request, request->forwarding.refusal);
-    if (request->place.self >= 0) {
-        request->forwarding.tried |= 1U << request->place.self;
-        request->forwarded_us[request->place.self] = 0;
+    if (request->preflist.self >= 0) {
+        request->forwarding.tried |= 1U << request->preflist.self;
+        request->forwarded_us[request->preflist.self] = 0;
     }
-    request->place.self = -1;
+    request->preflist.self = -1;
     return REQUEST_FORWARDS;
 }
 

@@ -7,11 +7,11 @@
 
 /* Reads wait too, because another node may be one epoch further, and may already have stored the
  * key at its new position. A request that was queued meanwhile may now be in the wrong loop. */
-bool grouped_is_unplaced(struct requests *requests, const struct request *request)
+bool grouped_lacks_preflist(struct requests *requests, const struct request *request)
 {
-    return request->operation->place == cluster_place &&
-           (declaration_closes(&request->place.epoch->declaration, request->bucket) ||
-            other_loop_for(requests->peers, request->place.partition));
+    return request->operation->preflist == cluster_preflist &&
+           (declaration_closes(&request->preflist.epoch->declaration, request->bucket) ||
+            other_loop_for(requests->peers, request->preflist.partition));
 }
 
 /* A restore writes with `whole`. It is never refused, because the group that it brings back may

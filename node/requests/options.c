@@ -30,7 +30,7 @@ struct quorum_origin options_origin(const struct requests *requests, const struc
  * quorum keeps its value, so a request that needs it is `unavailable`, as before the removal. */
 static bool fits_whole_cluster(const struct request *request, int32_t value)
 {
-    const unsigned copies = epoch_nominal_copies(request->place.epoch, request->place.region);
+    const unsigned copies = epoch_nominal_copies(request->preflist.epoch, request->preflist.region);
 
     return value <= (int32_t)copies &&
            (request->options.n == 0 || value <= rpc_quorum_of(request->options.n, copies));
@@ -53,7 +53,7 @@ static void fail_excess(struct requests *requests, struct request *request, enum
     const char *name = rpc_option_first(option)->name;
     const struct quorum_origin origin = options_origin(requests, request, option);
 
-    if (request->n < request->place.list.owner_count) {
+    if (request->n < request->preflist.list.owner_count) {
         request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
                      "`%s` is %d, but it cannot exceed `n`, which is %u%s%s", name, value,
                      request->n, origin.text, options_origin(requests, request, RPC_OPTION_N).text);
@@ -62,7 +62,7 @@ static void fail_excess(struct requests *requests, struct request *request, enum
     request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
                  "`%s` is %d, but the key has only %u %s%s%s", name, value, request->n,
                  request->n == 1 ? "replica" : "replicas",
-                 request->place.epoch->from->region_count > 1 ? " in this region" : "",
+                 request->preflist.epoch->from->region_count > 1 ? " in this region" : "",
                  origin.text);
 }
 
@@ -87,13 +87,13 @@ static bool resolve_option(struct requests *requests, struct request *request,
 bool options_resolve(struct requests *requests, struct request *request)
 {
     const struct rpc_options *options = &request->options;
-    unsigned owners = request->place.list.owner_count;
+    unsigned owners = request->preflist.list.owner_count;
 
     assert(owners > 0);
     request->n = owners;
     /* An owner before 0.3 would not know these words. */
     if (rpc_quorum_is_wide(MIN(options->r, options->w)) &&
-        request->place.epoch->from->region_count == 1) {
+        request->preflist.epoch->from->region_count == 1) {
         request->options.r = rpc_quorum_is_wide(options->r) ? RPC_QUORUM_MAJORITY : options->r;
         request->options.w = rpc_quorum_is_wide(options->w) ? RPC_QUORUM_MAJORITY : options->w;
     }
@@ -103,7 +103,7 @@ bool options_resolve(struct requests *requests, struct request *request)
     request->n = MIN(request->n, owners);
     if (options->consistency != CONSISTENCY_NONE) {
         quorums_expand_level(&request->options, request->n,
-                             request->place.epoch->from->region_count > 1);
+                             request->preflist.epoch->from->region_count > 1);
     }
     if (!request->writes && !request->operation->choose_owner) { /* It has no use for the others. */
         return resolve_option(requests, request, RPC_OPTION_R, options->r, &request->r) &&
@@ -119,13 +119,13 @@ bool options_resolve(struct requests *requests, struct request *request)
 /* The other layout may have more or fewer owners, so "quorum" and "all" are resolved anew. */
 void options_for_other_owners(const struct request *request, struct write_options *options)
 {
-    int32_t n = __builtin_popcount(request->place.other_owners);
+    int32_t n = __builtin_popcount(request->preflist.other_owners);
 
     assert(n > 0);
     if (request->options.n != 0)
         n = MIN(rpc_quorum_of(request->options.n, (unsigned)n), n);
     options->other =
-        (struct owner_set){.owners = request->place.other_owners,
+        (struct owner_set){.owners = request->preflist.other_owners,
                            .w = (unsigned)MIN(rpc_quorum_of(request->options.w, (unsigned)n), n),
                            .pw = (unsigned)MIN(rpc_quorum_of(request->options.pw, (unsigned)n), n),
                            .dw = (unsigned)MIN(rpc_quorum_of(request->options.dw, (unsigned)n), n)};

@@ -42,11 +42,11 @@ void request_stop_asking(struct requests *requests, struct request *request); /*
 void request_stop_waiting(struct requests *requests, struct request *request);
 uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
 /* NULL: the target is this node, or is not known. */
-struct peer *requests_peer(const struct requests *requests, const struct place *place,
+struct peer *requests_peer(const struct requests *requests, const struct key_preflist *preflist,
                            unsigned target);
-/* The same for an index among the members of the place's epoch. */
-struct peer *requests_member_peer(const struct requests *requests, const struct place *place,
-                                  int member);
+/* The same for an index among the members of the preference list's epoch. */
+struct peer *requests_member_peer(const struct requests *requests,
+                                  const struct key_preflist *preflist, int member);
 bool request_target_down(const struct requests *requests, const struct request *request,
                          unsigned target);
 void request_draw_id(struct requests *requests, struct request *request);
@@ -54,7 +54,7 @@ void request_draw_id(struct requests *requests, struct request *request);
 static inline struct peer *request_peer(const struct requests *requests,
                                         const struct request *request, unsigned target)
 {
-    return requests_peer(requests, &request->place, target);
+    return requests_peer(requests, &request->preflist, target);
 }
 
 static inline bool requests_disk_is_sick(const struct requests *requests)
@@ -153,7 +153,7 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
 /* grouped.c */
 /* Whether the request cannot be served, because the groups of its bucket are just being declared.
  */
-bool grouped_is_unplaced(struct requests *requests, const struct request *request);
+bool grouped_lacks_preflist(struct requests *requests, const struct request *request);
 /* Fails a write that would enlarge a full group, and returns whether it has done so. */
 bool grouped_fail_if_full(struct requests *requests, struct request *request, bool is_new,
                           bool is_larger);

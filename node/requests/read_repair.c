@@ -11,13 +11,13 @@ static void renew_hint(struct requests *requests, const struct request *request)
                               .bucket = request->bucket,
                               .key = request->key};
     CLEANUP(buffer_fini) struct buffer encoded = {0};
-    unsigned owners = request->place.list.owner_count;
+    unsigned owners = request->preflist.list.owner_count;
 
     assert(request->reading.hint_for != 0);
     if (read_quorum_owners(&request->read_quorum) < owners - owners / 2)
         return;
     object_encode(&request->read_quorum.merged, &encoded);
-    cluster_stamp(request->place.epoch, &message);
+    cluster_stamp(request->preflist.epoch, &message);
     message.object = buffer_bytes(&encoded);
     replica_serve(requests->replica, 0, &message);
 }
@@ -43,14 +43,14 @@ void read_repair(struct requests *requests, struct request *request)
         renew_hint(requests, request);
     if (!request->read_quorum.has_merged)
         return;
-    cluster_stamp(request->place.epoch, &message);
+    cluster_stamp(request->preflist.epoch, &message);
     message.object = read_quorum_bytes(&request->read_quorum, &encoded);
     count = read_quorum_behind(&request->read_quorum, message.object, targets);
     for (unsigned i = 0; i < count; i++) {
-        assert(targets[i] < request->place.list.owner_count); /* Fallbacks are never repaired. */
+        assert(targets[i] < request->preflist.list.owner_count); /* Fallbacks are never repaired. */
         requests->env->counters.repairs++;
         message.id = 0;
-        if ((int)targets[i] == request->place.self) {
+        if ((int)targets[i] == request->preflist.self) {
             replica_serve(requests->replica, 0, &message);
         } else {
             (void)peers_call(requests->peers, request_peer(requests, request, targets[i]),

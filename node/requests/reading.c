@@ -26,7 +26,7 @@ static void read_here(struct requests *requests, struct request *request, unsign
     assert(!read->op.key.key.data || request->read_quorum.search == SEARCH_OWNERS_AGAIN);
     read->target = target;
     read->horizon = requests->replica->horizon.epoch;
-    read->op.key = replica_key(&request->place, request->bucket, request->key);
+    read->op.key = replica_key(&request->preflist, request->bucket, request->key);
     read->partial = replica_aim_read(requests->replica, &read->op.key);
     request->busy++;
     replica_begin(requests->replica, &read->op);
@@ -41,8 +41,8 @@ static bool read_there(struct requests *requests, struct request *request, unsig
                               .flags = digest ? MESSAGE_DIGEST : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
-    assert((int)target != request->place.self);
-    if (digest && request->r < request->place.list.owner_count) /* `r: all` checks every copy */
+    assert((int)target != request->preflist.self);
+    if (digest && request->r < request->preflist.list.owner_count) /* `r: all` checks every copy */
         message.flags |= MESSAGE_ITEM_HASH;
     if (request->read_quorum.options.context)
         message.flags |= MESSAGE_HORIZON;
@@ -50,7 +50,7 @@ static bool read_there(struct requests *requests, struct request *request, unsig
         message.flags |= MESSAGE_REQUEST_ID;
         message.request_id = request->writing.name;
     }
-    cluster_stamp(request->place.epoch, &message);
+    cluster_stamp(request->preflist.epoch, &message);
     request->read_calls[target] =
         peers_call(requests->peers, request_peer(requests, request, target),
                    (struct call_for){CALL_GET, request, target}, &message, (struct after){0});
@@ -98,9 +98,9 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
 static bool is_leaver(const struct request *request, const struct read_options *options,
                       unsigned target)
 {
-    return options->context && target >= request->place.writers &&
-           request->place.epoch->goals[request->place.list.member[target]].leaving &&
-           place_member(&request->place, target)->weight == 0;
+    return options->context && target >= request->preflist.writers &&
+           request->preflist.epoch->goals[request->preflist.list.member[target]].leaving &&
+           preflist_member(&request->preflist, target)->weight == 0;
 }
 
 /* A drained member may leave a moment before this loop hears of it. Once it has left, it has no
@@ -112,7 +112,7 @@ static bool waits_for_leaver(const struct requests *requests, struct request *re
     if (!is_leaver(request, &request->read_quorum.options, event->target))
         return false;
     if (!epoch_has_member(requests->cluster->epoch,
-                          place_member(&request->place, event->target)->id)) {
+                          preflist_member(&request->preflist, event->target)->id)) {
         *event = (struct read_event){.kind = READ_REPLY, .target = event->target, .absent = true};
         return false;
     }
@@ -160,7 +160,7 @@ static enum request_next take_outcome(struct requests *requests, struct request 
 
 enum request_next reading_go_on(struct requests *requests, struct request *request, bool answer)
 {
-    if (request->place.epoch->from->region_count > 1)
+    if (request->preflist.epoch->from->region_count > 1)
         answer = wide_read_decides(requests, request);
     if (answer && waits_for_delivery(requests, request))
         return REQUEST_WAITS;
@@ -179,7 +179,7 @@ enum request_next reading_go_on(struct requests *requests, struct request *reque
 static bool may_hedge(const struct requests *requests, const struct request *request)
 {
     return requests->hedge_credit >= HEDGE_COST &&
-           (!requests_disk_is_sick(requests) || request->place.self < 0 ||
+           (!requests_disk_is_sick(requests) || request->preflist.self < 0 ||
             request_reads_own_copy(request));
 }
 
@@ -201,8 +201,8 @@ static ALWAYS_INLINE uint32_t ask_targets(struct requests *requests, struct requ
     for (unsigned i = 0; i < effects->ask_count; i++) {
         unsigned target = effects->asks[i].target;
 
-        requests->env->counters.fallback_reads += target >= request->place.list.owner_count;
-        if ((int)target == request->place.self)
+        requests->env->counters.fallback_reads += target >= request->preflist.list.owner_count;
+        if ((int)target == request->preflist.self)
             read_here(requests, request, target);
         else if ((!starts && has_fallen_silent(requests, request, target)) ||
                  !read_there(requests, request, target, effects->asks[i].digest))
@@ -300,7 +300,7 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
                                .caught_up = replica_votes(requests->replica, key)};
     enum request_next next;
 
-    if (request->reading.own.op.marked && !requests->replica->disk_failed) {
+    if (request->reading.own.op.has_damage_marker && !requests->replica->disk_failed) {
         event.absent = event.damaged = true;
     } else if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
         event = (struct read_event){.kind = READ_FAILED,
@@ -340,13 +340,13 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                                .forgotten = message->flags & MESSAGE_FORGOTTEN,
                                .unpurged = message->flags & MESSAGE_UNPURGED,
                                .partial = message->flags & MESSAGE_PARTIAL,
-                               .date = age ? request->place.epoch->number + 1 - age : UINT64_MAX,
+                               .date = age ? request->preflist.epoch->number + 1 - age : UINT64_MAX,
                                .horizon = message->epoch,
                                .object = message->object,
                                .digest = message->digest};
 
     assert(target < request->read_quorum.count);
-    if (message->flags & MESSAGE_MARKED) {
+    if (message->flags & MESSAGE_DAMAGE_MARKER) {
         event.absent = event.damaged = true;
     } else if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT) {
         event = (struct read_event){.kind = READ_FAILED,
@@ -362,7 +362,7 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
  */
 static uint64_t patience_ms(const struct request *request)
 {
-    if (!request->writes || request->n == request->place.list.owner_count ||
+    if (!request->writes || request->n == request->preflist.list.owner_count ||
         request->reading.impatient)
         return UINT64_MAX;
     return (request->begun_us / 1000 + request->half_ms) / 2;
@@ -376,7 +376,7 @@ uint64_t reading_wake_ms(const struct requests *requests, const struct request *
         return MAX(patience_ms(request), requests->env->now_ms + 1);
     if (request->read_quorum.unanimous.asked == 1 && request_reads_own_copy(request))
         return requests->env->now_ms + HEDGE_MS_MIN; /* It has asked no peer. */
-    for (unsigned i = 0; i < request->place.list.count; i++)
+    for (unsigned i = 0; i < request->preflist.list.count; i++)
         if (request->read_calls[i])
             p95_us = MAX(p95_us, request->read_calls[i]->lane->peer->latency.p95_us);
     return requests->env->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1);
@@ -408,8 +408,8 @@ static void prefer_first_owners(const struct request *request, uint32_t costs[st
 {
     const uint32_t later = SICK_DISK_COST - PREFLIST_MAX;
 
-    assert(request->place.list.owner_count <= request->place.list.count);
-    for (unsigned i = 0; i < request->place.list.owner_count; i++) {
+    assert(request->preflist.list.owner_count <= request->preflist.list.count);
+    for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
         if (costs[i] < SICK_DISK_COST)
             costs[i] = i < request->n ? MIN(costs[i], later) : later + i;
     }
@@ -435,16 +435,16 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     struct read_options options = {.bucket = request->bucket,
                                    .key = request->key,
                                    .tree_key = requests->cluster->layout->parameters.tree_key,
-                                   .position = request->place.position,
+                                   .position = request->preflist.position,
                                    .n = request->n,
                                    .r = request->r,
                                    .pr = request->pr,
-                                   .writers = request->place.writers,
+                                   .writers = request->preflist.writers,
                                    .sloppy = request->options.sloppy,
                                    .notfound_ok = request->options.notfound_ok,
                                    .lww = request->options.lww,
                                    .wall_ms = requests->env->wall_ms};
-    const struct epoch *epoch = request->place.epoch;
+    const struct epoch *epoch = request->preflist.epoch;
     struct read_effects effects;
     bool down[PREFLIST_MAX];
     uint32_t costs[PREFLIST_MAX], failed;
@@ -455,21 +455,21 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     requests->hedge_credit =
         MIN(requests->hedge_credit + HEDGE_CREDIT_PER_READ, (uint64_t)HEDGE_CREDIT_MAX);
     request->operation->plan_read(requests, request, &options);
-    for (unsigned i = 0; i < request->place.list.count; i++) {
-        const bool is_self = (int)i == request->place.self;
+    for (unsigned i = 0; i < request->preflist.list.count; i++) {
+        const bool is_self = (int)i == request->preflist.self;
         const struct peer *peer = is_self ? NULL : request_peer(requests, request, i);
 
         down[i] = !is_self && !peer_usable(peer) && !is_leaver(request, &options, i);
-        costs[i] = i < request->place.list.owner_count /* Fallbacks are asked in their order. */
-                       ? cost_of(requests, peer, request->place.partition)
+        costs[i] = i < request->preflist.list.owner_count /* Fallbacks are asked in their order. */
+                       ? cost_of(requests, peer, request->preflist.partition)
                        : 0;
     }
-    if (request->n < request->place.list.owner_count)
+    if (request->n < request->preflist.list.owner_count)
         prefer_first_owners(request, costs);
-    read_quorum_init(&request->read_quorum, &options, &request->place.list, down, costs);
+    read_quorum_init(&request->read_quorum, &options, &request->preflist.list, down, costs);
     request->stage = REQUEST_READING;
     request->reading.started = true;
-    if (request->place.epoch->from->region_count > 1)
+    if (request->preflist.epoch->from->region_count > 1)
         wide_read_start(requests, request);
     if (is_outgrown(requests, request)) /* It may hold the replies of an earlier read. */
         return fail_outgrown(requests, request);

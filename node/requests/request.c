@@ -59,7 +59,7 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     request->key = move_view(decoded->key, message, &request->block);
     request->value = move_view(decoded->value, message, &request->block);
     request->options.context = move_view(decoded->options.context, message, &request->block);
-    request->place.self = -1;
+    request->preflist.self = -1;
     request->admission.charged = charge;
     request->begun_us = requests->env->now_us;
     request_charge(requests, request, charge);
@@ -116,7 +116,7 @@ void request_stop_asking(struct requests *requests, struct request *request)
     if (read_quorum_was_unanimous(&request->read_quorum))
         return; /* Everybody has replied. */
     regions_end(requests, request);
-    for (unsigned i = 0; i < request->place.list.count; i++) {
+    for (unsigned i = 0; i < request->preflist.list.count; i++) {
         if (request->read_calls[i])
             call_abandon(TAKE(request->read_calls[i]));
         if (request->write_calls[i])
@@ -136,7 +136,7 @@ static void recycle_buffer(struct buffer *buffer)
 
 void request_memory_free(struct request *request)
 {
-    assert(request->timer.place == 0);
+    assert(request->timer.position == 0);
     read_quorum_fini(&request->read_quorum);
     context_fini(&request->context);
     buffer_fini(&request->block);
@@ -150,7 +150,7 @@ void request_free(struct requests *requests, struct request *request)
     assert(request->answered && request->busy == 0);
     TAILQ_REMOVE(&requests->all, request, in_all);
     requests->count--;
-    epoch_free(request->place.epoch);
+    epoch_free(request->preflist.epoch);
     if (request->regions.late_in) {
         epoch_free(request->regions.late_in);
         replica_end_late_op(requests->replica);
@@ -179,26 +179,26 @@ uint32_t request_remaining_ms(const struct requests *requests, const struct requ
     return deadline > requests->env->now_ms ? (uint32_t)(deadline - requests->env->now_ms) : 1;
 }
 
-struct peer *requests_member_peer(const struct requests *requests, const struct place *place,
-                                  int member)
+struct peer *requests_member_peer(const struct requests *requests,
+                                  const struct key_preflist *preflist, int member)
 {
-    if (place->epoch != requests->cluster->epoch) /* the members may have other indexes now */
-        member = layout_find(requests->cluster->layout, place->epoch->from->members[member].id);
+    if (preflist->epoch != requests->cluster->epoch) /* the members may have other indexes now */
+        member = layout_find(requests->cluster->layout, preflist->epoch->from->members[member].id);
     return member < 0 ? NULL
-                      : peer_for_partition(requests->peers, (unsigned)member, place->partition);
+                      : peer_for_partition(requests->peers, (unsigned)member, preflist->partition);
 }
 
-struct peer *requests_peer(const struct requests *requests, const struct place *place,
+struct peer *requests_peer(const struct requests *requests, const struct key_preflist *preflist,
                            unsigned target)
 {
-    assert(target < place->list.count);
-    return requests_member_peer(requests, place, place->list.member[target]);
+    assert(target < preflist->list.count);
+    return requests_member_peer(requests, preflist, preflist->list.member[target]);
 }
 
 bool request_target_down(const struct requests *requests, const struct request *request,
                          unsigned target)
 {
-    return (int)target != request->place.self &&
+    return (int)target != request->preflist.self &&
            !peer_usable(request_peer(requests, request, target));
 }
 

@@ -124,7 +124,7 @@ struct request {
     enum rpc_method method;
     enum request_stage stage;
     unsigned n, r, w, pr, pw, dw;
-    struct place place;
+    struct key_preflist preflist;
     struct timer timer;
     uint64_t begun_us, deadline_ms, half_ms;
     uint64_t sent_ms; /* the client sent its first attempt at this time or before */

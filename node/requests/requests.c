@@ -121,7 +121,7 @@ static void wake_waiting(struct requests *requests, struct request_queue *queue,
 
     while ((request = TAILQ_FIRST(queue)) && (failed || request->writing.written <= done)) {
         struct write_event event = {.kind = failed ? WRITE_FAILED : WRITE_ACK,
-                                    .target = (unsigned)request->place.self,
+                                    .target = (unsigned)request->preflist.self,
                                     .durable = request->writing.waits_synced,
                                     .outcome = MESSAGE_DISK_FAILED};
 
@@ -194,8 +194,9 @@ static bool needs_first_links(const struct requests *requests, const struct requ
     if (request->options.overwrite || request->options.whole || !request->writes ||
         !request_repeatable(request))
         needed = MAX(needed, MAX(request->r, request->pr));
-    return lacks_links(requests, request, (1U << request->place.list.owner_count) - 1, needed) ||
-           (request->writes && lacks_links(requests, request, request->place.other_owners, needed));
+    return lacks_links(requests, request, (1U << request->preflist.list.owner_count) - 1, needed) ||
+           (request->writes &&
+            lacks_links(requests, request, request->preflist.other_owners, needed));
 }
 
 /* The declaration of groups takes only a moment, unless a member fails just then. */
@@ -203,7 +204,8 @@ static enum request_next await_groups(struct requests *requests, struct request 
 {
     const uint64_t again_ms = requests->env->now_ms + LINKING_CHECK_MS;
 
-    if (again_ms < request->half_ms && !other_loop_for(requests->peers, request->place.partition))
+    if (again_ms < request->half_ms &&
+        !other_loop_for(requests->peers, request->preflist.partition))
         return request_pause(requests, request, again_ms);
     if (request->forwarded_here && !request->in_doubt)
         return request_refuse(requests, request, MESSAGE_NOT_READY);
@@ -218,13 +220,13 @@ static enum request_next route(struct requests *requests, struct request *reques
     struct epoch *epoch = request->operation->epoch ? request->operation->epoch(requests, request)
                                                     : requests->cluster->epoch;
 
-    assert(!request->place.epoch);
-    request->operation->place(requests->cluster, epoch_ref(epoch), request->bucket, request->key,
-                              &request->place);
+    assert(!request->preflist.epoch);
+    request->operation->preflist(requests->cluster, epoch_ref(epoch), request->bucket, request->key,
+                                 &request->preflist);
     if (!options_resolve(requests, request) || regions_refuse(requests, request))
         return REQUEST_ENDS;
     request->paused = false;
-    if (epoch_uses_groups(epoch) && grouped_is_unplaced(requests, request))
+    if (epoch_uses_groups(epoch) && grouped_lacks_preflist(requests, request))
         return await_groups(requests, request);
     if (needs_first_links(requests, request))
         return request_pause(requests, request, requests->env->now_ms + LINKING_CHECK_MS);
@@ -353,7 +355,7 @@ static enum request_next route_again(struct requests *requests, struct request *
     assert(request->paused);
     if (!over && !requests->cluster->is_out) {
         request->forwarding.too_old = NULL; /* it points into the epoch */
-        epoch_free(TAKE(request->place.epoch));
+        epoch_free(TAKE(request->preflist.epoch));
         return route(requests, request);
     }
     if (request->forwarded_here && !request->in_doubt)

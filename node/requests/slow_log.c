@@ -22,8 +22,8 @@ static const char *stage_text(const struct request *request)
 static void append_coordinators(const struct request *request, struct buffer *text)
 {
     assert(request->stage == REQUEST_FORWARDED);
-    for (unsigned i = 0; i < request->place.list.count; i++) {
-        const char *name = place_member(&request->place, i)->name;
+    for (unsigned i = 0; i < request->preflist.list.count; i++) {
+        const char *name = preflist_member(&request->preflist, i)->name;
 
         if (!(request->forwarding.tried & (1U << i)))
             continue;
@@ -52,7 +52,7 @@ static uint64_t next_forward_us(const struct requests *requests, const struct re
 {
     uint64_t next_us = requests->env->now_us;
 
-    for (unsigned i = 0; i < request->place.list.count; i++)
+    for (unsigned i = 0; i < request->preflist.list.count; i++)
         if (request->forwarding.tried & (1U << i) && request->forwarded_us[i] > after_us)
             next_us = MIN(next_us, request->forwarded_us[i]);
     return next_us;
@@ -65,19 +65,20 @@ static struct held_up find_held_up(const struct requests *requests, const struct
         request->writing.begun_us ? request->writing.begun_us : requests->env->now_us;
     struct held_up longest = {requests->env->config.name, 0};
 
-    assert(!request->writing.started || request->place.self >= 0);
+    assert(!request->writing.started || request->preflist.self >= 0);
     if (!request->admission.begun || request->forwarding.hop)
         longest.us = requests->env->now_us - request->begun_us;
     consider(&longest, requests->env->config.name, request->writing.begun_us,
              request->writing.started
-                 ? request->write_quorum.targets[request->place.self].asked_us
+                 ? request->write_quorum.targets[request->preflist.self].asked_us
                  : next_forward_us(requests, request, request->writing.begun_us));
     if (request->stage == REQUEST_PROPOSING && request->proposing.awaited_us > longest.us) {
-        longest = (struct held_up){place_member(&request->place, request->proposing.awaited)->name,
-                                   request->proposing.awaited_us};
+        longest =
+            (struct held_up){preflist_member(&request->preflist, request->proposing.awaited)->name,
+                             request->proposing.awaited_us};
     }
-    for (unsigned i = 0; i < request->place.list.count; i++) {
-        const char *name = place_member(&request->place, i)->name;
+    for (unsigned i = 0; i < request->preflist.list.count; i++) {
+        const char *name = preflist_member(&request->preflist, i)->name;
         const struct read_target *get = &request->read_quorum.targets[i];
         const struct write_target *put = &request->write_quorum.targets[i];
 

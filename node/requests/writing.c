@@ -167,10 +167,11 @@ static int store_object(struct requests *requests, struct request *request,
     }
     if (minted.e)
         record.mint = minted;
-    for (unsigned i = 0; record.key.space == STORE_HINT && i < request->place.list.owner_count; i++)
-        record.targets[i] = place_member(&request->place, i)->id;
+    for (unsigned i = 0; record.key.space == STORE_HINT && i < request->preflist.list.owner_count;
+         i++)
+        record.targets[i] = preflist_member(&request->preflist, i)->id;
     if (record.key.space == STORE_HINT)
-        record.target_count = request->place.list.owner_count;
+        record.target_count = request->preflist.list.owner_count;
     buffer_clear(&request->object);
     object_encode(object, &request->object);
     request_charge(requests, request, request->object.size);
@@ -241,14 +242,14 @@ static void spare_slow_links(const struct requests *requests, const struct reque
 {
     unsigned good = 0;
 
-    assert(request->place.list.owner_count <= request->place.list.count);
-    for (unsigned i = 0; i < request->place.list.owner_count; i++)
-        good += (int)i == request->place.self ||
+    assert(request->preflist.list.owner_count <= request->preflist.list.count);
+    for (unsigned i = 0; i < request->preflist.list.owner_count; i++)
+        good += (int)i == request->preflist.self ||
                 (!down[i] && !is_slow(request_peer(requests, request, i)));
-    if (request->place.other_owners || good < MAX(request->w, MAX(request->pw, request->dw)))
+    if (request->preflist.other_owners || good < MAX(request->w, MAX(request->pw, request->dw)))
         return;
-    for (unsigned i = 0; i < request->place.list.count; i++) {
-        if ((int)i != request->place.self && !down[i])
+    for (unsigned i = 0; i < request->preflist.list.count; i++) {
+        if ((int)i != request->preflist.self && !down[i])
             down[i] = peer_is_backlogged(request_peer(requests, request, i));
     }
 }
@@ -260,19 +261,19 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
         .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
     bool down[PREFLIST_MAX];
 
-    for (unsigned i = 0; i < request->place.list.count; i++) {
+    for (unsigned i = 0; i < request->preflist.list.count; i++) {
         down[i] = request_target_down(requests, request, i);
-        if (down[i] && place_member(&request->place, i)->removed)
+        if (down[i] && preflist_member(&request->preflist, i)->removed)
             options.removed |= UINT32_C(1) << i;
     }
     if (requests->peers->some_slow)
         spare_slow_links(requests, request, down);
-    if (request->n < request->place.list.owner_count)
+    if (request->n < request->preflist.list.owner_count)
         options.preferred = request->n;
-    if (request->place.other_owners)
+    if (request->preflist.other_owners)
         options_for_other_owners(request, &options);
-    write_quorum_init(&request->write_quorum, &options, &request->place.list,
-                      (unsigned)request->place.self, down);
+    write_quorum_init(&request->write_quorum, &options, &request->preflist.list,
+                      (unsigned)request->preflist.self, down);
     request->writing.started = true;
     request_wait_for_disk(requests, request, request->dw > 0);
     return regions_spread(requests, request, &start);
@@ -328,11 +329,11 @@ static enum request_next write_over_damage(struct requests *requests, struct req
     if (!request->reading.started)
         return REQUEST_READS;
     request->writing.replaces_damage = read_quorum_lost(&request->read_quorum);
-    if (request->writing.op.marked)
+    if (request->writing.op.has_damage_marker)
         return write_local(requests, request, NULL);
     if (!request->writing.replaces_damage)
         return decline(request, MESSAGE_UNREADABLE);
-    recent_forget(requests->replica->recent, request->place.position, requests->env->now_ms);
+    recent_forget(requests->replica->recent, request->preflist.position, requests->env->now_ms);
     return write_local(requests, request, NULL);
 }
 
@@ -345,7 +346,7 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
         return fail_local(requests, request, RPC_TIMEOUT,
                           "the timeout passed before this node could write");
     if (request->writing.op.key.space == STORE_OWN &&
-        (outcome == STORE_E_UNREADABLE || request->writing.op.marked))
+        (outcome == STORE_E_UNREADABLE || request->writing.op.has_damage_marker))
         return write_over_damage(requests, request);
     if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == STORE_E_UNREADABLE)
         return write_local(requests, request, record);
@@ -354,10 +355,10 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
 
 enum request_next writing_lock(struct requests *requests, struct request *request)
 {
-    assert(request->place.self >= 0);
+    assert(request->preflist.self >= 0);
     request->stage = REQUEST_WRITING;
     request->writing.begun_us = requests->env->now_us;
-    request->writing.op.key = replica_key(&request->place, request->bucket, request->key);
+    request->writing.op.key = replica_key(&request->preflist, request->bucket, request->key);
     request->writing.op.exclusive = true;
     if (request->half_told) { /* the read took the first half: halve the rest for slow owners */
         request->half_told = false;
@@ -375,15 +376,15 @@ enum request_next writing_lock(struct requests *requests, struct request *reques
  * then, so its own links to them may still be missing. */
 static bool is_new_and_unlinked(const struct requests *requests, const struct request *request)
 {
-    const struct place *place = &request->place;
+    const struct key_preflist *preflist = &request->preflist;
 
-    if (!requests->replica->votes.catching_up || place->epoch->number == 1 ||
-        place_member(place, (unsigned)place->self)->rev != place->epoch->changed)
+    if (!requests->replica->votes.catching_up || preflist->epoch->number == 1 ||
+        preflist_member(preflist, (unsigned)preflist->self)->rev != preflist->epoch->changed)
         return false;
-    for (unsigned i = 0; i < place->writers; i++) {
+    for (unsigned i = 0; i < preflist->writers; i++) {
         const struct peer *peer = request_peer(requests, request, i);
 
-        if ((int)i == place->self || place_member(place, i)->removed)
+        if ((int)i == preflist->self || preflist_member(preflist, i)->removed)
             continue;
         if (!peer || (!peer->gone && !peer->ignored && !peer->interactive.greeted))
             return true;
@@ -419,7 +420,7 @@ void writing_plan_read(struct requests *requests, struct request *request,
      */
     options->want_full = options->ask_all || !request->options.overwrite;
     if (options->ask_all) /* any owner may have the first attempt, or a readable copy */
-        options->n = request->place.list.owner_count;
+        options->n = request->preflist.list.owner_count;
     options->notfound_ok = request->operation->mints(request);
     if (!options->notfound_ok && !request->change.counts) { /* it may have nothing to store */
         options->acks.nodes = (uint8_t)MAX(request->w, request->dw);
@@ -473,13 +474,13 @@ static bool write_there(struct requests *requests, struct request *request, unsi
     /* It may have fallen silent since the write began, and that is not reported a second time. */
     if (stands_for >= 0 && request_target_down(requests, request, target))
         return false;
-    cluster_stamp(request->place.epoch, &message);
+    cluster_stamp(request->preflist.epoch, &message);
     if (request->writing.replaces_damage)
         message.flags |= MESSAGE_REPAIR;
     if (request->write_quorum.targets[target].spare)
         message.flags |= MESSAGE_SPARE;
     if (stands_for >= 0)
-        message.target = place_member(&request->place, stands_for)->id;
+        message.target = preflist_member(&request->preflist, stands_for)->id;
     request->write_calls[target] =
         peers_call(requests->peers, request_peer(requests, request, target),
                    (struct call_for){CALL_PUT, request, target}, &message,

@@ -3,22 +3,22 @@
 
 #include "proto/base/bytes.h"
 
-enum { FIRST_MS = 5000, MARK_MS = 30 * 60 * 1000 };
+enum { FIRST_MS = 5000, SAMPLE_MS = 30 * 60 * 1000 };
 #define LEFT_MS_MAX (1000. * 86400 * 1000) /* 1,000 days */
 
 void growth_note(struct growth *growth, uint64_t now_ms, uint64_t keys)
 {
-    const struct growth_mark mark = {now_ms, keys};
+    const struct growth_sample sample = {now_ms, keys};
 
     if (growth->older.at_ms == 0)
-        *growth = (struct growth){mark, mark};
-    else if (now_ms >= growth->newer.at_ms + MARK_MS)
-        *growth = (struct growth){growth->newer, mark};
+        *growth = (struct growth){sample, sample};
+    else if (now_ms >= growth->newer.at_ms + SAMPLE_MS)
+        *growth = (struct growth){growth->newer, sample};
 }
 
 double growth_rate(const struct growth *growth, uint64_t now_ms, uint64_t keys)
 {
-    const struct growth_mark *since = &growth->older;
+    const struct growth_sample *since = &growth->older;
 
     if (since->at_ms == 0 || now_ms < since->at_ms + FIRST_MS || keys <= since->keys)
         return 0;

@@ -8,7 +8,7 @@
 
 /* All zeroes: nothing is measured. */
 struct growth {
-    struct growth_mark {
+    struct growth_sample {
         uint64_t at_ms, keys;
     } older, newer;
 };

@@ -6,7 +6,7 @@
 #include "node/status/status.h"
 
 /* The members of which this loop cannot reach a loop that it needs. */
-static void mark_routed_around(const struct node *node, uint64_t *marks)
+static void mark_routed_around(const struct node *node, uint64_t *bitmap)
 {
     assert(!node->cluster.layout || node->peers.by_member);
     for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->member_count; i++) {
@@ -18,7 +18,7 @@ static void mark_routed_around(const struct node *node, uint64_t *marks)
             usable = usable && (!peers->at[loop] || peer_usable(peers->at[loop]));
         }
         if ((int)i != node->cluster.self_member && (!known || !usable))
-            marks[i / 64] |= UINT64_C(1) << (i % 64);
+            bitmap[i / 64] |= UINT64_C(1) << (i % 64);
     }
 }
 
@@ -81,7 +81,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
 {
     struct store_status store;
     struct forecast forecast;
-    enum doubt doubt;
+    enum distrust distrust;
 
     if (!node->replica.store)
         return;
@@ -112,8 +112,8 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->sorted_indexes = node->replica.sorted.sets.count;
     status->sorted_bytes = sorted_memory(&node->replica.sorted);
     status->sorted_behind = sorted_is_behind(&node->replica);
-    status->doubted = trust_waiting(&node->replica, &doubt);
-    status->doubt = doubt;
+    status->untrusted = trust_waiting(&node->replica, &distrust);
+    status->distrust = distrust;
 }
 
 void loops_own_status(const struct node *node, struct loop_status *status)

@@ -203,7 +203,7 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
 static bool registers_vote_soon(const struct node *node)
 {
     const struct layout *layout = node->cluster.layout;
-    enum doubt why;
+    enum distrust why;
 
     if (trust_waiting(&node->replica, &why) == 0)
         return false;

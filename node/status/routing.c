@@ -37,28 +37,28 @@ static void pack_loop_address(const struct node *node, const struct client *clie
 }
 
 static void pack_locations(const struct node *node, const struct client *client,
-                           const struct place *place, unsigned from, unsigned to,
+                           const struct key_preflist *preflist, unsigned from, unsigned to,
                            struct buffer *buffer)
 {
-    assert(from <= to && to <= place->list.count);
+    assert(from <= to && to <= preflist->list.count);
     pack_array(buffer, to - from);
     for (unsigned i = from; i < to; i++) {
-        const struct layout_member *member = place_member(place, i);
+        const struct layout_member *member = preflist_member(preflist, i);
 
         pack_map(buffer, 5);
         pack_entry_uint(buffer, "id", member->id);
         pack_entry_str(buffer, "name", member->name);
         pack_entry_str(buffer, "zone", member->zone);
-        pack_loop_address(node, client, member->id, place->partition, buffer);
+        pack_loop_address(node, client, member->id, preflist->partition, buffer);
         pack_entry_str(buffer, "state", status_state_of(node, member->id));
     }
 }
 
 static void pack_other_owners(const struct node *node, const struct client *client,
-                              struct place place, struct buffer *buffer)
+                              struct key_preflist preflist, struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
-    const unsigned own = place.region;
+    const unsigned own = preflist.region;
     size_t map;
 
     pack_str(buffer, "regions");
@@ -66,9 +66,9 @@ static void pack_other_owners(const struct node *node, const struct client *clie
     for (unsigned i = 0; i < layout->region_count; i++) {
         if (i == own || layout->regions[i].owner_count == 0)
             continue;
-        cluster_place_in(&node->cluster, &place, i);
+        cluster_preflist_in(&node->cluster, &preflist, i);
         pack_str(buffer, layout->regions[i].name);
-        pack_locations(node, client, &place, 0, place.list.owner_count, buffer);
+        pack_locations(node, client, &preflist, 0, preflist.list.owner_count, buffer);
     }
     pack_map_end(buffer, map);
 }
@@ -76,23 +76,23 @@ static void pack_other_owners(const struct node *node, const struct client *clie
 void status_pack_locate(const struct node *node, const struct client *client, struct bytes bucket,
                         struct bytes key, bool of_register, struct buffer *buffer)
 {
-    struct place place;
+    struct key_preflist preflist;
 
     assert(node->cluster.epoch);
     if (of_register)
-        cluster_place_register(&node->cluster, node->cluster.epoch, bucket, key, &place);
+        cluster_register_preflist(&node->cluster, node->cluster.epoch, bucket, key, &preflist);
     else
-        cluster_place(&node->cluster, node->cluster.epoch, bucket, key, &place);
+        cluster_preflist(&node->cluster, node->cluster.epoch, bucket, key, &preflist);
     pack_map(buffer, 7);
-    pack_entry_uint(buffer, "partition", place.partition);
-    pack_entry_uint(buffer, "position", place.position);
+    pack_entry_uint(buffer, "partition", preflist.partition);
+    pack_entry_uint(buffer, "position", preflist.position);
     pack_str(buffer, "owners");
-    pack_locations(node, client, &place, 0, place.list.owner_count, buffer);
+    pack_locations(node, client, &preflist, 0, preflist.list.owner_count, buffer);
     pack_str(buffer, "fallbacks");
-    pack_locations(node, client, &place, place.list.owner_count, place.list.count, buffer);
+    pack_locations(node, client, &preflist, preflist.list.owner_count, preflist.list.count, buffer);
     pack_entry_uint(buffer, "layout", node->cluster.layout->digest);
-    pack_entry_str(buffer, "region", node->cluster.layout->regions[place.region].name);
-    pack_other_owners(node, client, place, buffer);
+    pack_entry_str(buffer, "region", node->cluster.layout->regions[preflist.region].name);
+    pack_other_owners(node, client, preflist, buffer);
 }
 
 /* The indexes count only the region's members. */

@@ -158,7 +158,7 @@ static void pack_features(const struct node *node, struct buffer *buffer)
 void status_pack_clocks(const struct node *node, struct buffer *buffer)
 {
     pack_entry_uint(buffer, "clock_ms", node->env.now_ms);
-    pack_entry_uint(buffer, "unix_ms", node->env.wall_doubt_ms == 0 ? node->env.wall_ms : 0);
+    pack_entry_uint(buffer, "unix_ms", node->env.wall_uncertainty_ms == 0 ? node->env.wall_ms : 0);
 }
 
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer)
@@ -446,8 +446,8 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     damaged_keys_pack(node, &sum, client, buffer);
     pack_entry_text(buffer, "catching_up", sum.catching_up);
     pack_entry_bool(buffer, "building_indexes", sum.sorted_behind > 0);
-    pack_entry_uint(buffer, "register_partitions_waiting", sum.doubted);
-    pack_entry_text(buffer, "registers_wait", trust_explain((enum doubt)sum.doubt));
+    pack_entry_uint(buffer, "register_partitions_waiting", sum.untrusted);
+    pack_entry_text(buffer, "registers_wait", trust_explain((enum distrust)sum.distrust));
     pack_entry_uint(buffer, "register_partitions_stopped", sum.copies.registers_stopped);
     advice = advice_pack(node, &sum, buffer);
     verdict_pack(node, &sum, advice, buffer);

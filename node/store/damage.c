@@ -9,22 +9,23 @@ static const struct actor marker_mint = {.run = 0, .e = UINT32_MAX};
 int store_damage_outcome(const struct log_record *record)
 {
     assert(record->kind == LOG_UNREADABLE);
-    return actor_compare(record->record.mint, marker_mint) == 0 ? STORE_E_MARKED
+    return actor_compare(record->record.mint, marker_mint) == 0 ? STORE_E_DAMAGE_MARKER
                                                                 : STORE_E_UNREADABLE;
 }
 
-struct store_key store_damage_key(struct store *store, struct log_place place, struct bytes bytes)
+struct store_key store_damage_key(struct store *store, struct log_location location,
+                                  struct bytes bytes)
 {
     struct buffer *copy = &store->read_buffer;
     struct log_record record;
 
-    if (log_read_header(place, bytes, &record) == 0)
+    if (log_read_header(location, bytes, &record) == 0)
         return record.record.key;
     assert(bytes.data != copy->data); /* records in memory are whole */
     buffer_clear(copy);
     buffer_append(copy, bytes.data, MIN(bytes.size, (size_t)LOG_HEADER_SIZE_MAX));
-    if (log_correct_header(place, copy->data, copy->size) &&
-        log_read_header(place, buffer_bytes(copy), &record) == 0)
+    if (log_correct_header(location, copy->data, copy->size) &&
+        log_read_header(location, buffer_bytes(copy), &record) == 0)
         return record.record.key;
     return (struct store_key){0};
 }

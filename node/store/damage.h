@@ -9,7 +9,8 @@
 /* The outcome of reading a record of kind LOG_UNREADABLE. */
 int store_damage_outcome(const struct log_record *record);
 /* The key of a record that cannot be decoded; it has no name if that is destroyed. */
-struct store_key store_damage_key(struct store *store, struct log_place place, struct bytes bytes);
+struct store_key store_damage_key(struct store *store, struct log_location location,
+                                  struct bytes bytes);
 
 /* The marker without a name that stands for this key, or for its partition; NULL: none. */
 struct entry *store_nameless_marker(const struct store *store, const struct store_key *key);

@@ -163,8 +163,8 @@ void store_state_move(struct store *store, struct entry *entry, uint64_t segment
     count(store, entry, true);
 }
 
-void store_state_follow(struct store *store, const struct log_record *record, struct log_place from,
-                        struct log_place to)
+void store_state_follow(struct store *store, const struct log_record *record,
+                        struct log_location from, struct log_location to)
 {
     struct entry *entry = store_state_find(store, &record->record.key);
 

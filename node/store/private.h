@@ -125,8 +125,8 @@ void store_state_move(struct store *store, struct entry *entry, uint64_t segment
                       uint32_t sizes);
 
 /* A record that was not synced is written again elsewhere. */
-void store_state_follow(struct store *store, const struct log_record *record, struct log_place from,
-                        struct log_place to);
+void store_state_follow(struct store *store, const struct log_record *record,
+                        struct log_location from, struct log_location to);
 
 void store_state_append_removal(struct store *store, struct log_record *record);
 /* For a removal that recovery may have missed, so that its sequence is in use again: appends a new

@@ -68,7 +68,7 @@ void store_format_append_features(struct buffer *format, uint32_t features)
 void state_file_encode(const struct state_file *file, struct buffer *buffer)
 {
     size_t boot_size = strnlen(file->boot_id, STORE_BOOT_SIZE - 1);
-    const struct bytes optional[] = {file->sorted,  file->solo_runs,     file->marks,
+    const struct bytes optional[] = {file->sorted,  file->solo_runs,     file->bookmarks,
                                      file->moments, file->withheld_runs, file->member_stores};
     size_t count = ARRAY_SIZE(optional);
 
@@ -150,7 +150,7 @@ int state_file_decode(struct bytes bytes, struct state_file *ret_file)
     if (reader.rest.size > 0)
         file.solo_runs = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
-        file.marks = reader_bytes(&reader, reader_u32(&reader));
+        file.bookmarks = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
         file.moments = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)

@@ -30,7 +30,7 @@ struct state_file {
     struct bytes peer_starts; /* as peers_save_starts encodes them */
     struct bytes sorted;    /* the buckets that have a sorted index, as sorted_save encodes them */
     struct bytes solo_runs; /* as in proto/model/solo.h */
-    struct bytes marks;     /* as marks_save encodes them; empty unless the stop was clean */
+    struct bytes bookmarks; /* as bookmarks_save encodes them; empty unless the stop was clean */
     struct bytes moments;   /* as in struct kept_deletes */
     struct bytes withheld_runs; /* solo runs of the store of which this one is a copy */
     struct bytes member_stores; /* as in node/cluster/member_stores.h */

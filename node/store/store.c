@@ -102,15 +102,16 @@ static bool same_key(const struct store_key *a, const struct store_key *b)
 }
 
 /* Decodes what lies at an entry's place; the full key decides whose record it is. */
-static int decode_record(struct store *store, const struct store_key *key, struct log_place place,
-                         struct bytes bytes, struct store_record *ret_record)
+static int decode_record(struct store *store, const struct store_key *key,
+                         struct log_location location, struct bytes bytes,
+                         struct store_record *ret_record)
 {
     struct log_record record;
 
-    place.store_id = store->options.store_id;
-    if (log_decode_record(place, bytes, &record) != 0 ||
+    location.store_id = store->options.store_id;
+    if (log_decode_record(location, bytes, &record) != 0 ||
         (record.compressed && !store_decompress(store, &store->codec, &record))) {
-        ret_record->key = store_damage_key(store, place, bytes);
+        ret_record->key = store_damage_key(store, location, bytes);
         return STORE_E_UNREADABLE;
     }
     *ret_record = record.record;
@@ -129,7 +130,7 @@ static int read_memory(struct store *store, const struct store_key *key, const s
 {
     struct bytes bytes =
         store_writer_find(&store->writer, entry->segment, entry->offset, entry_disk_size(entry));
-    struct log_place place = {.segment = entry->segment, .offset = entry->offset};
+    struct log_location location = {.segment = entry->segment, .offset = entry->offset};
     int r;
 
     if (bytes.size == 0)
@@ -137,7 +138,7 @@ static int read_memory(struct store *store, const struct store_key *key, const s
     /* A copy: the chunk may move when the caller puts what it was shown. */
     buffer_clear(&store->read_buffer);
     buffer_append(&store->read_buffer, bytes.data, bytes.size);
-    r = decode_record(store, key, place, buffer_bytes(&store->read_buffer), ret_record);
+    r = decode_record(store, key, location, buffer_bytes(&store->read_buffer), ret_record);
     assert(r != STORE_E_UNREADABLE || (entry->flags & ENTRY_UNREADABLE));
     /* What found no space must not be shown. But the original of a copy is still on the disk. */
     if (store_stalled(store) &&
@@ -318,15 +319,15 @@ static bool read_done(struct store *store, const struct event *event, struct eff
     struct pending *pending = map_get(&store->pending, event->from);
     struct store_record *record = &ret_result->record;
     int outcome = STORE_E_UNREADABLE;
-    struct log_place place;
+    struct log_location location;
     bool refused;
 
     if (!pending)
         return false;
-    place = (struct log_place){.segment = pending->segment, .offset = pending->offset};
+    location = (struct log_location){.segment = pending->segment, .offset = pending->offset};
     *record = (struct store_record){0};
     if (event->error == 0 && event->bytes.size == pending->size)
-        outcome = decode_record(store, &pending->key, place, event->bytes, record);
+        outcome = decode_record(store, &pending->key, location, event->bytes, record);
     if (outcome == 0)
         record->item_hash = pending->item_hash;
     refused = event->error != 0 && !is_lost(store, pending, event->error);

@@ -28,14 +28,14 @@ enum {
 enum store_space { STORE_OWN = 0, STORE_HINT = 1 };
 
 enum store_outcome {
-    STORE_E_ABSENT = 1, /* nothing there */
-    STORE_E_PENDING,    /* the disk is asked; the result comes as a struct store_result */
-    STORE_E_UNREADABLE, /* there was something and it is damaged: a fault, never "absent" */
-    STORE_E_REFUSED,    /* a read error; the record may be intact, so nothing may replace it */
-    STORE_E_FULL,       /* refused: no room (free disk space, memory, unsynced bytes) */
-    STORE_E_FAILED,     /* the disk failed twice; no change is accepted any more */
-    STORE_E_LATER,      /* the record is large, and this turn has read enough of those */
-    STORE_E_MARKED,     /* only a damage marker is there (store_put_marker) */
+    STORE_E_ABSENT = 1,    /* nothing there */
+    STORE_E_PENDING,       /* the disk is asked; the result comes as a struct store_result */
+    STORE_E_UNREADABLE,    /* there was something and it is damaged: a fault, never "absent" */
+    STORE_E_REFUSED,       /* a read error; the record may be intact, so nothing may replace it */
+    STORE_E_FULL,          /* refused: no room (free disk space, memory, unsynced bytes) */
+    STORE_E_FAILED,        /* the disk failed twice; no change is accepted any more */
+    STORE_E_LATER,         /* the record is large, and this turn has read enough of those */
+    STORE_E_DAMAGE_MARKER, /* only a damage marker is there (store_put_marker) */
 };
 
 struct store_key {
@@ -210,7 +210,7 @@ void store_expect(const struct store *store, struct store_key *key);
 
 /* 0: *ret_record is filled; else STORE_E_ABSENT, STORE_E_PENDING (under `tag`, top bit clear,
  * unique among pending reads; only the object's size is filled, about), STORE_E_UNREADABLE,
- * STORE_E_MARKED, STORE_E_LATER. Of an unreadable record or a marker only bucket and key are
+ * STORE_E_DAMAGE_MARKER, STORE_E_LATER. Of an unreadable record or a marker only bucket and key are
  * filled; they are empty if the damage has destroyed them. */
 MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint64_t tag,
                           struct effects *effects, struct store_record *ret_record);

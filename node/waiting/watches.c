@@ -44,7 +44,7 @@ static struct watch *find_equal(const struct watched_key *key, struct bytes requ
 }
 
 static struct watch *watch_new(struct waiting *waiting, struct bytes encoded,
-                               const struct place *place)
+                               const struct key_preflist *preflist)
 {
     struct watch *watch = mem_alloc(sizeof(*watch) + encoded.size);
     struct rpc_request request;
@@ -58,8 +58,8 @@ static struct watch *watch_new(struct waiting *waiting, struct bytes encoded,
     watch->method = request.method;
     watch->bucket = request.bucket;
     watch->key = request.key;
-    watch->position = place->position;
-    watch->partition = place->partition;
+    watch->position = preflist->position;
+    watch->partition = preflist->partition;
     watch->timeout_ms = timeout_of(&waiting->env->config, &request);
     watch->has_version =
         request.method != RPC_FOLLOW &&
@@ -72,14 +72,14 @@ static struct watch *watch_new(struct waiting *waiting, struct bytes encoded,
 }
 
 /* Sets only the position, for which a follower has its topic, and the partition. */
-static void place_follower(const struct cluster *cluster, const struct rpc_request *request,
-                           struct place *ret_place)
+static void follower_preflist(const struct cluster *cluster, const struct rpc_request *request,
+                              struct key_preflist *ret_preflist)
 {
     const struct bytes prefix = request->options.prefix;
 
-    ret_place->position = topic_of_prefix(cluster->epoch, request->bucket, prefix);
-    if (!cluster_prefix_partition(cluster, request->bucket, prefix, &ret_place->partition))
-        ret_place->partition = 0;
+    ret_preflist->position = topic_of_prefix(cluster->epoch, request->bucket, prefix);
+    if (!cluster_prefix_partition(cluster, request->bucket, prefix, &ret_preflist->partition))
+        ret_preflist->partition = 0;
 }
 
 struct watch *watch_for(struct waiting *waiting, const struct rpc_request *request)
@@ -89,24 +89,25 @@ struct watch *watch_for(struct waiting *waiting, const struct rpc_request *reque
     struct rpc_request read = *request;
     struct watched_key *key;
     struct watch *watch;
-    struct place place;
+    struct key_preflist preflist;
 
     if (request->method == RPC_FOLLOW)
-        place_follower(cluster, request, &place);
+        follower_preflist(cluster, request, &preflist);
     else if (rpc_method_is(request->method, RPC_ON_REGISTER))
-        cluster_place_register(cluster, cluster->epoch, request->bucket, request->key, &place);
+        cluster_register_preflist(cluster, cluster->epoch, request->bucket, request->key,
+                                  &preflist);
     else
-        cluster_place(cluster, cluster->epoch, request->bucket, request->key, &place);
+        cluster_preflist(cluster, cluster->epoch, request->bucket, request->key, &preflist);
     read.id = read.options.wait_ms = 0;
     rpc_request_encode(&read, &encoded);
-    key = map_get(&waiting->by_position, map_key(place.position));
+    key = map_get(&waiting->by_position, map_key(preflist.position));
     if (!key) {
         key = mem_alloc(sizeof(*key));
-        map_set(&waiting->by_position, map_key(place.position), key);
+        map_set(&waiting->by_position, map_key(preflist.position), key);
     }
     watch = find_equal(key, buffer_bytes(&encoded));
     if (!watch) {
-        watch = watch_new(waiting, buffer_bytes(&encoded), &place);
+        watch = watch_new(waiting, buffer_bytes(&encoded), &preflist);
         LIST_INSERT_HEAD(&key->watches, watch, in_key);
     }
     return watch;
@@ -144,7 +145,7 @@ static void read_within(struct waiting *waiting, struct watch *watch, uint64_t d
 {
     const uint64_t at_ms = waiting->env->now_ms + delay_ms;
 
-    if (watch->timer.place != 0 && watch->timer_ms <= at_ms)
+    if (watch->timer.position != 0 && watch->timer_ms <= at_ms)
         return;
     watch->timer_ms = at_ms;
     timers_set(&waiting->watch_timers, &watch->timer, at_ms);

@@ -221,12 +221,12 @@ bool text_is_readable(const char *text);
 void text_make_readable(char *text, size_t size);
 
 /* Copies the bytes to *at, moves that on, and returns the copy. */
-static inline struct bytes bytes_place(uint8_t **at, struct bytes bytes)
+static inline struct bytes bytes_copy_to(uint8_t **at, struct bytes bytes)
 {
-    struct bytes placed = bytes_of(*at, bytes.size);
+    struct bytes copy = bytes_of(*at, bytes.size);
 
     if (bytes.size)
         memcpy(*at, bytes.data, bytes.size);
     *at += bytes.size;
-    return placed;
+    return copy;
 }

@@ -13,8 +13,8 @@ struct bytes register_name(struct bytes bucket, struct bytes key,
 
     assert(bucket.size <= BUCKET_SIZE_MAX && key.size <= KEY_SIZE_MAX);
     room[0] = (uint8_t)bucket.size;
-    (void)bytes_place(&at, bucket);
-    (void)bytes_place(&at, key);
+    (void)bytes_copy_to(&at, bucket);
+    (void)bytes_copy_to(&at, key);
     return bytes_of(room, (size_t)(at - room));
 }
 

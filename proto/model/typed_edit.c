@@ -189,13 +189,13 @@ static void add_fresh(struct editor *editor, struct version *version, size_t sta
 static void name_item(struct edit *edit, struct version *version, uint64_t replaced)
 {
     struct request_id *id = &version->request_id;
-    const unsigned place = --edit->items_left;
+    const unsigned index = --edit->items_left;
 
     *id = edit->rules->id;
-    id->bytes[7] ^= (uint8_t)place;
-    id->bytes[8] ^= (uint8_t)(place >> 8);
+    id->bytes[7] ^= (uint8_t)index;
+    id->bytes[8] ^= (uint8_t)(index >> 8);
     version->flags =
-        edit->rules->flags & (place == 0 ? VERSION_NAMED | VERSION_RETRY : VERSION_RETRY);
+        edit->rules->flags & (index == 0 ? VERSION_NAMED | VERSION_RETRY : VERSION_RETRY);
     if (edit->rules->flags & VERSION_NAMED)
         request_id_set_variant(id, (uint16_t)replaced);
 }

@@ -169,8 +169,9 @@ enum message_flag {
     MESSAGE_PROBE = 1 << 19,     /* PING: the pong needs no report */
     MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error;
                                     RELAY: all owners in the sender's region have lost the key */
-    MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
-    MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
+    MESSAGE_DAMAGE_MARKER =
+        1 << 21,                  /* READ_REPLY, unreadable: the sender has only a damage marker */
+    MESSAGE_GIVE_UP = 1 << 22,    /* PING, with REPAIR: remove damaged records and markers first */
     MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender may lack what the asker has lost */
     MESSAGE_FIGURES = 1 << 24,    /* PING: the report should end with the dashboard's figures */
     MESSAGE_OLD_DAMAGE = 1 << 25, /* EXCHANGED: the keys of its markers may have been purged */

@@ -4,7 +4,7 @@
 #include "proto/base/memory.h"
 #include "ring/placement/placement.h"
 
-/* One region of a layout, with its members that may own in the order of their places. */
+/* One region of a layout, with its members that may own in the order of their placement ids. */
 struct part {
     const struct layout *layout;
     const struct layout_region *region;
@@ -22,7 +22,7 @@ static void part_init(struct part *part, const struct layout *layout, unsigned r
 
         if (members[i].weight == 0 || members[i].region != region)
             continue;
-        for (; k > 0 && members[part->indexes[k - 1]].place > members[i].place; k--)
+        for (; k > 0 && members[part->indexes[k - 1]].placement_id > members[i].placement_id; k--)
             part->indexes[k] = part->indexes[k - 1];
         part->indexes[k] = (uint16_t)i;
         part->count++;
@@ -81,7 +81,8 @@ static bool place_like(const struct part *part, const struct layout *known, stru
     for (unsigned i = 0; i < part->count; i++) {
         const struct layout_member *a = part_member(part, i), *b = part_member(&theirs, i);
 
-        if (a->place != b->place || a->weight != b->weight || strcmp(a->zone, b->zone) != 0)
+        if (a->placement_id != b->placement_id || a->weight != b->weight ||
+            strcmp(a->zone, b->zone) != 0)
             return false;
         numbers[theirs.indexes[i]] = part->indexes[i];
     }
@@ -114,7 +115,7 @@ static uint16_t *owners_before(const struct part *part, const struct part *befor
         for (unsigned i = 0; i < before->count; i++) {
             const struct layout_member *then = part_member(before, i);
 
-            if (then->place != now->place)
+            if (then->placement_id != now->placement_id)
                 continue;
             numbers[before->indexes[i]] = (uint16_t)node;
             nodes[node].changed = then->weight != now->weight || strcmp(then->zone, now->zone) != 0;
@@ -169,7 +170,7 @@ static void place(const struct part *part, const struct layout *before, struct b
     struct part then;
 
     for (unsigned node = 0; node < part->count; node++) {
-        nodes[node].id = part_member(part, node)->place;
+        nodes[node].id = part_member(part, node)->placement_id;
         nodes[node].weight = part_member(part, node)->weight;
         nodes[node].zone = zone_of(part, nodes, node, &input.zone_count);
     }

@@ -253,7 +253,7 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
         replace_given_up(planner, planner_awaited(planner, old_name), new_name);
         return;
     }
-    if (gone && namesake && namesake->member.place == gone->place) {
+    if (gone && namesake && namesake->member.placement_id == gone->placement_id) {
         repeat_removal(planner, gone);
         return;
     }
@@ -542,7 +542,8 @@ static void describe_members(const struct planner *planner)
 
         load->awaited = !member->removed && !running(planner, member->id);
         for (unsigned k = 0; k < now->member_count; k++)
-            if (now->members[k].place == member->place && now->members[k].id != member->id)
+            if (now->members[k].placement_id == member->placement_id &&
+                now->members[k].id != member->id)
                 memcpy(load->replaces, now->members[k].name, sizeof(load->replaces));
     }
 }

@@ -86,13 +86,14 @@ static unsigned key_of(const struct bench *bench, unsigned slot)
 static unsigned node_for(const struct bench *bench, const struct rpc_request *request)
 {
     const struct cluster *cluster = &bench->rig.machines[0].whole.node->cluster;
-    struct place place;
+    struct key_preflist preflist;
     unsigned node = 0;
 
     if (request->method != RPC_REGISTER_PUT)
         return request->id % NODES;
-    operation_of(request)->place(cluster, cluster->epoch, request->bucket, request->key, &place);
-    while (node_rig_id(node) != place_member(&place, 0)->id)
+    operation_of(request)->preflist(cluster, cluster->epoch, request->bucket, request->key,
+                                    &preflist);
+    while (node_rig_id(node) != preflist_member(&preflist, 0)->id)
         node++;
     return node;
 }

@@ -87,12 +87,12 @@ json_t *json_sorted(const json_t *array, const char *key)
     json_t *sorted = json_array();
 
     JSON_EACH (element, array) {
-        size_t place = element_at;
+        size_t index = element_at;
 
-        while (place > 0 && strcmp(json_get_string(json_array_get(sorted, place - 1), key),
+        while (index > 0 && strcmp(json_get_string(json_array_get(sorted, index - 1), key),
                                    json_get_string(element, key)) > 0)
-            place--;
-        (void)json_array_insert(sorted, place, element);
+            index--;
+        (void)json_array_insert(sorted, index, element);
     }
     return sorted;
 }

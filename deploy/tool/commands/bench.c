@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench: a closed loop. Each place has one request under way all the time; when its reply comes,
+ * bench: a closed loop. Each slot has one request under way all the time; when its reply comes,
  * the next one is sent. With --rate it is an open loop: requests are due at fixed times, and a
  * latency counts from that time. With --runs one process does several runs, and remembers from one
  * to the next the contexts that its puts were answered with. */
@@ -51,7 +51,7 @@ struct bench {
     uint64_t version_count;
     uint64_t inserted; /* keys, by MODE_INSERT */
     uint8_t *value;
-    unsigned places;
+    unsigned slots;
     uint64_t sent, not_found, siblings, conflicts;
     uint64_t begun_us, end_us;
     struct request_stats gets, puts;
@@ -253,13 +253,13 @@ static void take_replies(struct bench *bench)
     }
 }
 
-/* A batch begins only if all of it has places. */
-static bool has_place(const struct bench *bench)
+/* A batch begins only if all of it has slots. */
+static bool has_slot(const struct bench *bench)
 {
     const uint64_t batch = MAX(bench->arguments->batch, UINT64_C(1));
 
     return !over(bench) &&
-           shoal_under_way(bench->tool->shoal) + batch - bench->sent % batch <= bench->places;
+           shoal_under_way(bench->tool->shoal) + batch - bench->sent % batch <= bench->slots;
 }
 
 static void wait_until_due(const struct bench *bench)
@@ -281,12 +281,12 @@ static int run(struct bench *bench)
     while (r == 0) {
         bool early;
 
-        while (r == 0 && has_place(bench) && (!paced || due_us(bench) <= shoal_now_us())) {
+        while (r == 0 && has_slot(bench) && (!paced || due_us(bench) <= shoal_now_us())) {
             r = submit(bench);
             if (bench->arguments->batch && bench->sent % bench->arguments->batch == 0)
                 break; /* the step sends it */
         }
-        early = r == 0 && has_place(bench);
+        early = r == 0 && has_slot(bench);
         if (r == SHOAL_E_FULL && shoal_under_way(shoal) > 0)
             r = 0; /* of large values: the next reply makes room */
         if (r || (!early && shoal_under_way(shoal) == 0))
@@ -349,7 +349,7 @@ static void report(const struct bench *bench)
     print_line("puts", &bench->puts, seconds);
     print_line("all", &all, seconds);
     printf("%.1f s, %u under way; gets that found nothing %" PRIu64 ", siblings %" PRIu64 "\n",
-           seconds, bench->places, bench->not_found, bench->siblings);
+           seconds, bench->slots, bench->not_found, bench->siblings);
     if (bench->mode == MODE_REGISTER_PUT)
         printf("conflicts, which are not among the puts: %" PRIu64 "\n", bench->conflicts);
 }
@@ -422,10 +422,10 @@ static enum exit_code run_once(struct bench *bench, const struct arguments *argu
     bench->arguments = arguments;
     if (!make_room(bench, arguments->keys) || !make_room_for_versions(bench, arguments->keys))
         return tool_complain("there is no memory for the contexts of so many --keys");
-    bench->places =
+    bench->slots =
         (unsigned)(bench->tool->arguments.connections * bench->tool->arguments.node_count *
                    (arguments->depth ? arguments->depth : DEPTH_DEFAULT));
-    bench->places = MAX(bench->places, (unsigned)arguments->batch);
+    bench->slots = MAX(bench->slots, (unsigned)arguments->batch);
     bench->sent = bench->not_found = bench->siblings = bench->conflicts = 0;
     bench->gets = bench->puts = (struct request_stats){0};
     bench->value = mem_resize(bench->value, MAX(arguments->value_size, UINT64_C(1)), 1);

@@ -107,20 +107,20 @@ static void add_region(struct survey *survey, const char *name, const json_t *ow
 
 static void take_location(struct survey *survey, const struct shoal_reply *reply)
 {
-    json_auto_t *place = json_of_packed(reply->result);
-    json_t *others = json_object_get(place, "regions"), *owners;
+    json_auto_t *located = json_of_packed(reply->result);
+    json_t *others = json_object_get(located, "regions"), *owners;
     struct survey_routes *routes = survey->keys[reply->tag].routes;
     const char *name;
 
     if (survey->region_count == 0) {
-        add_region(survey, json_get_string(place, "region"), json_object_get(place, "owners"));
+        add_region(survey, json_get_string(located, "region"), json_object_get(located, "owners"));
         json_object_foreach(others, name, owners) add_region(survey, name, owners);
     }
     if (survey->tool->arguments.no_route)
         return;
-    add_routes(survey, json_object_get(place, "owners"), SURVEY_ROUTES_MAX, &routes[0]);
+    add_routes(survey, json_object_get(located, "owners"), SURVEY_ROUTES_MAX, &routes[0]);
     /* A probe needs two nodes, also for a key that has only one running owner. */
-    add_routes(survey, json_object_get(place, "fallbacks"), 2, &routes[0]);
+    add_routes(survey, json_object_get(located, "fallbacks"), 2, &routes[0]);
     for (unsigned i = 1; i < survey->region_count; i++) {
         add_routes(survey, json_object_get(others, survey->regions[i].name), SURVEY_ROUTES_MAX,
                    &routes[i]);

@@ -40,7 +40,7 @@ static const char *auth_error_text(int outcome)
 int auth_file_read(const char *path, struct buffer *text, char ret_error[static NODE_ERROR_SIZE])
 {
     CLEANUP(auth_fini) struct auth auth = {0};
-    char inner[NODE_ERROR_SIZE], place[32] = "";
+    char inner[NODE_ERROR_SIZE], where[32] = "";
     unsigned line = 0;
     int r = access_file_read(path, AUTH_FILE_SIZE_MAX, text, inner);
 
@@ -52,8 +52,8 @@ int auth_file_read(const char *path, struct buffer *text, char ret_error[static 
     if (r == 0)
         return 0;
     if (line > 0)
-        (void)snprintf(place, sizeof(place), ":%u", line);
-    return node_refuse(ret_error, "client_auth_file = %.300s%s: %s", path, place,
+        (void)snprintf(where, sizeof(where), ":%u", line);
+    return node_refuse(ret_error, "client_auth_file = %.300s%s: %s", path, where,
                        auth_error_text(r));
 }
 

@@ -5,7 +5,7 @@
 #include "node/io/disk/ballast.h"
 #include "node/io/disk/segment_pool.h"
 #include "node/io/disk/slots.h"
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 #include "node/io/disk/store_switch.h"
 #include "node/io/disk/whole_file.h"
 #include "node/io/log.h"
@@ -240,7 +240,7 @@ int data_dir_open_fresh(const struct data_dir *data, const char *name, struct da
 int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loops,
                        struct data_dir *ret_data, char ret_error[static NODE_ERROR_SIZE])
 {
-    const struct store_place_name name = store_place_name(loops > 1 ? loop : STORE_PLACE_SINGLE);
+    const struct store_dir_name name = store_dir_name(loops > 1 ? loop : STORE_DIR_SINGLE);
 
     return open_part(data, name.text, loops > 1, ret_data, ret_error);
 }
@@ -482,7 +482,7 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
     uint8_t secret[IDENTITY_KEY_SIZE];
     int r;
 
-    if (store_places_used(data->store)) {
+    if (store_dirs_used(data->store)) {
         return node_refuse(ret_error,
                            "%s/identity is missing but %s/store holds data of that identity: "
                            "restore the file, or move the store away to join as a new node",

@@ -3,7 +3,7 @@
  * EFFECT_DISK_INSPECT of disk.h. It runs on the thread that also removes files and makes spares, so
  * it sees the result of all such work that was asked for before it. */
 #include "node/io/disk/disk.h"
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 #include "proto/base/memory.h"
 
 #include <dirent.h>
@@ -76,15 +76,15 @@ static void search(struct inspect_job *inspection, int fd, const char *path,
         (void)close(fd);
 }
 
-/* A change of `loops` leaves old stores where they are, so each loop looks in all places. */
+/* A change of `loops` leaves old stores where they are, so each loop looks in all directories. */
 static void search_old_stores(struct inspect_job *inspection)
 {
-    for (unsigned place = 0; place < STORE_PLACES && inspection->error == 0; place++) {
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS && inspection->error == 0; dir_index++) {
         char path[STORE_FILE_NAME_SIZE] = "store/";
         int fd;
 
-        if (place != STORE_PLACE_SINGLE)
-            (void)snprintf(path, sizeof(path), "store/%s/", store_place_name(place).text);
+        if (dir_index != STORE_DIR_SINGLE)
+            (void)snprintf(path, sizeof(path), "store/%s/", store_dir_name(dir_index).text);
         fd = openat(inspection->disk->data->directory, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         if (fd >= 0 || errno != ENOENT)
             search(inspection, fd, path, judge_old_store);

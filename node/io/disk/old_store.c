@@ -23,7 +23,7 @@ static int change_prefix(int parent, char name[static STORE_NAME_SIZE], const ch
     int r;
 
     assert(has_prefix(name, STORE_GIVEN_UP_PREFIX));
-    store_place_free_name(parent, prefix, number, ".", new_name);
+    store_dir_free_name(parent, prefix, number, ".", new_name);
     r = directory_rename(parent, name, parent, new_name);
     if (r < 0 && r != -ENOENT)
         return r;
@@ -51,7 +51,7 @@ static bool delete_one_file(int parent, const char *name)
     char file[STORE_NAME_SIZE];
 
     assert(has_prefix(name, STORE_DELETED_PREFIX));
-    if (store_place_find(directory, "", file) && directory_unlink(directory, file) == 0)
+    if (store_dir_find(directory, "", file) && directory_unlink(directory, file) == 0)
         return true;
     (void)directory_remove(parent, name);
     return false;
@@ -61,7 +61,7 @@ void old_store_finish_deletion(int parent)
 {
     char name[STORE_NAME_SIZE];
 
-    if (!store_place_find(parent, STORE_DELETED_PREFIX, name) || directory_sync(parent) < 0)
+    if (!store_dir_find(parent, STORE_DELETED_PREFIX, name) || directory_sync(parent) < 0)
         return;
     while (delete_one_file(parent, name)) {
     }
@@ -87,7 +87,7 @@ void old_store_open(struct old_store *old, int parent, struct node_config *confi
     struct store_options options = {.segment_bytes = config->store.segment_bytes,
                                     .partitions = config->partitions};
 
-    if (!store_place_find(parent, STORE_GIVEN_UP_PREFIX, old->name))
+    if (!store_dir_find(parent, STORE_GIVEN_UP_PREFIX, old->name))
         return;
     old->parent = parent;
     old->directory = directory_open(parent, old->name);

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "node/io/disk/data_dir.h"
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 #include "node/io/disk/store_reader.h"
 
 /* Fields are private. All zeroes: there is no old store. */
@@ -25,7 +25,7 @@ struct old_store {
     bool all_read; /* Every solo write has been given to the loop. */
 };
 
-/* For a start, with an open place. Deletes what an interrupted deletion has left. */
+/* For a start, with an open directory. Deletes what an interrupted deletion has left. */
 void old_store_finish_deletion(int parent);
 /* Renames the directory `name`, a given-up.N, to aside.N, and updates `name`. 0 or -errno. */
 MUST_CHECK int old_store_keep(int parent, char name[static STORE_NAME_SIZE], const char *reason);

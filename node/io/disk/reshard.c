@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/reshard.h"
 
+#include "node/io/disk/store_dirs.h"
 #include "node/io/disk/store_parts.h"
-#include "node/io/disk/store_places.h"
 #include "node/io/disk/store_reader.h"
 #include "node/io/disk/store_switch.h"
 #include "node/io/log.h"
@@ -263,7 +263,7 @@ static int write_files(const struct resharding *resharding, struct target *targe
     file.solo_runs = buffer_bytes(&resharding->solo_runs);
     file.withheld_runs = buffer_bytes(&resharding->withheld_runs);
     file.member_stores = buffer_bytes(&resharding->member_stores);
-    file.marks = file.moments = bytes_of(NULL, 0); /* The records have new sequence numbers. */
+    file.bookmarks = file.moments = bytes_of(NULL, 0); /* The records have new sequence numbers. */
     state_file_encode(&file, &state);
     small_file_end(&state);
     if (r == 0)
@@ -274,10 +274,10 @@ static int write_files(const struct resharding *resharding, struct target *targe
 /* --- all of it ------------------------------------------------------------------------------- */
 
 /* The copy lies on the file system of `store`: a part that is elsewhere would change disks. */
-static int check_places(const struct resharding *resharding, char *ret_error)
+static int check_dirs(const struct resharding *resharding, char *ret_error)
 {
     for (unsigned i = 0; i < LOOPS_MAX; i++) {
-        if (!directory_is_elsewhere(resharding->data->store, store_place_name(i).text))
+        if (!directory_is_elsewhere(resharding->data->store, store_dir_name(i).text))
             continue;
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "loops cannot change while %s/store/loop%u is a mount point or a symbolic "
@@ -408,7 +408,7 @@ static int make_copy(struct data_dir *data, const struct reshard_options *option
     if (r == 0)
         r = check_partitions(&resharding, ret_error);
     if (r == 0)
-        r = check_places(&resharding, ret_error);
+        r = check_dirs(&resharding, ret_error);
     if (r == 0)
         r = data_dir_open_fresh(data, STORE_SWITCH_PARTIAL, &resharding.fresh, ret_error);
     if (r == 0)

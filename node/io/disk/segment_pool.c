@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/segment_pool.h"
 
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -207,8 +207,8 @@ uint64_t segment_pool_node_bytes(int store, int directory)
 {
     uint64_t bytes = 0;
 
-    for (unsigned place = 0; place < STORE_PLACES; place++) {
-        CLEANUP(directory_close) int part = store_place_open(store, place);
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS; dir_index++) {
+        CLEANUP(directory_close) int part = store_dir_open(store, dir_index);
 
         bytes += same_file_system(part, directory) ? bytes_in(part) : 0;
     }
@@ -217,8 +217,8 @@ uint64_t segment_pool_node_bytes(int store, int directory)
 
 bool segment_pool_node_drop(int store, int directory)
 {
-    for (unsigned place = STORE_PLACES; place-- > 0;) {
-        CLEANUP(directory_close) int part = store_place_open(store, place);
+    for (unsigned dir_index = STORE_DIRS; dir_index-- > 0;) {
+        CLEANUP(directory_close) int part = store_dir_open(store, dir_index);
 
         if (same_file_system(part, directory) && segment_pool_drop(part))
             return true;

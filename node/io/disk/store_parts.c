@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/store_parts.h"
 
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 #include "node/io/disk/store_reader.h"
 
 #include <errno.h>
@@ -35,14 +35,14 @@ static unsigned stated_count(int directory)
 
 static void look_at(const struct data_dir *data, unsigned number, struct parts *parts)
 {
-    CLEANUP(directory_close) int directory = store_place_open(data->store, number);
+    CLEANUP(directory_close) int directory = store_dir_open(data->store, number);
     unsigned stated;
 
     if (directory == -ENOENT)
         return;
     parts->present |= 1U << number;
     parts->end = number + 1;
-    parts->used |= store_place_used(data->store, number);
+    parts->used |= store_dir_used(data->store, number);
     stated = stated_count(directory);
     parts->disagree |= stated && parts->stated && stated != parts->stated;
     parts->stated = MAX(parts->stated, stated);
@@ -51,7 +51,7 @@ static void look_at(const struct data_dir *data, unsigned number, struct parts *
 int store_parts_count(const struct data_dir *data, unsigned *ret_count,
                       char ret_error[static NODE_ERROR_SIZE])
 {
-    const bool single = store_place_used(data->store, STORE_PLACE_SINGLE);
+    const bool single = store_dir_used(data->store, STORE_DIR_SINGLE);
     struct parts parts = {0};
 
     for (unsigned i = 0; i < LOOPS_MAX; i++)

@@ -108,12 +108,12 @@ bool store_reader_knows(int directory, uint64_t store_id)
     if (segments_list(directory, &files, &count) < 0)
         return false;
     for (unsigned i = 0; i < count; i++) {
-        const struct log_place place = {.store_id = store_id, .segment = files[i].id};
+        const struct log_location location = {.store_id = store_id, .segment = files[i].id};
         uint8_t head[LOG_CHUNK_SIZE];
         struct log_chunk chunk;
 
         if (store_reader_read(&reader, files[i].id, 0, sizeof(head), head) == sizeof(head) &&
-            log_decode_chunk(place, bytes_of(head, sizeof(head)), &chunk) == 0)
+            log_decode_chunk(location, bytes_of(head, sizeof(head)), &chunk) == 0)
             return true;
     }
     return false;

@@ -11,8 +11,8 @@
 #include <errno.h>
 #include <stdio.h>
 
-/* The start of one place of the store. */
-struct place_start {
+/* The start of one directory of the store. */
+struct dir_start {
     const struct data_dir *data;
     const struct node_config *config;
     const struct kept_cluster *cluster;
@@ -20,7 +20,7 @@ struct place_start {
     char path[32]; /* It is relative to the data directory, for example "store/loop1". */
 };
 
-static bool may_have_records(const struct place_start *start)
+static bool may_have_records(const struct dir_start *start)
 {
     CLEANUP(store_reader_fini) struct store_reader reader = {0};
     CLEANUP(mem_freep) struct store_segment *segments = NULL;
@@ -43,7 +43,7 @@ static bool may_have_records(const struct place_start *start)
 
 /* Only what the file `cluster` knows can be recovered. The boot id
  * is the present one, so that no damage is excused as the result of a crash. */
-static int remake_state(const struct place_start *start, int directory, bool lost_history)
+static int remake_state(const struct dir_start *start, int directory, bool lost_history)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     struct data_dir part = *start->data;
@@ -62,7 +62,7 @@ static int remake_state(const struct place_start *start, int directory, bool los
 
 /* An export needs the store's id, which the file `cluster` forgets when the node is given up.
  * It runs without peers, so the store must not wait to catch up with any. */
-static int make_asides_readable(const struct place_start *start)
+static int make_asides_readable(const struct dir_start *start)
 {
     CLEANUP(buffer_fini) struct buffer names = {0};
     int r = directory_list(start->directory, &names);
@@ -79,14 +79,14 @@ static int make_asides_readable(const struct place_start *start)
     return r;
 }
 
-static int set_aside(const struct place_start *start, const struct store_facts *facts)
+static int set_aside(const struct dir_start *start, const struct store_facts *facts)
 {
     char name[STORE_NAME_SIZE];
     int r;
 
-    store_place_free_name(start->directory, STORE_ASIDE_PREFIX, start->cluster->incarnation,
-                          "state", name);
-    r = store_place_set_aside(start->directory, name);
+    store_dir_free_name(start->directory, STORE_ASIDE_PREFIX, start->cluster->incarnation, "state",
+                        name);
+    r = store_dir_set_aside(start->directory, name);
     if (r < 0)
         return r;
     log_write(LOG_WARNING,
@@ -100,22 +100,22 @@ static int set_aside(const struct place_start *start, const struct store_facts *
 
 /* An earlier old store is from a return that was cut short. Some of its writes may have been
  * delivered, deleted and purged since, so they cannot be rescued a second time. */
-static int begin_rescue(const struct place_start *start)
+static int begin_rescue(const struct dir_start *start)
 {
     char name[STORE_NAME_SIZE], earlier[STORE_NAME_SIZE];
     int r = 0;
 
     for (bool again = true; again && r == 0;) {
-        store_place_free_name(start->directory, STORE_GIVEN_UP_PREFIX, start->cluster->incarnation,
-                              "state", name);
-        again = store_place_find(start->directory, STORE_GIVEN_UP_PREFIX, earlier) &&
+        store_dir_free_name(start->directory, STORE_GIVEN_UP_PREFIX, start->cluster->incarnation,
+                            "state", name);
+        again = store_dir_find(start->directory, STORE_GIVEN_UP_PREFIX, earlier) &&
                 strcmp(earlier, name) != 0;
         if (again)
             r = old_store_keep(start->directory, earlier,
                                "this node was given up again during its return");
     }
     if (r == 0)
-        r = store_place_set_aside(start->directory, name);
+        r = store_dir_set_aside(start->directory, name);
     if (r < 0)
         return r;
     log_write(
@@ -127,7 +127,7 @@ static int begin_rescue(const struct place_start *start)
 }
 
 /* Returns 0, -errno, or a positive value with a sentence. */
-static int check_old_store(const struct place_start *start, char *ret_error)
+static int check_old_store(const struct dir_start *start, char *ret_error)
 {
     CLEANUP(directory_close) int directory = -1;
     CLEANUP(buffer_fini) struct buffer bytes = {0};
@@ -135,7 +135,7 @@ static int check_old_store(const struct place_start *start, char *ret_error)
     struct state_file state;
 
     old_store_finish_deletion(start->directory);
-    if (!store_place_find(start->directory, STORE_GIVEN_UP_PREFIX, name))
+    if (!store_dir_find(start->directory, STORE_GIVEN_UP_PREFIX, name))
         return 0;
     directory = directory_open(start->directory, name);
     if (!store_reader_state(directory, &bytes, &state))
@@ -150,7 +150,7 @@ static int check_old_store(const struct place_start *start, char *ret_error)
 }
 
 /* Returns the same as check_old_store. */
-static int carry_out_fate(const struct place_start *start, const struct store_facts *facts,
+static int carry_out_fate(const struct dir_start *start, const struct store_facts *facts,
                           char *ret_error)
 {
     int r = 0;
@@ -184,12 +184,12 @@ static int carry_out_fate(const struct place_start *start, const struct store_fa
     return r != 0 ? r : make_asides_readable(start);
 }
 
-static int prepare_place(struct place_start *start, unsigned place, char *ret_error)
+static int prepare_dir(struct dir_start *start, unsigned dir_index, char *ret_error)
 {
-    CLEANUP(directory_close) int directory = store_place_open(start->data->store, place);
+    CLEANUP(directory_close) int directory = store_dir_open(start->data->store, dir_index);
     CLEANUP(buffer_fini) struct buffer state = {0};
     struct data_dir part = {.path = start->data->path, .store = directory};
-    const bool single = place == STORE_PLACE_SINGLE;
+    const bool single = dir_index == STORE_DIR_SINGLE;
     struct store_facts facts;
     bool exists;
     int refusal, r;
@@ -198,7 +198,7 @@ static int prepare_place(struct place_start *start, unsigned place, char *ret_er
         return 0;
     start->directory = directory;
     (void)snprintf(start->path, sizeof(start->path), "store%s%s", single ? "" : "/",
-                   single ? "" : store_place_name(place).text);
+                   single ? "" : store_dir_name(dir_index).text);
     if (directory < 0)
         return node_refuse(ret_error, "%s/%s cannot be opened: %s", part.path, start->path,
                            strerror(-directory));
@@ -226,7 +226,7 @@ int stores_prepare(struct data_dir *data, const struct node_config *config,
                    char ret_error[static NODE_ERROR_SIZE])
 {
     const struct kept_cluster cluster = kept_cluster_read(config->cluster_file, config->node_id);
-    struct place_start start = {.data = data, .config = config, .cluster = &cluster};
+    struct dir_start start = {.data = data, .config = config, .cluster = &cluster};
     struct reshard_options options = {.to = config->loops,
                                       .segment_bytes = config->store.segment_bytes,
                                       .partitions = config->partitions,
@@ -234,8 +234,8 @@ int stores_prepare(struct data_dir *data, const struct node_config *config,
                                       .kept_incarnation = cluster.incarnation};
     int r = 0;
 
-    for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
-        r = prepare_place(&start, place, ret_error);
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS && r == 0; dir_index++)
+        r = prepare_dir(&start, dir_index, ret_error);
     if (r == 0)
         r = store_parts_count(data, &options.from, ret_error);
     if (r != 0 || options.from == 0 || options.from == options.to)

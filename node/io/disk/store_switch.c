@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/store_switch.h"
 
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 
 #include <errno.h>
 
@@ -25,8 +25,8 @@ static int clear_store(int store)
 {
     int r = 0;
 
-    for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
-        r = store_place_clear(store, place);
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS && r == 0; dir_index++)
+        r = store_dir_clear(store, dir_index);
     return r;
 }
 
@@ -63,8 +63,8 @@ static int move_up(int store)
 
     if (copy < 0)
         return copy == -ENOENT ? 0 : copy;
-    for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
-        r = store_place_move(copy, place, store);
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS && r == 0; dir_index++)
+        r = store_dir_move(copy, dir_index, store);
     if (r == 0)
         r = directory_remove(store, MOVING);
     return r < 0 ? r : directory_sync(store);
@@ -93,7 +93,7 @@ static bool has_store(int directory)
 {
     CLEANUP(directory_close) int store = directory_open(directory, "store");
 
-    return store >= 0 && store_places_used(store);
+    return store >= 0 && store_dirs_used(store);
 }
 
 /* They renamed `store` to `store.old`, then `store.new` to `store`. So `store` is whole if it is

@@ -2,7 +2,7 @@
 #include "node/io/loop/control_loop.h"
 
 #include "node/io/clock.h"
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 #include "node/io/log.h"
 #include "node/io/loop/loop.h"
 #include "node/io/loop/timer.h"
@@ -168,8 +168,8 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
  * another thread, so the old name is looked for first. */
 static void look_for_aside(struct control_loop *loop)
 {
-    const bool rescues = store_places_have(loop->data->store, STORE_GIVEN_UP_PREFIX);
-    const bool found = store_places_have(loop->data->store, STORE_ASIDE_PREFIX);
+    const bool rescues = store_dirs_have(loop->data->store, STORE_GIVEN_UP_PREFIX);
+    const bool found = store_dirs_have(loop->data->store, STORE_ASIDE_PREFIX);
 
     control_note_aside(loop->control, found);
     if (found || rescues)

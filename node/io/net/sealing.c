@@ -41,7 +41,7 @@ static unsigned line_size(struct bytes text, unsigned line)
 static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_error)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
-    char inner[NODE_ERROR_SIZE], place[64] = "";
+    char inner[NODE_ERROR_SIZE], where[64] = "";
     unsigned line = 0;
     int r = secret_file_read(AT_FDCWD, path, SECRET_FILE_SIZE_MAX, &text, inner);
 
@@ -49,9 +49,9 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
         return node_refuse(ret_error, "cluster_key_file: %.480s", inner);
     r = key_ring_decode(buffer_bytes(&text), ret_ring, &line);
     if (r != 0 && text_file_is_utf16(buffer_bytes(&text))) {
-        (void)snprintf(place, sizeof(place), " (it " TEXT_FILE_UTF16 ")");
+        (void)snprintf(where, sizeof(where), " (it " TEXT_FILE_UTF16 ")");
     } else if (r != 0 && line > 0) {
-        (void)snprintf(place, sizeof(place), " in line %u, of %u characters", line,
+        (void)snprintf(where, sizeof(where), " in line %u, of %u characters", line,
                        line_size(buffer_bytes(&text), line));
     }
     if (text.data)
@@ -63,7 +63,7 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
         "cluster_key_file = %.200s: %s%s: must hold 32 bytes, or lines of %d "
         "hexadecimal digits, as 'shoald --make-key FILE' writes them; copy it from a "
         "node that has it",
-        path, key_error_text(r), place, 2 * CLUSTER_KEY_SIZE);
+        path, key_error_text(r), where, 2 * CLUSTER_KEY_SIZE);
 }
 
 int sealing_init(struct sealing *sealing, const struct node_config *config,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Most partitions of an owner have the same mark. So encoder and decoder keep a table of the marks
- * that they have passed, and a repeated mark takes only a byte for its slot. node/PROTOCOL.md has
- * the bytes. */
+ * Most partitions of an owner have the same bookmark. So encoder and decoder keep a table of the
+ * bookmarks that they have passed, and a repeated bookmark takes only a byte for its slot.
+ * node/PROTOCOL.md has the bytes. */
 #include "node/listing/follow/cursor.h"
 
 #include "node/store/log/crc32c.h"
@@ -13,16 +13,16 @@ enum {
     CURSOR_FORMAT = 1,
     CURSOR_FORMAT_FROM_NOW = 2, /* the same bytes; nodes before 0.7 refuse it */
     CHECKSUM_SIZE = 4,
-    RESET_DUE = 255, /* in place of a partition's number of marks */
+    RESET_DUE = 255, /* in place of a partition's number of bookmarks */
     SLOTS = 128,     /* If a slot's number has this bit too, its new content follows. */
 };
 
-struct owned_mark {
+struct owned_bookmark {
     uint64_t owner;
-    struct mark mark;
+    struct bookmark bookmark;
 };
 
-static_assert(LAYOUT_PARTITIONS_MAX * (LAYOUT_OWNERS_MAX * (sizeof(struct owned_mark) + 2)) <
+static_assert(LAYOUT_PARTITIONS_MAX * (LAYOUT_OWNERS_MAX * (sizeof(struct owned_bookmark) + 2)) <
                   RPC_FOLLOW_CURSOR_SIZE_MAX,
               "a request takes any cursor");
 
@@ -35,33 +35,33 @@ static uint64_t owner_id(const struct follow_cursor *cursor, unsigned partition,
     return layout->members[layout_region_owners(layout, cursor->region, partition)[owner]].id;
 }
 
-static void encode_marks(const struct follow_cursor *cursor, unsigned partition,
-                         struct owned_mark table[static SLOTS], struct buffer *bytes)
+static void encode_bookmarks(const struct follow_cursor *cursor, unsigned partition,
+                             struct owned_bookmark table[static SLOTS], struct buffer *bytes)
 {
     const size_t count_at = bytes->size;
 
     buffer_append_u8(bytes, 0);
     for (unsigned i = 0; i < cursor->owners; i++) {
-        const struct owned_mark owned = {owner_id(cursor, partition, i),
-                                         cursor_marks(cursor, partition)[i]};
-        const uint8_t slot = (owned.mark.run + owned.mark.next) % SLOTS;
+        const struct owned_bookmark owned = {owner_id(cursor, partition, i),
+                                             cursor_bookmarks(cursor, partition)[i]};
+        const uint8_t slot = (owned.bookmark.run + owned.bookmark.next) % SLOTS;
         const bool is_new = memcmp(&table[slot], &owned, sizeof(owned)) != 0;
 
-        if (owned.mark.run == 0)
+        if (owned.bookmark.run == 0)
             continue;
         bytes->data[count_at]++;
         buffer_append_u8(bytes, is_new ? slot | SLOTS : slot);
         if (is_new) {
             table[slot] = owned;
             buffer_append_u64(bytes, owned.owner);
-            mark_append(bytes, owned.mark);
+            bookmark_append(bytes, owned.bookmark);
         }
     }
 }
 
 void follow_cursor_encode(const struct follow_cursor *cursor, struct buffer *ret_bytes)
 {
-    struct owned_mark table[SLOTS] = {0};
+    struct owned_bookmark table[SLOTS] = {0};
 
     buffer_clear(ret_bytes);
     buffer_append_u8(ret_bytes, cursor->from_now ? CURSOR_FORMAT_FROM_NOW : CURSOR_FORMAT);
@@ -74,37 +74,37 @@ void follow_cursor_encode(const struct follow_cursor *cursor, struct buffer *ret
         if (cursor->reset_due[i])
             buffer_append_u8(ret_bytes, RESET_DUE);
         else
-            encode_marks(cursor, cursor->first + i, table, ret_bytes);
+            encode_bookmarks(cursor, cursor->first + i, table, ret_bytes);
     }
     buffer_append_u32(ret_bytes, crc32c(0, buffer_bytes(ret_bytes)));
 }
 
-static const struct owned_mark *decode_slot(struct owned_mark table[static SLOTS],
-                                            struct reader *reader)
+static const struct owned_bookmark *decode_slot(struct owned_bookmark table[static SLOTS],
+                                                struct reader *reader)
 {
     const unsigned slot = reader_u8(reader);
-    struct owned_mark *owned = &table[slot % SLOTS];
+    struct owned_bookmark *owned = &table[slot % SLOTS];
 
     if (slot & SLOTS) {
         owned->owner = reader_u64(reader);
-        owned->mark = mark_read(reader);
+        owned->bookmark = bookmark_read(reader);
     }
     return owned;
 }
 
-static void place_mark(struct follow_cursor *cursor, unsigned partition,
-                       const struct owned_mark *owned)
+static void set_bookmark(struct follow_cursor *cursor, unsigned partition,
+                         const struct owned_bookmark *owned)
 {
     for (unsigned i = 0; i < cursor->owners; i++)
         if (owner_id(cursor, partition, i) == owned->owner)
-            cursor_marks(cursor, partition)[i] = owned->mark;
+            cursor_bookmarks(cursor, partition)[i] = owned->bookmark;
 }
 
-/* A majority of five owners need not overlap one of three, so such a change voids all marks. */
-static void decode_marks(struct follow_cursor *cursor, struct reader *reader)
+/* A majority of five owners need not overlap one of three, so such a change voids all bookmarks. */
+static void decode_bookmarks(struct follow_cursor *cursor, struct reader *reader)
 {
     const bool same_majority = reader_u8(reader) / 2U == cursor->owners / 2;
-    struct owned_mark table[SLOTS] = {0};
+    struct owned_bookmark table[SLOTS] = {0};
 
     for (unsigned p = cursor->first; p < cursor->first + cursor->count; p++) {
         const unsigned count = reader_u8(reader);
@@ -112,10 +112,10 @@ static void decode_marks(struct follow_cursor *cursor, struct reader *reader)
         cursor->reset_due[p - cursor->first] = count == RESET_DUE;
         reader->failed |= count != RESET_DUE && count > LAYOUT_OWNERS_MAX;
         for (unsigned n = 0; n < count && count <= LAYOUT_OWNERS_MAX; n++) {
-            const struct owned_mark *owned = decode_slot(table, reader);
+            const struct owned_bookmark *owned = decode_slot(table, reader);
 
             if (same_majority)
-                place_mark(cursor, p, owned);
+                set_bookmark(cursor, p, owned);
         }
     }
 }
@@ -177,27 +177,27 @@ int follow_cursor_open(struct follow_cursor *cursor, const struct cluster *clust
         return rpc_refuse(why, RPC_NOT_READY, "this node does not know the bucket's groups yet");
     cursor->first = has_one ? partition : 0;
     cursor->count = has_one ? 1 : layout->parameters.partitions;
-    cursor->marks = mem_alloc(sizeof(*cursor->marks) * cursor->count * cursor->owners);
+    cursor->bookmarks = mem_alloc(sizeof(*cursor->bookmarks) * cursor->count * cursor->owners);
     cursor->reset_due = mem_alloc(cursor->count * sizeof(bool));
     if (is_first) {
         memset(cursor->reset_due, true, cursor->count);
         return 0;
     }
     cursor->caught_up = reader_u8(&reader) != 0;
-    decode_marks(cursor, &reader);
+    decode_bookmarks(cursor, &reader);
     return reader.failed || reader.rest.size > 0 ? refuse_cursor(why, "is damaged") : 0;
 }
 
 bool follow_cursor_is_copying(const struct follow_cursor *cursor)
 {
     for (size_t i = 0; !cursor->caught_up && i < (size_t)cursor->count * cursor->owners; i++)
-        if (mark_is_copying(cursor->marks[i]))
+        if (bookmark_is_copying(cursor->bookmarks[i]))
             return true;
     return false;
 }
 
 void follow_cursor_fini(struct follow_cursor *cursor)
 {
-    mem_free(cursor->marks);
+    mem_free(cursor->bookmarks);
     mem_free(cursor->reset_due);
 }

@@ -1,59 +1,60 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A follower's cursor: for each partition that it follows, a mark at each owner. Clients keep
+ * A follower's cursor: for each partition that it follows, a bookmark at each owner. Clients keep
  * cursors for long, and show them to any node, so later releases must read this encoding. */
 #pragma once
 
 #include "node/cluster/cluster.h"
-#include "node/replica/following/marks.h"
+#include "node/replica/following/bookmarks.h"
 #include "proto/wire/rpc.h"
 
 struct follow_cursor {
-    const struct layout *layout; /* Borrowed. The marks are in the order of its owners. */
+    const struct layout *layout; /* Borrowed. The bookmarks are in the order of its owners. */
     unsigned region, owners;
     uint64_t cluster_id, query;
     unsigned first, count; /* The partitions: one of a group, or all. */
     bool caught_up;
-    bool is_first;   /* The request has brought no marks. */
+    bool is_first;   /* The request has brought no bookmarks. */
     bool from_now;   /* A reset skips the keys that exist, and does not send them again. */
-    bool *reset_due; /* From `first` on, like the marks. */
-    struct mark *marks;
+    bool *reset_due; /* From `first` on, like the bookmarks. */
+    struct bookmark *bookmarks;
 };
 
-static inline struct mark *cursor_marks(const struct follow_cursor *cursor, unsigned partition)
+static inline struct bookmark *cursor_bookmarks(const struct follow_cursor *cursor,
+                                                unsigned partition)
 {
     assert(partition - cursor->first < cursor->count);
-    return &cursor->marks[(size_t)(partition - cursor->first) * cursor->owners];
+    return &cursor->bookmarks[(size_t)(partition - cursor->first) * cursor->owners];
 }
 
 /* Whether the owner has yet to report keys from before the reset. */
-static inline bool mark_is_copying(struct mark mark)
+static inline bool bookmark_is_copying(struct bookmark bookmark)
 {
-    return mark.reset > mark.next;
+    return bookmark.reset > bookmark.next;
 }
 
 bool follow_cursor_is_copying(const struct follow_cursor *cursor);
 
-/* Decodes the request's cursor, and leaves out the marks of nodes that are no longer owners. If the
- * request has none, or "now", a reset is due in all partitions. Unless it returns 0, `why` is
+/* Decodes the request's cursor, and leaves out the bookmarks of nodes that are no longer owners. If
+ * the request has none, or "now", a reset is due in all partitions. Unless it returns 0, `why` is
  * filled. */
 MUST_CHECK int follow_cursor_open(struct follow_cursor *cursor, const struct cluster *cluster,
                                   const struct rpc_request *request, struct rpc_refusal *why);
 void follow_cursor_encode(const struct follow_cursor *cursor, struct buffer *ret_bytes);
 void follow_cursor_fini(struct follow_cursor *cursor);
 
-static inline void mark_append(struct buffer *buffer, struct mark mark)
+static inline void bookmark_append(struct buffer *buffer, struct bookmark bookmark)
 {
-    buffer_append_u64(buffer, mark.run);
-    buffer_append_u64(buffer, mark.next);
-    buffer_append_u64(buffer, mark.reset);
+    buffer_append_u64(buffer, bookmark.run);
+    buffer_append_u64(buffer, bookmark.next);
+    buffer_append_u64(buffer, bookmark.reset);
 }
 
-static inline struct mark mark_read(struct reader *reader)
+static inline struct bookmark bookmark_read(struct reader *reader)
 {
-    struct mark mark = {.run = reader_u64(reader)};
+    struct bookmark bookmark = {.run = reader_u64(reader)};
 
-    mark.next = reader_u64(reader);
-    mark.reset = reader_u64(reader);
-    return mark;
+    bookmark.next = reader_u64(reader);
+    bookmark.reset = reader_u64(reader);
+    return bookmark;
 }

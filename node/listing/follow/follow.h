@@ -5,12 +5,12 @@
  * adds to it in one *round* with the owners of its partitions. During a copy it passes through
  * them twice, and the first pass takes only the *news*.
  *
- *     round.c       begins a round, moves the marks at its end, and sends the page on
+ *     round.c       begins a round, moves the bookmarks at its end, and sends the page on
  *     questions.c   asks the owners for their changes, and decides whose answers count
  *     settling.c    chooses the page's keys, and makes sure that a majority has each one
  *     resets.c      decides when a partition is reset, and records why
  *     reporting.c   an owner's side
- *     cursor.c      the encoding of the marks */
+ *     cursor.c      the encoding of the bookmarks */
 #pragma once
 
 #include "node/listing/follow/cursor.h"
@@ -20,7 +20,7 @@
 enum report_state {
     REPORTED_NONE,    /* It has not answered, or its copy does not vote. */
     REPORTED_DAMAGED, /* It cannot read a changed record. */
-    REPORTED_VOID,    /* The follower has no valid mark there. */
+    REPORTED_VOID,    /* The follower has no valid bookmark there. */
     REPORTED_CUT,     /* It has more changes than it has sent. */
     REPORTED_WHOLE,
 };
@@ -29,7 +29,7 @@ struct report {
     uint8_t state;
     uint8_t cause;       /* of REPORTED_VOID: an enum reset_cause */
     uint16_t ask, count; /* an index in round->asks; the number of records */
-    uint64_t next;       /* for the new mark */
+    uint64_t next;       /* for the new bookmark */
     uint64_t sum;        /* of the hashes of all the partition's records */
     struct bytes records;
 };
@@ -55,7 +55,7 @@ struct follow_ask {
     struct call *call;
     struct buffer reports; /* u32: indexes in round->reports */
     struct buffer answer;
-    struct mark now;
+    struct bookmark now;
     const char *trouble; /* NULL: it has answered. */
     bool may_answer_soon;
 };
@@ -79,8 +79,8 @@ struct follow_page {
     unsigned causes; /* a bit for each enum reset_cause that has made a reset due */
     bool takes_news; /* This is the first of two passes through the loops. */
     bool is_behind;
-    bool cursor_matters; /* The client should get the new cursor even without changes. */
-    bool lacks_marks;    /* An owner is back, and still differs from the others. */
+    bool cursor_matters;  /* The client should get the new cursor even without changes. */
+    bool lacks_bookmarks; /* An owner is back, and still differs from the others. */
     struct rpc_refusal failure;
 };
 
@@ -137,11 +137,11 @@ static inline bool follow_is_majority(const struct follow_round *round, unsigned
     return (unsigned)__builtin_popcount(owners) > round->cursor.owners / 2;
 }
 
-/* A question whose mark has two equal numbers asks only for deleted and expiring keys. An owner
+/* A question whose bookmark has two equal numbers asks only for deleted and expiring keys. An owner
  * before 0.7 reports all keys instead, which costs only repeats. */
-static inline bool mark_asks_for_endings(struct mark mark)
+static inline bool bookmark_asks_for_endings(struct bookmark bookmark)
 {
-    return mark.reset != 0 && mark.reset == mark.next;
+    return bookmark.reset != 0 && bookmark.reset == bookmark.next;
 }
 
 static inline void follow_charge(struct listing *listing, struct follow_round *round, size_t bytes)

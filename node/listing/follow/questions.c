@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The first stage of a round. Unlike a listing, it asks all owners: a mark that is not moved on
+ * The first stage of a round. Unlike a listing, it asks all owners: a bookmark that is not moved on
  * would be void after the next purge, and could not stand in when another owner fails. */
 #include "node/cluster/topic.h"
 #include "node/listing/follow/follow.h"
@@ -11,7 +11,7 @@
 
 enum {
     RECORDS_MIN = 64,
-    RESET_HEDGES = 5, /* A reset waits longer, because an owner that misses it gets no mark. */
+    RESET_HEDGES = 5, /* A reset waits longer, because an owner that misses it gets no bookmark. */
 };
 
 struct peer *questions_peer(const struct listing *listing, const struct follow_round *round,
@@ -65,12 +65,12 @@ static void encode_question(const struct listing *listing, const struct follow_r
     for (struct reader reader = {.rest = buffer_bytes(&ask->reports)}; reader.rest.size > 0;) {
         const unsigned index = reader_u32(&reader);
         const unsigned partition = follow_partition(listing, round, index / owners);
-        struct mark mark = cursor_marks(&round->cursor, partition)[index % owners];
+        struct bookmark bookmark = cursor_bookmarks(&round->cursor, partition)[index % owners];
 
-        if (round->page.takes_news && mark_is_copying(mark))
-            mark.next = mark.reset; /* See mark_asks_for_endings. */
+        if (round->page.takes_news && bookmark_is_copying(bookmark))
+            bookmark.next = bookmark.reset; /* See bookmark_asks_for_endings. */
         buffer_append_u16(question, (uint16_t)partition);
-        mark_append(question, mark);
+        bookmark_append(question, bookmark);
     }
 }
 
@@ -147,7 +147,7 @@ static bool read_answer(struct listing *listing, struct follow_round *round, str
 {
     struct reader answer = {.rest = buffer_bytes(&ask->answer)};
 
-    ask->now = mark_read(&answer);
+    ask->now = bookmark_read(&answer);
     round->page.cursor_matters |= reader_u8(&answer) != 0;
     for (size_t at = 0; at < ask->reports.size; at += sizeof(uint32_t))
         read_report(listing, &answer, &round->reports[bytes_load32(ask->reports.data + at)]);

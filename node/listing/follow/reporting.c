@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An owner reports what it has written since a follower's marks. It chooses the records, the new
- * marks and the sums in one step, and then reads the records. A record that is written in between
- * lies behind the new mark, and is reported again. */
+ * An owner reports what it has written since a follower's bookmarks. It chooses the records, the
+ * new bookmarks and the sums in one step, and then reads the records. A record that is written in
+ * between lies behind the new bookmark, and is reported again. */
 #include "node/listing/follow/follow.h"
 #include "node/store/index/newest.h"
 #include "proto/base/memory.h"
 
 enum {
-    ASKED_SIZE = 26,       /* a partition's number and its mark */
+    ASKED_SIZE = 26,       /* a partition's number and its bookmark */
     VISITED_MAX = 1 << 17, /* entries of the index, after which no further partition is searched */
     /* A waiting follower repeats its search, until that passes over this much in vain. */
     IN_VAIN_ENTRIES = 4096,
@@ -18,7 +18,7 @@ enum {
 struct reported_partition {
     unsigned number, count;
     enum report_state state;
-    struct mark mark;
+    struct bookmark bookmark;
     uint64_t next, sum;
 };
 
@@ -30,7 +30,7 @@ struct chosen_record {
 
 /* One block of memory. */
 struct reporting {
-    struct mark now;
+    struct bookmark now;
     struct change_search search;
     unsigned count, records, records_max, unwanted;
     uint64_t bytes;
@@ -44,7 +44,8 @@ static enum report_state standing(struct listing *listing, const struct reportin
     if (partition->number >= listing->env->config.partitions ||
         listing_vote(listing, partition->number) != MESSAGE_DONE)
         return REPORTED_NONE;
-    return marks_is_valid(listing->replica, partition->mark, partition->number, work->search.tag)
+    return bookmarks_is_valid(listing->replica, partition->bookmark, partition->number,
+                              work->search.tag)
                ? REPORTED_WHOLE
                : REPORTED_VOID;
 }
@@ -57,16 +58,17 @@ static void choose_records(struct listing *listing, struct reporting *work,
     assert(partition->state == REPORTED_WHOLE && work->records <= work->records_max);
     if (work->records == work->records_max || work->search.visited >= VISITED_MAX) {
         partition->state = REPORTED_CUT;
-        partition->next = partition->mark.next;
+        partition->next = partition->bookmark.next;
         return;
     }
-    work->search.only_ending = mark_asks_for_endings(partition->mark);
+    work->search.only_ending = bookmark_asks_for_endings(partition->bookmark);
     store_find_changes(listing->replica->store, &work->search, partition->number,
-                       partition->mark.next, work->records_max - work->records + 1, found);
+                       partition->bookmark.next, work->records_max - work->records + 1, found);
     for (size_t i = 0; i < found->size / sizeof(struct store_change); i++) {
         const struct store_change change = ((const struct store_change *)found->data)[i];
 
-        assert(change.sequence >= partition->mark.next); /* A cut never moves the mark back. */
+        assert(change.sequence >=
+               partition->bookmark.next); /* A cut never moves the bookmark back. */
         work->bytes += change.item.size;
         if (work->records == work->records_max || (work->records && work->bytes > SLICE_BYTES)) {
             work->records_max = work->records;
@@ -85,16 +87,17 @@ static void append_causes(const struct listing *listing, const struct reporting 
 {
     for (unsigned i = 0; i < work->count; i++) {
         const struct reported_partition *at = &work->partitions[i];
-        const enum reset_cause cause = at->state == REPORTED_NONE
-                                           ? RESET_UNKNOWN
-                                           : marks_why_void(listing->replica, at->mark, at->number);
+        const enum reset_cause cause =
+            at->state == REPORTED_NONE
+                ? RESET_UNKNOWN
+                : bookmarks_why_void(listing->replica, at->bookmark, at->number);
 
         buffer_append_u8(answer, (uint8_t)cause);
     }
 }
 
 /* While the disk was reading, a partition may have lost its vote, or a tombstone to a purge. Its
- * report would then lack a change, so the mark is checked once more. */
+ * report would then lack a change, so the bookmark is checked once more. */
 static void send_reports(struct listing *listing, struct owner_read *read)
 {
     const struct reporting *work = read->reporting;
@@ -102,7 +105,7 @@ static void send_reports(struct listing *listing, struct owner_read *read)
     CLEANUP(buffer_fini) struct buffer answer = {0};
     struct message reply = {.kind = MESSAGE_FOLLOWED, .outcome = read->trouble};
 
-    mark_append(&answer, work->now);
+    bookmark_append(&answer, work->now);
     buffer_append_u8(&answer,
                      work->unwanted > IN_VAIN_RECORDS || work->search.visited > IN_VAIN_ENTRIES);
     for (unsigned i = 0; i < work->count; i++) {
@@ -118,7 +121,7 @@ static void send_reports(struct listing *listing, struct owner_read *read)
         for (; record < end && record->partition == partition; record++)
             buffer_append(&answer, read->slice.data + record->offset, record->size);
     }
-    assert(record == end); /* The new marks pass all chosen records, so none may be left out. */
+    assert(record == end); /* The new bookmarks pass all chosen records, so none may be left out. */
     append_causes(listing, work, &answer);
     if (answer.size > SLICE_SIZE_MAX)
         reply.outcome = MESSAGE_OVERLOADED;
@@ -176,20 +179,21 @@ static struct reporting *plan_reports(struct listing *listing, struct change_sea
                                         sizeof(*work) + count * sizeof(*work->partitions) +
                                             records_max * sizeof(*work->chosen));
 
-    *work = (struct reporting){.now = marks_now(listing->replica),
+    *work = (struct reporting){.now = bookmarks_now(listing->replica),
                                .search = search,
                                .count = count,
                                .records_max = records_max,
                                .chosen = (struct chosen_record *)(work->partitions + count)};
     for (struct reported_partition *at = work->partitions; at < work->partitions + count; at++) {
         *at = (struct reported_partition){.number = reader_u16(asked), .next = work->now.next};
-        at->mark = mark_read(asked);
+        at->bookmark = bookmark_read(asked);
         at->state = standing(listing, work, at);
         if (at->state != REPORTED_NONE)
             at->sum = store_partition_sum(store, at->number).hash;
-        if (at->state == REPORTED_VOID) /* The follower may get a mark of this moment. */
+        if (at->state == REPORTED_VOID) /* The follower may get a bookmark of this moment. */
             store_begin_summary(store, at->number);
-        if (at->state == REPORTED_WHOLE && store_may_have_changes(store, at->number, at->mark.next))
+        if (at->state == REPORTED_WHOLE &&
+            store_may_have_changes(store, at->number, at->bookmark.next))
             choose_records(listing, work, at);
     }
     return work;
@@ -204,8 +208,8 @@ static void read_records(struct listing *listing, uint64_t link, const struct me
 
     buffer_reserve(&read->names, message->bucket.size + message->key.size);
     names = read->names.data;
-    read->query.bucket = bytes_place(&names, message->bucket);
-    read->query.prefix = bytes_place(&names, message->key);
+    read->query.bucket = bytes_copy_to(&names, message->bucket);
+    read->query.prefix = bytes_copy_to(&names, message->key);
     read->reporting = work;
     for (const struct chosen_record *at = work->chosen; at < work->chosen + work->records; at++) {
         const struct store_key key = {.partition = at->partition->number,

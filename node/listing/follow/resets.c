@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What becomes of a partition in which the follower has no majority of valid marks: an error, or a
- * reset. The cause of each reset goes to the metrics, to the log and to the client. */
+ * What becomes of a partition in which the follower has no majority of valid bookmarks: an error,
+ * or a reset. The cause of each reset goes to the metrics, to the log and to the client. */
 #include "node/listing/follow/follow.h"
 
 enum { LOG_EVERY_MS = 10000 }; /* for each cause, because thousands of followers may share it */
 
 /* A purge is named only if `keep_deletes` would have prevented the reset. */
 static enum reset_cause cause_of(const struct follow_round *round, unsigned row,
-                                 const struct mark *marks)
+                                 const struct bookmark *bookmarks)
 {
     const struct report *reports = follow_reports(round, row);
     unsigned owners[RESET_CAUSES] = {0};
 
     for (unsigned i = 0; i < round->cursor.owners; i++) {
-        if (marks[i].run != 0 && reports[i].state <= REPORTED_VOID)
+        if (bookmarks[i].run != 0 && reports[i].state <= REPORTED_VOID)
             owners[reports[i].state == REPORTED_VOID ? reports[i].cause : RESET_OUTAGE] |= 1U << i;
     }
     if (follow_is_majority(round, follow_owners(round, row, REPORTED_CUT) | owners[RESET_PURGE]))
@@ -32,7 +32,7 @@ void resets_end_row(struct listing *listing, struct follow_round *round, unsigne
 {
     const unsigned partition = follow_partition(listing, round, row);
     const struct report *reports = follow_reports(round, row);
-    struct mark *marks = cursor_marks(&round->cursor, partition);
+    struct bookmark *bookmarks = cursor_bookmarks(&round->cursor, partition);
     bool *reset_due = &round->cursor.reset_due[partition - round->cursor.first];
     unsigned counted = follow_owners(round, row, REPORTED_CUT);
 
@@ -42,7 +42,7 @@ void resets_end_row(struct listing *listing, struct follow_round *round, unsigne
      * the majority, or too few have answered to start anew, the client gets an error and tries
      * again. */
     for (unsigned i = 0; i < round->cursor.owners; i++)
-        counted |= (unsigned)(marks[i].run != 0 && round->asks[reports[i].ask].may_answer_soon)
+        counted |= (unsigned)(bookmarks[i].run != 0 && round->asks[reports[i].ask].may_answer_soon)
                    << i;
     if (follow_is_majority(round, counted) ||
         !follow_is_majority(round, follow_owners(round, row, REPORTED_VOID))) {
@@ -51,17 +51,18 @@ void resets_end_row(struct listing *listing, struct follow_round *round, unsigne
     }
     *reset_due = !*reset_due;
     if (*reset_due) {
-        round->page.causes |= 1U << cause_of(round, row, marks);
+        round->page.causes |= 1U << cause_of(round, row, bookmarks);
         return;
     }
     for (unsigned i = 0; i < round->cursor.owners; i++) {
-        const struct mark now = round->asks[reports[i].ask].now;
+        const struct bookmark now = round->asks[reports[i].ask].now;
 
-        assert(marks[i].run == 0); /* The first page has dropped the old marks from the cursor. */
+        assert(bookmarks[i].run ==
+               0); /* The first page has dropped the old bookmarks from the cursor. */
         if (reports[i].state == REPORTED_VOID && round->cursor.from_now)
-            marks[i] = now;
+            bookmarks[i] = now;
         else if (reports[i].state == REPORTED_VOID)
-            marks[i] = (struct mark){.run = now.run, .reset = now.next};
+            bookmarks[i] = (struct bookmark){.run = now.run, .reset = now.next};
     }
     pack_uint(&round->resets, partition);
     round->page.resets++;

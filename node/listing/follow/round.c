@@ -9,7 +9,7 @@
 enum {
     FOLLOW_VALUES_MAX = 4096, /* in a page, because clients refuse answers with too many parts */
     FOLLOW_RETRY_MS = 200,
-    MARK_AGAIN_MS = 1000,
+    BOOKMARK_AGAIN_MS = 1000,
     RANDOM_ORDER_EVERY = 4, /* pages */
 };
 
@@ -96,7 +96,7 @@ static void reply_page(struct listing *listing, struct follow_round *round)
     pack_uint(pack_key(&map, "layout"), round->cursor.layout->digest);
     pack_bool(pack_key(&map, "changed"), has_news);
     pack_uint(pack_key(&map, "next_expiry_ms"),
-              page->lacks_marks ? listing->env->wall_ms + MARK_AGAIN_MS : 0);
+              page->lacks_bookmarks ? listing->env->wall_ms + BOOKMARK_AGAIN_MS : 0);
     pack_map_close(&map);
     reply_with(listing, round, buffer_bytes(&answer));
 }
@@ -145,9 +145,9 @@ static bool page_is_full(const struct follow_round *round)
            round->page.values >= FOLLOW_VALUES_MAX || round->entries.size >= SLICE_BYTES;
 }
 
-/* The key is not in this page. If a mark moved past it, that owner would never report it again, and
- * the follower would miss the change. */
-static void hold_marks_before(struct follow_round *round, const struct follow_key *key)
+/* The key is not in this page. If a bookmark moved past it, that owner would never report it again,
+ * and the follower would miss the change. */
+static void hold_bookmarks_before(struct follow_round *round, const struct follow_key *key)
 {
     struct report *reports = follow_reports(round, key->row);
 
@@ -197,8 +197,8 @@ static void add_entry(struct listing *listing, struct follow_round *round,
     }
 }
 
-/* A partition's entries end before a key that could not be settled. The marks cannot pass that key,
- * so the later ones would come with every page. */
+/* A partition's entries end before a key that could not be settled. The bookmarks cannot pass that
+ * key, so the later ones would come with every page. */
 static void add_entries(struct listing *listing, struct follow_round *round)
 {
     CLEANUP(entry_fini) struct page_entry entry = {.record.bucket = round->request.bucket};
@@ -221,7 +221,7 @@ static void add_entries(struct listing *listing, struct follow_round *round)
             continue;
         }
         stuck_row = key->row;
-        hold_marks_before(round, key);
+        hold_bookmarks_before(round, key);
         if (fits && round->page.failure.error == RPC_OK) {
             (void)rpc_refuse(&round->page.failure, RPC_UNAVAILABLE,
                              "the owners of the key %s differ, and too few could read or store it",
@@ -231,11 +231,11 @@ static void add_entries(struct listing *listing, struct follow_round *round)
     assert(round->page.keys <= round->request.options.limit);
 }
 
-/* An owner without a valid mark gets one if it has exactly what each counted owner has, and the
- * follower has all of that. Otherwise the new mark could hide a write that this owner has and the
- * follower lacks. */
-static bool may_get_mark(const struct follow_round *round, const struct report *reports,
-                         unsigned owner)
+/* An owner without a valid bookmark gets one if it has exactly what each counted owner has, and the
+ * follower has all of that. Otherwise the new bookmark could hide a write that this owner has and
+ * the follower lacks. */
+static bool may_get_bookmark(const struct follow_round *round, const struct report *reports,
+                             unsigned owner)
 {
     assert(reports[owner].state == REPORTED_VOID);
     if (round->page.takes_news) /* A whole report of the news may still leave older keys. */
@@ -249,23 +249,25 @@ static bool may_get_mark(const struct follow_round *round, const struct report *
     return true;
 }
 
-static void move_marks(struct follow_round *round, const struct report *reports, struct mark *marks)
+static void move_bookmarks(struct follow_round *round, const struct report *reports,
+                           struct bookmark *bookmarks)
 {
     for (unsigned i = 0; i < round->cursor.owners; i++) {
-        const struct mark now = round->asks[reports[i].ask].now;
+        const struct bookmark now = round->asks[reports[i].ask].now;
 
         round->page.is_behind |= reports[i].state == REPORTED_CUT;
         if (reports[i].state >= REPORTED_CUT && round->page.takes_news &&
-            mark_is_copying(marks[i])) {
-            marks[i] = (struct mark){now.run, marks[i].next, reports[i].next};
+            bookmark_is_copying(bookmarks[i])) {
+            bookmarks[i] = (struct bookmark){now.run, bookmarks[i].next, reports[i].next};
         } else if (reports[i].state >= REPORTED_CUT) {
-            marks[i] = (struct mark){now.run, reports[i].next,
-                                     marks[i].reset > reports[i].next ? marks[i].reset : 0};
-        } else if (reports[i].state == REPORTED_VOID && may_get_mark(round, reports, i)) {
-            marks[i] = now;
+            bookmarks[i] =
+                (struct bookmark){now.run, reports[i].next,
+                                  bookmarks[i].reset > reports[i].next ? bookmarks[i].reset : 0};
+        } else if (reports[i].state == REPORTED_VOID && may_get_bookmark(round, reports, i)) {
+            bookmarks[i] = now;
             round->page.cursor_matters = true;
         } else if (reports[i].state == REPORTED_VOID) {
-            round->page.lacks_marks = true;
+            round->page.lacks_bookmarks = true;
         }
     }
 }
@@ -275,7 +277,8 @@ static void end_row(struct listing *listing, struct follow_round *round, unsigne
     const unsigned partition = follow_partition(listing, round, row);
 
     if (follow_is_majority(round, follow_owners(round, row, REPORTED_CUT)))
-        move_marks(round, follow_reports(round, row), cursor_marks(&round->cursor, partition));
+        move_bookmarks(round, follow_reports(round, row),
+                       cursor_bookmarks(&round->cursor, partition));
     else if (!round->page.takes_news)
         resets_end_row(listing, round, row);
 }
@@ -287,7 +290,7 @@ static bool begin_second_pass(struct follow_page *page)
 {
     if (page->is_behind && page->failure.error == RPC_OK)
         return false;
-    page->takes_news = page->lacks_marks = false;
+    page->takes_news = page->lacks_bookmarks = false;
     page->loops_done = 0;
     return true;
 }
@@ -301,7 +304,7 @@ static void end_round(struct listing *listing, struct follow_round *round)
         round->cursor.count == 1 || page->loops_done + 1 == listing->env->config.loops;
 
     assert(round->stage == ROUND_SETTLING && page->loops_done < listing->env->config.loops);
-    add_entries(listing, round); /* It may hold marks back, so it comes before they move. */
+    add_entries(listing, round); /* It may hold bookmarks back, so it comes before they move. */
     for (unsigned row = 0; row < round->rows; row++)
         end_row(listing, round, row);
     drop_answers(round);
@@ -411,8 +414,8 @@ void follow_begin(struct listing *listing, uint64_t link, const struct message *
     round->call = message->id;
     round->deadline_ms = listing->env->now_ms + message->timeout_ms;
     round->asking_ends_ms = round->deadline_ms - message->timeout_ms / 4;
-    if (rpc_request_decode(bytes_place(&encoded, request), &round->request, &round->page.failure) !=
-            0 ||
+    if (rpc_request_decode(bytes_copy_to(&encoded, request), &round->request,
+                           &round->page.failure) != 0 ||
         admit_round(listing, round) != 0) {
         reply_failure(listing, round);
         return;
@@ -420,7 +423,7 @@ void follow_begin(struct listing *listing, uint64_t link, const struct message *
     round->epoch = epoch_ref(listing->cluster->epoch);
     follow_charge(listing, round,
                   sizeof(*round) + message->payload.size +
-                      sizeof(struct mark) * round->cursor.count * round->cursor.owners);
+                      sizeof(struct bookmark) * round->cursor.count * round->cursor.owners);
     open_page(listing, round, payload.rest);
     if (other_loop_for(listing->peers, round->page.first + round->page.loops_done)) {
         pass_on(listing, round);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The second stage of a round. A key is *settled* when a majority of the owners, all with valid
- * marks, hold the state that the client will get. Usually they have all reported just that. If not,
- * the key is read from a majority, merged, and written back. Without the read, a late copy at one
- * owner would take the follower back to an older state. Without the write, the follower could keep
- * a value that only one owner had, and that is lost with that owner's disk. */
+ * bookmarks, hold the state that the client will get. Usually they have all reported just that. If
+ * not, the key is read from a majority, merged, and written back. Without the read, a late copy at
+ * one owner would take the follower back to an older state. Without the write, the follower could
+ * keep a value that only one owner had, and that is lost with that owner's disk. */
 #include "node/listing/follow/follow.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
@@ -81,7 +81,8 @@ static void call_owners(struct listing *listing, struct follow_round *round, str
 
 static void advance_key(struct listing *listing, struct follow_round *round, struct follow_key *key)
 {
-    /* An owner without a valid mark would not report the key's next change, so it does not count.
+    /* An owner without a valid bookmark would not report the key's next change, so it does not
+     * count.
      */
     assert(((key->known | key->holders) & ~follow_owners(round, key->row, REPORTED_CUT)) == 0);
     assert(key->stage != KEY_SETTLED);
@@ -218,7 +219,7 @@ void settling_begin(struct listing *listing, struct follow_round *round)
     round->keys = (struct follow_key *)keys.data;
     follow_charge(listing, round, keys.size);
     /* A key is left out if its reported copies could not be merged, because the client would get
-     * less than an owner has reported. Its marks then stay before it. */
+     * less than an owner has reported. Its bookmarks then stay before it. */
     for (unsigned i = 0; round->keys && i < MIN(round->key_count, room); i++)
         if (round->keys[i].known == round->keys[i].reported)
             advance_key(listing, round, &round->keys[i]);

@@ -56,7 +56,7 @@ bool replica_damage_is_old(struct replica *replica, const struct replica_op *op)
         replica->env->config.state_copied || replica->trust.objected || replica->votes.told_older;
 
     replica->damage.met_loss |= another_member_lost_data(replica);
-    return !op->marked && !replica->damage.met_loss &&
+    return !op->has_damage_marker && !replica->damage.met_loss &&
            store_sequence(replica->store, &op->key) <
                MAX(replica->files.purged_below, restored ? replica->trust.first_sequence : 0);
 }

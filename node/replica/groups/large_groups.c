@@ -67,8 +67,8 @@ static struct large_group *find_or_add(struct replica *replica, struct bytes buc
     group = mem_alloc(sizeof(*group) + bucket.size + name.size);
     names = group->names;
     group->hash = hash;
-    group->bucket = bytes_place(&names, bucket);
-    group->name = bytes_place(&names, name);
+    group->bucket = bytes_copy_to(&names, bucket);
+    group->name = bytes_copy_to(&names, name);
     map_set(&replica->large_groups.found, map_key(hash), group);
     return group;
 }

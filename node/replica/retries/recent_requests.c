@@ -5,22 +5,22 @@
 #include "proto/base/memory.h"
 #include "ring/layout.h"
 
-enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS, NEWEST_MAX = 32, RANGE_BITS = 14 };
+enum { SLOT_BITS = 17, SLOTS = 1 << SLOT_BITS, NEWEST_MAX = 32, RANGE_BITS = 14 };
 
 static_assert(1 << RANGE_BITS >= LAYOUT_PARTITIONS_MAX, "a range lies in one partition");
 static_assert(RECENT_TABLE_IDS % NEWEST_MAX == 0, "a full table has all its ids");
-static_assert(RECENT_TABLE_IDS <= PLACES / 4 * 3, "a free place is a few steps away");
+static_assert(RECENT_TABLE_IDS <= SLOTS / 4 * 3, "a free slot is a few steps away");
 
-struct __attribute__((packed)) place {
-    uint64_t mark; /* 0: free */
+struct __attribute__((packed)) slot {
+    uint64_t hash; /* 0: free */
     uint16_t variant;
 };
 
-/* Open addressing: an id lies at the place that its mark says, or in the next free one. */
+/* Open addressing: an id's hash selects its slot, or the next free one. */
 struct table {
     uint64_t last_ms; /* when it took its last id */
     uint32_t count;
-    struct place places[PLACES];
+    struct slot slots[SLOTS];
 };
 
 /* Tables are filled one after the other and never rearranged: growing costs no pause, and what is
@@ -29,7 +29,7 @@ struct recent {
     uint8_t key[HASH_KEY_SIZE];
     uint64_t lost_ms; /* the newest id that is in no table any more */
     unsigned count, count_max, newest_count;
-    struct place newest[NEWEST_MAX];         /* counted in tables[0], and not yet placed there */
+    struct slot newest[NEWEST_MAX];          /* counted in tables[0], and not yet placed there */
     struct table *tables[RECENT_TABLES_MAX]; /* the newest first: it is being filled */
     uint16_t handovers[1 << RANGE_BITS];     /* counts them, by the first bits of the position */
 };
@@ -45,31 +45,31 @@ void recent_hand_over(struct recent *recent, uint64_t position)
     recent->handovers[position >> (64 - RANGE_BITS)]++;
 }
 
-/* Clients choose the id: without a secret, theirs could take the mark of another key's. */
-static uint64_t mark_of(const struct recent *recent, uint64_t position, const struct request_id *id)
+/* Clients choose the id: without a secret, theirs could take the hash of another key's. */
+static uint64_t hash_of(const struct recent *recent, uint64_t position, const struct request_id *id)
 {
     uint8_t bytes[sizeof(position) + REQUEST_ID_SIZE];
-    uint64_t mark;
+    uint64_t hash;
 
     memcpy(bytes, &position, sizeof(position));
     memcpy(bytes + sizeof(position), id->bytes, REQUEST_ID_SIZE);
-    mark = hash64(recent->key, bytes_of(bytes, sizeof(bytes)));
-    return mark ? mark : 1;
+    hash = hash64(recent->key, bytes_of(bytes, sizeof(bytes)));
+    return hash ? hash : 1;
 }
 
-static uint32_t home_place(uint64_t mark)
+static uint32_t home_slot(uint64_t hash)
 {
-    return (uint32_t)(mark >> (64 - PLACE_BITS));
+    return (uint32_t)(hash >> (64 - SLOT_BITS));
 }
 
-/* Where `mark` lies, or would. */
-static uint32_t place_of(const struct table *table, uint64_t mark)
+/* Where `hash` lies, or would. */
+static uint32_t slot_of(const struct table *table, uint64_t hash)
 {
-    uint32_t place = home_place(mark);
+    uint32_t slot = home_slot(hash);
 
-    while (table->places[place].mark != 0 && table->places[place].mark != mark)
-        place = (place + 1) % PLACES;
-    return place;
+    while (table->slots[slot].hash != 0 && table->slots[slot].hash != hash)
+        slot = (slot + 1) % SLOTS;
+    return slot;
 }
 
 struct recent *recent_new(const uint8_t key[static HASH_KEY_SIZE])
@@ -126,14 +126,14 @@ static void turn_over(struct recent *recent, uint64_t now_ms)
 }
 
 /* A table is larger than the processor's cache, so ids enter it several at a time. */
-static void place_newest(struct recent *recent)
+static void insert_newest(struct recent *recent)
 {
     struct table *table = recent->tables[0];
 
     for (unsigned i = 0; i < recent->newest_count; i++)
-        __builtin_prefetch(&table->places[home_place(recent->newest[i].mark)], 1);
+        __builtin_prefetch(&table->slots[home_slot(recent->newest[i].hash)], 1);
     for (unsigned i = 0; i < recent->newest_count; i++)
-        table->places[place_of(table, recent->newest[i].mark)] = recent->newest[i];
+        table->slots[slot_of(table, recent->newest[i].hash)] = recent->newest[i];
     recent->newest_count = 0;
 }
 
@@ -151,15 +151,15 @@ struct recent_put recent_put_of(const struct version *version)
 static void add(struct recent *recent, uint64_t position, const struct recent_put *put,
                 uint64_t now_ms)
 {
-    uint64_t mark = mark_of(recent, position, &put->id);
+    uint64_t hash = hash_of(recent, position, &put->id);
     struct table *table;
 
     if (recent->tables[0]->count == RECENT_TABLE_IDS)
         turn_over(recent, now_ms);
     table = recent->tables[0];
-    recent->newest[recent->newest_count++] = (struct place){mark, put->variant};
+    recent->newest[recent->newest_count++] = (struct slot){hash, put->variant};
     if (recent->newest_count == NEWEST_MAX)
-        place_newest(recent);
+        insert_newest(recent);
     table->last_ms = now_ms;
     table->count++;
 }
@@ -179,19 +179,19 @@ void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
     add(recent, ~salted(recent, position), &forgotten, now_ms);
 }
 
-static const struct place *find_mark(const struct recent *recent, uint64_t mark)
+static const struct slot *find_hash(const struct recent *recent, uint64_t hash)
 {
-    assert(mark != 0);
+    assert(hash != 0);
     for (unsigned i = recent->newest_count; i > 0; i--) {
-        if (recent->newest[i - 1].mark == mark)
+        if (recent->newest[i - 1].hash == hash)
             return &recent->newest[i - 1];
     }
     for (unsigned i = 0; i < recent->count; i++) {
         const struct table *table = recent->tables[i];
-        const struct place *place = &table->places[place_of(table, mark)];
+        const struct slot *slot = &table->slots[slot_of(table, hash)];
 
-        if (place->mark == mark)
-            return place;
+        if (slot->hash == hash)
+            return slot;
     }
     return NULL;
 }
@@ -206,14 +206,14 @@ bool recent_has(const struct recent *recent, uint64_t position, const struct req
 {
     const uint64_t at = salted(recent, position);
 
-    return find_mark(recent, mark_of(recent, at, id)) &&
-           !find_mark(recent, mark_of(recent, ~at, &forgotten.id));
+    return find_hash(recent, hash_of(recent, at, id)) &&
+           !find_hash(recent, hash_of(recent, ~at, &forgotten.id));
 }
 
 bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put)
 {
-    const struct place *place =
-        find_mark(recent, mark_of(recent, salted(recent, position), &put->id));
+    const struct slot *slot =
+        find_hash(recent, hash_of(recent, salted(recent, position), &put->id));
 
-    return place && place->variant == put->variant && recent_has(recent, position, &put->id);
+    return slot && slot->variant == put->variant && recent_has(recent, position, &put->id);
 }

@@ -13,7 +13,7 @@
 
 enum {
     RECENT_MS = 2 * TIMEOUT_MS_MAX,
-    RECENT_TABLE_IDS = 98304, /* of the 131,072 places of a table, which has 1.25 MiB */
+    RECENT_TABLE_IDS = 98304, /* of the 131,072 slots of a table, which has 1.25 MiB */
     RECENT_TABLES_MAX = 45,
 };
 

@@ -183,7 +183,7 @@ static struct sorted_index *index_of(struct replica *replica, struct bytes bucke
     limit_count(replica, SORTED_INDEXES_MAX - 1);
     index = mem_alloc(sizeof(*index) + bucket.size);
     room = index->bucket_room;
-    index->set.bucket = bytes_place(&room, bucket);
+    index->set.bucket = bytes_copy_to(&room, bucket);
     index->complete = mem_alloc(replica->env->config.partitions);
     sorted_sets_add(&sorted->sets, &index->set);
     sorted->fixed_bytes += fixed_bytes(replica, index);

@@ -2,17 +2,18 @@
 #include "node/replica/private.h"
 #include "node/store/state_file.h"
 
-static enum doubt doubt_at_start(const struct node_config *config, const struct state_file *file)
+static enum distrust distrust_at_start(const struct node_config *config,
+                                       const struct state_file *file)
 {
     if (!file->trusted)
-        return DOUBT_EARLIER;
+        return DISTRUST_EARLIER;
     if (config->state_copied || (!file->clean && config->log_copied))
-        return DOUBT_COPIED;
+        return DISTRUST_COPIED;
     /* A snapshot of a running node's disk looks like a power loss. */
     if (!file->clean && !config->assume_no_rollback &&
         (!config->boot_id[0] || strcmp(file->boot_id, config->boot_id) != 0))
-        return DOUBT_CRASHED;
-    return DOUBT_NONE;
+        return DISTRUST_CRASHED;
+    return DISTRUST_NONE;
 }
 
 void trust_load(struct replica *replica, const struct state_file *file)
@@ -20,7 +21,7 @@ void trust_load(struct replica *replica, const struct state_file *file)
     assert(!replica->votes.repair);
     replica->trust.starts = file->starts;
     if (!replica->env->config.trust_store)
-        replica->trust.doubt = doubt_at_start(&replica->env->config, file);
+        replica->trust.distrust = distrust_at_start(&replica->env->config, file);
     peers_load_starts(replica->peers, file->peer_starts);
 }
 
@@ -47,19 +48,19 @@ void trust_begin(struct replica *replica)
 void trust_log_was_cut(struct replica *replica)
 {
     assert(!replica->votes.repair);
-    if (replica->trust.doubt != DOUBT_NONE || replica->env->config.trust_store)
+    if (replica->trust.distrust != DISTRUST_NONE || replica->env->config.trust_store)
         return;
     if (replica->env->config.assume_no_rollback && replica->files.machine_crashed)
         return;
-    replica->trust.doubt = DOUBT_CUT;
+    replica->trust.distrust = DISTRUST_CUT;
     replica_save_state(replica, false);
 }
 
-static void doubt_all(struct replica *replica)
+static void distrust_all(struct replica *replica)
 {
-    replica->trust.doubt = DOUBT_OLDER;
+    replica->trust.distrust = DISTRUST_OLDER;
     replica->votes.losses++;
-    votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
+    votes_note(replica, (struct repair_event){.kind = REPAIR_DISTRUST});
 }
 
 /* A member objects if it knows a later start of this node. The count of starts grows only after a
@@ -79,32 +80,32 @@ void trust_greeted(struct replica *replica, const struct message *hello)
         return;
     replica->trust.starts = MAX(replica->trust.starts, MAX(own, known));
     replica->trust.objected |= objects;
-    if (objects && replica->trust.doubt == DOUBT_NONE)
-        doubt_all(replica);
+    if (objects && replica->trust.distrust == DISTRUST_NONE)
+        distrust_all(replica);
     replica_save_state(replica, false);
 }
 
-/* A restored node may enter later epochs before it has compared anything. So the doubt lasts until
- * the loop has partitions, and has copied those that are new. */
+/* A restored node may enter later epochs before it has compared anything. So the distrust lasts
+ * until the loop has partitions, and has copied those that are new. */
 void trust_tick(struct replica *replica)
 {
-    if (replica->trust.doubt == DOUBT_NONE ||
+    if (replica->trust.distrust == DISTRUST_NONE ||
         !repair_trusts_all(replica->votes.repair, replica->synced))
         return;
-    replica->trust.doubt = DOUBT_NONE;
+    replica->trust.distrust = DISTRUST_NONE;
     replica_save_state(replica, false);
 }
 
-unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why)
+unsigned trust_waiting(const struct replica *replica, enum distrust *ret_why)
 {
     const struct cluster *cluster = replica->cluster;
     const bool is_asked =
         replica->votes.repair && cluster->layout->members[cluster->self_member].weight;
-    const unsigned count = is_asked ? repair_doubted(replica->votes.repair) : 0;
+    const unsigned count = is_asked ? repair_is_untrusted(replica->votes.repair) : 0;
 
-    *ret_why = count == 0                   ? DOUBT_NONE
-               : replica->votes.catching_up ? DOUBT_LOST
-                                            : replica->trust.doubt;
+    *ret_why = count == 0                   ? DISTRUST_NONE
+               : replica->votes.catching_up ? DISTRUST_LOST
+                                            : replica->trust.distrust;
     return count;
 }
 
@@ -112,20 +113,21 @@ unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why)
 #define OR_TRUST                                                                                   \
     "; `shoald --trust-store` skips that, but loses writes unless this is the node's latest store"
 
-const char *trust_explain(enum doubt doubt)
+const char *trust_explain(enum distrust distrust)
 {
     static const char *const texts[] = {
-        [DOUBT_NONE] = "",
-        [DOUBT_EARLIER] = "the store was not compared since an upgrade, a change of loops or of "
-                          "owners, or a doubtful start" COMPARE OR_TRUST,
-        [DOUBT_CUT] = "the last write in the log is unfinished or damaged" COMPARE OR_TRUST,
-        [DOUBT_CRASHED] = "the machine went down without a clean stop, or its disk is a "
-                          "snapshot" COMPARE OR_TRUST "; see also the setting assume_no_rollback",
-        [DOUBT_COPIED] = "the store's files are copies" COMPARE OR_TRUST,
-        [DOUBT_OLDER] = "a member knew a later start of this node" COMPARE OR_TRUST,
-        [DOUBT_LOST] = ("the store is new or has lost data" COMPARE),
+        [DISTRUST_NONE] = "",
+        [DISTRUST_EARLIER] = "the store was not compared since an upgrade, a change of loops or of "
+                             "owners, or a doubtful start" COMPARE OR_TRUST,
+        [DISTRUST_CUT] = "the last write in the log is unfinished or damaged" COMPARE OR_TRUST,
+        [DISTRUST_CRASHED] =
+            "the machine went down without a clean stop, or its disk is a "
+            "snapshot" COMPARE OR_TRUST "; see also the setting assume_no_rollback",
+        [DISTRUST_COPIED] = "the store's files are copies" COMPARE OR_TRUST,
+        [DISTRUST_OLDER] = "a member knew a later start of this node" COMPARE OR_TRUST,
+        [DISTRUST_LOST] = ("the store is new or has lost data" COMPARE),
     };
 
-    assert(doubt < ARRAY_SIZE(texts));
-    return texts[doubt];
+    assert(distrust < ARRAY_SIZE(texts));
+    return texts[distrust];
 }

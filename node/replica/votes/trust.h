@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Whether a start may be a restore. An owner that has gone back to a backup and one that lags would
- * be a majority without a write that was acknowledged. So a store in doubt votes on registers only
- * where it was compared with all other owners. repair/README.md lists the evidence. */
+ * be a majority without a write that was acknowledged. So an untrusted store votes on registers
+ * only where it was compared with all other owners. repair/README.md lists the evidence. */
 #pragma once
 
 #include "proto/wire/message.h"
@@ -10,18 +10,18 @@
 struct replica;
 
 /* Why partitions must be compared before they vote on registers. A later one is graver. */
-enum doubt {
-    DOUBT_NONE,
-    DOUBT_EARLIER,
-    DOUBT_CUT,
-    DOUBT_CRASHED,
-    DOUBT_COPIED,
-    DOUBT_OLDER,
-    DOUBT_LOST
+enum distrust {
+    DISTRUST_NONE,
+    DISTRUST_EARLIER,
+    DISTRUST_CUT,
+    DISTRUST_CRASHED,
+    DISTRUST_COPIED,
+    DISTRUST_OLDER,
+    DISTRUST_LOST
 };
 
 struct trust {
-    enum doubt doubt;        /* never DOUBT_LOST: `catching_up` says that */
+    enum distrust distrust;  /* never DISTRUST_LOST: `catching_up` says that */
     uint64_t starts;         /* as in store/state */
     bool objected;           /* a member knew a later start than this one */
     uint64_t first_sequence; /* records below it are from before this run */
@@ -30,5 +30,6 @@ struct trust {
 void trust_log_was_cut(struct replica *replica); /* recovery has found an unfinished write */
 void trust_greeted(struct replica *replica, const struct message *hello);
 /* How many partitions do not vote on registers yet, and why. */
-unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why);
-const char *trust_explain(enum doubt doubt); /* the cause and the remedy; "" for DOUBT_NONE */
+unsigned trust_waiting(const struct replica *replica, enum distrust *ret_why);
+const char *
+trust_explain(enum distrust distrust); /* the cause and the remedy; "" for DISTRUST_NONE */

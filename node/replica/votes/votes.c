@@ -67,7 +67,7 @@ bool replica_votes_on_registers(const struct replica *replica, const struct stor
         return false;
     if (replica->votes.repair)
         return repair_trusts(replica->votes.repair, key->partition, replica->synced);
-    return replica->trust.doubt == DOUBT_NONE ||
+    return replica->trust.distrust == DISTRUST_NONE ||
            (epoch && epoch->from->owner_count == 1 && epoch->to->owner_count == 1);
 }
 
@@ -149,13 +149,13 @@ void votes_start(struct replica *replica)
         votes_note(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
     else if (replica->files.has_state)
         votes_note(replica, (struct repair_event){.kind = REPAIR_AWAY});
-    if (!former && replica->trust.doubt != DOUBT_NONE)
-        votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
-    if (repair_doubted(replica->votes.repair) > 0)
-        replica->trust.doubt = MAX(replica->trust.doubt, (enum doubt)DOUBT_EARLIER);
+    if (!former && replica->trust.distrust != DISTRUST_NONE)
+        votes_note(replica, (struct repair_event){.kind = REPAIR_DISTRUST});
+    if (repair_is_untrusted(replica->votes.repair) > 0)
+        replica->trust.distrust = MAX(replica->trust.distrust, (enum distrust)DISTRUST_EARLIER);
     if (!repair_all_vote(replica->votes.repair))
         horizon_forget(replica);
-    marks_void_unowned(replica);
+    bookmarks_void_unowned(replica);
     markers_check_partitions(replica);
     lag_start(replica);
 }
@@ -183,7 +183,7 @@ static void lose_votes(struct replica *replica, struct repair_event event)
 void votes_lose(struct replica *replica, unsigned partition)
 {
     assert(partition < replica->env->config.partitions);
-    marks_void(replica, partition);
+    bookmarks_void(replica, partition);
     lose_votes(replica, (struct repair_event){.kind = REPAIR_LOST, .partition = partition});
 }
 
@@ -195,7 +195,7 @@ void votes_note_good_copies(struct replica *replica, unsigned partition, unsigne
 
 void votes_lose_all(struct replica *replica)
 {
-    marks_void_all(replica);
+    bookmarks_void_all(replica);
     lose_votes(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
 }
 

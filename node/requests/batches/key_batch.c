@@ -29,7 +29,7 @@ struct key_batch {
     bool full;             /* a result had no room */
     struct {
         uint32_t at, size;
-    } places[]; /* in `results`, by key */
+    } spans[]; /* in `results`, by key */
 };
 
 static void hold(struct requests *requests, struct key_batch *batch, uint64_t bytes)
@@ -71,8 +71,7 @@ static void send_results(struct requests *requests, const struct key_batch *batc
     pack_entry_array(answer, "results", batch->keys.count);
     buffer_reserve(answer, batch->results.size);
     for (unsigned i = 0; i < batch->keys.count; i++)
-        pack_raw(answer,
-                 bytes_of(batch->results.data + batch->places[i].at, batch->places[i].size));
+        pack_raw(answer, bytes_of(batch->results.data + batch->spans[i].at, batch->spans[i].size));
     clients_count_answer(requests->clients, rpc_batch_method(batch->keys.method), RPC_OK,
                          batch->arrived_us, bytes_of(batch->bucket, batch->bucket_size));
     clients_send(
@@ -134,7 +133,7 @@ static void keep_result(struct requests *requests, struct key_batch *batch, unsi
     const size_t at = batch->results.size;
     const bool skipped = answer.size == 0;
 
-    assert(index < batch->keys.taken && batch->places[index].size == 0);
+    assert(index < batch->keys.taken && batch->spans[index].size == 0);
     if (skipped || (rpc_batch_pack_result(answer, &batch->results) &&
                     (batch->full || batch->results.size > RPC_BATCH_ANSWER_SIZE_MAX ||
                      has_too_many_values(batch)))) {
@@ -142,8 +141,8 @@ static void keep_result(struct requests *requests, struct key_batch *batch, unsi
         batch->results.size = at;
         pack_no_room(batch);
     }
-    batch->places[index].at = (uint32_t)at;
-    batch->places[index].size = (uint32_t)(batch->results.size - at);
+    batch->spans[index].at = (uint32_t)at;
+    batch->spans[index].size = (uint32_t)(batch->results.size - at);
     hold(requests, batch, batch->results.size - at);
 }
 
@@ -171,7 +170,7 @@ void requests_begin_batch(struct requests *requests, struct client *client,
     size_t size;
 
     rpc_batch_init(&keys, decoded);
-    size = sizeof(*batch) + keys.count * sizeof(batch->places[0]);
+    size = sizeof(*batch) + keys.count * sizeof(batch->spans[0]);
     batch = mem_alloc(size);
     batch->keys = keys;
     batch->client = client->id;

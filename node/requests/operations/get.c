@@ -37,13 +37,13 @@ static void get_plan_read(struct requests *requests, struct request *request,
                           struct read_options *options)
 {
     if (request->has_context) {
-        place_add_former_owners(requests->cluster, &request->place);
+        preflist_add_former_owners(requests->cluster, &request->preflist);
         options->context = &request->context;
     }
     options->sampled = checks_all_owners(requests);
     if (request->reading.hint_for) { /* the new hint must have all that any owner has */
         options->want_full = options->ask_all = true;
-        options->n = request->place.list.owner_count;
+        options->n = request->preflist.list.owner_count;
     }
     options->may_step_short = !rpc_quorum_is_wide(request->options.r) && !requests->never_short;
 }
@@ -143,10 +143,10 @@ static void name_catching_up(const struct request *request, struct buffer *ret_w
 {
     const char *before = "; catching up, so that they do not count as owners: ";
 
-    assert(request->read_quorum.count == request->place.list.count);
+    assert(request->read_quorum.count == request->preflist.list.count);
     for (unsigned i = 0; i < request->read_quorum.count; i++) {
         const struct read_target *target = &request->read_quorum.targets[i];
-        const char *name = place_member(&request->place, i)->name;
+        const char *name = preflist_member(&request->preflist, i)->name;
 
         if (!target->owner || target->caught_up || target->state <= READ_ASKED ||
             target->state == READ_REFUSED)
@@ -223,7 +223,7 @@ static void get_answer_read(struct requests *requests, struct request *request)
 
 const struct operation get_operation = {
     .counter = offsetof(struct counters, gets),
-    .place = cluster_place,
+    .preflist = cluster_preflist,
     .start = get_start,
     .plan_read = get_plan_read,
     .answer_read = get_answer_read,

@@ -47,8 +47,8 @@ struct operation {
     size_t counter;       /* the offset in struct counters of the field that counts its requests */
     bool judges_expiry;   /* writes: its result depends on which values have expired */
     uint64_t no_defaults; /* options for which the defaults of a bucket do not count */
-    void (*place)(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
-                  struct bytes key, struct place *ret_place);
+    void (*preflist)(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                     struct bytes key, struct key_preflist *ret_preflist);
     /* Optional: the epoch in which it runs, if that is not the present one. */
     struct epoch *(*epoch)(const struct requests *requests, const struct request *request);
     /* Chooses the first stage, once the key's owners and the quorums are known. */
@@ -106,8 +106,8 @@ struct operation {
 
 /* The members that all writes of plain keys and data types share. */
 #define OPERATION_WRITES                                                                           \
-    .place = cluster_place, .choose_owner = forwarding_cheapest_owner, .here = REQUEST_WRITES,     \
-    .fail_unreachable = forwarding_fail
+    .preflist = cluster_preflist, .choose_owner = forwarding_cheapest_owner,                       \
+    .here = REQUEST_WRITES, .fail_unreachable = forwarding_fail
 
 static inline bool operation_always(const struct request *request)
 {

@@ -160,7 +160,7 @@ static const char *why_missing(const struct requests *requests, const struct req
     const unsigned refusal = request->forwarding.refusals[owner];
 
     if (request_target_down(requests, request, owner) &&
-        place_member(&request->place, owner)->id != requests->env->config.node_id)
+        preflist_member(&request->preflist, owner)->id != requests->env->config.node_id)
         return "cannot be reached";
     if (refusal == MESSAGE_ABSENT)
         return "must first compare its data with all other owners (see its status)";
@@ -173,13 +173,13 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
                                         enum rpc_error error, uint32_t silent)
 {
     struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, false);
-    const unsigned owners = request->place.list.owner_count;
-    const struct layout *layout = request->place.epoch->from;
+    const unsigned owners = request->preflist.list.owner_count;
+    const struct layout *layout = request->preflist.epoch->from;
     char missing[RPC_MESSAGE_SIZE_MAX] = "";
 
     details.needed = (int)owners / 2 + 1;
     details.got = (int)owners;
-    for (unsigned i = 0; i < request->place.writers; i++) {
+    for (unsigned i = 0; i < request->preflist.writers; i++) {
         const char *why = why_missing(requests, request, i, silent & (UINT32_C(1) << i));
         const size_t size = strlen(missing);
 
@@ -187,9 +187,9 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
             continue;
         details.got -= i < owners;
         (void)snprintf(missing + size, sizeof(missing) - size, "; %s %s",
-                       place_member(&request->place, i)->name, why);
+                       preflist_member(&request->preflist, i)->name, why);
     }
-    for (unsigned left = proposing_missing_regions(requests, &request->place); left;
+    for (unsigned left = proposing_missing_regions(requests, &request->preflist); left;
          left &= left - 1) {
         const size_t size = strlen(missing);
 
@@ -202,7 +202,7 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
     return request_fail(
         requests, request, error, &details, "this register needs %d of its %u owners%s%s%s",
         details.needed, owners, layout->region_count > 1 ? " (a majority) in most regions" : "",
-        request->place.other_owners ? ", and a majority of those it moves between" : "",
+        request->preflist.other_owners ? ", and a majority of those it moves between" : "",
         missing[0] ? missing : "; they are not ready, or cannot reach each other");
 }
 
@@ -223,9 +223,9 @@ static int choose_proposer(const struct requests *requests, const struct request
 {
     int first_sick = -1;
 
-    for (unsigned i = 0; i < request->place.list.owner_count; i++) {
+    for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
         const struct peer *peer = request_peer(requests, request, i);
-        const bool is_self = (int)i == request->place.self;
+        const bool is_self = (int)i == request->preflist.self;
 
         if (request->forwarding.tried & (1U << i) || request_target_down(requests, request, i) ||
             (!is_self && seems_frozen(requests, peer)))
@@ -260,7 +260,7 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
 
     if (again_ms < request->half_ms &&
         (why == MESSAGE_STALE ||
-         memchr(request->forwarding.refusals, MESSAGE_STALE, request->place.writers))) {
+         memchr(request->forwarding.refusals, MESSAGE_STALE, request->preflist.writers))) {
         request->forwarding.tried = 0;
         request->forwarding.refusal = MESSAGE_DONE;
         return request_pause(requests, request, again_ms);
@@ -283,7 +283,7 @@ static bool never(const struct rpc_options *options)
 #define REGISTER_OPERATION(...)                                                                    \
     {                                                                                              \
         .counter = offsetof(struct counters, register_requests), .judges_expiry = true,            \
-        .no_defaults = ~RPC_OPTION_TIMEOUT_MS, .place = cluster_place_register,                    \
+        .no_defaults = ~RPC_OPTION_TIMEOUT_MS, .preflist = cluster_register_preflist,              \
         .start = register_start, .needs_read = never, .choose_owner = choose_proposer,             \
         .here = REQUEST_PROPOSES, .fail_unreachable = fail_unreachable, .outwaits_lost = true,     \
         .watch = watch_proposer, __VA_ARGS__                                                       \

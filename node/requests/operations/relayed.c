@@ -127,9 +127,9 @@ static void own_merge_run(void *owner, struct replica_op *op, int outcome,
 
 static enum request_next relayed_write_start(struct requests *requests, struct request *request)
 {
-    if (!place_is_own(&request->place))
+    if (!preflist_is_own(&request->preflist))
         return request_refuse(requests, request, MESSAGE_STALE);
-    if (request->place.epoch != requests->cluster->epoch) { /* handover and purging must wait */
+    if (request->preflist.epoch != requests->cluster->epoch) { /* handover and purging must wait */
         request->regions.late_in = epoch_ref(requests->cluster->epoch);
         replica_begin_late_op(requests->replica);
     }
@@ -141,7 +141,7 @@ static enum request_next relayed_write_start(struct requests *requests, struct r
 
 static const struct operation relayed_write_operation = {
     .counter = offsetof(struct counters, relays_served),
-    .place = cluster_place,
+    .preflist = cluster_preflist,
     .epoch = relayed_epoch,
     .start = relayed_write_start,
     .answer_write = relayed_answer_write,
@@ -151,7 +151,7 @@ static const struct operation relayed_write_operation = {
 
 static enum request_next relayed_read_start(struct requests *requests, struct request *request)
 {
-    if (!place_is_own(&request->place))
+    if (!preflist_is_own(&request->preflist))
         return request_refuse(requests, request, MESSAGE_STALE);
     return get_operation.start(requests, request);
 }
@@ -162,7 +162,7 @@ static void relayed_plan_read(struct requests *requests, struct request *request
     get_operation.plan_read(requests, request, options);
     if (request->reading.seeks_copy) {
         options->want_full = options->ask_all = true;
-        options->n = request->place.list.owner_count;
+        options->n = request->preflist.list.owner_count;
     }
 }
 
@@ -188,7 +188,7 @@ static void relayed_answer_read(struct requests *requests, struct request *reque
 
 static const struct operation relayed_read_operation = {
     .counter = offsetof(struct counters, relays_served),
-    .place = cluster_place,
+    .preflist = cluster_preflist,
     .epoch = relayed_epoch,
     .start = relayed_read_start,
     .plan_read = relayed_plan_read,

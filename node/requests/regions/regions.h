@@ -86,14 +86,14 @@ MUST_CHECK bool relay_result_decode(struct bytes packed, struct relay_result *re
 
 static inline bool regions_refuse(struct requests *requests, struct request *request)
 {
-    return request->place.epoch->from->region_count > 1 && relays_refuse(requests, request);
+    return request->preflist.epoch->from->region_count > 1 && relays_refuse(requests, request);
 }
 
 /* Starts the write quorum of this region, and sends the write to the others. */
 static inline enum request_next regions_spread(struct requests *requests, struct request *request,
                                                struct write_event *start)
 {
-    if (request->place.epoch->from->region_count > 1 && !request->relayed)
+    if (request->preflist.epoch->from->region_count > 1 && !request->relayed)
         return relays_spread(requests, request, start);
     return writing_step(requests, request, start);
 }

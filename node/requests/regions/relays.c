@@ -39,7 +39,7 @@ static unsigned regions_with_members(const struct layout *layout)
 
 static unsigned others_among(const struct request *request, unsigned regions)
 {
-    return regions & ~(1U << request->place.region);
+    return regions & ~(1U << request->preflist.region);
 }
 
 /* The request's own region always counts: its quorum is needed in any case. */
@@ -47,7 +47,7 @@ static bool are_enough(const struct request *request, unsigned regions)
 {
     const struct relays *relays = request->regions.relays;
 
-    regions |= 1U << request->place.region;
+    regions |= 1U << request->preflist.region;
     for (unsigned i = 0; relays->quorum != 0 && i < ARRAY_SIZE(relays->voters); i++) {
         const int all = __builtin_popcount(relays->voters[i]);
         const int some = __builtin_popcount(relays->voters[i] & regions);
@@ -82,7 +82,7 @@ static int32_t wide_quorum_of(const struct request *request)
 
 bool relays_refuse(struct requests *requests, struct request *request)
 {
-    const struct layout *layout = epoch_read_layout(request->place.epoch);
+    const struct layout *layout = epoch_read_layout(request->preflist.epoch);
     const int32_t quorum = wide_quorum_of(request);
     struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->options.retry);
     unsigned voters, full = 0;
@@ -133,7 +133,7 @@ static struct message message_for(struct requests *requests, const struct reques
     buffer_clear(payload);
     rpc_request_encode(&onward, payload);
     message.payload = buffer_bytes(payload);
-    cluster_stamp(request->place.epoch, &message);
+    cluster_stamp(request->preflist.epoch, &message);
     return message;
 }
 
@@ -158,26 +158,26 @@ static struct call *call_relay(struct requests *requests, struct request *reques
     return call;
 }
 
-static struct place place_in(const struct requests *requests, const struct request *request,
-                             unsigned region)
+static struct key_preflist preflist_in(const struct requests *requests,
+                                       const struct request *request, unsigned region)
 {
-    struct place place = request->place;
+    struct key_preflist preflist = request->preflist;
 
-    cluster_place_in(requests->cluster, &place, region);
-    return place;
+    cluster_preflist_in(requests->cluster, &preflist, region);
+    return preflist;
 }
 
 static void send_alone(struct requests *requests, struct request *request, unsigned region,
                        struct message *message)
 {
-    const struct place place = place_in(requests, request, region);
+    const struct key_preflist preflist = preflist_in(requests, request, region);
 
-    for (unsigned i = 0; i < place.list.owner_count; i++) {
-        if (call_relay(requests, request, requests_peer(requests, &place, i),
+    for (unsigned i = 0; i < preflist.list.owner_count; i++) {
+        if (call_relay(requests, request, requests_peer(requests, &preflist, i),
                        (struct call_for){.kind = CALL_RELAY_ALONE}, message))
             return;
     }
-    lag_drop(requests->replica, place_member(&place, 0)->id, requests->env->now_ms);
+    lag_drop(requests->replica, preflist_member(&preflist, 0)->id, requests->env->now_ms);
 }
 
 static bool has_calls(const struct relay *relay)
@@ -199,14 +199,14 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
 {
     struct relays *relays = request->regions.relays;
     struct relay *relay = &relays->at[region];
-    const struct place place = place_in(requests, request, region);
+    const struct key_preflist preflist = preflist_in(requests, request, region);
     struct message message = message_for(requests, request);
     const bool repeats = relay->asked > 0;
 
     relay->silent_ms = 0;
-    while (relay->asked < place.list.owner_count) {
+    while (relay->asked < preflist.list.owner_count) {
         const unsigned owner = relay->asked++;
-        struct peer *peer = requests_peer(requests, &place, owner);
+        struct peer *peer = requests_peer(requests, &preflist, owner);
         const struct call_for what = {relays->writes ? CALL_RELAY : CALL_RELAY_READ, request,
                                       region * LAYOUT_OWNERS_MAX + owner};
 
@@ -224,12 +224,12 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
         return;
     relays->open &= ~(1U << region);
     if (relays->writes)
-        lag_drop(requests->replica, place_member(&place, 0)->id, requests->env->now_ms);
+        lag_drop(requests->replica, preflist_member(&preflist, 0)->id, requests->env->now_ms);
 }
 
 void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum)
 {
-    const struct epoch *epoch = request->place.epoch;
+    const struct epoch *epoch = request->preflist.epoch;
     const unsigned counted = quorum == RPC_QUORUM_EACH ? regions_with_members(epoch->from) : ~0U;
     const unsigned read = regions_with_owners(epoch_read_layout(epoch));
     const unsigned from = writes ? regions_with_owners(epoch->from) : read;
@@ -253,7 +253,7 @@ void relays_ask(struct requests *requests, struct request *request, bool writes,
 
 static void write_alone(struct requests *requests, struct request *request)
 {
-    const struct epoch *epoch = request->place.epoch;
+    const struct epoch *epoch = request->preflist.epoch;
     struct message message = message_for(requests, request);
 
     for (unsigned left = others_among(request, regions_with_owners(epoch->from) |
@@ -267,7 +267,7 @@ enum request_next relays_spread(struct requests *requests, struct request *reque
 {
     enum request_next next;
 
-    if (!place_is_own(&request->place))
+    if (!preflist_is_own(&request->preflist))
         lag_note_unrelayed_hint(requests->replica);
     if (rpc_quorum_is_wide(request->options.w)) {
         relays_ask(requests, request, true, request->options.w);
@@ -446,7 +446,7 @@ static void fail_for_region(struct requests *requests, struct request *request,
     const char *why = relay->refusal[0] ? "has failed: " : "cannot be reached";
     const bool late = asker->regions.relays->late >> region & 1;
 
-    details.region = asker->place.epoch->from->regions[region].name;
+    details.region = asker->preflist.epoch->from->regions[region].name;
     request_fail(requests, request,
                  late && failure.error == RPC_UNAVAILABLE ? RPC_TIMEOUT : failure.error, &details,
                  "%s: region %s %s%s%s", failure.before, details.region,
@@ -488,7 +488,7 @@ void relays_pack(const struct request *request, struct map_writer *map)
         const struct relay_result *result = &relays->at[region].result;
         struct map_writer acks;
 
-        pack_text(answer, request->place.epoch->from->regions[region].name);
+        pack_text(answer, request->preflist.epoch->from->regions[region].name);
         acks = pack_map_open(answer);
         pack_uint(pack_key(&acks, "owners"), result->owners);
         pack_uint(pack_key(&acks, "fallbacks"), result->fallbacks);

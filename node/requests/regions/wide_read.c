@@ -30,13 +30,13 @@ static bool has_never_served(const struct epoch *epoch, unsigned region)
  * that is being added. A removed one may still have hints, and no relay asks it. */
 static bool may_be_elsewhere(const struct request *request, unsigned searched)
 {
-    const struct epoch *epoch = request->place.epoch;
+    const struct epoch *epoch = request->preflist.epoch;
 
     for (unsigned i = 0; i < epoch->from->region_count; i++) {
         const bool joins = epoch_read_layout(epoch)->regions[i].owner_count == 0 &&
                            (epoch->to->regions[i].owner_count > 0 || has_never_served(epoch, i));
 
-        if (i != request->place.region && !(searched >> i & 1) && !joins)
+        if (i != request->preflist.region && !(searched >> i & 1) && !joins)
             return true;
     }
     return false;
@@ -98,7 +98,7 @@ bool wide_read_decides(struct requests *requests, struct request *request)
 /* The error gives the cause for the first failed region, and the names of all. */
 static void fail_stale(struct requests *requests, struct request *request, unsigned first)
 {
-    const struct layout *layout = request->place.epoch->from;
+    const struct layout *layout = request->preflist.epoch->from;
     char others[REGIONS_MAX * (REGION_NAME_SIZE_MAX + 2)] = "",
                                                       what[RPC_MESSAGE_SIZE_MAX + sizeof(others)];
     size_t size = 0;

@@ -6,7 +6,7 @@
 static struct peer *peer_of_voter(const struct requests *requests, const struct proposer *proposer,
                                   unsigned owner)
 {
-    return requests_member_peer(requests, &proposer->place, proposer->voters.member[owner]);
+    return requests_member_peer(requests, &proposer->preflist, proposer->voters.member[owner]);
 }
 
 static void ask(struct requests *requests, struct proposer *proposer, owner_bits owners,
@@ -21,7 +21,7 @@ static void ask(struct requests *requests, struct proposer *proposer, owner_bits
                                      ? replica_after(requests->replica, false)
                                      : (struct after){0};
 
-    cluster_stamp(proposer->place.epoch, &join);
+    cluster_stamp(proposer->preflist.epoch, &join);
     proposer->unasked &= ~owners;
     for (; owners; owners &= owners - 1) {
         const unsigned owner = owner_first(owners);
@@ -40,20 +40,20 @@ static void ask(struct requests *requests, struct proposer *proposer, owner_bits
 
 void asking_find_voters(const struct requests *requests, struct proposer *proposer)
 {
-    voters_init(&proposer->voters, &proposer->place);
+    voters_init(&proposer->voters, &proposer->preflist);
     proposer->far_ms = 0;
-    for (unsigned i = proposer->place.writers; i < proposer->voters.count; i++)
+    for (unsigned i = proposer->preflist.writers; i < proposer->voters.count; i++)
         proposer->far_ms = MAX(proposer->far_ms,
                                (uint64_t)peer_round_trip_ms(peer_of_voter(requests, proposer, i)));
 }
 
-static owner_bits reachable_owners(const struct requests *requests, const struct place *place,
-                                   const struct voters *voters)
+static owner_bits reachable_owners(const struct requests *requests,
+                                   const struct key_preflist *preflist, const struct voters *voters)
 {
-    owner_bits owners = place_is_own(place) ? owner_bit((unsigned)place->self) : 0;
+    owner_bits owners = preflist_is_own(preflist) ? owner_bit((unsigned)preflist->self) : 0;
 
     for (unsigned i = 0; i < voters->count; i++) {
-        owners |= peer_usable(requests_member_peer(requests, place, voters->member[i]))
+        owners |= peer_usable(requests_member_peer(requests, preflist, voters->member[i]))
                       ? owner_bit(i)
                       : 0;
     }
@@ -65,33 +65,35 @@ bool asking_reaches_quorum(const struct requests *requests, const struct propose
     struct round round;
 
     round_init(&round, ROUND_READ, &proposer->voters);
-    return round_is_quorum(&round, reachable_owners(requests, &proposer->place, &proposer->voters));
+    return round_is_quorum(&round,
+                           reachable_owners(requests, &proposer->preflist, &proposer->voters));
 }
 
-unsigned proposing_missing_regions(const struct requests *requests, const struct place *place)
+unsigned proposing_missing_regions(const struct requests *requests,
+                                   const struct key_preflist *preflist)
 {
     struct voters voters;
     owner_bits reachable;
     unsigned regions = 0;
 
-    voters_init(&voters, place);
-    reachable = reachable_owners(requests, place, &voters);
+    voters_init(&voters, preflist);
+    reachable = reachable_owners(requests, preflist, &voters);
     for (unsigned i = 0; i < voters.region_count; i++) {
-        if (i != place->region && voters_miss_region(&voters, reachable, i))
+        if (i != preflist->region && voters_miss_region(&voters, reachable, i))
             regions |= 1U << i;
     }
     return regions;
 }
 
 /* Takes and returns owners by bit. */
-static owner_bits cheapest_owner(const struct requests *requests, const struct place *place,
-                                 owner_bits owners)
+static owner_bits cheapest_owner(const struct requests *requests,
+                                 const struct key_preflist *preflist, owner_bits owners)
 {
     uint64_t least = UINT64_MAX;
     owner_bits best = owners & -owners;
 
     for (; owners; owners &= owners - 1) {
-        const struct peer *peer = requests_peer(requests, place, owner_first(owners));
+        const struct peer *peer = requests_peer(requests, preflist, owner_first(owners));
         const uint64_t cost = peer->behind ? UINT64_MAX : peer_cost(requests->peers, peer);
 
         if (cost < least) {
@@ -106,19 +108,19 @@ static owner_bits cheapest_owner(const struct requests *requests, const struct p
  * them, because asking more later would take another long round trip. */
 static owner_bits enough_owners(const struct requests *requests, const struct proposer *proposer)
 {
-    const owner_bits self = owner_bit((unsigned)proposer->place.self);
+    const owner_bits self = owner_bit((unsigned)proposer->preflist.self);
     const owner_bits others =
-        reachable_owners(requests, &proposer->place, &proposer->voters) & ~self;
+        reachable_owners(requests, &proposer->preflist, &proposer->voters) & ~self;
     owner_bits chosen = proposer->voters.region_count > 1 ? others : 0;
 
     while (chosen != others && !round_is_quorum(&proposer->round, chosen | self))
-        chosen |= cheapest_owner(requests, &proposer->place, others & ~chosen);
+        chosen |= cheapest_owner(requests, &proposer->preflist, others & ~chosen);
     return chosen;
 }
 
 static void count_own_reply(struct proposer *proposer)
 {
-    round_reply(&proposer->round, (unsigned)proposer->place.self, true, true);
+    round_reply(&proposer->round, (unsigned)proposer->preflist.self, true, true);
 }
 
 void asking_begin(struct requests *requests, struct proposer *proposer, struct bytes record)
@@ -130,7 +132,7 @@ void asking_begin(struct requests *requests, struct proposer *proposer, struct b
     proposer->phase = PROPOSER_ASKS;
     proposer->round_us = requests->env->now_us;
     requests->env->counters.register_rounds[kind]++;
-    proposer->unasked = proposer->round.open & ~owner_bit((unsigned)proposer->place.self);
+    proposer->unasked = proposer->round.open & ~owner_bit((unsigned)proposer->preflist.self);
     ask(requests, proposer, few_suffice ? enough_owners(requests, proposer) : proposer->unasked,
         record);
     proposer->own_write = own.write;
@@ -181,7 +183,7 @@ void proposers_durable(struct requests *requests)
             continue;
         stop_waiting_for_sync(requests, proposer);
         if (replica->disk_failed)
-            round_refusal(&proposer->round, (unsigned)proposer->place.self, MESSAGE_DISK_FAILED);
+            round_refusal(&proposer->round, (unsigned)proposer->preflist.self, MESSAGE_DISK_FAILED);
         else
             count_own_reply(proposer);
         proposer_step(requests, proposer);

@@ -78,7 +78,7 @@ static struct register_rules rules_of(const struct requests *requests,
     return (struct register_rules){
         .wall_ms = requests->env->wall_ms,
         .purge_delay_ms = config->purge_delay_ms,
-        .epoch = proposer->place.epoch->number,
+        .epoch = proposer->preflist.epoch->number,
         .epoch_versions = config->register_epoch_versions ? config->register_epoch_versions
                                                           : REGISTER_EPOCH_VERSIONS,
         .receipts_max =
@@ -199,8 +199,8 @@ void cohort_note_wait(const struct requests *requests, const struct proposer *pr
     const uint64_t from_us = MAX(proposer->round_us, request->begun_us);
 
     if (requests->env->now_us > from_us + request->proposing.awaited_us &&
-        owner < request->place.writers &&
-        request->place.epoch->changed == proposer->place.epoch->changed) {
+        owner < request->preflist.writers &&
+        request->preflist.epoch->changed == proposer->preflist.epoch->changed) {
         request->proposing.awaited = owner;
         request->proposing.awaited_us = requests->env->now_us - from_us;
     }
@@ -235,7 +235,7 @@ void cohort_decline(struct requests *requests, struct proposer *proposer, enum m
     while ((request = take_first(proposer))) {
         request->forwarding.refusal = why;
         request->proposing.awaited_us = 0;
-        request->forwarding.refusals[request->place.self] = (uint8_t)why;
+        request->forwarding.refusals[request->preflist.self] = (uint8_t)why;
         request_advance(requests, request, REQUEST_DECLINES);
     }
 }
@@ -245,7 +245,7 @@ void cohort_fail_without_quorum(struct requests *requests, struct proposer *prop
     struct request *request;
 
     while ((request = take_first(proposer))) {
-        if (request->place.epoch->changed == proposer->place.epoch->changed)
+        if (request->preflist.epoch->changed == proposer->preflist.epoch->changed)
             memcpy(request->forwarding.refusals, proposer->round.refusals, PREFLIST_MAX);
         request_advance(requests, request,
                         register_fail_missing(requests, request, RPC_UNAVAILABLE, 0));

@@ -60,7 +60,7 @@ struct proposer {
     uint64_t yields_until_ms;
 
     /* The present turn. */
-    struct place place; /* its epoch is referenced during a turn, and NULL otherwise */
+    struct key_preflist preflist; /* its epoch is referenced during a turn, and NULL otherwise */
     struct voters voters;
     uint64_t far_ms; /* the longest round trip to an owner in another region */
     uint64_t began_ms;

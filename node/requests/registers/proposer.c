@@ -42,8 +42,8 @@ static void lock_record(struct requests *requests, struct proposer *proposer,
 {
     proposer->phase = phase;
     assert(waits_for_record(proposer));
-    assert((phase == PROPOSER_BEGINS) == (proposer->place.epoch == NULL));
-    assert(proposer->timer.place == 0 && proposer->own_write == 0);
+    assert((phase == PROPOSER_BEGINS) == (proposer->preflist.epoch == NULL));
+    assert(proposer->timer.position == 0 && proposer->own_write == 0);
     replica_begin(requests->replica, &proposer->op);
 }
 
@@ -107,9 +107,9 @@ static void remove_proposer(struct requests *requests, struct proposer *proposer
 
 static void begin_turn(struct requests *requests, struct proposer *proposer)
 {
-    assert(!proposer->place.epoch && TAILQ_EMPTY(&proposer->cohort) && proposer->held == 0);
-    cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), bytes_of(NULL, 0),
-                  proposer->op.key.key, &proposer->place);
+    assert(!proposer->preflist.epoch && TAILQ_EMPTY(&proposer->cohort) && proposer->held == 0);
+    cluster_preflist(requests->cluster, epoch_ref(requests->cluster->epoch), bytes_of(NULL, 0),
+                     proposer->op.key.key, &proposer->preflist);
     asking_find_voters(requests, proposer);
     proposer->began_ms = requests->env->now_ms;
     proposer->vote_losses = requests->replica->votes.losses;
@@ -122,7 +122,7 @@ static void end_turn(struct requests *requests, struct proposer *proposer, uint6
     asking_end(requests, proposer);
     cohort_put_back(proposer);
     release_buffers(requests, proposer);
-    epoch_free(TAKE(proposer->place.epoch));
+    epoch_free(TAKE(proposer->preflist.epoch));
     if (TAILQ_EMPTY(&proposer->waiting)) {
         remove_proposer(requests, proposer);
     } else if (pause_ms == 0) {
@@ -245,7 +245,7 @@ static void begin_round(struct requests *requests, struct proposer *proposer, en
 static void begin_read(struct requests *requests, struct proposer *proposer,
                        const struct register_record *own)
 {
-    const struct epoch *epoch = proposer->place.epoch;
+    const struct epoch *epoch = proposer->preflist.epoch;
 
     round_init(&proposer->round, ROUND_READ, &proposer->voters);
     if (own->step > 0 && own->ballot.run != replica_ballot_run(requests->replica)) {
@@ -272,7 +272,7 @@ static void prepare(struct requests *requests, struct proposer *proposer,
         MAX(proposer->highest.round, own->promised.round) / SENIORITIES + 1 + steps * steps;
     struct register_record promise;
 
-    proposer->ballot = (struct ballot){.epoch = proposer->place.epoch->number,
+    proposer->ballot = (struct ballot){.epoch = proposer->preflist.epoch->number,
                                        .round = count * SENIORITIES + seniority(requests, proposer),
                                        .run = replica_ballot_run(requests->replica)};
     proposer->outbid = false;
@@ -335,10 +335,11 @@ static bool may_read(const struct proposer *proposer, const struct register_reco
 static enum message_outcome check_own(const struct requests *requests,
                                       const struct proposer *proposer, int outcome)
 {
-    const struct place *place = &proposer->place;
+    const struct key_preflist *preflist = &proposer->preflist;
 
     outcome = replica_register_outcome(requests->replica, &proposer->op, outcome);
-    if (requests->cluster->is_out || place->self < 0 || place->self >= (int)place->list.owner_count)
+    if (requests->cluster->is_out || preflist->self < 0 ||
+        preflist->self >= (int)preflist->list.owner_count)
         return MESSAGE_STALE;
     if (outcome != 0)
         return replica_outcome(requests->replica, outcome);
@@ -423,7 +424,7 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
     assert(waits_for_record(proposer));
     if (proposer->phase == PROPOSER_BEGINS)
         begin_turn(requests, proposer);
-    assert(proposer->place.epoch);
+    assert(proposer->preflist.epoch);
     if (!check_turn(requests, proposer, outcome, found, &own))
         return;
     proposer->predecessor = found ? store_item_hash(requests->replica->store, &op->key) : 0;
@@ -498,7 +499,7 @@ void proposer_step(struct requests *requests, struct proposer *proposer)
     result = round_result(round);
     if (result != ROUND_OPEN) {
         end_round(requests, proposer, result);
-    } else if (proposer->timer.place == 0 && round_is_in_doubt(round)) {
+    } else if (proposer->timer.position == 0 && round_is_in_doubt(round)) {
         timers_set(&requests->proposers.timers, &proposer->timer,
                    requests->env->now_ms + OBJECTION_MS + proposer->far_ms);
     }
@@ -538,12 +539,12 @@ static enum message_outcome check_room(const struct requests *requests,
 enum request_next proposing_start(struct requests *requests, struct request *request)
 {
     uint8_t room[REGISTER_NAME_SIZE_MAX];
-    const struct store_key key = replica_key(&request->place, bytes_of(NULL, 0),
+    const struct store_key key = replica_key(&request->preflist, bytes_of(NULL, 0),
                                              register_name(request->bucket, request->key, room));
     struct proposer *proposer;
 
     request->forwarding.refusal =
-        place_is_own(&request->place) ? check_room(requests, request, &key) : MESSAGE_STALE;
+        preflist_is_own(&request->preflist) ? check_room(requests, request, &key) : MESSAGE_STALE;
     if (request->forwarding.refusal != MESSAGE_DONE)
         return REQUEST_DECLINES;
     proposer = find_or_add(requests, &key);
@@ -565,11 +566,11 @@ enum request_next proposing_fail_late(struct requests *requests, struct request 
     uint32_t silent = 0;
 
     if (proposer && waits_for_record(proposer))
-        silent = UINT32_C(1) << request->place.self;
+        silent = UINT32_C(1) << request->preflist.self;
     else if (proposer && proposer->phase == PROPOSER_ASKS &&
-             proposer->place.epoch->changed == request->place.epoch->changed)
+             proposer->preflist.epoch->changed == request->preflist.epoch->changed)
         silent = (uint32_t)(proposer->round.open & ~proposer->unasked &
-                            (owner_bit(proposer->place.writers) - 1));
+                            (owner_bit(proposer->preflist.writers) - 1));
     if (silent && proposer->phase == PROPOSER_ASKS)
         cohort_note_wait(requests, proposer, request, (unsigned)__builtin_ctz(silent));
     return register_fail_missing(requests, request, RPC_TIMEOUT, silent);
@@ -598,7 +599,7 @@ void proposers_fini(struct requests *requests)
             cohort_put_back(proposer);
             while (!TAILQ_EMPTY(&proposer->waiting))
                 cohort_remove(proposer, TAILQ_FIRST(&proposer->waiting));
-            epoch_free(proposer->place.epoch);
+            epoch_free(proposer->preflist.epoch);
             release_buffers(requests, proposer);
             mem_free(proposer);
         }

@@ -15,7 +15,8 @@ enum request_next proposing_start(struct requests *requests, struct request *req
 enum request_next proposing_fail_late(struct requests *requests, struct request *request);
 void proposing_leave(struct requests *requests, struct request *request); /* it is released */
 /* The other regions in which most owners cannot be reached, by bit. */
-unsigned proposing_missing_regions(const struct requests *requests, const struct place *place);
+unsigned proposing_missing_regions(const struct requests *requests,
+                                   const struct key_preflist *preflist);
 
 void proposers_durable(struct requests *requests);
 void proposers_wake(struct requests *requests);

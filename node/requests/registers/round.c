@@ -19,19 +19,19 @@ static owner_bits add_owners(struct voters *voters, const struct layout *layout,
     return owners;
 }
 
-void voters_init(struct voters *voters, const struct place *place)
+void voters_init(struct voters *voters, const struct key_preflist *preflist)
 {
-    const struct epoch *epoch = place->epoch;
+    const struct epoch *epoch = preflist->epoch;
     const struct layout *asked = epoch_read_layout(epoch);
     const struct layout *other = asked == epoch->from ? epoch->to : epoch->from;
 
-    voters->count = place->writers;
+    voters->count = preflist->writers;
     voters->region_count = asked->region_count;
     voters->moves = other != asked;
-    memcpy(voters->member, place->list.member, sizeof(place->list.member));
+    memcpy(voters->member, preflist->list.member, sizeof(preflist->list.member));
     for (unsigned i = 0; i < voters->region_count; i++) {
-        voters->asked[i] = add_owners(voters, asked, i, place->partition);
-        voters->other[i] = voters->moves ? add_owners(voters, other, i, place->partition) : 0;
+        voters->asked[i] = add_owners(voters, asked, i, preflist->partition);
+        voters->other[i] = voters->moves ? add_owners(voters, other, i, preflist->partition) : 0;
     }
 }
 

@@ -20,8 +20,8 @@ static inline unsigned owner_first(owner_bits owners)
                             : 64U + (unsigned)__builtin_ctzll((uint64_t)(owners >> 64));
 }
 
-/* A register's owners in all regions and both layouts. Those of the place come first, with the same
- * indexes. */
+/* A register's owners in all regions and both layouts. Those of `preflist` come first, with the
+ * same indexes. */
 struct voters {
     unsigned count, region_count;
     bool moves;
@@ -30,7 +30,7 @@ struct voters {
     uint16_t member[VOTERS_MAX];
 };
 
-void voters_init(struct voters *voters, const struct place *place);
+void voters_init(struct voters *voters, const struct key_preflist *preflist);
 /* Whether these are not most of the region's owners, in a layout in which it has some. */
 bool voters_miss_region(const struct voters *voters, owner_bits owners, unsigned region);
 

@@ -38,8 +38,8 @@ static bool may_ride(const struct requests *requests, const struct request *requ
     return leader->stage == REQUEST_WRITING && !leader->done &&
            leader->change.type == DATA_COUNTER &&
            leader->writing.riders + 1U < (knob ? knob : JOINED_MAX) &&
-           leader->place.epoch == request->place.epoch && is_simple(leader) && is_simple(request) &&
-           leader->deadline_ms + DEADLINE_SLACK_MS >= request->deadline_ms &&
+           leader->preflist.epoch == request->preflist.epoch && is_simple(leader) &&
+           is_simple(request) && leader->deadline_ms + DEADLINE_SLACK_MS >= request->deadline_ms &&
            same_expiry(&leader->options, &request->options) &&
            same_quorums(&leader->options, &request->options) &&
            bytes_equal(leader->key, request->key) && bytes_equal(leader->bucket, request->bucket);
@@ -47,7 +47,7 @@ static bool may_ride(const struct requests *requests, const struct request *requ
 
 bool increments_ride(struct requests *requests, struct request *request)
 {
-    const struct store_key key = replica_key(&request->place, request->bucket, request->key);
+    const struct store_key key = replica_key(&request->preflist, request->bucket, request->key);
     struct replica_op *last = replica_last_in_line(requests->replica, &key);
     struct request *leader;
 

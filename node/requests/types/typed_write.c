@@ -17,8 +17,8 @@ void typed_plan_read(struct requests *requests, struct request *request,
     writing_plan_read(requests, request, options);
     if (!request->has_context || !request->context.typed)
         return;
-    request->writing.list_count = (uint8_t)request->place.list.count;
-    place_add_former_owners(requests->cluster, &request->place);
+    request->writing.list_count = (uint8_t)request->preflist.list.count;
+    preflist_add_former_owners(requests->cluster, &request->preflist);
     options->context = &request->context;
     options->notfound_ok = true;
 }
@@ -26,7 +26,7 @@ void typed_plan_read(struct requests *requests, struct request *request,
 /* The former owners that the read has asked take no writes. */
 void typed_after_read(struct request *request)
 {
-    struct preflist *list = &request->place.list;
+    struct preflist *list = &request->preflist.list;
 
     while (request->writing.list_count > 0 && list->count > request->writing.list_count) {
         if (request->read_calls[--list->count])
@@ -65,7 +65,7 @@ static bool read_another_owner(const struct request *request)
     const struct read_quorum *read = &request->read_quorum;
 
     for (unsigned i = 0; i < read->owner_count; i++) {
-        if ((int)i != request->place.self &&
+        if ((int)i != request->preflist.self &&
             (read->targets[i].state == READ_MERGED || read->targets[i].state == READ_ABSENT))
             return true;
     }
@@ -85,7 +85,7 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
         is_own && replica->votes.repair && repair_behind(replica->votes.repair, key->partition);
 
     if (typed_has_ended(change->object, wall_ms))
-        request->r = MAX(request->r, request->place.list.owner_count / 2 + 1);
+        request->r = MAX(request->r, request->preflist.list.owner_count / 2 + 1);
     else if (!lost && !behind)
         return REQUEST_WRITES;
     if (!request->reading.started)
@@ -112,7 +112,7 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
 static uint64_t complete_epoch(const struct requests *requests, const struct request *request)
 {
     const struct replica *replica = requests->replica;
-    const struct epoch *epoch = request->place.epoch;
+    const struct epoch *epoch = request->preflist.epoch;
     const uint64_t horizon = replica->horizon.epoch;
 
     if (horizon <= FOLD_LAG || request->writing.op.key.space != STORE_OWN ||

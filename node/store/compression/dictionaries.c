@@ -184,17 +184,17 @@ bool store_dictionaries_next_read(const struct store *store, struct effect *ret_
 /* False: the file is not whole. */
 static bool take_file(struct store *store, const struct dictionary_file *file, struct bytes bytes)
 {
-    struct log_place place = {.store_id = store->options.store_id, .segment = file->id};
+    struct log_location location = {.store_id = store->options.store_id, .segment = file->id};
     CLEANUP(dictionary_fini) struct dictionary dictionary = {0};
     struct log_record record;
     struct log_chunk chunk;
 
-    if (log_decode_chunk(place, bytes, &chunk) != 0 ||
+    if (log_decode_chunk(location, bytes, &chunk) != 0 ||
         chunk.payload_size > bytes.size - LOG_CHUNK_SIZE)
         return false;
-    place.offset = LOG_CHUNK_SIZE;
+    location.offset = LOG_CHUNK_SIZE;
     bytes = bytes_of(bytes.data + LOG_CHUNK_SIZE, chunk.payload_size);
-    if (log_decode_record(place, bytes, &record) != 0 || record.kind != LOG_DICTIONARY ||
+    if (log_decode_record(location, bytes, &record) != 0 || record.kind != LOG_DICTIONARY ||
         record.sequence == 0 || record.object_crc != dictionary_id_of(file))
         return false;
     return find_slot(&store->dictionaries, record.object_crc) < DICTIONARY_SLOTS ||

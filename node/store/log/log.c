@@ -52,13 +52,13 @@ static uint64_t load_integer(const uint8_t *bytes, unsigned size)
     return le64toh(value);
 }
 
-static uint32_t seed(struct log_place place)
+static uint32_t seed(struct log_location location)
 {
     uint8_t bytes[24];
 
-    store_integer(bytes, place.store_id, 8);
-    store_integer(bytes + 8, place.segment, 8);
-    store_integer(bytes + 16, place.offset, 8);
+    store_integer(bytes, location.store_id, 8);
+    store_integer(bytes + 8, location.segment, 8);
+    store_integer(bytes + 16, location.offset, 8);
     return crc32c(0, bytes_of(bytes, sizeof(bytes)));
 }
 
@@ -85,10 +85,10 @@ size_t log_record_size(const struct store_record *record)
         record->object.size);
 }
 
-void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_place place,
+void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_location location,
                       const struct log_chunk *chunk)
 {
-    assert(place.offset % LOG_ALIGN == 0);
+    assert(location.offset % LOG_ALIGN == 0);
     assert(chunk->payload_size % LOG_ALIGN == 0);
     memset(ret_bytes, 0, LOG_CHUNK_SIZE);
     memcpy(ret_bytes + CHUNK_MAGIC, magic, sizeof(magic));
@@ -97,21 +97,22 @@ void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_place
     store_integer(ret_bytes + CHUNK_SYNCED_OFFSET, chunk->synced_offset, 8);
     store_integer(ret_bytes + CHUNK_PAYLOAD_SIZE, chunk->payload_size, 4);
     store_integer(ret_bytes + CHUNK_RECORD_COUNT, chunk->record_count, 4);
-    store_integer(ret_bytes + CHUNK_GENERATION, (uint32_t)place.segment, 4);
+    store_integer(ret_bytes + CHUNK_GENERATION, (uint32_t)location.segment, 4);
     store_integer(ret_bytes + CHUNK_VERSION, STORE_FORMAT_VERSION, 2);
     store_integer(
         ret_bytes + CHUNK_CRC,
-        crc32c(seed(place), bytes_of(ret_bytes + CHUNK_NUMBER, LOG_CHUNK_SIZE - CHUNK_NUMBER)), 4);
+        crc32c(seed(location), bytes_of(ret_bytes + CHUNK_NUMBER, LOG_CHUNK_SIZE - CHUNK_NUMBER)),
+        4);
 }
 
-int log_decode_chunk(struct log_place place, struct bytes bytes, struct log_chunk *ret_chunk)
+int log_decode_chunk(struct log_location location, struct bytes bytes, struct log_chunk *ret_chunk)
 {
     const uint8_t *data = bytes.data;
     uint32_t crc;
 
     if (bytes.size < LOG_CHUNK_SIZE || memcmp(data + CHUNK_MAGIC, magic, sizeof(magic)) != 0)
         return LOG_E_DAMAGED;
-    crc = crc32c(seed(place), bytes_of(data + CHUNK_NUMBER, LOG_CHUNK_SIZE - CHUNK_NUMBER));
+    crc = crc32c(seed(location), bytes_of(data + CHUNK_NUMBER, LOG_CHUNK_SIZE - CHUNK_NUMBER));
     if (crc != bytes_load32(data + CHUNK_CRC))
         return LOG_E_DAMAGED;
     *ret_chunk = (struct log_chunk){
@@ -121,13 +122,13 @@ int log_decode_chunk(struct log_place place, struct bytes bytes, struct log_chun
         .payload_size = bytes_load32(data + CHUNK_PAYLOAD_SIZE),
         .record_count = bytes_load32(data + CHUNK_RECORD_COUNT),
     };
-    if (bytes_load32(data + CHUNK_GENERATION) != (uint32_t)place.segment ||
+    if (bytes_load32(data + CHUNK_GENERATION) != (uint32_t)location.segment ||
         ret_chunk->payload_size % LOG_ALIGN != 0)
         return LOG_E_DAMAGED;
     return load_integer(data + CHUNK_VERSION, 2) == STORE_FORMAT_VERSION ? 0 : LOG_E_DAMAGED;
 }
 
-bool log_chunk_is_stale(struct log_place place, struct bytes bytes)
+bool log_chunk_is_stale(struct log_location location, struct bytes bytes)
 {
     struct log_chunk chunk;
     uint32_t generation;
@@ -135,10 +136,10 @@ bool log_chunk_is_stale(struct log_place place, struct bytes bytes)
     if (bytes.size < LOG_CHUNK_SIZE || memcmp(bytes.data + CHUNK_MAGIC, magic, sizeof(magic)) != 0)
         return false;
     generation = bytes_load32(bytes.data + CHUNK_GENERATION);
-    if (generation == 0 || generation >= place.segment)
+    if (generation == 0 || generation >= location.segment)
         return false;
-    place.segment = generation;
-    return log_decode_chunk(place, bytes, &chunk) == 0;
+    location.segment = generation;
+    return log_decode_chunk(location, bytes, &chunk) == 0;
 }
 
 uint64_t log_chunk_synced_segment(uint64_t segment, const uint8_t header[static LOG_CHUNK_SIZE])
@@ -151,12 +152,12 @@ uint64_t log_chunk_synced_segment(uint64_t segment, const uint8_t header[static 
     return synced;
 }
 
-static void checksum_header(uint8_t *bytes, struct log_place place, size_t header_size)
+static void checksum_header(uint8_t *bytes, struct log_location location, size_t header_size)
 {
     struct bytes covered = bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
 
-    assert(place.offset % LOG_ALIGN == 0);
-    store_integer(bytes + RECORD_CRC, crc32c(seed(place), covered), 4);
+    assert(location.offset % LOG_ALIGN == 0);
+    store_integer(bytes + RECORD_CRC, crc32c(seed(location), covered), 4);
 }
 
 static uint8_t *put_bytes(uint8_t *to, struct bytes from)
@@ -166,7 +167,7 @@ static uint8_t *put_bytes(uint8_t *to, struct bytes from)
     return to + from.size;
 }
 
-void log_append_record(struct buffer *buffer, struct log_place place,
+void log_append_record(struct buffer *buffer, struct log_location location,
                        const struct log_record *record)
 {
     const struct store_record *stored = &record->record;
@@ -200,7 +201,7 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     for (unsigned i = 0; i < stored->target_count; i++, at += 8)
         store_integer(at, stored->targets[i], 8);
     at = put_bytes(put_bytes(at, key->bucket), key->key);
-    checksum_header(bytes, place, (size_t)(at - bytes));
+    checksum_header(bytes, location, (size_t)(at - bytes));
     (void)put_bytes(at, stored->object);
     buffer->size += size;
 }
@@ -226,16 +227,16 @@ int log_measure_record(struct bytes bytes, struct log_record *ret_record)
     return 0;
 }
 
-void log_move_record(uint8_t *bytes, struct log_place place)
+void log_move_record(uint8_t *bytes, struct log_location location)
 {
     struct log_record record;
     int r = log_measure_record(bytes_of(bytes, LOG_RECORD_SIZE), &record);
 
     assert(r == 0);
-    checksum_header(bytes, place, record.header_size);
+    checksum_header(bytes, location, record.header_size);
 }
 
-int log_decode_header(struct log_place place, struct bytes bytes, struct log_record *record)
+int log_decode_header(struct log_location location, struct bytes bytes, struct log_record *record)
 {
     const uint8_t *data = bytes.data, *at = data + LOG_RECORD_SIZE;
     struct store_record *stored = &record->record;
@@ -244,7 +245,7 @@ int log_decode_header(struct log_place place, struct bytes bytes, struct log_rec
     uint32_t crc;
 
     assert(bytes.size >= record->header_size);
-    crc = crc32c(seed(place),
+    crc = crc32c(seed(location),
                  bytes_of(data + RECORD_OBJECT_CRC, record->header_size - RECORD_OBJECT_CRC));
     if (crc != bytes_load32(data + RECORD_CRC))
         return LOG_E_DAMAGED;
@@ -274,21 +275,22 @@ int log_decode_header(struct log_place place, struct bytes bytes, struct log_rec
     return 0;
 }
 
-int log_read_header(struct log_place place, struct bytes bytes, struct log_record *ret_record)
+int log_read_header(struct log_location location, struct bytes bytes, struct log_record *ret_record)
 {
     if (bytes.size < LOG_RECORD_SIZE || log_measure_record(bytes, ret_record) != 0 ||
         ret_record->header_size > bytes.size)
         return LOG_E_DAMAGED;
-    return log_decode_header(place, bytes, ret_record);
+    return log_decode_header(location, bytes, ret_record);
 }
 
 /* Keeps the change if it makes a valid header of a key's record. */
-static bool try_flip(struct log_place place, uint8_t *bytes, size_t size, size_t at, uint8_t bits)
+static bool try_flip(struct log_location location, uint8_t *bytes, size_t size, size_t at,
+                     uint8_t bits)
 {
     struct log_record record;
 
     bytes[at] ^= bits;
-    if (log_read_header(place, bytes_of(bytes, size), &record) == 0 &&
+    if (log_read_header(location, bytes_of(bytes, size), &record) == 0 &&
         (record.kind == LOG_PUT || record.kind == LOG_UNREADABLE))
         return true;
     bytes[at] ^= bits;
@@ -297,26 +299,26 @@ static bool try_flip(struct log_place place, uint8_t *bytes, size_t size, size_t
 
 /* A CRC is linear. So the difference of two checksums, run backwards, fits into one byte where
  * that byte was changed. */
-static bool correct_by_checksum(struct log_place place, uint8_t *bytes, size_t header_size)
+static bool correct_by_checksum(struct log_location location, uint8_t *bytes, size_t header_size)
 {
     const struct bytes covered =
         bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
-    uint32_t difference = crc32c(seed(place), covered) ^ bytes_load32(bytes + RECORD_CRC);
+    uint32_t difference = crc32c(seed(location), covered) ^ bytes_load32(bytes + RECORD_CRC);
 
     for (unsigned i = 0; i < sizeof(difference); i++) {
-        if (try_flip(place, bytes, header_size, RECORD_CRC + i, (uint8_t)(difference >> 8 * i)))
+        if (try_flip(location, bytes, header_size, RECORD_CRC + i, (uint8_t)(difference >> 8 * i)))
             return true;
     }
     for (size_t at = header_size; at-- > RECORD_OBJECT_CRC;) {
         for (unsigned bit = 0; bit < 8; bit++)
             difference = difference << 1 ^ (difference >> 31 ? CRC_POLYNOMIAL << 1 | 1 : 0);
         if (difference <= UINT8_MAX)
-            return try_flip(place, bytes, header_size, at, (uint8_t)difference);
+            return try_flip(location, bytes, header_size, at, (uint8_t)difference);
     }
     return false;
 }
 
-bool log_correct_header(struct log_place place, uint8_t *bytes, size_t size)
+bool log_correct_header(struct log_location location, uint8_t *bytes, size_t size)
 {
     /* With one of these wrong, the header cannot be measured: each value is tried. */
     static const uint8_t sizes[] = {RECORD_KEY_SIZE, RECORD_KEY_SIZE + 1, RECORD_BUCKET_SIZE,
@@ -326,11 +328,11 @@ bool log_correct_header(struct log_place place, uint8_t *bytes, size_t size)
     if (size < LOG_RECORD_SIZE)
         return false;
     if (log_measure_record(bytes_of(bytes, size), &record) == 0 && record.header_size <= size &&
-        correct_by_checksum(place, bytes, record.header_size))
+        correct_by_checksum(location, bytes, record.header_size))
         return true;
     for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
         for (unsigned bits = 1; bits <= UINT8_MAX; bits++)
-            if (try_flip(place, bytes, size, sizes[i], (uint8_t)bits))
+            if (try_flip(location, bytes, size, sizes[i], (uint8_t)bits))
                 return true;
     }
     return false;
@@ -345,7 +347,8 @@ int log_decode_object(struct bytes bytes, struct log_record *record)
     return crc32c(0, object) == record->object_crc ? 0 : LOG_E_DAMAGED;
 }
 
-int log_decode_record(struct log_place place, struct bytes bytes, struct log_record *ret_record)
+int log_decode_record(struct log_location location, struct bytes bytes,
+                      struct log_record *ret_record)
 {
     int r;
 
@@ -356,7 +359,7 @@ int log_decode_record(struct log_place place, struct bytes bytes, struct log_rec
         return r;
     if (ret_record->size != bytes.size)
         return LOG_E_DAMAGED;
-    r = log_decode_header(place, bytes, ret_record);
+    r = log_decode_header(location, bytes, ret_record);
     if (r != 0)
         return r;
     return log_decode_object(bytes, ret_record);

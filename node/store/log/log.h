@@ -2,7 +2,7 @@
  *
  * The bytes of the log (node/store/FORMAT.md): chunks and their records, encoded and decoded.
  *
- * Every header's checksum is seeded with the place where it lies, so that bytes of another store,
+ * Every header's checksum is seeded with its location, so that bytes of another store,
  * segment or offset are damage wherever they turn up. An object has a checksum of its own: damage
  * to a value leaves the key, and with it what is lost, known. */
 #pragma once
@@ -45,7 +45,7 @@ static inline bool log_is_removal(enum log_kind kind)
 
 enum log_outcome { LOG_E_DAMAGED = 1 };
 
-struct log_place {
+struct log_location {
     uint64_t store_id;
     uint64_t segment;
     uint64_t offset;
@@ -72,16 +72,16 @@ struct log_record {
 
 size_t log_record_size(const struct store_record *record);
 
-/* Both lie at `place`. The object's checksum is computed here, unless the record keeps it. */
-void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_place place,
+/* Both lie at `location`. The object's checksum is computed here, unless the record keeps it. */
+void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_location location,
                       const struct log_chunk *chunk);
-void log_append_record(struct buffer *buffer, struct log_place place,
+void log_append_record(struct buffer *buffer, struct log_location location,
                        const struct log_record *record);
 
-/* Makes a record that lay elsewhere valid at `place`: `bytes` begins with its whole header. */
-void log_move_record(uint8_t *bytes, struct log_place place);
+/* Makes a record that lay elsewhere valid at `location`: `bytes` begins with its whole header. */
+void log_move_record(uint8_t *bytes, struct log_location location);
 
-MUST_CHECK int log_decode_chunk(struct log_place place, struct bytes bytes,
+MUST_CHECK int log_decode_chunk(struct log_location location, struct bytes bytes,
                                 struct log_chunk *ret_chunk);
 
 /* The `synced_segment` of a chunk header of this segment, for a caller that lacks the store's id
@@ -89,7 +89,7 @@ MUST_CHECK int log_decode_chunk(struct log_place place, struct bytes bytes,
 uint64_t log_chunk_synced_segment(uint64_t segment, const uint8_t header[static LOG_CHUNK_SIZE]);
 
 /* Whether this is a chunk of an earlier segment, whose file was used again. */
-bool log_chunk_is_stale(struct log_place place, struct bytes bytes);
+bool log_chunk_is_stale(struct log_location location, struct bytes bytes);
 
 /* What a record's fixed header says, unverified: fills header_size, object_size and size, within
  * limits. `bytes` holds LOG_RECORD_SIZE bytes or more. */
@@ -97,20 +97,20 @@ MUST_CHECK int log_measure_record(struct bytes bytes, struct log_record *ret_rec
 
 /* Decodes and verifies the header of a measured record; `bytes` holds header_size bytes or more.
  * The object's view is empty. */
-MUST_CHECK int log_decode_header(struct log_place place, struct bytes bytes,
+MUST_CHECK int log_decode_header(struct log_location location, struct bytes bytes,
                                  struct log_record *record);
 
 /* Both of the above, for bytes of any size. */
-MUST_CHECK int log_read_header(struct log_place place, struct bytes bytes,
+MUST_CHECK int log_read_header(struct log_location location, struct bytes bytes,
                                struct log_record *ret_record);
 
 /* Corrects one wrong byte in the damaged header of a key's record, so that the key is known. The
  * record must still count as damaged. False: that is not enough, and nothing was changed. */
-MUST_CHECK bool log_correct_header(struct log_place place, uint8_t *bytes, size_t size);
+MUST_CHECK bool log_correct_header(struct log_location location, uint8_t *bytes, size_t size);
 
 /* Sets and verifies the object of a decoded record; `bytes` holds its `size` bytes. */
 MUST_CHECK int log_decode_object(struct bytes bytes, struct log_record *record);
 
 /* All of the above: `bytes` must be one whole record. */
-MUST_CHECK int log_decode_record(struct log_place place, struct bytes bytes,
+MUST_CHECK int log_decode_record(struct log_location location, struct bytes bytes,
                                  struct log_record *ret_record);

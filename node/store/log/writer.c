@@ -70,10 +70,10 @@ static void grow_queue(struct store_writer *writer)
     writer->first = 0;
 }
 
-static struct log_place place_in(const struct store_writer *writer, const struct write *write,
-                                 size_t at)
+static struct log_location location_in(const struct store_writer *writer, const struct write *write,
+                                       size_t at)
 {
-    return (struct log_place){
+    return (struct log_location){
         .store_id = writer->store_id,
         .segment = write->aside ? write->aside : write->segment,
         .offset = (write->aside ? write->aside_offset : write->offset) + at,
@@ -97,8 +97,8 @@ static void finish_chunk(struct store_writer *writer, struct write *write)
     };
 
     assert(write->bytes.size >= write->chunk_at + LOG_CHUNK_SIZE);
-    log_encode_chunk(write->bytes.data + write->chunk_at, place_in(writer, write, write->chunk_at),
-                     &chunk);
+    log_encode_chunk(write->bytes.data + write->chunk_at,
+                     location_in(writer, write, write->chunk_at), &chunk);
 }
 
 /* Leaves room for a chunk's header, filled in when the chunk is complete. */
@@ -130,7 +130,7 @@ static void open_segment(struct store_writer *writer, struct write *write)
     writer->segment_bytes =
         MAX(writer->segment_bytes_min, (uint64_t)LIST_FACTOR * writer->scratch.size);
     record.record.object = buffer_bytes(&writer->scratch);
-    log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), &record);
+    log_append_record(&write->bytes, location_in(writer, write, write->bytes.size), &record);
     write->record_count = 1;
     finish_chunk(writer, write);
     (void)store_segments_add(writer->segments, writer->segment, 0);
@@ -217,7 +217,7 @@ uint64_t store_writer_append(struct store_writer *writer, struct log_record *rec
         record->sequence = writer->next_sequence++;
     *ret_segment = write->segment;
     *ret_offset = write->offset + write->bytes.size;
-    log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), record);
+    log_append_record(&write->bytes, location_in(writer, write, write->bytes.size), record);
     write->record_count++;
     writer->announced = false;
     return write->number;
@@ -262,7 +262,7 @@ uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t
     write->aside_offset = offset;
     buffer_clear(&write->bytes);
     begin_chunk(write);
-    log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), record);
+    log_append_record(&write->bytes, location_in(writer, write, write->bytes.size), record);
     write->record_count = 1;
     finish_chunk(writer, write);
     writer->unsynced_bytes += write->bytes.size;
@@ -331,8 +331,8 @@ static void move_records(struct store_writer *writer, const struct write *old, s
     write->record_count = old->record_count;
     while (at < old->bytes.size) {
         struct bytes bytes = bytes_of(old->bytes.data + at, old->bytes.size - at);
-        struct log_place from = place_in(writer, old, at);
-        struct log_place to = place_in(writer, write, write->bytes.size);
+        struct log_location from = location_in(writer, old, at);
+        struct log_location to = location_in(writer, write, write->bytes.size);
         struct log_record record;
         int r = log_measure_record(bytes, &record);
 

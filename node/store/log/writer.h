@@ -24,8 +24,8 @@ struct store_writer {
     uint64_t segment_bytes;          /* of the open segment: more in a log of thousands of them */
     struct store_segments *segments; /* borrowed */
     /* Hears where each record went that is written again. */
-    void (*moved)(struct store *owner, const struct log_record *record, struct log_place from,
-                  struct log_place to);
+    void (*moved)(struct store *owner, const struct log_record *record, struct log_location from,
+                  struct log_location to);
     struct store *owner;
     struct write *queue; /* a ring: what is not synced, oldest first */
     unsigned first, count, capacity;

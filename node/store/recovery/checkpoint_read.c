@@ -244,8 +244,8 @@ static const struct store_segment *current_checkpoint(const struct store_load *l
 
 static void load_root(struct store *store, struct store_load *load)
 {
-    struct log_place place = {.store_id = store->options.store_id,
-                              .segment = current_checkpoint(load)->id};
+    struct log_location location = {.store_id = store->options.store_id,
+                                    .segment = current_checkpoint(load)->id};
     struct bytes bytes = buffer_bytes(&load->scan.buffer);
     struct log_record record;
     struct log_chunk chunk;
@@ -255,11 +255,11 @@ static void load_root(struct store *store, struct store_load *load)
     assert(!load->rooted);
     load->rooted = true;
     load->failed = true;
-    if (log_decode_chunk(place, bytes, &chunk) != 0 ||
+    if (log_decode_chunk(location, bytes, &chunk) != 0 ||
         chunk.payload_size > bytes.size - LOG_CHUNK_SIZE)
         return;
-    place.offset = LOG_CHUNK_SIZE;
-    if (log_decode_record(place, bytes_of(bytes.data + LOG_CHUNK_SIZE, chunk.payload_size),
+    location.offset = LOG_CHUNK_SIZE;
+    if (log_decode_record(location, bytes_of(bytes.data + LOG_CHUNK_SIZE, chunk.payload_size),
                           &record) != 0 ||
         record.kind != LOG_ROOT)
         return;

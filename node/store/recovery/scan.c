@@ -84,9 +84,9 @@ struct bytes store_scan_bytes(const struct store_scan *scan, const struct scan_i
                     MIN(item->size, scan->fed - item->offset));
 }
 
-static struct log_place scan_place(const struct store_scan *scan)
+static struct log_location scan_location(const struct store_scan *scan)
 {
-    return (struct log_place){
+    return (struct log_location){
         .store_id = scan->store_id, .segment = scan->segment, .offset = scan->at};
 }
 
@@ -112,7 +112,7 @@ static bool next_chunk(struct store_scan *scan, struct scan_item *item)
         item->kind = SCAN_MORE;
         return true;
     }
-    if (log_decode_chunk(scan_place(scan), bytes, &item->chunk) != 0) {
+    if (log_decode_chunk(scan_location(scan), bytes, &item->chunk) != 0) {
         scan->hunting = true;
         scan->hunt_from = scan->at;
         scan->nonzero_end = scan->at;
@@ -160,12 +160,12 @@ static void hunt(struct store_scan *scan, struct scan_item *item)
             scan->at += LOG_ALIGN;
             continue;
         }
-        if (log_decode_chunk(scan_place(scan), bytes, &chunk) == 0) {
+        if (log_decode_chunk(scan_location(scan), bytes, &chunk) == 0) {
             scan->hunting = false;
             damage(item, scan->hunt_from, scan->at);
             return;
         }
-        scan->stale = scan->stale || log_chunk_is_stale(scan_place(scan), bytes);
+        scan->stale = scan->stale || log_chunk_is_stale(scan_location(scan), bytes);
         note_nonzero(scan, bytes_of(bytes.data, LOG_ALIGN));
         scan->at += LOG_ALIGN;
     }
@@ -198,7 +198,7 @@ static void hunt_record(struct store_scan *scan, struct scan_item *item)
             item->kind = SCAN_MORE;
             return;
         }
-        if (log_read_header(scan_place(scan), bytes, &record) == 0 &&
+        if (log_read_header(scan_location(scan), bytes, &record) == 0 &&
             record.size <= scan->chunk_end - scan->at)
             break;
     }
@@ -230,8 +230,8 @@ static enum correction correct_header(struct store_scan *scan)
     if (bytes.size < LOG_HEADER_SIZE_MAX && !at_end(scan))
         return CORRECTION_NEEDS_MORE;
     if (scan->corrected == scan->at + 1 || bytes.size == 0 ||
-        !log_correct_header(scan_place(scan), scan->buffer.data + (scan->buffer.size - bytes.size),
-                            bytes.size))
+        !log_correct_header(scan_location(scan),
+                            scan->buffer.data + (scan->buffer.size - bytes.size), bytes.size))
         return CORRECTION_FAILED;
     scan->corrected = scan->at + 1;
     return CORRECTED;
@@ -252,7 +252,8 @@ static bool try_record(struct store_scan *scan, struct scan_item *item)
         return false;
     if (bytes.size < record->size && !at_end(scan))
         return true;
-    if (bytes.size < record->header_size || log_decode_header(scan_place(scan), bytes, record) != 0)
+    if (bytes.size < record->header_size ||
+        log_decode_header(scan_location(scan), bytes, record) != 0)
         return false;
     yield_record(scan, bytes, item);
     return true;
@@ -297,7 +298,7 @@ static bool salvage_here(struct store_scan *scan, struct scan_item *item)
         item->kind = at_end(scan) ? SCAN_END : SCAN_MORE;
         return true;
     }
-    if (log_decode_chunk(scan_place(scan), bytes, &item->chunk) == 0) {
+    if (log_decode_chunk(scan_location(scan), bytes, &item->chunk) == 0) {
         scan->at += LOG_CHUNK_SIZE;
         return false;
     }
@@ -305,7 +306,7 @@ static bool salvage_here(struct store_scan *scan, struct scan_item *item)
         if (bytes.size < record->header_size && !at_end(scan))
             return true;
         if (bytes.size >= record->header_size &&
-            log_decode_header(scan_place(scan), bytes, record) == 0) {
+            log_decode_header(scan_location(scan), bytes, record) == 0) {
             if (bytes.size >= record->size || at_end(scan))
                 yield_record(scan, bytes, item);
             return true;
@@ -338,7 +339,7 @@ bool store_scan_peek(const struct store_scan *scan, struct log_record *ret_recor
                      uint64_t *ret_offset)
 {
     *ret_offset = scan->at;
-    return log_read_header(scan_place(scan), unscanned(scan), ret_record) == 0;
+    return log_read_header(scan_location(scan), unscanned(scan), ret_record) == 0;
 }
 
 void store_scan_drop(struct store_scan *scan, const struct log_record *record)

@@ -85,7 +85,7 @@ static void copy_item(struct store *store, const struct compaction_item *item)
     struct store_compaction *compaction = &store->compaction;
     struct bytes held = buffer_bytes(&compaction->held);
     struct bytes bytes = bytes_of(held.data + item->at, held.size - item->at);
-    struct log_place place = {
+    struct log_location location = {
         .store_id = store->options.store_id, .segment = item->segment, .offset = item->offset};
     struct log_record record;
     struct entry *entry;
@@ -93,7 +93,7 @@ static void copy_item(struct store *store, const struct compaction_item *item)
     int r = log_measure_record(bytes, &record);
 
     assert(r == 0);
-    r = log_decode_header(place, bytes, &record);
+    r = log_decode_header(location, bytes, &record);
     assert(r == 0);
     if (!damaged) /* the scan has verified it */
         record.record.object = bytes_of(bytes.data + record.header_size, record.object_size);

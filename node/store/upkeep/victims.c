@@ -133,8 +133,8 @@ static unsigned find_candidates(const struct store *store, bool sweep,
 
 /* Several small rests make one large run in ring order: cold data becomes sequential. A pass waits
  * for two syncs however large it is, so under heavy writes it takes more. */
-static bool has_place(const struct store *store, const struct store_victims *victims, uint64_t debt,
-                      const struct candidate *candidate)
+static bool has_room(const struct store *store, const struct store_victims *victims, uint64_t debt,
+                     const struct candidate *candidate)
 {
     const uint64_t live = victims->live + candidate->live, usual = store->options.segment_bytes / 2;
 
@@ -162,7 +162,7 @@ void store_victims_choose(const struct store *store, uint64_t debt,
         count = find_candidates(store, true, &candidates);
     ret_victims->count = 0;
     ret_victims->live = ret_victims->room = 0;
-    for (unsigned i = 0; i < count && has_place(store, ret_victims, debt, &candidates[i]); i++) {
+    for (unsigned i = 0; i < count && has_room(store, ret_victims, debt, &candidates[i]); i++) {
         ret_victims->at[ret_victims->count++] = candidates[i].segment->id;
         ret_victims->live += candidates[i].live;
         ret_victims->room += candidates[i].room;

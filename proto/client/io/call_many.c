@@ -21,7 +21,7 @@ int shoal_batch_submit(struct shoal *shoal, const struct shoal_request *request,
 static struct shoal_request request_at(const struct many *many, size_t index)
 {
     struct shoal_request request =
-        ((const struct shoal_request *)many->requests)[many_place(many, index)];
+        ((const struct shoal_request *)many->requests)[many_request_index(many, index)];
 
     many_complete(many, index, &request.key, &request.value);
     return request;

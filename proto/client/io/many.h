@@ -58,7 +58,7 @@ struct many {
 };
 
 /* Where in `requests` the request is. */
-static inline size_t many_place(const struct many *many, size_t index)
+static inline size_t many_request_index(const struct many *many, size_t index)
 {
     return many->keys || many->pairs ? 0 : index;
 }

@@ -21,10 +21,10 @@ enum { EVENTS_MAX = 64, READ_SIZE = 1 << 16, READS_MAX = 8, SEAL_SIZE = 1 << 16 
 /* What a new handle takes at first, with links to all that it may be told of. */
 enum { OPEN_SIZE = 1 << 20 };
 
-/* At its link's place, so that finding it takes no search. */
+/* At its link's slot, so that finding it takes no search. */
 struct connection {
-    int fd;        /* -1: this place is free */
-    uint64_t link; /* the machine's name for it: places are used again, links are not */
+    int fd;        /* -1: this slot is free */
+    uint64_t link; /* the machine's name for it: slots are used again, links are not */
     bool connecting;
     uint32_t watched; /* epoll events */
     struct secure_link tls;
@@ -161,25 +161,25 @@ void shoal_close(struct shoal *shoal)
 
 static struct connection *find(struct shoal *shoal, uint64_t link)
 {
-    const unsigned place = link_place(link);
+    const unsigned slot = link_slot(link);
 
-    if (place >= shoal->count || shoal->connections[place].fd < 0 ||
-        shoal->connections[place].link != link)
+    if (slot >= shoal->count || shoal->connections[slot].fd < 0 ||
+        shoal->connections[slot].link != link)
         return NULL;
-    return &shoal->connections[place];
+    return &shoal->connections[slot];
 }
 
-static struct connection *place_for(struct shoal *shoal, uint64_t link)
+static struct connection *slot_for(struct shoal *shoal, uint64_t link)
 {
-    const unsigned place = link_place(link);
+    const unsigned slot = link_slot(link);
 
-    if (place >= shoal->count) {
-        shoal->connections = mem_resize(shoal->connections, place + 1, sizeof(*shoal->connections));
-        while (shoal->count <= place)
+    if (slot >= shoal->count) {
+        shoal->connections = mem_resize(shoal->connections, slot + 1, sizeof(*shoal->connections));
+        while (shoal->count <= slot)
             shoal->connections[shoal->count++] = (struct connection){.fd = -1};
     }
-    assert(shoal->connections[place].fd < 0); /* it hangs up before it dials again */
-    return &shoal->connections[place];
+    assert(shoal->connections[slot].fd < 0); /* it hangs up before it dials again */
+    return &shoal->connections[slot];
 }
 
 /* Closing alone does not take it out of the epoll set where a forked process has it open too. */
@@ -248,7 +248,7 @@ static void open_connection(struct shoal *shoal, const struct client_effect *eff
                         .kind = CLIENT_CLOSED, .link = effect->link, .reason = dialled.reason});
         return;
     }
-    connection = place_for(shoal, effect->link);
+    connection = slot_for(shoal, effect->link);
     *connection = (struct connection){.fd = dialled.fd, .link = effect->link, .connecting = true};
     watch(shoal, connection, EPOLLOUT);
 }

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static_assert((ENDPOINTS_MAX * (SHOAL_CONNECTIONS_MAX + 1)) < (1 << LINK_PLACE_BITS),
-              "every link has a place");
+static_assert((ENDPOINTS_MAX * (SHOAL_CONNECTIONS_MAX + 1)) < (1 << LINK_SLOT_BITS),
+              "every link has a slot");
 
 void endpoints_init(struct endpoints *endpoints, unsigned lanes)
 {
@@ -74,25 +74,25 @@ const char *endpoint_without_scheme(const char *node, bool *ret_tls)
 
 int endpoints_add(struct endpoints *endpoints, const char *address)
 {
-    unsigned place = endpoints->count;
+    unsigned slot = endpoints->count;
 
     assert(endpoint_address_valid(address));
     for (unsigned i = 0; i < endpoints->count; i++) {
         if (strcmp(endpoints->at[i].address, address) == 0)
             return (int)i;
         if (endpoints->at[i].address[0] == '\0')
-            place = i;
+            slot = i;
     }
-    if (place == ENDPOINTS_MAX)
+    if (slot == ENDPOINTS_MAX)
         return -1;
-    if (place == endpoints->count) {
+    if (slot == endpoints->count) {
         endpoints->at = mem_resize(endpoints->at, endpoints->count + 1, sizeof(*endpoints->at));
         endpoints->count++;
     }
-    endpoints->at[place] = (struct endpoint){0};
-    memcpy(endpoints->at[place].address, address, strlen(address) + 1);
-    endpoints->at[place].links = mem_alloc(endpoints->lanes * sizeof(struct link));
-    return (int)place;
+    endpoints->at[slot] = (struct endpoint){0};
+    memcpy(endpoints->at[slot].address, address, strlen(address) + 1);
+    endpoints->at[slot].links = mem_alloc(endpoints->lanes * sizeof(struct link));
+    return (int)slot;
 }
 
 void endpoint_forget(struct endpoints *endpoints, unsigned index)
@@ -107,13 +107,13 @@ void endpoint_forget(struct endpoints *endpoints, unsigned index)
 
 struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsigned *ret_index)
 {
-    const unsigned place = link_place(id);
-    const unsigned index = place / endpoints->lanes;
+    const unsigned slot = link_slot(id);
+    const unsigned index = slot / endpoints->lanes;
     struct link *link;
 
     if (id == 0 || index >= endpoints->count || !endpoints->at[index].links)
         return NULL;
-    link = &endpoints->at[index].links[place % endpoints->lanes];
+    link = &endpoints->at[index].links[slot % endpoints->lanes];
     if (link->id != id)
         return NULL;
     *ret_index = index;
@@ -278,7 +278,7 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
 
     assert(link->state == LINK_NONE);
     endpoint->dials++;
-    *link = (struct link){.id = ++endpoints->serial << LINK_PLACE_BITS |
+    *link = (struct link){.id = ++endpoints->serial << LINK_SLOT_BITS |
                                 (index * (uint64_t)endpoints->lanes + lane),
                           .state = LINK_DIALLING,
                           .since_us = now_us};

@@ -19,7 +19,7 @@ enum {
     ENDPOINT_BACKOFF_US_MIN = 100 * 1000,
     ENDPOINT_BACKOFF_US_MAX = 3200 * 1000,
     ENDPOINT_REASON_SIZE = 320,
-    LINK_PLACE_BITS = 17,       /* of a link's id */
+    LINK_SLOT_BITS = 17,        /* of a link's id */
     ENDPOINT_ADDRESSES_MAX = 8, /* of one name; more are tried, but not waited for */
     ENDPOINT_ROUNDS = 2,        /* in vain, before a node is hopeless */
 };
@@ -85,7 +85,7 @@ struct link {
 };
 
 struct endpoint {
-    char address[SHOAL_NODE_SIZE]; /* "": this place in the table is free */
+    char address[SHOAL_NODE_SIZE]; /* "": this slot in the table is free */
     bool seed;                     /* named by the user: never forgotten */
     bool member;                   /* in the layout */
     unsigned dials;
@@ -103,7 +103,7 @@ struct endpoint {
 };
 
 struct endpoints {
-    unsigned count; /* places in use or free again */
+    unsigned count; /* slots in use or free again */
     unsigned lanes; /* links per endpoint; the last is only for locks */
     uint64_t serial;
     struct endpoint *at;
@@ -145,10 +145,10 @@ uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_in
 /* A node of another cluster, if most nodes are such; else NULL. */
 const struct endpoint *endpoints_stranger(const struct endpoints *endpoints);
 
-/* Links that exist at the same time have different places, which are small numbers. */
-static inline unsigned link_place(uint64_t id)
+/* Links that exist at the same time have different slots, which are small numbers. */
+static inline unsigned link_slot(uint64_t id)
 {
-    return id & ((1U << LINK_PLACE_BITS) - 1);
+    return id & ((1U << LINK_SLOT_BITS) - 1);
 }
 
 void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, uint64_t now_us);

@@ -8,7 +8,7 @@
 
 #include <errno.h>
 
-enum { PLACE_BITS = 15, KEPT_PLACES_MAX = 1024, TRIMMED_ABOVE = 1024 };
+enum { SLOT_BITS = 15, KEPT_SLOTS_MAX = 1024, TRIMMED_ABOVE = 1024 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
 enum { REQUEST_SIZE_LARGE = 4 << 10 };
@@ -42,7 +42,7 @@ void pending_fini(struct pending_table *table)
     pending_init(table);
 }
 
-/* The generations are kept, because a late answer may still name a place. */
+/* The generations are kept, because a late answer may still name a slot. */
 void pending_trim(struct pending_table *table)
 {
     struct pending_table empty;
@@ -60,7 +60,7 @@ void pending_trim(struct pending_table *table)
     *table = empty;
 }
 
-static uint16_t place_of(const struct pending_table *table, const struct pending *pending)
+static uint16_t slot_of(const struct pending_table *table, const struct pending *pending)
 {
     return (uint16_t)(pending - table->at);
 }
@@ -102,7 +102,7 @@ static void leave(struct pending_table *table, struct pending *pending)
 static void enter(struct pending_table *table, struct pending *pending, bool at_front)
 {
     struct pending_list *list = list_of(table, pending);
-    const uint16_t place = place_of(table, pending);
+    const uint16_t slot = slot_of(table, pending);
 
     if (!list)
         return;
@@ -114,13 +114,13 @@ static void enter(struct pending_table *table, struct pending *pending, bool at_
         pending->next = table->at[pending->next].next;
     }
     if (pending->previous == PENDING_NONE)
-        list->first = place;
+        list->first = slot;
     else
-        table->at[pending->previous].next = place;
+        table->at[pending->previous].next = slot;
     if (pending->next == PENDING_NONE)
-        list->last = place;
+        list->last = slot;
     else
-        table->at[pending->next].previous = place;
+        table->at[pending->next].previous = slot;
     list->count++;
 }
 
@@ -277,7 +277,7 @@ void pending_set_register(struct pending *pending, const struct shoal_register_r
 
 static struct bytes copy_part(uint8_t **at, struct shoal_bytes part)
 {
-    return bytes_place(at, bytes_of(part.data, part.size));
+    return bytes_copy_to(at, bytes_of(part.data, part.size));
 }
 
 static void copy_options(struct rpc_options *options, const struct shoal_options *from)
@@ -370,7 +370,7 @@ static int add(struct pending_table *table, const struct shoal_request *request,
 
     if (!urgent && table->used > 0 && table->bytes + size > SHOAL_REQUEST_BYTES_MAX)
         return SHOAL_E_FULL;
-    if (!urgent && table->used + MIN(table->locks, (unsigned)KEPT_PLACES_MAX) >= SHOAL_REQUESTS_MAX)
+    if (!urgent && table->used + MIN(table->locks, (unsigned)KEPT_SLOTS_MAX) >= SHOAL_REQUESTS_MAX)
         return SHOAL_E_FULL;
     if (size > REQUEST_SIZE_LARGE && !mem_available(3 * size))
         return -ENOMEM;
@@ -417,17 +417,17 @@ int pending_add_urgent(struct pending_table *table, const struct shoal_request *
 
 uint32_t pending_msgid(const struct pending_table *table, const struct pending *pending)
 {
-    return (uint32_t)pending->generation << PLACE_BITS | place_of(table, pending);
+    return (uint32_t)pending->generation << SLOT_BITS | slot_of(table, pending);
 }
 
 struct pending *pending_find(struct pending_table *table, uint32_t msgid)
 {
-    const uint32_t place = msgid & ((1U << PLACE_BITS) - 1);
+    const uint32_t slot = msgid & ((1U << SLOT_BITS) - 1);
     struct pending *pending;
 
-    if (place >= table->capacity)
+    if (slot >= table->capacity)
         return NULL;
-    pending = &table->at[place];
+    pending = &table->at[slot];
     if (pending->state != PENDING_SENT || pending_msgid(table, pending) != msgid)
         return NULL;
     return pending;

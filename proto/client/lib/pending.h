@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The client machine's requests: a table of places that are used again, and lists of those that
+ * The client machine's requests: a table of slots that are used again, and lists of those that
  * wait, that pause before they are repeated, and that are answered. Bookkeeping only. */
 #pragma once
 
@@ -11,12 +11,12 @@
 #include "proto/wire/rpc.h"
 
 enum {
-    PENDING_NONE = UINT16_MAX, /* no place */
+    PENDING_NONE = UINT16_MAX, /* no slot */
     PENDING_ATTEMPTS_MAX = 8,
     PENDING_REFUSALS_MAX = 3, /* after which another node is asked; the next one is final */
 };
 
-static_assert(SHOAL_REQUESTS_MAX <= 1 << 15, "a place is 15 bits of a msgid");
+static_assert(SHOAL_REQUESTS_MAX <= 1 << 15, "a slot is 15 bits of a msgid");
 
 enum pending_state {
     PENDING_FREE,
@@ -36,7 +36,7 @@ enum pending_read {
 
 struct pending {
     enum pending_state state;
-    uint16_t generation; /* of this place: tells late answers from those that are awaited */
+    uint16_t generation; /* of this slot: tells late answers from those that are awaited */
     uint16_t next, previous;
     uint64_t id, tag;
     struct rpc_request request; /* its views look into `memory` */
@@ -85,15 +85,15 @@ struct pending_table {
     uint64_t bytes;       /* of the requests, under way and done */
     uint64_t reply_bytes; /* of the results that wait to be taken */
     struct pending *at;
-    uint16_t *generations; /* of all places, once pending_trim has freed some; else NULL */
+    uint16_t *generations; /* of all slots, once pending_trim has freed some; else NULL */
     struct pending_list free, waiting, paused, done, hidden;
     uint64_t serial;
-    unsigned locks; /* of the handle; places are kept for their requests */
+    unsigned locks; /* of the handle; slots are kept for their requests */
 };
 
 void pending_init(struct pending_table *table);
 void pending_fini(struct pending_table *table);
-void pending_trim(struct pending_table *table); /* frees the places of a large, unused table */
+void pending_trim(struct pending_table *table); /* frees the slots of a large, unused table */
 
 /* Whether a request can be sent at all: 0, or an outcome of enum shoal_outcome. */
 MUST_CHECK int pending_check(const struct shoal_request *request);
@@ -105,11 +105,11 @@ MUST_CHECK int pending_check_register(const struct shoal_register_request *reque
 /* Adds the other part. */
 void pending_set_register(struct pending *pending, const struct shoal_register_request *request);
 
-/* A place for a request, copied, in PENDING_WAITING and at the end of that list. SHOAL_E_FULL: the
- * table is full, by number or by bytes. -ENOMEM. Pointers to other places die. */
+/* A slot for a request, copied, in PENDING_WAITING and at the end of that list. SHOAL_E_FULL: the
+ * table is full, by number or by bytes. -ENOMEM. Pointers to other slots die. */
 MUST_CHECK int pending_add(struct pending_table *table, const struct shoal_request *request,
                            uint64_t now_us, struct pending **ret_pending);
-/* The same for a lock's request, which goes to the front of that list and takes a kept place. */
+/* The same for a lock's request, which goes to the front of that list and takes a kept slot. */
 MUST_CHECK int pending_add_urgent(struct pending_table *table, const struct shoal_request *request,
                                   uint64_t now_us, struct pending **ret_pending);
 
@@ -122,7 +122,7 @@ void pending_move(struct pending_table *table, struct pending *pending, enum pen
 struct pending *pending_find(struct pending_table *table, uint32_t msgid);
 uint32_t pending_msgid(const struct pending_table *table, const struct pending *pending);
 
-/* Hands out the reply of a request that is done and frees its place. */
+/* Hands out the reply of a request that is done and frees its slot. */
 void pending_take(struct pending_table *table, struct pending *pending,
                   struct shoal_reply *ret_reply);
 
@@ -154,7 +154,7 @@ static inline bool pending_holds_refusal(const struct pending *pending)
     return pending->reply.failed;
 }
 
-static inline struct pending *pending_at(struct pending_table *table, uint16_t place)
+static inline struct pending *pending_at(struct pending_table *table, uint16_t slot)
 {
-    return place == PENDING_NONE ? NULL : &table->at[place];
+    return slot == PENDING_NONE ? NULL : &table->at[slot];
 }

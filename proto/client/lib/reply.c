@@ -243,7 +243,7 @@ static char *take_memory(struct shoal_reply *reply, const struct parts *parts, s
         reply->values = (struct shoal_bytes *)(void *)memory;
     if (parts->explanation_count)
         reply->explanations = (struct shoal_explanation *)(void *)(memory + views_size);
-    reply->result = (struct shoal_bytes){bytes_place(&at, result).data, result.size};
+    reply->result = (struct shoal_bytes){bytes_copy_to(&at, result).data, result.size};
     text = copy_printable(text, parts->reason);
     reply->message = text;
     text = copy_printable(text, message);

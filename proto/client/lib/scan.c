@@ -24,7 +24,7 @@ int scan_add_pending(struct pending_table *table, const struct shoal_scan_reques
             return SHOAL_E_ARGUMENT;
         if (keys[i].size > SHOAL_KEY_SIZE_MAX)
             return SHOAL_E_SIZE;
-        (void)bytes_place(&end, bytes_of(keys[i].data, keys[i].size));
+        (void)bytes_copy_to(&end, bytes_of(keys[i].data, keys[i].size));
     }
     if (request->bucket.size == 0)
         return SHOAL_E_SIZE;

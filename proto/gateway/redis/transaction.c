@@ -207,7 +207,7 @@ static void queue_guard(struct redis_command *exec)
     struct redis_step *guard = mem_alloc(sizeof(*guard) + watch->key.size);
     uint8_t *room = (uint8_t *)(guard + 1);
 
-    *guard = (struct redis_step){.key = bytes_place(&room, buffer_bytes(&watch->key)),
+    *guard = (struct redis_step){.key = bytes_copy_to(&room, buffer_bytes(&watch->key)),
                                  .action = {.number = (int64_t)watch->version},
                                  .plan = PLAN_MODIFY,
                                  .is_guard = true};

@@ -285,13 +285,13 @@ static bool take_back(struct sim_cluster *cluster, unsigned victim)
     return !cluster->checker.failed;
 }
 
-static bool is_doubted(const struct machine *machine)
+static bool is_untrusted(const struct machine *machine)
 {
     for (unsigned loop = 0; machine->running && loop < machine->loops; loop++) {
         const struct repair *repair =
             machine->parts[MACHINE_LOOP + loop].node->replica.votes.repair;
 
-        if (repair && repair_doubted(repair) > 0)
+        if (repair && repair_is_untrusted(repair) > 0)
             return true;
     }
     return false;
@@ -304,7 +304,7 @@ static bool await_comparisons(struct sim_cluster *cluster)
     const uint64_t until_us = now_us(cluster) + 60 * SECOND_US;
 
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        while (cluster->driver.members >> i & 1 && is_doubted(&cluster->driver.machines[i])) {
+        while (cluster->driver.members >> i & 1 && is_untrusted(&cluster->driver.machines[i])) {
             if (now_us(cluster) > until_us)
                 checker_broken(&cluster->checker, 23, -1, "node %u does not compare its data", i);
             if (cluster->checker.failed || !cluster_run(cluster, now_us(cluster) + STEP_US))

@@ -88,19 +88,19 @@ static bool put_must_succeed(const struct sim_cluster *cluster, unsigned node, u
     const struct cluster *view = &cluster->driver.machines[node].parts[MACHINE_LOOP].node->cluster;
     const bool hints_fit = view->env->config.store.hint_bytes_max >= 1 << 20;
     const unsigned machines = working(cluster);
-    struct place place;
+    struct key_preflist preflist;
     uint32_t up = 0;
 
-    cluster_place(view, view->epoch, ledger_bucket(key), ledger_key_bytes(key), &place);
-    for (unsigned i = 0; i < (hints_fit ? place.list.count : place.writers); i++) {
+    cluster_preflist(view, view->epoch, ledger_bucket(key), ledger_key_bytes(key), &preflist);
+    for (unsigned i = 0; i < (hints_fit ? preflist.list.count : preflist.writers); i++) {
         for (unsigned k = 0; k < cluster->driver.nodes; k++)
-            if (cluster->driver.machines[k].id == place_member(&place, i)->id)
+            if (cluster->driver.machines[k].id == preflist_member(&preflist, i)->id)
                 up |= (machines >> k & 1) << i;
     }
     return __builtin_popcount(up) >=
-               (int)MAX(2U, view->layout->regions[place.region].copies / 2U + 1) &&
-           up & ((1U << place.list.owner_count) - 1) &&
-           (!place.other_owners || up & place.other_owners);
+               (int)MAX(2U, view->layout->regions[preflist.region].copies / 2U + 1) &&
+           up & ((1U << preflist.list.owner_count) - 1) &&
+           (!preflist.other_owners || up & preflist.other_owners);
 }
 
 static bool check_puts(struct sim_cluster *cluster)

@@ -52,7 +52,7 @@ void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part)
         MAX(checker->ahead_ms[machine], MAX(error_ms, part->machine->skew_ms));
     cluster->ahead |= (unsigned)(error_ms > 0) << machine;
     if (__builtin_popcount(checker->wrong_clocks) == 1 && !checker->sole_member &&
-        node->env.wall_is_known && node->env.wall_doubt_ms == 0 &&
+        node->env.wall_is_known && node->env.wall_uncertainty_ms == 0 &&
         MAX(error_ms, -error_ms) > ERROR_MS_MAX)
         checker_broken(checker, 12, -1, "one wrong clock has moved the time of node %u by %lld ms",
                        machine, (long long)error_ms);

@@ -17,17 +17,17 @@ bool cluster_peek(const struct driver_part *part, const struct merkle_item *item
     const struct store *store = part->node->replica.store;
     const struct entry *entry =
         store_index_find(&store->index, item->position, false, item->fingerprint);
-    struct log_place place;
+    struct log_location location;
     struct bytes bytes;
 
     if (!entry) /* two portions of a handover may erase the same record */
         return false;
-    place = (struct log_place){store->options.store_id, entry->segment, entry->offset};
+    location = (struct log_location){store->options.store_id, entry->segment, entry->offset};
     bytes =
         store_writer_find(&store->writer, entry->segment, entry->offset, entry_disk_size(entry));
     return (bytes.size > 0 || disk_read(&part->disk, entry->segment, entry->offset,
                                         entry_disk_size(entry), &bytes)) &&
-           log_decode_record(place, bytes, ret_record) == 0 &&
+           log_decode_record(location, bytes, ret_record) == 0 &&
            (!ret_record->compressed || store_decompress(store, &codec, ret_record));
 }
 
@@ -62,13 +62,13 @@ void cluster_on_appended(void *context, const struct driver_part *part,
     const uint64_t store_id = part->node->replica.store->options.store_id;
 
     for (size_t at = 0; part->machine->index < DRIVER_NODES && at < write->bytes.size;) {
-        const struct log_place place = {store_id, write->file, write->offset + at};
+        const struct log_location location = {store_id, write->file, write->offset + at};
         const struct bytes rest = bytes_of(write->bytes.data + at, write->bytes.size - at);
         struct log_record record;
         const struct store_key *key = &record.record.key;
 
         if (log_measure_record(rest, &record) != 0 || record.size > rest.size ||
-            log_decode_header(place, rest, &record) != 0) {
+            log_decode_header(location, rest, &record) != 0) {
             at += LOG_CHUNK_SIZE;
             continue;
         }

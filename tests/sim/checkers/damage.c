@@ -57,16 +57,16 @@ static bool ends_log(const struct disk *disk, uint64_t store_id, struct disk_pla
     const unsigned count = disk_segments(disk, segments);
 
     for (unsigned i = 0; i < count; i++) {
-        struct log_place place = {store_id, segments[i].id, 0};
+        struct log_location location = {store_id, segments[i].id, 0};
         struct log_chunk chunk;
         struct bytes bytes;
 
         if (segments[i].id < end.file || segments[i].id >= STORE_CHECKPOINT)
             continue;
-        for (; disk_read(disk, segments[i].id, place.offset, LOG_CHUNK_SIZE, &bytes) &&
+        for (; disk_read(disk, segments[i].id, location.offset, LOG_CHUNK_SIZE, &bytes) &&
                bytes.size == LOG_CHUNK_SIZE;
-             place.offset += LOG_ALIGN) {
-            if (log_decode_chunk(place, bytes, &chunk) == 0 &&
+             location.offset += LOG_ALIGN) {
+            if (log_decode_chunk(location, bytes, &chunk) == 0 &&
                 (chunk.synced_segment > end.file ||
                  (chunk.synced_segment == end.file && chunk.synced_offset >= end.offset)))
                 return false;

@@ -32,7 +32,7 @@ struct erasure {
     struct before keys[ALL_KEYS];
     bool *may_stay; /* by the ledger's number of a value */
     uint64_t wall_ms;
-    unsigned losers, records;
+    unsigned overridden, records;
     bool hides; /* a value that must stay is hidden from readers with `lww` */
     struct codec codec;
 };
@@ -161,7 +161,7 @@ static enum fate fate_of(struct erasure *erasure, unsigned key, const struct ver
             return MAY_GO;
         if (!version_is_item(version) && winner_lacks_lww(object))
             return MAY_GO;
-        erasure->losers++;
+        erasure->overridden++;
         return MUST_GO;
     }
     if (version->expires_ms != 0 || count_attempts(object, version) > 1)
@@ -372,8 +372,8 @@ static void judge(struct erasure *erasure, const struct compact_lead *lead)
         if (is_judged(key))
             check_survivors(erasure, key);
     }
-    printf("  erasing: %u losers, %u records searched, %llu with hidden values\n", erasure->losers,
-           erasure->records, (unsigned long long)kept_values);
+    printf("  erasing: %u losers, %u records searched, %llu with hidden values\n",
+           erasure->overridden, erasure->records, (unsigned long long)kept_values);
 }
 
 /* A run may fail for a cause that the manual names, but not if the cluster never had such a fault.

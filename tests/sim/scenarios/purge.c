@@ -2,7 +2,7 @@
  *
  * An old value hides somewhere while its key is deleted. The checker sees if it is ever stored
  * after the purge, and cluster_judge requires that the purge does happen. */
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 #include "node/machine.h"
 #include "node/store/private.h"
 #include "tests/sim/scenarios/scenario.h"
@@ -137,7 +137,7 @@ static bool start_with_harmed_file(struct sim_cluster *cluster, enum node_file f
                      disk_small(&driver->machines[DRIVER_NODES + 1].parts[part].disk, file));
     if (driver_try_start(driver, 1, error)) {
         return expect(cluster,
-                      harm != HARM_DAMAGED || store_places_have(machine->store, STORE_ASIDE_PREFIX),
+                      harm != HARM_DAMAGED || store_dirs_have(machine->store, STORE_ASIDE_PREFIX),
                       "a damaged file is refused or set aside");
     }
     if (strstr(error, "put an empty file in its place"))

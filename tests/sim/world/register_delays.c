@@ -41,7 +41,7 @@ bool doubted_target_down(const struct requests *requests, const struct request *
 {
     return real_target_down(requests, request, target) ||
            (running && rpc_method_is(request->method, RPC_ON_REGISTER) &&
-            (int)target != request->place.self && is_stormy(running) &&
+            (int)target != request->preflist.self && is_stormy(running) &&
             prng_chance(&running->registers.prng, running->registers.style.rival_per_million));
 }
 

@@ -332,16 +332,16 @@ static void put_register(struct fixture *f, unsigned machine, const char *value)
 static struct register_owners with_register(struct fixture *f)
 {
     const struct cluster *cluster;
-    struct place place;
+    struct key_preflist preflist;
     unsigned machines[3];
 
     form(f, 3, 3);
     node_rig_run(&f->rig, 3000);
     f->rig.no_exchange = true;
     cluster = &f->rig.machines[0].node->cluster;
-    cluster_place_register(cluster, cluster->epoch, text("b"), text("k"), &place);
+    cluster_register_preflist(cluster, cluster->epoch, text("b"), text("k"), &preflist);
     for (unsigned i = 0; i < ARRAY_SIZE(machines); i++)
-        machines[i] = (unsigned)(place_member(&place, i)->id - node_rig_id(0));
+        machines[i] = (unsigned)(preflist_member(&preflist, i)->id - node_rig_id(0));
     put_register(f, 0, "first value");
     node_rig_run(&f->rig, 1000);
     return (struct register_owners){machines[0], machines[1], machines[2]};

@@ -8,10 +8,10 @@ static const struct dot dot = {{1, 1}, 1};
 static struct store_key key_of(struct fixture *f)
 {
     const struct cluster *cluster = &node_of(f, 0)->cluster;
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place(cluster, cluster->epoch, text("b"), text("k"), &place);
-    return replica_key(&place, text("b"), text("k"));
+    cluster_preflist(cluster, cluster->epoch, text("b"), text("k"), &preflist);
+    return replica_key(&preflist, text("b"), text("k"));
 }
 
 static void make_last_write(struct object *object)

@@ -397,10 +397,10 @@ static void test_a_hint_without_room_for_its_owner_is_refused(void **state)
     struct replica *replica = &node_of(f, NEW)->replica;
     CLEANUP(buffer_fini) struct buffer empty = {0};
     struct store_record hint = {.target_count = STORE_TARGETS_MAX};
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place(replica->cluster, epoch_of(f, NEW), text("b"), text(key), &place);
-    hint.key = replica_key(&place, text("b"), text(key));
+    cluster_preflist(replica->cluster, epoch_of(f, NEW), text("b"), text(key), &preflist);
+    hint.key = replica_key(&preflist, text("b"), text(key));
     object_encode(&(struct object){0}, &empty);
     hint.object = buffer_bytes(&empty);
     for (unsigned i = 0; i < STORE_TARGETS_MAX; i++)
@@ -432,18 +432,18 @@ static void test_a_former_owner_forgets_the_ids_of_what_it_handed_over(void **st
     struct recent *leaving = node_of(f, OLD)->replica.recent;
     struct recent *staying = node_of(f, B)->replica.recent;
     const struct recent_put taken = {.id.bytes = {1}};
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place(&node_of(f, A)->cluster, epoch_of(f, A), text("b"), text(key), &place);
+    cluster_preflist(&node_of(f, A)->cluster, epoch_of(f, A), text("b"), text(key), &preflist);
     assert_string_equal(put(f, A), "");
-    recent_add(leaving, place.position, &taken, f->rig.now_ms);
-    recent_add(staying, place.position, &taken, f->rig.now_ms);
+    recent_add(leaving, preflist.position, &taken, f->rig.now_ms);
+    recent_add(staying, preflist.position, &taken, f->rig.now_ms);
     drain(f, OLD);
     assert_moved(f, 1);
-    assert_true(recent_has(staying, place.position, &taken.id));
-    assert_false(recent_has(leaving, place.position, &taken.id));
-    recent_add(leaving, place.position, &taken, f->rig.now_ms);
-    assert_true(recent_has(leaving, place.position, &taken.id));
+    assert_true(recent_has(staying, preflist.position, &taken.id));
+    assert_false(recent_has(leaving, preflist.position, &taken.id));
+    recent_add(leaving, preflist.position, &taken, f->rig.now_ms);
+    assert_true(recent_has(leaving, preflist.position, &taken.id));
 }
 
 int main(void)

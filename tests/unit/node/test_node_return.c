@@ -93,11 +93,11 @@ static void pack_record(struct fixture *f, struct buffer *portion)
     struct store_key at = {.bucket = text("b"), .key = text(key)};
     struct event read = {.kind = EVENT_DISK_READ};
     struct store_result result;
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place(&node->cluster, node->cluster.epoch, at.bucket, at.key, &place);
-    at.partition = place.partition;
-    at.position = place.position;
+    cluster_preflist(&node->cluster, node->cluster.epoch, at.bucket, at.key, &preflist);
+    at.partition = preflist.partition;
+    at.position = preflist.position;
     assert_int_equal(store_read(node->replica.store, &at, 1, &effects, &result.record),
                      STORE_E_PENDING);
     read.from = effects.at[0].to;
@@ -136,10 +136,10 @@ static unsigned other_owner(struct fixture *f)
 {
     const struct cluster *cluster = &node_of(f, AWAY)->cluster;
     struct preflist list;
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place(cluster, cluster->epoch, text("b"), text(key), &place);
-    cluster_home_owners(cluster, cluster->epoch, place.partition, &list);
+    cluster_preflist(cluster, cluster->epoch, text("b"), text(key), &preflist);
+    cluster_home_owners(cluster, cluster->epoch, preflist.partition, &list);
     for (unsigned i = 0;; i++) {
         const uint64_t id = cluster->epoch->to->members[list.member[i]].id;
 

@@ -110,13 +110,13 @@ static uint32_t read_record(struct fixture *f, unsigned machine)
                 (struct message){.kind = MESSAGE_READ, .flags = MESSAGE_DIGEST, .key = name});
 }
 
-static struct place place_of_name(struct fixture *f)
+static struct key_preflist preflist_of_name(struct fixture *f)
 {
     const struct cluster *cluster = &node_of(f, A)->cluster;
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place(cluster, cluster->epoch, text(""), name, &place);
-    return place;
+    cluster_preflist(cluster, cluster->epoch, text(""), name, &preflist);
+    return preflist;
 }
 
 /* Whether this is the machine's only record. */
@@ -126,7 +126,7 @@ static bool holds(struct fixture *f, unsigned machine, struct planted planted)
 
     encode(planted, &record);
     return root_of(f, machine).hash ==
-           merkle_hash(place_of_name(f).position, buffer_bytes(&record));
+           merkle_hash(preflist_of_name(f).position, buffer_bytes(&record));
 }
 
 static bool all_hold(struct fixture *f, struct planted planted)
@@ -433,7 +433,7 @@ static void drain_d(struct fixture *f)
 /* Gives the register a name that A, B and D own, and asks to drain D. */
 static void plant_and_drain(struct fixture *f, struct planted at_d, struct planted at_others)
 {
-    for (uint8_t salt = 0; layout_owns(node_of(f, C)->cluster.layout, place_of_name(f).partition,
+    for (uint8_t salt = 0; layout_owns(node_of(f, C)->cluster.layout, preflist_of_name(f).partition,
                                        (unsigned)node_of(f, C)->cluster.self_member);
          salt++)
         name = register_name(text("jobs"), bytes_of(&salt, 1), name_room);

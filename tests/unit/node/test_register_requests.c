@@ -13,10 +13,10 @@ static unsigned first, second, third; /* the owners of the register "k" */
 static unsigned owner_of(struct fixture *f, const char *key, unsigned rank)
 {
     const struct cluster *cluster = &node_of(f, 0)->cluster;
-    struct place place;
+    struct key_preflist preflist;
 
-    cluster_place_register(cluster, cluster->epoch, text("b"), text(key), &place);
-    return (unsigned)(place_member(&place, rank)->id - node_rig_id(0));
+    cluster_register_preflist(cluster, cluster->epoch, text("b"), text(key), &preflist);
+    return (unsigned)(preflist_member(&preflist, rank)->id - node_rig_id(0));
 }
 
 static struct fixture *formed(void **state, void (*configure)(struct node_config *config))

@@ -65,11 +65,11 @@ static struct fixture *formed_without_a(void **state)
     return *state;
 }
 
-static enum doubt doubt_of(struct fixture *f, unsigned machine)
+static enum distrust distrust_of(struct fixture *f, unsigned machine)
 {
-    enum doubt why;
+    enum distrust why;
 
-    return trust_waiting(replica_of(f, machine), &why) > 0 ? why : DOUBT_NONE;
+    return trust_waiting(replica_of(f, machine), &why) > 0 ? why : DISTRUST_NONE;
 }
 
 /* B is left stopped, on a snapshot from before its last run. C has seen that run. */
@@ -114,13 +114,13 @@ static void test_restarts_without_peers_lose_no_trust(void **state)
 static void test_a_doubtful_start_waits_for_all_owners_and_only_with_registers(void **state)
 {
     static const unsigned found[] = {STATE_COPIED, LOG_COPIED, REBOOTED};
-    static const enum doubt why[] = {DOUBT_COPIED, DOUBT_COPIED, DOUBT_CRASHED};
+    static const enum distrust why[] = {DISTRUST_COPIED, DISTRUST_COPIED, DISTRUST_CRASHED};
     struct fixture *f = formed_without_a(state);
 
     for (unsigned i = 0; i < ARRAY_SIZE(found); i++) {
         kill_and_start(f, B, found[i]);
         assert_false(votes(f, B));
-        assert_int_equal(doubt_of(f, B), why[i]);
+        assert_int_equal(distrust_of(f, B), why[i]);
         assert_false(replica_of(f, B)->votes.catching_up);
         stop(f, B);
         start(f, B, AS_IT_WAS);
@@ -145,7 +145,7 @@ static void test_a_member_remembers_a_later_start_beyond_restarts_of_both(void *
     const uint64_t losses = replica_of(f, B)->votes.losses;
 
     start(f, C, AS_IT_WAS);
-    assert_int_equal(doubt_of(f, B), DOUBT_OLDER);
+    assert_int_equal(distrust_of(f, B), DISTRUST_OLDER);
     assert_true(replica_of(f, B)->votes.losses > losses);
     kill_and_start(f, B, AS_IT_WAS);
     assert_false(votes(f, B));
@@ -170,13 +170,13 @@ static void test_the_operator_can_vouch_for_one_start_but_not_for_a_wiped_store(
     start(f, B, TRUSTED);
     node_rig_run(&f->rig, 10000);
     assert_false(votes(f, B));
-    assert_int_equal(doubt_of(f, B), DOUBT_LOST);
+    assert_int_equal(distrust_of(f, B), DISTRUST_LOST);
 }
 
 static void test_fetched_records_are_synced_before_the_vote(void **state)
 {
     struct fixture *f = *state;
-    enum doubt why;
+    enum distrust why;
 
     form(f, 3, 3);
     f->rig.no_exchange = true;
@@ -188,7 +188,7 @@ static void test_fetched_records_are_synced_before_the_vote(void **state)
     (void)node_rig_put(&f->rig, A, "l", text("v"), NULL);
     for (unsigned i = 0; i < 200 && trust_waiting(replica_of(f, B), &why) > 0; i++)
         node_rig_run(&f->rig, 100);
-    assert_int_equal(doubt_of(f, B), DOUBT_NONE);
+    assert_int_equal(distrust_of(f, B), DISTRUST_NONE);
     assert_false(votes(f, B));
     f->rig.machines[B].writes_stall = false;
     node_rig_release(&f->rig);

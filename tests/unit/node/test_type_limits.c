@@ -88,11 +88,11 @@ static struct replica *replica(struct fixture *f, unsigned machine)
 static size_t stored_size(struct fixture *f, unsigned machine)
 {
     const struct cluster *cluster = replica(f, machine)->cluster;
-    struct place place;
+    struct key_preflist preflist;
     struct store_key key;
 
-    cluster_place(cluster, cluster->epoch, text("b"), text("k"), &place);
-    key = replica_key(&place, text("b"), text("k"));
+    cluster_preflist(cluster, cluster->epoch, text("b"), text("k"), &preflist);
+    key = replica_key(&preflist, text("b"), text("k"));
     return store_size(replica(f, machine)->store, &key);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * When a partition is doubted, and when that ends. */
+ * When a partition is untrusted, and when that ends. */
 #include "repair/coverage.h"
 #include "tests/unit/proto/object_steps.h"
 
@@ -34,12 +34,12 @@ static void test_a_doubt_ends_with_new_comparisons_with_all_owners(void **state)
     (void)state;
     coverage_init(&coverage, layout, self);
     compare(&coverage, 2);
-    coverage_doubt(&coverage, 0);
+    coverage_distrust(&coverage, 0);
     compare(&coverage, 1);
-    assert_int_equal(coverage.doubted, 1);
+    assert_int_equal(coverage.untrusted, 1);
     assert_int_equal(coverage.recovering, 0);
     compare(&coverage, 2);
-    assert_int_equal(coverage.doubted, 0);
+    assert_int_equal(coverage.untrusted, 0);
     coverage_fini(&coverage);
     layout_free(layout);
 }
@@ -53,13 +53,13 @@ static void test_a_partition_that_was_not_copied_before_the_switch_is_doubted(vo
     (void)state;
     coverage_init(&copying, to, self);
     coverage_expect(&copying, from);
-    assert_int_equal(copying.doubted, 0);
+    assert_int_equal(copying.untrusted, 0);
     coverage_init(&switching, to, self);
     coverage_inherit(&switching, &copying, false);
-    assert_int_equal(switching.doubted, PARTITIONS);
+    assert_int_equal(switching.untrusted, PARTITIONS);
     coverage_init(&stable, to, self);
     coverage_inherit(&stable, &switching, false);
-    assert_int_equal(stable.doubted, PARTITIONS);
+    assert_int_equal(stable.untrusted, PARTITIONS);
     coverage_fini(&copying);
     coverage_fini(&switching);
     coverage_fini(&stable);

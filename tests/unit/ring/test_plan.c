@@ -118,14 +118,15 @@ static enum epoch_stage next(struct fixture *f)
     return made->stage;
 }
 
-static void assert_same_places(const struct layout *a, const struct layout *b)
+static void assert_same_placement_ids(const struct layout *a, const struct layout *b)
 {
     assert_int_equal(a->owner_count, b->owner_count);
     for (size_t i = 0; i < (size_t)a->parameters.partitions * a->owner_count; i++) {
         int owner = -1;
 
         for (unsigned k = 0; k < b->member_count; k++)
-            owner = b->members[k].place == a->members[a->owners[i]].place ? (int)k : owner;
+            owner = b->members[k].placement_id == a->members[a->owners[i]].placement_id ? (int)k
+                                                                                        : owner;
         assert_true(layout_owns(b, (unsigned)(i / a->owner_count), (unsigned)owner));
     }
 }
@@ -158,14 +159,14 @@ static void test_a_change_joins_a_copy_but_waits_for_a_switch(void **state)
     assert_accepted(ask(&f, PLAN_ADD, "de", 0));
     assert_int_equal(f.wanted.count, 1);
     assert_int_equal(next(&f), EPOCH_COPYING);
-    assert_same_places(f.epoch->to, f.plan.to);
+    assert_same_placement_ids(f.epoch->to, f.plan.to);
     assert_int_equal(next(&f), EPOCH_SWITCHING);
     assert_says(ask(&f, PLAN_CANCEL, "", 0), "too late");
     assert_accepted(ask(&f, PLAN_REMOVE, "b", 0));
     assert_int_equal(next(&f), EPOCH_STABLE);
-    assert_same_places(f.epoch->from, f.plan.from);
+    assert_same_placement_ids(f.epoch->from, f.plan.from);
     assert_int_equal(next(&f), EPOCH_COPYING);
-    assert_same_places(f.epoch->to, f.plan.to);
+    assert_same_placement_ids(f.epoch->to, f.plan.to);
     assert_accepted(ask(&f, PLAN_CANCEL, "", 0));
     assert_int_equal(next(&f), EPOCH_STABLE);
     assert_false(f.epoch->goals[B].leaving);
@@ -193,8 +194,8 @@ static void test_a_replacement_takes_the_place_in_both_layouts(void **state)
     assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
     assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
     assert_int_equal(next(&f), EPOCH_COPYING);
-    assert_same_places(f.epoch->from, before->from);
-    assert_same_places(f.epoch->to, before->to);
+    assert_same_placement_ids(f.epoch->from, before->from);
+    assert_same_placement_ids(f.epoch->to, before->to);
     assert_false(epoch_has_member(f.epoch, B + 1));
     assert_int_equal(f.epoch->from->members[layout_find(f.epoch->from, F + 1)].store_id, 0);
 }
@@ -299,7 +300,7 @@ static void test_any_set_of_changes_gives_a_valid_epoch(void **state)
                 changes_add(&f.wanted, &change);
         }
         if (next(&f) != EPOCH_SWITCHING)
-            assert_same_places(f.epoch->from, epoch_read_layout(before));
+            assert_same_placement_ids(f.epoch->from, epoch_read_layout(before));
     }
 }
 
@@ -531,7 +532,7 @@ static void test_a_full_member_gets_no_partitions_until_the_change_is_complete(v
     assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
     assert_true(f.plan.loads[A].full);
     assert_int_equal(next(&f), EPOCH_COPYING);
-    assert_same_places(f.plan.to, f.epoch->to);
+    assert_same_placement_ids(f.plan.to, f.epoch->to);
     assert_int_equal(gains_of(&f, A), 0);
 
     /* Another disk fills. The repeated command plans again. */

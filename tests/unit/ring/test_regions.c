@@ -169,7 +169,7 @@ static void assert_same_owners(const struct layout *a, const struct layout *b, c
             const unsigned x = layout_region_owners(a, (unsigned)layout_find_region(a, name), p)[k];
             const unsigned y = layout_region_owners(b, (unsigned)layout_find_region(b, name), p)[k];
 
-            assert_int_equal(a->members[x].place, b->members[y].place);
+            assert_int_equal(a->members[x].placement_id, b->members[y].placement_id);
         }
     }
 }

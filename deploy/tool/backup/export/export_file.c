@@ -247,7 +247,7 @@ static bool take_field(struct export_reader *reader, json_t *map, const struct f
     if (bytes.size < field->size_min || bytes.size > field->size_max)
         return refuse(reader, "the %s has %zu bytes; it must have %zu to %zu", field->name,
                       bytes.size, field->size_min, field->size_max);
-    *ret_bytes = shoal_view(bytes_place(at, bytes).data, bytes.size);
+    *ret_bytes = shoal_view(bytes_copy_to(at, bytes).data, bytes.size);
     (void)json_object_del(map, name);
     return true;
 }

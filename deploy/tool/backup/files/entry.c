@@ -22,9 +22,9 @@ bool backup_entry_next(struct shoal_bytes *rest, struct backup_entry *ret_entry)
            ret_entry->listed.key.size <= SHOAL_KEY_SIZE_MAX;
 }
 
-static struct shoal_bytes place(uint8_t **at, struct shoal_bytes view)
+static struct shoal_bytes copy_to(uint8_t **at, struct shoal_bytes view)
 {
-    return shoal_view(bytes_place(at, bytes_of(view.data, view.size)).data, view.size);
+    return shoal_view(bytes_copy_to(at, bytes_of(view.data, view.size)).data, view.size);
 }
 
 /* Sets the key's version, counts and size. False: they are past the limits of an export. */
@@ -71,16 +71,16 @@ struct export_key *backup_entry_key(const struct backup_entry *entry)
     *key = head;
     key->items = (struct export_item *)(void *)&key->values[key->value_count];
     at = (uint8_t *)&key->items[key->item_count];
-    key->bucket = place(&at, listed.bucket);
-    key->key = place(&at, listed.key);
+    key->bucket = copy_to(&at, listed.bucket);
+    key->key = copy_to(&at, listed.key);
     for (unsigned i = 0; i < key->value_count && shoal_entry_next(&listed, &key->values[i]); i++)
-        key->values[i].bytes = place(&at, key->values[i].bytes);
+        key->values[i].bytes = copy_to(&at, key->values[i].bytes);
     for (unsigned i = 0; i < key->item_count && shoal_typed_next(&typed, &key->items[i].item);
          i++) {
         struct shoal_item *item = &key->items[i].item;
 
-        item->name = place(&at, item->name);
-        item->value = place(&at, item->value);
+        item->name = copy_to(&at, item->name);
+        item->value = copy_to(&at, item->value);
     }
     return key;
 }

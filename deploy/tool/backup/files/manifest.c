@@ -182,7 +182,7 @@ static unsigned read_names(struct reader *reader, struct backup_name *ret_names,
 
 static void read_array(struct reader *reader, uint8_t *ret_data, size_t size)
 {
-    (void)bytes_place(&ret_data, reader_bytes(reader, size));
+    (void)bytes_copy_to(&ret_data, reader_bytes(reader, size));
 }
 
 static void read_part(struct reader *reader, struct part *part)

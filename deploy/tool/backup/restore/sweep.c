@@ -103,8 +103,8 @@ static struct export_key *empty_key(const struct shoal_entry *entry, bool is_reg
 
     key->size = size;
     key->version = is_register;
-    key->bucket = shoal_view(bytes_place(&at, bytes_in(entry->bucket)).data, entry->bucket.size);
-    key->key = shoal_view(bytes_place(&at, bytes_in(entry->key)).data, entry->key.size);
+    key->bucket = shoal_view(bytes_copy_to(&at, bytes_in(entry->bucket)).data, entry->bucket.size);
+    key->key = shoal_view(bytes_copy_to(&at, bytes_in(entry->key)).data, entry->key.size);
     return key;
 }
 

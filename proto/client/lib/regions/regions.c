@@ -219,7 +219,7 @@ static void note_home_answer(struct client_turn *turn)
 
 static struct endpoint *endpoint_of(const struct client *client, const struct link *link)
 {
-    return &client->endpoints.at[link_place(link->id) / client->endpoints.lanes];
+    return &client->endpoints.at[link_slot(link->id) / client->endpoints.lanes];
 }
 
 void regions_note_hello(struct client_turn *turn, struct link *link, const msgpack_object *hello)

@@ -41,26 +41,27 @@ static void enter_next(void)
 }
 
 /* Checks many keys against both layouts. Returns how many of them move. */
-static unsigned check_places(const struct layout *read, const struct layout *other)
+static unsigned check_preflists(const struct layout *read, const struct layout *other)
 {
     unsigned moving = 0;
 
     for (unsigned key = 0; key < 200; key++) {
-        struct place place;
+        struct key_preflist preflist;
 
-        cluster_place(&cluster, cluster.epoch, bytes_of_string("b"), bytes_of(&key, sizeof(key)),
-                      &place);
-        for (unsigned i = 0; i < place.list.count; i++) {
-            const bool reads = layout_owns(read, place.partition, place.list.member[i]);
-            const bool others = layout_owns(other, place.partition, place.list.member[i]);
+        cluster_preflist(&cluster, cluster.epoch, bytes_of_string("b"), bytes_of(&key, sizeof(key)),
+                         &preflist);
+        for (unsigned i = 0; i < preflist.list.count; i++) {
+            const bool reads = layout_owns(read, preflist.partition, preflist.list.member[i]);
+            const bool others = layout_owns(other, preflist.partition, preflist.list.member[i]);
 
-            assert_int_equal(i < place.list.owner_count, reads);
-            assert_int_equal(i < place.writers, reads || others);
-            assert_int_equal(place.other_owners >> i & 1, others && place.writers > 3);
-            assert_int_equal(place_has_owner(&place, place_member(&place, i)->id), reads || others);
-            assert_int_equal((int)i == place.self, place.list.member[i] == A);
+            assert_int_equal(i < preflist.list.owner_count, reads);
+            assert_int_equal(i < preflist.writers, reads || others);
+            assert_int_equal(preflist.other_owners >> i & 1, others && preflist.writers > 3);
+            assert_int_equal(preflist_has_owner(&preflist, preflist_member(&preflist, i)->id),
+                             reads || others);
+            assert_int_equal((int)i == preflist.self, preflist.list.member[i] == A);
         }
-        moving += place.other_owners != 0;
+        moving += preflist.other_owners != 0;
     }
     return moving;
 }
@@ -68,11 +69,11 @@ static unsigned check_places(const struct layout *read, const struct layout *oth
 static void test_a_place_has_the_owners_of_both_layouts(void **state)
 {
     (void)state;
-    assert_int_equal(check_places(cluster.layout, cluster.layout), 0);
+    assert_int_equal(check_preflists(cluster.layout, cluster.layout), 0);
     begin_draining(B);
-    assert_in_range(check_places(cluster.epoch->from, cluster.epoch->to), 1, 199);
+    assert_in_range(check_preflists(cluster.epoch->from, cluster.epoch->to), 1, 199);
     enter_next();
-    assert_in_range(check_places(cluster.epoch->to, cluster.epoch->from), 1, 199);
+    assert_in_range(check_preflists(cluster.epoch->to, cluster.epoch->from), 1, 199);
 }
 
 static void test_a_request_may_be_one_stable_epoch_late(void **state)
@@ -152,16 +153,16 @@ static void enter_with(const struct change *list, unsigned count)
 }
 
 /* The place must be that of the region "us", whose only member is z. */
-static void assert_only_z(struct place *place)
+static void assert_only_z(struct key_preflist *preflist)
 {
-    assert_int_equal(place->region, 1);
-    place_add_former_owners(&cluster, place);
-    assert_int_equal(place->list.count, 1);
-    assert_int_equal(place->list.owner_count, 1);
-    assert_int_equal(place->writers, 1);
-    assert_int_equal(place->other_owners, 0);
-    assert_int_equal(place->self, -1);
-    assert_string_equal(place_member(place, 0)->name, "z");
+    assert_int_equal(preflist->region, 1);
+    preflist_add_former_owners(&cluster, preflist);
+    assert_int_equal(preflist->list.count, 1);
+    assert_int_equal(preflist->list.owner_count, 1);
+    assert_int_equal(preflist->writers, 1);
+    assert_int_equal(preflist->other_owners, 0);
+    assert_int_equal(preflist->self, -1);
+    assert_string_equal(preflist_member(preflist, 0)->name, "z");
 }
 
 static void test_a_place_is_of_one_region_and_always_has_owners(void **state)
@@ -170,15 +171,15 @@ static void test_a_place_is_of_one_region_and_always_has_owners(void **state)
         {.rev = 1, .kind = CHANGE_REGION, .value = 1, .region = "us"},
         {.rev = 2, .kind = CHANGE_ADD, .id = 26, .weight = 1, .name = "z", .region = "us"}};
     const struct bytes name = bytes_of_string("k");
-    struct place place;
+    struct key_preflist preflist;
 
     (void)state;
     enter_with(add, ARRAY_SIZE(add));
-    cluster_place(&cluster, cluster.epoch, name, name, &place);
-    assert_int_equal(place.writers, 3);
-    assert_int_equal(place.list.count, 5);
-    cluster_place_in(&cluster, &place, 1);
-    assert_only_z(&place);
+    cluster_preflist(&cluster, cluster.epoch, name, name, &preflist);
+    assert_int_equal(preflist.writers, 3);
+    assert_int_equal(preflist.list.count, 5);
+    cluster_preflist_in(&cluster, &preflist, 1);
+    assert_only_z(&preflist);
     enter_next();
     enter_next();
     assert_true(cluster_region_serves(&cluster));
@@ -186,13 +187,13 @@ static void test_a_place_is_of_one_region_and_always_has_owners(void **state)
     enter_with(&(struct change){.kind = CHANGE_REGION}, 1); /* removes this node's region */
     assert_false(cluster_region_serves(&cluster));
     for (unsigned stage = EPOCH_COPYING; stage <= EPOCH_SWITCHING; stage++) {
-        cluster_place(&cluster, cluster.epoch, name, name, &place);
-        assert_int_equal(place.region, 0);
-        assert_int_equal(place.list.owner_count, 3);
+        cluster_preflist(&cluster, cluster.epoch, name, name, &preflist);
+        assert_int_equal(preflist.region, 0);
+        assert_int_equal(preflist.list.owner_count, 3);
         enter_next();
     }
-    cluster_place(&cluster, cluster.epoch, name, name, &place);
-    assert_only_z(&place);
+    cluster_preflist(&cluster, cluster.epoch, name, name, &preflist);
+    assert_only_z(&preflist);
 }
 
 int main(void)

@@ -284,7 +284,7 @@ static void test_two_crashes_cause_a_reset_that_can_be_repeated(void **state)
 
     restart(f, 1, false);
     restart(f, 2, false);
-    write_keys(f, 0, "aaaaaaaaaaaaaaaa", "2"); /* The sequence numbers pass the old marks. */
+    write_keys(f, 0, "aaaaaaaaaaaaaaaa", "2"); /* The sequence numbers pass the old bookmarks. */
     assert_false(take(f, ask(f, 0, 0)));
     assert_int_equal(follower.resets, 0);
     assert_string_equal(follower.cause, "crash");
@@ -477,19 +477,19 @@ static void test_a_former_owner_knows_no_marks(void **state)
     const struct rpc_options forced = {.set = RPC_OPTION_FORCE, .force = true};
     const struct replica *replica;
     CLEANUP(buffer_fini) struct buffer weights = {0};
-    struct mark mark;
+    struct bookmark bookmark;
 
     form(f, 4, 3);
     node_rig_run(&f->rig, 3000);
     replica = replica_of(f, 3);
-    mark = marks_now(replica);
-    assert_true(marks_is_valid(replica, mark, 0, 1));
+    bookmark = bookmarks_now(replica);
+    assert_true(bookmarks_is_valid(replica, bookmark, 0, 1));
     pack_map(&weights, 1);
     pack_entry_uint(&weights, replica->env->config.name, 0);
     assert_string_equal(
         await(f, node_rig_command(&f->rig, 0, RPC_WEIGHT, buffer_bytes(&weights), &forced)), "");
     node_rig_run(&f->rig, 10000);
-    assert_false(marks_is_valid(replica, mark, 0, 1));
+    assert_false(bookmarks_is_valid(replica, bookmark, 0, 1));
 }
 
 static void test_deletes_are_kept_as_long_as_the_bucket_says(void **state)

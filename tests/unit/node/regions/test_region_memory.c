@@ -32,11 +32,11 @@ static void add_keys(struct fixture *f, unsigned machine, unsigned count, bool l
     for (unsigned i = 0; i < count; i++) {
         struct store_record record = {.object = buffer_bytes(&encoded)};
         char name[NODE_RIG_KEY_SIZE];
-        struct place place;
+        struct key_preflist preflist;
 
         (void)snprintf(name, sizeof(name), "k%u", number++);
-        cluster_place(&node->cluster, node->cluster.epoch, text("b"), text(name), &place);
-        record.key = replica_key(&place, text("b"), text(name));
+        cluster_preflist(&node->cluster, node->cluster.epoch, text("b"), text(name), &preflist);
+        record.key = replica_key(&preflist, text("b"), text(name));
         assert_int_equal(replica_write(&node->replica, &record), 0);
     }
 }

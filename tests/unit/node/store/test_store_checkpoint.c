@@ -300,7 +300,7 @@ static unsigned selected(struct rig *rig, const char *bucket)
 static void stop_untagged(struct rig *rig)
 {
     CLEANUP(buffer_fini) struct buffer root = {0};
-    struct log_place place = {.store_id = rig->options.store_id, .offset = LOG_CHUNK_SIZE};
+    struct log_location location = {.store_id = rig->options.store_id, .offset = LOG_CHUNK_SIZE};
     struct index_cursor cursor = {0};
     uint8_t object[2 * sizeof(uint64_t)];
     struct log_record record;
@@ -311,15 +311,15 @@ static void stop_untagged(struct rig *rig)
     rig->store->checkpoint.outdated = true;
     rig_stop(rig);
     rig_end(rig, RIG_KILL);
-    place.segment = checkpoint_file(rig)->id;
-    assert_true(disk_read(&rig->disk, place.segment, place.offset, LOG_RECORD_SIZE + sizeof(object),
-                          &bytes));
-    assert_int_equal(log_decode_record(place, bytes, &record), 0);
+    location.segment = checkpoint_file(rig)->id;
+    assert_true(disk_read(&rig->disk, location.segment, location.offset,
+                          LOG_RECORD_SIZE + sizeof(object), &bytes));
+    assert_int_equal(log_decode_record(location, bytes, &record), 0);
     memcpy(object, record.record.object.data, sizeof(object));
     bytes_store64(object, UINT64_MAX - 1);
     record.record.object = bytes_of(object, sizeof(object));
-    log_append_record(&root, place, &record);
-    disk_write(&rig->disk, place.segment, place.offset, buffer_bytes(&root));
+    log_append_record(&root, location, &record);
+    disk_write(&rig->disk, location.segment, location.offset, buffer_bytes(&root));
 }
 
 static void test_an_older_checkpoint_loads_and_the_scrub_adds_its_tags(void **state)

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-static const struct log_place place = {.store_id = 7, .segment = 3, .offset = 96};
+static const struct log_location location = {.store_id = 7, .segment = 3, .offset = 96};
 
 static struct log_record sample(void)
 {
@@ -45,7 +45,7 @@ static void test_a_record_has_the_documented_bytes(void **state)
     struct log_record record = sample();
 
     (void)state;
-    log_append_record(&buffer, place, &record);
+    log_append_record(&buffer, location, &record);
     assert_int_equal(buffer.size, 8 + sizeof(expected));
     assert_int_equal(buffer.size, log_record_size(&record.record));
     assert_memory_equal(buffer.data + 8, expected, sizeof(expected));
@@ -58,8 +58,8 @@ static void test_a_record_comes_back_whole(void **state)
     struct log_record record = sample(), decoded;
 
     (void)state;
-    log_append_record(&buffer, place, &record);
-    assert_int_equal(log_decode_record(place, buffer_bytes(&buffer), &decoded), 0);
+    log_append_record(&buffer, location, &record);
+    assert_int_equal(log_decode_record(location, buffer_bytes(&buffer), &decoded), 0);
     assert_int_equal(decoded.kind, record.kind);
     assert_int_equal(decoded.sequence, record.sequence);
     assert_int_equal(decoded.record.key.space, STORE_HINT);
@@ -82,10 +82,10 @@ static void test_no_flipped_bit_passes_but_in_the_padding(void **state)
     unsigned passed = 0;
 
     (void)state;
-    log_append_record(&buffer, place, &record);
+    log_append_record(&buffer, location, &record);
     for (size_t bit = 0; bit < buffer.size * 8; bit++) {
         buffer.data[bit / 8] ^= (uint8_t)(1 << (bit % 8));
-        passed += log_decode_record(place, buffer_bytes(&buffer), &decoded) == 0;
+        passed += log_decode_record(location, buffer_bytes(&buffer), &decoded) == 0;
         buffer.data[bit / 8] ^= (uint8_t)(1 << (bit % 8));
     }
     assert_int_equal(passed, 8); /* one byte of padding */
@@ -96,16 +96,16 @@ static void test_a_record_is_valid_in_one_place_only(void **state)
 {
     struct buffer buffer = {0};
     struct log_record record = sample(), decoded;
-    struct log_place elsewhere = place;
+    struct log_location elsewhere = location;
 
     (void)state;
-    log_append_record(&buffer, place, &record);
+    log_append_record(&buffer, location, &record);
     elsewhere.offset += 8;
     assert_int_equal(log_decode_record(elsewhere, buffer_bytes(&buffer), &decoded), LOG_E_DAMAGED);
-    elsewhere = place;
+    elsewhere = location;
     elsewhere.segment++;
     assert_int_equal(log_decode_record(elsewhere, buffer_bytes(&buffer), &decoded), LOG_E_DAMAGED);
-    elsewhere = place;
+    elsewhere = location;
     elsewhere.store_id++;
     assert_int_equal(log_decode_record(elsewhere, buffer_bytes(&buffer), &decoded), LOG_E_DAMAGED);
     log_move_record(buffer.data, elsewhere);
@@ -129,18 +129,18 @@ static void test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes(void
     uint8_t bytes[LOG_CHUNK_SIZE];
 
     (void)state;
-    log_encode_chunk(bytes, place, &chunk);
+    log_encode_chunk(bytes, location, &chunk);
     assert_memory_equal(bytes, "ShL1", 4);
     assert_memory_equal(bytes + 8, expected, sizeof(expected));
-    assert_int_equal(log_decode_chunk(place, bytes_of(bytes, sizeof(bytes)), &decoded), 0);
+    assert_int_equal(log_decode_chunk(location, bytes_of(bytes, sizeof(bytes)), &decoded), 0);
     assert_memory_equal(&decoded, &chunk, sizeof(chunk));
     for (size_t bit = 0; bit < sizeof(bytes) * 8; bit++) {
         bytes[bit / 8] ^= (uint8_t)(1 << (bit % 8));
-        assert_int_equal(log_decode_chunk(place, bytes_of(bytes, sizeof(bytes)), &decoded),
+        assert_int_equal(log_decode_chunk(location, bytes_of(bytes, sizeof(bytes)), &decoded),
                          LOG_E_DAMAGED);
         bytes[bit / 8] ^= (uint8_t)(1 << (bit % 8));
     }
-    assert_int_equal(log_decode_chunk(place, bytes_of(bytes, LOG_CHUNK_SIZE - 1), &decoded),
+    assert_int_equal(log_decode_chunk(location, bytes_of(bytes, LOG_CHUNK_SIZE - 1), &decoded),
                      LOG_E_DAMAGED);
 }
 
@@ -148,12 +148,12 @@ static void test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes(void
 static void test_a_chunk_of_an_earlier_segment_is_known(void **state)
 {
     struct log_chunk chunk = {.number = 9}, decoded;
-    struct log_place later = place;
+    struct log_location later = location;
     uint8_t bytes[LOG_CHUNK_SIZE];
 
     (void)state;
-    log_encode_chunk(bytes, place, &chunk);
-    assert_false(log_chunk_is_stale(place, bytes_of(bytes, sizeof(bytes))));
+    log_encode_chunk(bytes, location, &chunk);
+    assert_false(log_chunk_is_stale(location, bytes_of(bytes, sizeof(bytes))));
     later.segment++;
     assert_int_equal(log_decode_chunk(later, bytes_of(bytes, sizeof(bytes)), &decoded),
                      LOG_E_DAMAGED);
@@ -164,7 +164,7 @@ static void test_a_chunk_of_an_earlier_segment_is_known(void **state)
         assert_false(log_chunk_is_stale(later, bytes_of(bytes, sizeof(bytes))));
         bytes[bit / 8] ^= (uint8_t)(1 << (bit % 8));
     }
-    later.segment = place.segment - 1;
+    later.segment = location.segment - 1;
     assert_false(log_chunk_is_stale(later, bytes_of(bytes, sizeof(bytes))));
 }
 
@@ -195,7 +195,7 @@ static void test_sizes_beyond_the_limits_are_damage(void **state)
 static void write_log(struct buffer *log, uint64_t segment)
 {
     for (unsigned b = 0; b < 3; b++) {
-        struct log_place at = {.store_id = 7, .segment = segment};
+        struct log_location at = {.store_id = 7, .segment = segment};
         struct log_chunk chunk = {.number = b + 1, .record_count = 2};
         size_t begin = log->size;
         uint8_t header[LOG_CHUNK_SIZE] = {0};

@@ -423,7 +423,7 @@ static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_
         uint8_t bytes[LOG_CHUNK_SIZE + ARRAY_SIZE(files)] = {0};
         int fd;
 
-        log_encode_chunk(bytes, (struct log_place){.segment = files[i].id},
+        log_encode_chunk(bytes, (struct log_location){.segment = files[i].id},
                          &(struct log_chunk){.synced_segment = i < 4 ? synced_segments[i] : 0});
         segment_name(files[i].id, name);
         fd = openat(fixture->directory, name, O_WRONLY | O_CREAT, 0600);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_dirs.h"
 
 #include "node/io/disk/segments.h"
 
@@ -9,18 +9,18 @@
 #include <stdio.h>
 #include <string.h>
 
-struct store_place_name store_place_name(unsigned place)
+struct store_dir_name store_dir_name(unsigned dir_index)
 {
-    struct store_place_name name = {"."};
+    struct store_dir_name name = {"."};
 
-    if (place != STORE_PLACE_SINGLE)
-        (void)snprintf(name.text, sizeof(name.text), "loop%u", place);
+    if (dir_index != STORE_DIR_SINGLE)
+        (void)snprintf(name.text, sizeof(name.text), "loop%u", dir_index);
     return name;
 }
 
-int store_place_open(int store, unsigned place)
+int store_dir_open(int store, unsigned dir_index)
 {
-    return directory_open(store, store_place_name(place).text);
+    return directory_open(store, store_dir_name(dir_index).text);
 }
 
 static bool holds_data(const char *name)
@@ -56,17 +56,17 @@ static int find_data(int directory, const char *name, int to)
     return holds_data(name);
 }
 
-bool store_place_used(int store, unsigned place)
+bool store_dir_used(int store, unsigned dir_index)
 {
-    CLEANUP(directory_close) int directory = store_place_open(store, place);
+    CLEANUP(directory_close) int directory = store_dir_open(store, dir_index);
 
     return directory < 0 ? directory != -ENOENT : each_file(directory, find_data, -1) != 0;
 }
 
-bool store_places_used(int store)
+bool store_dirs_used(int store)
 {
-    for (unsigned place = 0; place < STORE_PLACES; place++) {
-        if (store_place_used(store, place))
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS; dir_index++) {
+        if (store_dir_used(store, dir_index))
             return true;
     }
     return false;
@@ -85,9 +85,9 @@ static int sync_both(int directory, int to)
     return r < 0 ? r : directory_sync(directory);
 }
 
-static int take_files(int store, unsigned place, int to)
+static int take_files(int store, unsigned dir_index, int to)
 {
-    CLEANUP(directory_close) int directory = store_place_open(store, place);
+    CLEANUP(directory_close) int directory = store_dir_open(store, dir_index);
     int r;
 
     if (directory < 0)
@@ -95,19 +95,19 @@ static int take_files(int store, unsigned place, int to)
     r = each_file(directory, take_file, to);
     if (r == 0)
         r = sync_both(directory, to);
-    if (r == 0 && place != STORE_PLACE_SINGLE)
-        (void)directory_remove(store, store_place_name(place).text);
+    if (r == 0 && dir_index != STORE_DIR_SINGLE)
+        (void)directory_remove(store, store_dir_name(dir_index).text);
     return r;
 }
 
-int store_place_clear(int store, unsigned place)
+int store_dir_clear(int store, unsigned dir_index)
 {
-    return take_files(store, place, -1);
+    return take_files(store, dir_index, -1);
 }
 
-int store_place_move(int store, unsigned place, int to_store)
+int store_dir_move(int store, unsigned dir_index, int to_store)
 {
-    const struct store_place_name name = store_place_name(place);
+    const struct store_dir_name name = store_dir_name(dir_index);
     CLEANUP(directory_close) int to = -1;
     int r;
 
@@ -116,8 +116,8 @@ int store_place_move(int store, unsigned place, int to_store)
     r = directory_make(to_store, name.text);
     if (r == 0)
         r = directory_sync(to_store);
-    to = r < 0 ? r : store_place_open(to_store, place);
-    return to < 0 ? to : take_files(store, place, to);
+    to = r < 0 ? r : store_dir_open(to_store, dir_index);
+    return to < 0 ? to : take_files(store, dir_index, to);
 }
 
 static int take_unless_state(int directory, const char *name, int to)
@@ -125,7 +125,7 @@ static int take_unless_state(int directory, const char *name, int to)
     return strcmp(name, "state") == 0 ? 0 : take_file(directory, name, to);
 }
 
-int store_place_set_aside(int directory, const char *name)
+int store_dir_set_aside(int directory, const char *name)
 {
     int r = directory_make(directory, name);
     CLEANUP(directory_close) int to = r < 0 ? r : directory_open(directory, name);
@@ -133,10 +133,10 @@ int store_place_set_aside(int directory, const char *name)
     r = to < 0 ? to : each_file(directory, take_unless_state, to);
     if (r == 0)
         r = sync_both(directory, to);
-    return r < 0 ? r : take_files(directory, STORE_PLACE_SINGLE, to);
+    return r < 0 ? r : take_files(directory, STORE_DIR_SINGLE, to);
 }
 
-bool store_place_find(int directory, const char *prefix, char ret_name[static STORE_NAME_SIZE])
+bool store_dir_find(int directory, const char *prefix, char ret_name[static STORE_NAME_SIZE])
 {
     CLEANUP(buffer_fini) struct buffer names = {0};
     const char *name;
@@ -152,20 +152,20 @@ bool store_place_find(int directory, const char *prefix, char ret_name[static ST
     return false;
 }
 
-bool store_places_have(int store, const char *prefix)
+bool store_dirs_have(int store, const char *prefix)
 {
-    for (unsigned place = 0; place < STORE_PLACES; place++) {
-        CLEANUP(directory_close) int directory = store_place_open(store, place);
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS; dir_index++) {
+        CLEANUP(directory_close) int directory = store_dir_open(store, dir_index);
         char name[STORE_NAME_SIZE];
 
-        if (store_place_find(directory, prefix, name))
+        if (store_dir_find(directory, prefix, name))
             return true;
     }
     return false;
 }
 
-void store_place_free_name(int directory, const char *prefix, uint64_t number, const char *inner,
-                           char ret_name[static STORE_NAME_SIZE])
+void store_dir_free_name(int directory, const char *prefix, uint64_t number, const char *inner,
+                         char ret_name[static STORE_NAME_SIZE])
 {
     char path[2 * STORE_NAME_SIZE];
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * For `shoal compact`, each loop reads its own records once, and deletes the values that have lost
- * by their timestamps (proto/model/losers.h). The index cannot tell which records have any.
+ * by their timestamps (proto/model/overridden.h). The index cannot tell which records have any.
  *
  * That is an ordinary delete of these dots, so the join is the same as ever. The danger is that the
  * winner is gone already: it may be one attempt of a repeated write, of which another owner knows
@@ -9,8 +9,8 @@
  * with neither. So the search begins only when two comparisons have ended. The first, at all
  * members, has shown every write to every owner. The second, of this loop, has fetched what the
  * owners made of them. Writes that are younger than the first comparison are left alone, both as
- * winners and as losers. */
-#include "proto/model/losers.h"
+ * winners and as overridden values. */
+#include "proto/model/overridden.h"
 
 #include "node/background/private.h"
 #include "node/store/index/buckets.h"
@@ -18,7 +18,7 @@
 
 enum { PORTION_RECORDS = 128, RETRY_MS = 500, LOGGED_KEYS_MAX = 10 };
 
-struct losers_portion {
+struct overridden_portion {
     uint64_t run;
     uint64_t last; /* position */
     unsigned waiting, kept;
@@ -36,7 +36,7 @@ static void log_kept(struct background *background, const struct store_key *key)
 {
     CLEANUP(buffer_fini) struct buffer bucket = {0}, name = {0};
 
-    if (background->compact_steps.losers.logged++ >= LOGGED_KEYS_MAX)
+    if (background->compact_steps.overridden.logged++ >= LOGGED_KEYS_MAX)
         return;
     effects_escape(&bucket, key->bucket);
     buffer_append_u8(&bucket, 0);
@@ -49,7 +49,7 @@ static void log_kept(struct background *background, const struct store_key *key)
 }
 
 /* False: the record must be tried again. */
-static bool drop_from(struct background *background, struct losers_portion *portion,
+static bool drop_from(struct background *background, struct overridden_portion *portion,
                       const struct store_record *found)
 {
     const uint64_t stamp_max = stamp_by(background->compact_steps.order.begun_wall_ms);
@@ -60,7 +60,7 @@ static bool drop_from(struct background *background, struct losers_portion *port
 
     if (is_register_bucket(found->key.bucket) || !object_decode(&object, found->object))
         return true;
-    if (object_drop_losers(&object, stamp_max))
+    if (object_drop_overridden(&object, stamp_max))
         object_encode(&object, &encoded);
     if (object_hides_values(&object, wall_ms, stamp_max, stamp_by(wall_ms))) {
         portion->kept++;
@@ -75,10 +75,10 @@ static bool drop_from(struct background *background, struct losers_portion *port
            replica_write(background->replica, &record) == 0;
 }
 
-static void pass_over(struct compact_losers *losers, uint64_t last)
+static void pass_over(struct compact_overridden *overridden, uint64_t last)
 {
-    losers->position = last + 1;
-    losers->done = last == UINT64_MAX;
+    overridden->position = last + 1;
+    overridden->done = last == UINT64_MAX;
 }
 
 /* A damaged record loses its bytes when the files are rewritten. */
@@ -86,8 +86,8 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
     struct background *background = owner;
-    struct compact_losers *losers = &background->compact_steps.losers;
-    struct losers_portion *portion = losers->portion;
+    struct compact_overridden *overridden = &background->compact_steps.overridden;
+    struct overridden_portion *portion = overridden->portion;
     const bool is_current = portion->run == background->compact_steps.order.run;
 
     assert(op->exclusive && portion->waiting > 0);
@@ -99,24 +99,25 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         portion->failed |= outcome != STORE_E_ABSENT && outcome != STORE_E_UNREADABLE;
     if (--portion->waiting > 0)
         return;
-    losers->stuck = is_current && portion->failed;
+    overridden->stuck = is_current && portion->failed;
     if (portion->failed) {
-        losers->next_ms = background->env->now_ms + RETRY_MS;
+        overridden->next_ms = background->env->now_ms + RETRY_MS;
     } else {
-        losers->kept += portion->kept;
-        pass_over(losers, portion->last);
+        overridden->kept += portion->kept;
+        pass_over(overridden, portion->last);
     }
-    losers_fini(background);
+    overridden_fini(background);
 }
 
 static void begin_portion(struct background *background, const struct merkle_item *items,
                           unsigned count, uint64_t last)
 {
-    struct losers_portion *portion = mem_alloc(sizeof(*portion) + count * sizeof(*portion->ops));
+    struct overridden_portion *portion =
+        mem_alloc(sizeof(*portion) + count * sizeof(*portion->ops));
 
-    *portion = (struct losers_portion){
+    *portion = (struct overridden_portion){
         .run = background->compact_steps.order.run, .last = last, .waiting = count};
-    background->compact_steps.losers.portion = portion;
+    background->compact_steps.overridden.portion = portion;
     for (unsigned i = 0; i < count; i++) {
         const struct store_key key = {
             .partition = layout_partition(background->cluster->layout, items[i].position),
@@ -130,23 +131,23 @@ static void begin_portion(struct background *background, const struct merkle_ite
     }
 }
 
-uint64_t losers_wake_ms(const struct background *background)
+uint64_t overridden_wake_ms(const struct background *background)
 {
     const struct compact_steps *steps = &background->compact_steps;
-    const struct compact_losers *losers = &steps->losers;
+    const struct compact_overridden *overridden = &steps->overridden;
 
-    return losers->run != 0 && losers->run == steps->order.run && !losers->done &&
-                   !losers->portion && background_works(background)
-               ? losers->next_ms
+    return overridden->run != 0 && overridden->run == steps->order.run && !overridden->done &&
+                   !overridden->portion && background_works(background)
+               ? overridden->next_ms
                : UINT64_MAX;
 }
 
-void losers_wake(struct background *background)
+void overridden_wake(struct background *background)
 {
-    struct compact_losers *losers = &background->compact_steps.losers;
+    struct compact_overridden *overridden = &background->compact_steps.overridden;
     struct env *env = background->env;
     struct merkle_item items[PORTION_RECORDS + 1];
-    struct store_selection selection = {.first = losers->position, .last = UINT64_MAX};
+    struct store_selection selection = {.first = overridden->position, .last = UINT64_MAX};
     const unsigned found =
         store_select(background->replica->store, &selection, items, ARRAY_SIZE(items));
     unsigned count = 0, pause_ms;
@@ -160,24 +161,24 @@ void losers_wake(struct background *background)
     if (count < found)
         selection.last = MAX(items[count].position, items[0].position + 1) - 1;
     pause_ms = budget_spend_locally(&env->budget, env->now_ms, count + 1, bytes);
-    losers->next_ms = env->now_ms + MAX(pause_ms, 1U);
+    overridden->next_ms = env->now_ms + MAX(pause_ms, 1U);
     if (count > 0)
         begin_portion(background, items, count, selection.last);
     else
-        pass_over(losers, selection.last);
+        pass_over(overridden, selection.last);
 }
 
-void losers_begin(struct background *background)
+void overridden_begin(struct background *background)
 {
     struct compact_steps *steps = &background->compact_steps;
 
-    assert(steps->order.drops_losers && steps->order.step == COMPACT_COMPARE);
-    steps->losers = (struct compact_losers){.run = steps->order.run,
-                                            .portion = steps->losers.portion,
-                                            .next_ms = background->env->now_ms};
+    assert(steps->order.drops_overridden && steps->order.step == COMPACT_COMPARE);
+    steps->overridden = (struct compact_overridden){.run = steps->order.run,
+                                                    .portion = steps->overridden.portion,
+                                                    .next_ms = background->env->now_ms};
 }
 
-void losers_fini(struct background *background)
+void overridden_fini(struct background *background)
 {
-    mem_free(TAKE(background->compact_steps.losers.portion));
+    mem_free(TAKE(background->compact_steps.overridden.portion));
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which values object_drop_losers takes, which it leaves, and that no join undoes it. */
-#include "proto/model/losers.h"
+ * Which values object_drop_overridden takes, which it leaves, and that no join undoes it. */
+#include "proto/model/overridden.h"
 #include "proto/model/typed.h"
 
 #include <setjmp.h>
@@ -61,8 +61,9 @@ static void check(const struct example *example, bool is_field)
     for (unsigned i = 0; i < example->count; i++)
         add_write(&whole, example, i, is_field);
     object_join(&dropped, &whole);
-    assert_int_equal(object_drop_losers(&dropped, CUT), example->stay + 1 != 1U << example->count);
-    assert_false(object_drop_losers(&dropped, CUT));
+    assert_int_equal(object_drop_overridden(&dropped, CUT),
+                     example->stay + 1 != 1U << example->count);
+    assert_false(object_drop_overridden(&dropped, CUT));
     for (unsigned i = 0; i < example->count; i++) {
         add_write(&dropped, example, i, is_field); /* as a late copy would */
         stay |= (unsigned)object_has_dot(&dropped, dot_of(i, is_field)) << i;

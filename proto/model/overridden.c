@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/model/losers.h"
+#include "proto/model/overridden.h"
 
 #include "proto/base/memory.h"
 #include "proto/model/object_private.h"
@@ -81,7 +81,7 @@ static bool write_survives(const struct object *object, const bool *lost,
     return false;
 }
 
-bool object_drop_losers(struct object *object, uint64_t stamp_max)
+bool object_drop_overridden(struct object *object, uint64_t stamp_max)
 {
     CLEANUP(mem_freep) bool *lost = NULL;
     unsigned kept = 0;

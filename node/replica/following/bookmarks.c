@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replica/private.h"
+#include "node/store/index/newest.h"
+
+/* The high bit keeps the run from being 0, which means that there is no bookmark. */
+struct bookmark bookmarks_now(const struct replica *replica)
+{
+    return (struct bookmark){.run = replica->env->config.run | UINT64_C(1) << 63,
+                             .next = store_next_sequence(replica->store)};
+}
+
+static bool is_of_this_history(const struct replica *replica, uint64_t run, uint64_t sequence)
+{
+    struct bookmark end = bookmarks_now(replica);
+
+    for (unsigned i = 0; i < FORMER_RUNS_MAX && end.run != run; i++)
+        end = replica->bookmarks.former[i];
+    return run != 0 && end.run == run && sequence <= end.next;
+}
+
+/* A purge may take the records below this number. A tombstone from before a reset may go
+ * unreported, because the follower doubts that key anyway. */
+static uint64_t reached_by(struct bookmark bookmark)
+{
+    return MAX(bookmark.next, bookmark.reset);
+}
+
+bool bookmarks_is_valid(const struct replica *replica, struct bookmark bookmark, unsigned partition,
+                        unsigned tag)
+{
+    const struct bookmarks *bookmarks = &replica->bookmarks;
+    const uint64_t reached = reached_by(bookmark);
+
+    assert(partition < replica->env->config.partitions);
+    return is_of_this_history(replica, bookmark.run, reached) &&
+           reached >= bookmarks->partition_floors[partition] &&
+           reached >= bookmarks->bucket_floors[tag] && reached >= bookmarks->bucket_floors[0];
+}
+
+enum reset_cause bookmarks_why_void(const struct replica *replica, struct bookmark bookmark,
+                                    unsigned partition)
+{
+    const uint64_t reached = reached_by(bookmark);
+
+    assert(partition < replica->env->config.partitions);
+    if (!is_of_this_history(replica, bookmark.run, reached))
+        return RESET_CRASH;
+    if (reached <
+        MAX(replica->bookmarks.partition_floors[partition], replica->bookmarks.bucket_floors[0]))
+        return RESET_OWNERS;
+    return RESET_PURGE;
+}
+
+/* A bookmark that was made just now has the next sequence number, so one number is skipped. That
+ * voids all bookmarks so far, and none that is made later. */
+static uint64_t above_all_bookmarks(struct replica *replica)
+{
+    store_skip_sequences(replica->store, store_next_sequence(replica->store) + 1);
+    return store_next_sequence(replica->store);
+}
+
+void bookmarks_void(struct replica *replica, unsigned partition)
+{
+    assert(partition < replica->env->config.partitions);
+    replica->bookmarks.partition_floors[partition] = above_all_bookmarks(replica);
+}
+
+void bookmarks_void_all(struct replica *replica)
+{
+    if (replica->open)
+        replica->bookmarks.bucket_floors[0] = above_all_bookmarks(replica);
+    else
+        memset(replica->bookmarks.former, 0, sizeof(replica->bookmarks.former));
+}
+
+static bool is_owned(const struct cluster *cluster, unsigned partition)
+{
+    return layout_owns(cluster->epoch->from, partition, (unsigned)cluster->self_member) ||
+           layout_owns(cluster->epoch->to, partition, (unsigned)cluster->self_member);
+}
+
+/* The partition may come back later, after its other owners have purged some deletes. This loop has
+ * never seen those tombstones, so an old bookmark here would promise deletes that it cannot report.
+ */
+void bookmarks_void_unowned(struct replica *replica)
+{
+    const struct node_config *config = &replica->env->config;
+    const uint64_t floor = above_all_bookmarks(replica);
+
+    for (unsigned p = config->loop; p < config->partitions; p += config->loops)
+        if (!is_owned(replica->cluster, p))
+            replica->bookmarks.partition_floors[p] = floor;
+}
+
+/* A purge voids only the bookmarks that have not reported the record. Any other removal takes away
+ * what a follower may have, and leaves no tombstone. */
+void bookmarks_note_erased(struct replica *replica, const struct merkle_item *items, unsigned count)
+{
+    uint64_t *floors = replica->bookmarks.bucket_floors;
+
+    for (unsigned i = 0; i < count; i++) {
+        const unsigned partition = layout_partition(replica->cluster->layout, items[i].position);
+        uint64_t sequence;
+        unsigned tag;
+
+        if (is_owned(replica->cluster, partition) &&
+            store_item_ends(replica->store, &items[i], &sequence, &tag))
+            floors[tag] = MAX(floors[tag], sequence + 1);
+        else
+            bookmarks_void(replica, partition);
+    }
+}
+
+/* --- across a clean stop --- */
+
+static void save_floors(const uint64_t *floors, unsigned count, struct buffer *saved)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (floors[i] == 0)
+            continue;
+        buffer_append_u64(saved, floors[i]);
+        buffer_append_u16(saved, (uint16_t)i);
+    }
+    buffer_append_u64(saved, 0);
+}
+
+static void load_floors(uint64_t *floors, unsigned count, struct reader *reader)
+{
+    for (uint64_t floor; (floor = reader_u64(reader)) != 0;)
+        floors[reader_u16(reader) % count] = floor;
+}
+
+void bookmarks_save(const struct replica *replica, struct buffer *saved)
+{
+    const struct bookmarks *bookmarks = &replica->bookmarks;
+
+    assert(replica->open && replica->synced >= replica->appended);
+    for (unsigned i = 0; i < FORMER_RUNS_MAX; i++) {
+        const struct bookmark end = i == 0 ? bookmarks_now(replica) : bookmarks->former[i - 1];
+
+        buffer_append_u64(saved, end.run);
+        buffer_append_u64(saved, end.next);
+    }
+    save_floors(bookmarks->partition_floors, replica->env->config.partitions, saved);
+    save_floors(bookmarks->bucket_floors, STORE_TAGS, saved);
+}
+
+void bookmarks_load(struct replica *replica, struct bytes saved)
+{
+    struct bookmarks *bookmarks = &replica->bookmarks;
+    struct reader reader = {.rest = saved};
+
+    for (unsigned i = 0; i < FORMER_RUNS_MAX; i++) {
+        bookmarks->former[i].run = reader_u64(&reader);
+        bookmarks->former[i].next = reader_u64(&reader);
+    }
+    load_floors(bookmarks->partition_floors, replica->env->config.partitions, &reader);
+    load_floors(bookmarks->bucket_floors, STORE_TAGS, &reader);
+    if (reader.failed)
+        bookmarks_void_all(replica);
+}
+
+/* The log does not show the numbers that the last run has skipped, and bookmarks may have them. If
+ * they were used again, a new record could lie below a bookmark, and would never be reported. After
+ * a crash or a loss the last numbers are unknown, so all former runs are forgotten. */
+void bookmarks_store_opened(struct replica *replica, bool is_whole)
+{
+    struct bookmarks *bookmarks = &replica->bookmarks;
+
+    if (is_whole && bookmarks->former[0].run != 0) {
+        store_skip_sequences(replica->store, bookmarks->former[0].next);
+        return;
+    }
+    *bookmarks = (struct bookmarks){.partition_floors = bookmarks->partition_floors};
+    memset(bookmarks->partition_floors, 0, replica->env->config.partitions * sizeof(uint64_t));
+}
