@@ -42,3 +42,5 @@ unit_tests += {'proto/vectors': vectors_dep,
   'proto/noise_vectors': declare_dependency(dependencies: [vectors_dep, dep_jansson])}
 commit_c = vcs_tag(command: ['sh', meson.current_source_dir() / 'commit.sh'], fallback: 'unknown',
   input: 'commit.c.in', output: 'commit.c')
+configure_file(input: 'version.h.in', output: 'version.h',
+  configuration: {'VERSION': meson.project_version()})

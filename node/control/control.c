@@ -2,6 +2,7 @@
 #include "node/control/machine.h"
 #include "node/env/settings.h"
 #include "proto/base/memory.h"
+#include "proto/version.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,6 +5,7 @@
 #include "node/control/machine.h"
 #include "node/metrics/metrics.h"
 #include "proto/base/memory.h"
+#include "proto/version.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/metrics/metrics.h"
 
+#include "proto/version.h"
+
 #include <string.h>
 
 #define LABEL(name, value) ((const struct exposition_label[]){{(name), (value)}})

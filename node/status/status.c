@@ -7,6 +7,7 @@
 #include "gossip/datagram.h"
 #include "node/env/settings.h"
 #include "proto/model/context_token.h"
+#include "proto/version.h"
 #include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_options.h"
 

@@ -12,6 +12,7 @@
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/commit.h"
+#include "proto/version.h"
 
 #include <errno.h>
 #include <stdarg.h>

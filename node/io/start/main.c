@@ -10,6 +10,7 @@
 #include "node/io/start/throwaway.h"
 #include "proto/base/memory.h"
 #include "proto/commit.h"
+#include "proto/version.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -14,6 +14,7 @@
 #include "proto/base/memory.h"
 #include "proto/commit.h"
 #include "proto/crypto/noise.h"
+#include "proto/version.h"
 
 #include <errno.h>
 #include <fcntl.h>

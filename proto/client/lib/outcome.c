@@ -2,6 +2,7 @@
 #include "proto/base/base.h"
 #include "proto/base/value_limit.h"
 #include "proto/client/shoal.h"
+#include "proto/version.h"
 
 #include <string.h>
 

@@ -3,6 +3,7 @@
  * What nodes count, and what is shown of it: requests are driven, and the numbers must say so. */
 #include "node/machine.h"
 #include "proto/base/memory.h"
+#include "proto/version.h"
 #include "tests/unit/node/metrics/exposition_check.h"
 #include "tests/unit/support/node_fixture.h"
 
