@@ -109,10 +109,7 @@ static void step_store(struct node *node, const struct event *event)
     const bool had_failed = node->replica.disk_failed;
 
     assert(node->replica.store);
-    if (event->lends_bytes)
-        node->requests.lent = event->bytes;
     replica_disk_event(&node->replica, event);
-    node->requests.lent = bytes_of(NULL, 0);
     spread_store_news(node, had_failed);
 }
 

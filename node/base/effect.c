@@ -62,14 +62,6 @@ struct bytes effect_bytes(const struct effects *effects, const struct effect *ef
     return bytes_of(effects->bytes.data + effect->bytes_at, effect->bytes_size);
 }
 
-void gap_fill(struct gap *gap, struct buffer *answer)
-{
-    assert(gap->at + gap->value.size <= answer->size);
-    if (gap->value.size > 0)
-        memcpy(answer->data + gap->at, gap->value.data, gap->value.size);
-    *gap = (struct gap){0};
-}
-
 void effects_log(struct effects *effects, enum log_level level, const char *format, ...)
 {
     char line[LOG_LINE_SIZE_MAX];

@@ -108,20 +108,11 @@ struct effect {
     const uint8_t *lent;         /* ... or here, until the next step: a large DISK_WRITE */
 };
 
-/* The place of a large value in an answer, when the value has not been copied there. */
-struct gap {
-    size_t at;
-    struct bytes value; /* empty: there is no gap */
-};
-
 /* All zeroes is an empty list. */
 struct effects {
     unsigned count, capacity;
     struct effect *at;
     struct buffer bytes;
-    /* Only after an event that `lends_bytes`: the first effect is a CLIENT_SEND, and this part of
-     * it still lies in the event's bytes. The driver sends it from there, or fills the gap. */
-    struct gap gap;
 };
 
 enum event_kind {
@@ -191,8 +182,7 @@ struct event {
     uint64_t busy_us;   /* how long the driver has not had to wait for anything */
     uint64_t worked_us; /* TICK: the time that the driver has spent in turns since its start */
     bool answers_pile_up; /* clients read their answers, but many still wait for them */
-    bool lends_bytes; /* DISK_READ: `bytes` stay valid until the effects have been carried out */
-    bool internal;    /* CLIENT_OPEN: it came through listen_internal */
+    bool internal;        /* CLIENT_OPEN: it came through listen_internal */
     uint64_t from;
     uint64_t peer;
     uint64_t proven;
@@ -216,8 +206,6 @@ struct effect *effects_begin(struct effects *effects, enum effect_kind kind, uin
                              struct after after);
 void effects_end(const struct effects *effects, struct effect *effect);
 struct bytes effect_bytes(const struct effects *effects, const struct effect *effect);
-/* Copies the value to its place in `answer`, and leaves no gap. */
-void gap_fill(struct gap *gap, struct buffer *answer);
 void effects_log(struct effects *effects, enum log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* For a quoted value in a log line: replaces each " with ', and cuts long text. */

@@ -118,7 +118,7 @@ void clients_send(struct clients *clients, uint64_t client, const struct buffer 
     send_to(clients, to, buffer, after);
 }
 
-void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer, struct gap gap,
+void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer,
                   struct after after)
 {
     const struct client *to = map_get(&clients->connections, client);
@@ -126,8 +126,6 @@ void clients_give(struct clients *clients, uint64_t client, struct buffer *buffe
     const struct buffer empty = effects->bytes;
     struct effect *effect;
 
-    if (!to || to->string_errors || effects->count > 0)
-        gap_fill(&gap, buffer);
     if (!to || to->string_errors || empty.size > 0) {
         clients_send(clients, client, buffer, after);
         return;
@@ -135,7 +133,6 @@ void clients_give(struct clients *clients, uint64_t client, struct buffer *buffe
     count_answer(clients, to, buffer->size);
     effect = effects_begin(effects, EFFECT_CLIENT_SEND, client, after);
     effects->bytes = *buffer;
-    effects->gap = gap;
     *buffer = empty;
     effects_end(effects, effect);
 }

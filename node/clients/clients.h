@@ -89,9 +89,8 @@ static inline int client_may_apply(const struct rpc_request *request)
 const struct auth_token *client_token(const struct clients *clients, const struct client *client);
 void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
                   struct after after);
-/* The same, without a copy if it can: `buffer` may be exchanged for an empty one, and its gap may
- * be left to the driver. */
-void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer, struct gap gap,
+/* The same, without a copy if it can: `buffer` may be exchanged for an empty one. */
+void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer,
                   struct after after);
 void client_check_limits(struct clients *clients, struct client *client); /* pauses or resumes it */
 /* An unanswered request keeps a half-closed connection open. */

@@ -14,8 +14,7 @@ enum {
     ANSWER_KEPT_MAX = 256 << 10,
     ANSWER_LARGE_SIZE = 16 << 10,            /* is not copied into the effects */
     ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that any node may hand it on */
-    GAP_SIZE_MIN = 32 << 10, /* the driver copies smaller answers anyway, to send them together */
-    FEW_VERSIONS = 16,       /* so many fit in an array on the stack */
+    FEW_VERSIONS = 16,                       /* so many fit in an array on the stack */
 };
 
 static void discharge(struct requests *requests, struct request *request, size_t answer_size,
@@ -48,7 +47,6 @@ struct buffer *answer_buffer(struct requests *requests)
     if (requests->answer.capacity > ANSWER_KEPT_MAX)
         buffer_fini(&requests->answer);
     buffer_clear(&requests->answer);
-    requests->gap = (struct gap){0};
     return &requests->answer;
 }
 
@@ -80,8 +78,7 @@ static void send_answer(struct requests *requests, struct request *request,
     } else if (request->answer.batch) {
         key_batch_answer(requests, TAKE(request->answer.batch), request->answer.id, answer, after);
     } else if (buffer->size >= ANSWER_LARGE_SIZE && buffer == &requests->answer) {
-        clients_give(requests->clients, request->answer.client, &requests->answer, requests->gap,
-                     after);
+        clients_give(requests->clients, request->answer.client, &requests->answer, after);
     } else {
         clients_send(requests->clients, request->answer.client, buffer, after);
     }
@@ -236,30 +233,6 @@ static void pack_rendered(const struct requests *requests, const struct object *
         pack_bin(buffer, buffer_bytes(&value));
 }
 
-/* Whether the value can go to the client from where the driver has read it. */
-static bool may_leave_gap(const struct requests *requests, const struct request *request,
-                          const struct buffer *buffer, struct bytes value)
-{
-    const uintptr_t offset = (uintptr_t)value.data - (uintptr_t)requests->lent.data;
-
-    return value.size >= GAP_SIZE_MIN && offset < requests->lent.size &&
-           buffer == &requests->answer && requests->gap.value.size == 0 && !request->answer.link &&
-           !request->answer.batch;
-}
-
-static void pack_value(struct requests *requests, const struct request *request,
-                       struct buffer *buffer, struct bytes value)
-{
-    if (!may_leave_gap(requests, request, buffer, value)) {
-        pack_bin(buffer, value);
-        return;
-    }
-    pack_bin_head(buffer, value.size);
-    buffer_reserve(buffer, value.size);
-    requests->gap = (struct gap){.at = buffer->size, .value = value};
-    buffer->size += value.size;
-}
-
 void answer_pack_values(struct requests *requests, const struct request *request,
                         const struct object *object, struct map_writer *map)
 {
@@ -281,7 +254,7 @@ void answer_pack_values(struct requests *requests, const struct request *request
         else if (head)
             pack_uint(map->buffer, shown[i]->value.size);
         else
-            pack_value(requests, request, map->buffer, shown[i]->value);
+            pack_bin(map->buffer, shown[i]->value);
     }
     if (shown != few)
         mem_free(shown);

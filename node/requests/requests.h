@@ -63,11 +63,8 @@ struct requests {
     bool never_short;          /* only tests set it, to compare the two kinds of step */
     uint64_t heal_ms;          /* requests_heal does nothing before this time */
 
-    struct bytes lent; /* the bytes of the present event, if it `lends_bytes` */
-
     /* Memory that each step uses anew. */
     struct buffer answer, relay_payload;
-    struct gap gap;                 /* in `answer` */
     struct object changed;          /* what a request makes of a record */
     struct editor editor;           /* for counters, sets and maps */
     struct editor tidier;           /* removes their dead parts, before `editor` works */

@@ -180,25 +180,6 @@ static void carry_out_deferred(struct loop *loop)
     }
 }
 
-/* Sends as much of the first effect as its socket takes, without copying its large value. What is
- * left is then carried out like any answer. */
-static void send_around_gap(struct loop *loop, struct effects *effects)
-{
-    struct effect *effect = &effects->at[0];
-    size_t sent = 0;
-
-    assert(effect->kind == EFFECT_CLIENT_SEND && effect->bytes_at == 0 && !effect->after.synced);
-    if (effect->after.write <= loop->disk.written) {
-        sent = client_port_send_around(&loop->clients, effect->to, effect_bytes(effects, effect),
-                                       effects->gap);
-    }
-    if (sent < effects->gap.at + effects->gap.value.size)
-        gap_fill(&effects->gap, &effects->bytes);
-    effects->gap = (struct gap){0};
-    effect->bytes_at += sent;
-    effect->bytes_size -= sent;
-}
-
 static void read_clocks(struct loop *loop)
 {
     loop->now_us = clock_us();
@@ -222,8 +203,6 @@ static void step(struct loop *loop, struct event *event)
     event->answers_pile_up = loop->piled_up = connections_pile_up(&loop->clients.connections);
     loop->stepped = loop->stepped || event->kind != EVENT_TURN_END;
     node_step(loop->node, event, effects);
-    if (effects->gap.value.size > 0)
-        send_around_gap(loop, effects);
     for (unsigned i = 0; i < effects->count && !loop->ended; i++)
         carry_out(loop, &effects->at[i], effect_bytes(effects, &effects->at[i]));
     if (effects->bytes.capacity > EFFECT_BYTES_KEPT_MAX)
@@ -233,17 +212,6 @@ static void step(struct loop *loop, struct event *event)
     carry_out_deferred(loop);
 }
 
-/* The disk keeps the bytes of a read until the next one is taken. */
-static bool next_event(struct loop *loop, bool all, struct event *ret_event)
-{
-    if (event_queue_pop(&loop->queue, ret_event))
-        return true;
-    if (!disk_next_read(&loop->disk, all, ret_event))
-        return false;
-    ret_event->lends_bytes = true;
-    return true;
-}
-
 /* Feeds the events that the last step caused, and those of disk reads. Without `all`, reads may
  * wait for others to join them. */
 static void work_off_events(struct loop *loop, bool all)
@@ -251,7 +219,7 @@ static void work_off_events(struct loop *loop, bool all)
     struct event event;
 
     loop->busy = true;
-    while (next_event(loop, all, &event)) {
+    while (event_queue_pop(&loop->queue, &event) || disk_next_read(&loop->disk, all, &event)) {
         if (!loop->ended && !loop->stopped)
             step(loop, &event);
     }

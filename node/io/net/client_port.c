@@ -381,18 +381,6 @@ void client_port_send(struct client_port *clients, uint64_t id, struct bytes byt
         connection_send(connection, bytes);
 }
 
-size_t client_port_send_around(struct client_port *clients, uint64_t id, struct bytes bytes,
-                               struct gap gap)
-{
-    struct connection *connection = connection_find(&clients->connections, id);
-    const size_t end = gap.at + gap.value.size;
-    const struct bytes parts[] = {bytes_of(bytes.data, gap.at), gap.value,
-                                  bytes_of(bytes.data + end, bytes.size - end)};
-
-    assert(end <= bytes.size);
-    return connection ? connection_send_parts(connection, parts) : 0;
-}
-
 void client_port_promise(struct client_port *clients, uint64_t id, size_t size)
 {
     struct connection *connection = connection_find(&clients->connections, id);

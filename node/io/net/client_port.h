@@ -66,10 +66,6 @@ void client_port_stop(struct client_port *clients); /* accepts no more */
 void client_port_awake(struct client_port *clients, uint64_t now_ms);
 
 void client_port_send(struct client_port *clients, uint64_t id, struct bytes bytes);
-/* Sends what the socket takes at once of an answer with a gap, and returns how many bytes that is.
- * The rest must follow by client_port_send. */
-size_t client_port_send_around(struct client_port *clients, uint64_t id, struct bytes bytes,
-                               struct gap gap);
 /* See connection_promise in connection.h. */
 void client_port_promise(struct client_port *clients, uint64_t id, size_t size);
 void client_port_promised(struct client_port *clients, uint64_t id, size_t size);

@@ -144,9 +144,6 @@ void connection_send(struct connection *connection, struct bytes bytes);
  * meanwhile. */
 void connection_promise(struct connection *connection, size_t size);
 void connection_promised(struct connection *connection, size_t size); /* takes the promise back */
-/* Gives the socket a message of three parts, unless that would overtake queued output or the
- * connection is sealed. Returns how many bytes it took. The rest must follow by connection_send. */
-size_t connection_send_parts(struct connection *connection, const struct bytes parts[static 3]);
 void connection_send_frame(struct connection *connection, struct bytes content);
 /* Cuts messages off what arrived and hands them on. Only for a type's on_bytes. */
 void connection_receive(struct connection *connection, struct bytes content);

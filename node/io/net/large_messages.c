@@ -4,38 +4,18 @@
  * the connection's queue. */
 #include "node/io/net/connection.h"
 
-#include <sys/socket.h>
-
 /* Returns how much the socket took. The next flush meets an error again. */
-static size_t count_send(struct connection *connection, ssize_t result)
+static size_t send_now(struct connection *connection, struct bytes bytes)
 {
-    const size_t sent = (size_t)MAX(result, 0);
+    struct transfer transfer = {connection->fd, (void *)bytes.data, bytes.size, 0};
+    size_t sent;
 
+    transfer_all(NULL, TRANSFER_SEND, &transfer, 1);
+    sent = (size_t)MAX(transfer.result, 0);
     connection->set->traffic.sent_bytes += sent;
     connection->set->traffic.sends++;
     connection->taking |= sent > 0;
     return sent;
-}
-
-static size_t send_now(struct connection *connection, struct bytes bytes)
-{
-    struct transfer transfer = {connection->fd, (void *)bytes.data, bytes.size, 0};
-
-    transfer_all(NULL, TRANSFER_SEND, &transfer, 1);
-    return count_send(connection, transfer.result);
-}
-
-size_t connection_send_parts(struct connection *connection, const struct bytes parts[static 3])
-{
-    struct iovec vector[3];
-    const struct msghdr message = {.msg_iov = vector, .msg_iovlen = ARRAY_SIZE(vector)};
-
-    if (connection->state != CONNECTION_OPEN || connection->sealed ||
-        connection_queued(connection) > 0)
-        return 0;
-    for (unsigned i = 0; i < ARRAY_SIZE(vector); i++)
-        vector[i] = (struct iovec){.iov_base = (void *)parts[i].data, .iov_len = parts[i].size};
-    return count_send(connection, sendmsg(connection->fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT));
 }
 
 struct bytes connection_send_large(struct connection *connection, struct bytes bytes)

@@ -101,8 +101,6 @@ static void answer_values(struct requests *requests, struct request *request)
     /* These entries must come last, because node/waiting cuts some of them off. */
     if (request->options.set & RPC_OPTION_WAIT_MS)
         get_pack_version(requests, request, &map);
-    if (map.count > PACK_SHORT_MAP_MAX) /* A longer head will move the entries. */
-        gap_fill(&requests->gap, answer);
     pack_map_close(&map);
     histogram_add(&requests->env->counters.siblings[0], &histogram_count,
                   read->merged.version_count);

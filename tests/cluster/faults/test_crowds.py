@@ -40,7 +40,7 @@ def test_a_crowd_that_reads_nothing_gets_no_more_than_the_node_can_spare(cluster
 
 
 def test_large_values_arrive_whole_however_much_the_socket_takes(cluster):
-    """A synced value is sent from where it was read. Only what the socket does not take is copied."""
+    """A large answer goes straight to the socket. Only the part that does not fit there is queued."""
     node = cluster.start('a', value_bytes_max='8 MiB')[0]
     values = [random.Random(size).randbytes(size) for size in (100, 40_000, 70_000, 6 * MIB)]
     for key, value in enumerate(values):

@@ -60,7 +60,7 @@ def test_openssl_speaks_both_versions_and_plain_text_is_told_why_not(cluster):
         refused('refused', 'requires TLS', client.call, 'put', 'b', 'plain', 'v')
     assert node.call('get', 'b', 'plain')['values'] == []
     for value in random.randbytes(100000), random.randbytes(1 << 20):  # sealed at once, and from the queue
-        node.call('put', 'b', 'large', value, {'overwrite': True, 'dw': 1})
+        node.call('put', 'b', 'large', value, {'overwrite': True})
         assert all(got['values'] == [value] for got in node.client.pipeline([('get', 'b', 'large')] * 20))
     assert fetch(node, '/metrics') == (403, 'Forbidden\nthis page requires TLS: use https://\n')
     assert fetch(node, '/', authority.context())[0] == fetch(node, '/readyz')[0] == 200

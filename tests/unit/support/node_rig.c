@@ -48,7 +48,7 @@ static void write_and_sync(struct node_rig_machine *machine, const struct effect
 /* The bytes are a view of the disk. */
 static struct event read_result(const struct node_rig_machine *machine, const struct effect *effect)
 {
-    struct event event = {.kind = EVENT_DISK_READ, .from = effect->to, .lends_bytes = true};
+    struct event event = {.kind = EVENT_DISK_READ, .from = effect->to};
 
     if (machine->reads_fail)
         event.error = EIO;

@@ -85,10 +85,6 @@ void whole_step(struct whole *whole, const struct event *event, struct effects *
         node_step(whole->node, event, effects);
         break;
     }
-    if (effects->gap.value.size > 0) {
-        whole->gaps++;
-        gap_fill(&effects->gap, &effects->bytes);
-    }
     hand_on(whole, &told, first, effects);
 }
 

@@ -11,7 +11,6 @@
 struct whole {
     struct control *control;
     struct node *node; /* NULL: none runs */
-    unsigned gaps;     /* that whole_step has filled */
 };
 
 /* As node_new. */

@@ -438,37 +438,6 @@ static void test_a_large_value_is_still_given_up_when_others_hold_the_memory(voi
     env->request_bytes -= held;
 }
 
-static bool shows(const struct fixture *f, uint32_t request, struct bytes value)
-{
-    const struct buffer *answer = &f->rig.answers[request].bytes;
-
-    return memmem(answer->data, answer->size, value.data, value.size) != NULL;
-}
-
-/* The value is not copied into an answer that goes straight to its client. */
-static void test_large_values_reach_single_gets_and_batches_whole(void **state)
-{
-    struct fixture *f = *state;
-    const struct whole *whole = &f->rig.machines[0].whole;
-    CLEANUP(mem_freep) uint8_t *random = mem_alloc(LARGE);
-    const struct bytes values[] = {{random, LARGE / 2}, {random + LARGE / 2, LARGE / 2}};
-    struct prng prng = {1};
-    uint32_t get, batch;
-
-    for (unsigned i = 0; i < LARGE; i++)
-        random[i] = (uint8_t)prng_next(&prng);
-    form(f, 1, 1);
-    for (unsigned i = 0; i < ARRAY_SIZE(values); i++)
-        assert_string_equal(code(f, node_rig_put(&f->rig, 0, keys[0], values[i], NULL)), "");
-    node_rig_run(&f->rig, 1000);
-    batch = get_many(f, 0, &f->options);
-    assert_int_equal(whole->gaps, 0);
-    get = node_rig_get(&f->rig, 0, keys[0], NULL);
-    assert_int_equal(whole->gaps, 1);
-    for (unsigned i = 0; i < ARRAY_SIZE(values); i++)
-        assert_true(shows(f, get, values[i]) && shows(f, batch, values[i]));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -480,8 +449,6 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(
             test_a_large_value_is_still_given_up_when_others_hold_the_memory, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_large_values_reach_single_gets_and_batches_whole,
-                                        setup, teardown),
     };
 
     if (hash_start() < 0)
