@@ -243,50 +243,13 @@ static bool decode_whole_number(struct reader *reader, uint64_t max, uint64_t *r
     return value.type == PACKED_UINT && value.number <= max;
 }
 
-/* Reads a valid get up to its options, if it begins with the usual bytes. Returns how many
- * parameters it has, or 0 to leave it to the general code, which also words the refusals. */
-static unsigned decode_usual_get(struct reader *ret_reader, struct rpc_request *ret_request)
-{
-    static const uint8_t head[] = {0x94, TYPE_REQUEST}, method[] = {0xa3, 'g', 'e', 't'};
-    struct reader reader = *ret_reader;
-    struct bytes bucket, key;
-    unsigned count;
-    uint64_t id;
-
-    if (!bytes_equal(bytes_of(head, sizeof(head)), reader_bytes(&reader, sizeof(head))) ||
-        !packed_uint(&reader, UINT32_MAX, &id) ||
-        !bytes_equal(bytes_of(method, sizeof(method)), reader_bytes(&reader, sizeof(method))))
-        return 0;
-    count = reader_u8(&reader) ^ 0x90U; /* a fixarray */
-    if ((count != 2 && count != 3) || !packed_bytes(&reader, &bucket) ||
-        !packed_bytes(&reader, &key) || bucket.size < 1 || bucket.size > BUCKET_SIZE_MAX ||
-        key.size < 1 || key.size > KEY_SIZE_MAX)
-        return 0;
-    ret_request->id = (uint32_t)id;
-    ret_request->method = RPC_GET;
-    ret_request->bucket = bucket;
-    ret_request->key = key;
-    *ret_reader = reader;
-    return count;
-}
-
-/* `r` is the outcome of reading the call. */
-static int check_end(struct bytes bytes, const struct reader *reader, enum rpc_method method, int r)
-{
-    if (r == 0) /* it was read to the end: or something follows */
-        return reader->rest.size == 0 ? 0 : RPC_E_GARBAGE;
-    return packed_whole(bytes, rpc_method_is(method, RPC_BATCH) ? &scan_batch : &scan_request)
-               ? r
-               : RPC_E_GARBAGE;
-}
-
 int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
                        struct rpc_refusal *ret_refusal)
 {
     struct reader reader = {.rest = bytes};
+    const struct scan_limits *limits;
     struct packed root;
     uint64_t type, id = 0;
-    unsigned count;
     int r;
 
     static_assert(offsetof(struct rpc_request, options) + sizeof(struct rpc_options) ==
@@ -294,16 +257,8 @@ int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
                   "the options come last");
     memset(ret_request, 0, offsetof(struct rpc_request, options));
     rpc_options_default(&ret_request->options);
-    if (bytes.size > scan_request.size_max)
-        return RPC_E_GARBAGE;
-    count = decode_usual_get(&reader, ret_request);
-    if (count > 0) {
-        r = count == 2 ? 0
-                       : rpc_options_decode(&reader, RPC_GET, &ret_request->options, ret_refusal);
-        return check_end(bytes, &reader, RPC_GET, r);
-    }
-    if (!packed_next(&reader, &root) || root.type != PACKED_ARRAY ||
-        !decode_whole_number(&reader, TYPE_NOTIFICATION, &type))
+    if (bytes.size > scan_request.size_max || !packed_next(&reader, &root) ||
+        root.type != PACKED_ARRAY || !decode_whole_number(&reader, TYPE_NOTIFICATION, &type))
         return RPC_E_GARBAGE;
     if (type == TYPE_NOTIFICATION && root.number == 3) {
         ret_request->notification = true;
@@ -313,7 +268,10 @@ int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
         return RPC_E_GARBAGE;
     ret_request->id = (uint32_t)id;
     r = decode_call(&reader, ret_request, ret_refusal);
-    return check_end(bytes, &reader, ret_request->method, r);
+    if (r == 0) /* it was read to the end: or something follows */
+        return reader.rest.size == 0 ? 0 : RPC_E_GARBAGE;
+    limits = rpc_method_is(ret_request->method, RPC_BATCH) ? &scan_batch : &scan_request;
+    return packed_whole(bytes, limits) ? r : RPC_E_GARBAGE;
 }
 
 void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer)

@@ -556,48 +556,9 @@ static void test_every_damaged_byte_is_survived(void **state)
 
 #define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
-/* With the long head of an array, the same request is left to the general code. */
-static void assert_decodes_as_with_long_head(struct draft *draft, struct bytes message)
-{
-    struct rpc_request usual;
-    struct rpc_refusal refusal;
-    const int r = rpc_request_decode(message, &usual, &refusal);
-
-    buffer_clear(&draft->buffer);
-    pack_raw(&draft->buffer, RAW("\xdc\x00\x04"));
-    pack_raw(&draft->buffer, bytes_of(message.data + 1, message.size - 1));
-    assert_int_equal(r, decode(draft));
-    if (r == RPC_E_GARBAGE)
-        return;
-    assert_int_equal(usual.id, draft->request.id);
-    assert_int_equal(usual.method, draft->request.method);
-    assert_true(bytes_equal(usual.bucket, draft->request.bucket));
-    assert_true(bytes_equal(usual.key, draft->request.key));
-    assert_int_equal(usual.options.set, draft->request.options.set);
-    if (r == RPC_E_REFUSED)
-        assert_string_equal(refusal.message, draft->refusal.message);
-}
-
-static void test_the_usual_get_is_decoded_like_any_request(void **state)
-{
-    static const uint8_t get[] = {0x94, 0,   0xcd, 1, 2,   0xa3, 'g',  'e', 't', 0x93,
-                                  0xa1, 'b', 0xc4, 1, 'k', 0x81, 0xa1, 'r', 1};
-    uint8_t changed[sizeof(get)];
-
-    for (size_t at = 1; at < sizeof(get); at++) {
-        for (unsigned byte = 0; byte <= UINT8_MAX; byte++) {
-            memcpy(changed, get, sizeof(get));
-            changed[at] = (uint8_t)byte;
-            for (size_t size = at + 1; size <= sizeof(get); size++)
-                assert_decodes_as_with_long_head(*state, bytes_of(changed, size));
-        }
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CASE(test_the_usual_get_is_decoded_like_any_request),
         CASE(test_reads_each_method),
         CASE(test_options_have_their_defaults),
         CASE(test_reads_every_option),
