@@ -56,29 +56,13 @@ static void pack_damaged_head(struct map_writer *map)
     pack_uint(map->buffer, 0);
 }
 
-/* Every get packs this map, so its fixed bytes are copied in one piece. Each count takes a byte. */
-static void pack_answers(const struct read_quorum *read, struct buffer *answer)
-{
-    static const char packed[] = "\x83\xa6owners?\xa9"
-                                 "fallbacks?\xa7unknown?";
-    enum { OWNERS_AT = 8, FALLBACKS_AT = 19, UNKNOWN_AT = 28, SIZE };
-    uint8_t *at;
-
-    static_assert(sizeof(packed) == SIZE + 1 && PREFLIST_MAX < 0x80, "the counts are fixints");
-    buffer_append(answer, packed, SIZE);
-    at = answer->data + answer->size - SIZE;
-    at[OWNERS_AT] = (uint8_t)read->answers.owners;
-    at[FALLBACKS_AT] = (uint8_t)read->answers.fallbacks;
-    at[UNKNOWN_AT] = (uint8_t)read->answers.unknown;
-}
-
 static void answer_values(struct requests *requests, struct request *request)
 {
     struct buffer *answer = answer_begin(requests, request);
     const struct read_quorum *read = &request->read_quorum;
     struct context *context = answer_context(requests, &read->merged);
     const bool wide = request->regions.relays && request->regions.relays->quorum != 0;
-    struct map_writer map = pack_map_open(answer);
+    struct map_writer map = pack_map_open(answer), counts;
 
     assert(read->outcome == READ_OK || (request->options.head && read->outcome == READ_E_DAMAGED));
     if (request->options.typed)
@@ -92,7 +76,11 @@ static void answer_values(struct requests *requests, struct request *request)
     if (context)
         context->epoch = MIN(context->epoch, read->date);
     answer_pack_context(requests, request, context, &map);
-    pack_answers(read, pack_key(&map, "answers"));
+    counts = pack_map_open(pack_key(&map, "answers"));
+    pack_uint(pack_key(&counts, "owners"), read->answers.owners);
+    pack_uint(pack_key(&counts, "fallbacks"), read->answers.fallbacks);
+    pack_uint(pack_key(&counts, "unknown"), read->answers.unknown);
+    pack_map_close(&counts);
     pack_uint(pack_key(&map, "layout"), requests->cluster->layout->digest);
     if (wide)
         relays_pack(request, &map);
