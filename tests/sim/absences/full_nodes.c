@@ -3,17 +3,17 @@
  * Disks or memory fill up before a removal, or at the moment at which it or the return reaches a
  * certain stage. Promise 23 of checkers/checker.h is broken if:
  *
- *  - the cluster begins a removal in which a member without any room must fetch partitions
+ *  - the cluster begins a removal or a return in which a node without room must fetch partitions
  *  - a node that only restores replicas holds up the move, although a purge would give it room
  *  - the returning node does so, although another member is full too
  *  - the removal and the return do not both end by themselves once there is room again */
 #include "node/machine.h"
 #include "tests/sim/absences/stages.h"
-#include "tests/sim/world/cluster.h"
+#include "tests/sim/scenarios/scenario.h"
 
 #include <stdio.h>
 
-enum { SECOND_US = 1000000, STEP_US = 100000, STUCK_US = 20 * SECOND_US, SEED_BLOCK = 32 };
+enum { STEP_US = 100000, STUCK_US = 20 * SECOND_US, SEED_BLOCK = 32 };
 
 /* Machines, by bit. */
 struct filled {
@@ -35,11 +35,14 @@ static struct node *loop_of(const struct machine *machine, unsigned loop)
     return node && node->replica.open ? node : NULL;
 }
 
-/* As a reload does. The keys get about this much of what they take now; 0 lifts the limit. */
-static void limit_memory(const struct machine *machine, unsigned percent)
+/* As a change of the configuration file and a reload do, so the limit outlasts a restart. The keys
+ * get about this much of what they take now, and nothing on a machine that is down. 0 lifts the
+ * limit. */
+static void limit_memory(struct machine *machine, unsigned percent)
 {
     enum { KEYS_PERCENT = 40 }; /* of a small memory_max */
 
+    machine->knobs.memory_max = percent > 0;
     for (unsigned loop = 0; loop < machine->loops; loop++) {
         struct node *node = loop_of(machine, loop);
 
@@ -48,7 +51,9 @@ static void limit_memory(const struct machine *machine, unsigned percent)
         node->env.config.memory_max =
             store_key_memory(node->replica.store) * percent / KEYS_PERCENT;
         env_limit_buffers(&node->env, store_key_memory(node->replica.store));
+        machine->knobs.memory_max = (uint32_t)node->env.config.memory_max;
     }
+    machine->memory_max = machine->knobs.memory_max;
 }
 
 /* A real node measures its disk every second, and then reports its room, memory included. */
@@ -215,3 +220,48 @@ bool full_nodes_run(struct sim_cluster *cluster, unsigned victim)
     cluster->absences.threatens = threatens;
     return stages_run_to(cluster, victim, RETURN_DONE) && cluster_quiet(cluster);
 }
+
+/* --- scenarios ------------------------------------------------------------------------------- */
+
+/* The victim starts twice: with its old store, and then with an empty one. It is still full, so it
+ * must stay out. When it gets room, it must return without a further restart. */
+static bool returns_with_room(struct sim_cluster *cluster, bool lacks_memory)
+{
+    const unsigned victim = owner_at(cluster, 0);
+
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        const struct workload_order order = on_key(key, order_of(victim, RPC_PUT));
+
+        if (!succeed(cluster, &order, "a put"))
+            return false;
+    }
+    if (lacks_memory)
+        limit_memory(&cluster->driver.machines[victim], 50);
+    else
+        driver_fill(&cluster->driver, victim, DRIVER_SPACE / 25);
+    measure_room(cluster);
+    absences_fall_ill(cluster, victim, AILMENT_KILLED);
+    if (!stages_run_to(cluster, victim, REMOVAL_DONE))
+        return false;
+    absences_end(cluster);
+    if (!run_while_full(cluster, (struct filled){0}, 1U << victim))
+        return false;
+    make_room(cluster);
+    return stages_run_to(cluster, victim, RETURN_DONE);
+}
+
+static bool full_memory(struct sim_cluster *cluster)
+{
+    return returns_with_room(cluster, true);
+}
+
+static bool full_disk(struct sim_cluster *cluster)
+{
+    return returns_with_room(cluster, false);
+}
+
+const struct scenario scenarios_absences[] = {
+    {"absences_return_waits_for_memory", .run = full_memory},
+    {"absences_return_waits_for_disk_space", .run = full_disk},
+    {0},
+};

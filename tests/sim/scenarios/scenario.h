@@ -20,10 +20,10 @@ struct scenario {
                            the name of one with a register */
 };
 
-extern const struct scenario scenarios_basic[], scenarios_clocks[], scenarios_expiry[],
-    scenarios_library[], scenarios_members[], scenarios_operations[], scenarios_purge[],
-    scenarios_registers[], scenarios_regions[], scenarios_repair[], scenarios_sickness[],
-    scenarios_types[], scenarios_waiting[];
+extern const struct scenario scenarios_absences[], scenarios_basic[], scenarios_clocks[],
+    scenarios_expiry[], scenarios_library[], scenarios_members[], scenarios_operations[],
+    scenarios_purge[], scenarios_registers[], scenarios_regions[], scenarios_repair[],
+    scenarios_sickness[], scenarios_types[], scenarios_waiting[];
 
 /* One step of a script, for one of its subjects. */
 struct step {
