@@ -66,7 +66,9 @@ void run_save_progress(struct run *run)
 
 /* --- records that need more than to be stored --- */
 
-static void name_damaged(struct run *run, const struct backup_entry *entry)
+/* `refusal`: the answer to the get of a register; NULL: the key is damaged. */
+static void name_unsaved(struct run *run, const struct backup_entry *entry,
+                         const struct shoal_reply *refusal)
 {
     const struct bytes bucket = bytes_of(entry->listed.bucket.data, entry->listed.bucket.size);
     const struct bytes key = bytes_of(entry->listed.key.data, entry->listed.key.size);
@@ -76,16 +78,22 @@ static void name_damaged(struct run *run, const struct backup_entry *entry)
     (void)json_array_append_new(run->damaged, json_pack("{s:o, s:o}", "bucket", json_bytes(bucket),
                                                         "key", json_bytes(key)));
     clear_line(run);
-    if (bucket.size == 0) {
+    if (refusal) {
+        tool_complain("not saved: the register %s of the bucket %s cannot be read now (%s: %s)",
+                      rpc_quote(key).text, rpc_quote(bucket).text, refusal->code, refusal->message);
+    } else if (bucket.size == 0) {
         tool_complain("not saved: a key whose name is damaged, too");
-        return;
+    } else {
+        tool_complain("not saved: the key %s of the bucket %s is damaged", rpc_quote(key).text,
+                      rpc_quote(bucket).text);
     }
-    tool_complain("not saved: the key %s of the bucket %s is damaged", rpc_quote(key).text,
-                  rpc_quote(bucket).text);
 }
 
 /* The newest copy of a register may be of a write that never takes effect, and only a get decides
- * that. A region that is cut off from the others cannot, and saves what it has. */
+ * that. A region that is cut off from the others cannot, and saves what it has.
+ *
+ * That get has to write, so it fails while the disks are full. The register is then left out like a
+ * damaged key. Further ones get a single attempt, or each would take all of --retry-seconds. */
 static bool settle_register(struct run *run, const struct backup_entry *entry,
                             struct changes_record *record, struct buffer *packed)
 {
@@ -100,13 +108,22 @@ static bool settle_register(struct run *run, const struct backup_entry *entry,
                                &reply);
         if (r == 0 && reply.failed && shoal_regions_of(&reply).cause[0])
             return true;
-        if (r || !retry_repeats(&run->patience, run->tool, &reply, &failing_us))
+        if (r || run->lacks_registers ||
+            !retry_repeats(&run->patience, run->tool, &reply, &failing_us))
             break;
     }
-    if (!run_check_reply(run, r, &reply))
-        return false;
     buffer_clear(packed);
-    backup_entry_pack_register(entry, shoal_register_of(&reply), packed);
+    if (r == 0 && reply.failed && !interrupted() &&
+        (retry_is_worth_waiting(&reply) || strcmp(reply.code, "memory_full") == 0)) {
+        run->lacks_registers = true;
+        name_unsaved(run, entry, &reply);
+        record->flags = CHANGES_DAMAGED;
+        backup_entry_pack_damaged(entry, packed);
+    } else if (run_check_reply(run, r, &reply)) {
+        backup_entry_pack_register(entry, shoal_register_of(&reply), packed);
+    } else {
+        return false;
+    }
     record->entry = buffer_bytes(packed);
     record->hash = digest64(record->entry);
     return true;
@@ -131,7 +148,7 @@ static bool settle_records(struct run *run, struct bytes *records, struct buffer
         if (record.flags && !backup_entry_next(&rest, &entry))
             return dir_fail(run->dir, "a node sent a malformed key");
         if (record.flags & CHANGES_DAMAGED)
-            name_damaged(run, &entry);
+            name_unsaved(run, &entry, NULL);
         else if (record.flags & CHANGES_UNSETTLED &&
                  !settle_register(run, &entry, &record, &packed))
             return false;

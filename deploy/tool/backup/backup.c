@@ -408,8 +408,9 @@ static void report_success(struct run *run)
     }
     report_scope(run);
     if (info->damaged > 0) {
-        tool_complain("this backup lacks %" PRIu64 " damaged key%s; earlier backups may have them",
-                      info->damaged, info->damaged == 1 ? "" : "s");
+        tool_complain("this backup lacks %" PRIu64 " %s key%s; earlier backups may have them",
+                      info->damaged, run->lacks_registers ? "unreadable" : "damaged",
+                      info->damaged == 1 ? "" : "s");
     } else if (info->generation & GENERATION_SHRUNK) {
         tool_complain("warning: backup %" PRIu64 " had %" PRIu64 " keys, so this one is marked as "
                       "shrunk, and raises the alert; if the keys were deleted on purpose, take one "

@@ -30,8 +30,9 @@ struct run {
     } parts[PARTS];
     uint64_t unsaved_bytes; /* of layers that no manifest names yet */
 
-    json_t *damaged; /* the first keys that could not be read */
-    json_t *failure; /* the answer that has ended the run; NULL: see backup_dir_error */
+    json_t *damaged;      /* the first keys that could not be read */
+    bool lacks_registers; /* some of these are registers that the cluster could not settle */
+    json_t *failure;      /* the answer that has ended the run; NULL: see backup_dir_error */
 };
 
 enum backup_outcome {

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A backup has what an export has, and misses no change."""
+import contextlib
+import errno
 import itertools
 import random
 import struct
@@ -10,9 +12,11 @@ import pytest
 from harness.admin import metrics, start_with_admin
 from harness.backups import ALL, Backups, call_all, exported
 from harness.changes import repeating
-from harness.cluster import refused, shoal, wait_until, wait_whole
+from harness.cluster import Refused, refused, shoal, wait_until, wait_voting, wait_whole
 from harness.damage import fill_for_damage, harm_value
+from harness.faults import Faults
 from harness.purging import FAST, wait_purged
+from harness.python_client import first_owner
 from harness.tokens import start_with_tokens
 
 HOUR = {'ttl_ms': 3600_000, **ALL}
@@ -179,6 +183,36 @@ def test_a_damaged_key_is_named_and_the_rest_is_saved(cluster):
     assert shoal('put', 'b', 'key-007', 'anew', '--node', c.address).returncode == 0
     assert shoal('repair', '--wait', '--node', a.address).returncode == 0
     assert backups.take_exact()['damaged'] == 0
+
+
+def test_a_register_that_full_disks_cannot_settle_is_named_and_the_rest_is_saved(cluster):
+    nodes = cluster.add_group('abc', partitions=16)
+    disks = {node: Faults(node) for node in nodes}
+    for node in nodes:
+        node.start()
+    wait_voting(nodes)
+    a = first_owner(nodes, 'b', 'lock')
+    call_all(a, [('put', 'b', f'k{i}', 'v', ALL) for i in range(20)])
+    a.call('register_put', 'b', 'lock', 'ann')
+
+    def fill(node):
+        disks[node].no_space = errno.ENOSPC
+        with contextlib.suppress(Refused):
+            node.call('put', 'other', node.name, 'v', {'timeout_ms': 200})
+        wait_until('it notices', lambda: 'disk-space-low' in node.log())
+    for node in {*nodes} - {a}:
+        fill(node)
+    with pytest.raises(Refused):  # only one owner can store it
+        a.call('register_put', 'b', 'lock', 'bob', {'timeout_ms': 500})
+    fill(a)
+    backups = Backups(cluster, a, '--timeout-ms', '1000')
+    done = backups.run('backup', 'b', '--retry-seconds', '1', '--r', 'all')
+    assert done.returncode == 3 and done.stderr.count('not saved: the register') == 1, done
+    assert len(backups.keys(1)) == 21 and backups.keys(1)[b'b', b'lock', False] == [0, 0, True, [], []]
+    for disk in disks.values():
+        disk.no_space = 0
+    wait_until('the register can be read', lambda: a.call('register_get', 'b', 'lock'))
+    assert Backups(cluster, a).take_exact()['damaged'] == 0
 
 
 @pytest.mark.slow

@@ -85,6 +85,19 @@ struct export_key *backup_entry_key(const struct backup_entry *entry)
     return key;
 }
 
+static void pack_names(const struct shoal_entry *listed, struct buffer *buffer)
+{
+    pack_entry_bin(buffer, "bucket", bytes_of(listed->bucket.data, listed->bucket.size));
+    pack_entry_bin(buffer, "key", bytes_of(listed->key.data, listed->key.size));
+}
+
+void backup_entry_pack_damaged(const struct backup_entry *entry, struct buffer *buffer)
+{
+    pack_map(buffer, 3);
+    pack_names(&entry->listed, buffer);
+    pack_entry_bool(buffer, "damaged", true);
+}
+
 /* A get does not tell the version of an absent register, so the listed one stays. */
 void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_register found,
                                 struct buffer *buffer)
@@ -93,8 +106,7 @@ void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_r
     struct map_writer map;
 
     pack_map(buffer, 3);
-    pack_entry_bin(buffer, "bucket", bytes_of(listed->bucket.data, listed->bucket.size));
-    pack_entry_bin(buffer, "key", bytes_of(listed->key.data, listed->key.size));
+    pack_names(listed, buffer);
     pack_entry_array(buffer, "values", 1);
     map = pack_map_open(buffer);
     if (found.exists)

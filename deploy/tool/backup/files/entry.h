@@ -20,6 +20,8 @@ struct backup_entry {
 MUST_CHECK bool backup_entry_next(struct shoal_bytes *rest, struct backup_entry *ret_entry);
 /* The caller frees it with mem_free. NULL: an export could not have it. */
 struct export_key *backup_entry_key(const struct backup_entry *entry);
+/* Packs the entry that stands for this key if the cluster could not read it. */
+void backup_entry_pack_damaged(const struct backup_entry *entry, struct buffer *buffer);
 /* Packs the entry of this register in the state that a get has found. */
 void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_register found,
                                 struct buffer *buffer);
