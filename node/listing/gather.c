@@ -491,10 +491,15 @@ static void wake_gather(struct listing *listing, struct gather *gather)
     for (unsigned i = 0; i < gather->ask_count; i++) {
         struct ask *ask = &gather->asks[i];
 
-        if (ask->state == ASK_SENT && hedges)
+        if (ask->call && !peer_usable(ask->call->lane->peer)) {
+            call_abandon(TAKE(ask->call));
+            ask->outcome = MESSAGE_NOT_READY;
+            refuse_ask(ask, "is down");
+        } else if (ask->state == ASK_SENT && hedges) {
             ask->state = ASK_LATE;
-        else if (ask->state == ASK_BUILDING && !ask->call)
+        } else if (ask->state == ASK_BUILDING && !ask->call) {
             (void)send_ask(listing, gather, i);
+        }
     }
     advance_gather(listing, gather);
 }

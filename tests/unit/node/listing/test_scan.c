@@ -249,6 +249,18 @@ static void test_slow_disks_cost_one_hedge_or_a_timeout(void **state)
     assert_scan_fails(f, "timeout", "has not answered");
 }
 
+static void test_a_scan_fails_as_soon_as_its_owners_are_believed_down(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    uint64_t begun_ms;
+
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    begun_ms = f->rig.now_ms;
+    f->rig.machines[1].frozen = f->rig.machines[2].frozen = true;
+    assert_scan_fails(f, "unavailable", "is down");
+    assert_in_range(f->rig.now_ms - begun_ms, 1000, 1400);
+}
+
 static void test_a_scan_waits_for_the_build_and_says_so(void **state)
 {
     struct fixture *f = filled(state, 3);
@@ -575,6 +587,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_run_of_tombstones_costs_one_round, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_skipped_tombstone_still_hides_a_stale_value, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_a_scan_fails_as_soon_as_its_owners_are_believed_down,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_absent_buckets_displace_no_index, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_refilled_node_gets_the_indexes_of_its_peers, setup,
                                         teardown),
