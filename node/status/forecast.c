@@ -33,6 +33,12 @@ static uint64_t keys_added(const struct node *node, uint64_t keys)
     return UINT64_MAX / 2 + keys + node->env.counters.purged - node->env.counters.repair_records;
 }
 
+/* Rises with the disk space that other programs take. */
+static uint64_t taken_by_others(const struct node *node)
+{
+    return UINT64_MAX - store_usable_bytes(node->replica.store);
+}
+
 void forecast_tick(struct node *node, bool purging_waits)
 {
     struct forecaster *forecast = &node->forecast;
@@ -52,8 +58,9 @@ void forecast_tick(struct node *node, bool purging_waits)
     if (purging_waits || forecast->share_away > 0) {
         growth_note(&forecast->waiting, now_ms, store.keys);
         growth_note(&forecast->bytes, now_ms, store_kept_bytes(node->replica.store));
+        growth_note(&forecast->others, now_ms, taken_by_others(node));
     } else {
-        forecast->waiting = forecast->bytes = (struct growth){0};
+        forecast->waiting = forecast->bytes = forecast->others = (struct growth){0};
     }
 }
 
@@ -106,6 +113,16 @@ static uint64_t disk_left_ms(const struct node *node, const struct store_status 
     return loop_status_sooner(growth_left_ms(rate, (double)room), by_keys);
 }
 
+/* Tombstones may be much of a store, and yet little of a disk that another program is filling. To
+ * give up a member for their sake would then cure nothing, and would delay that member's return. */
+static bool purge_saves_disk(const struct node *node, const struct store_status *store)
+{
+    const uint64_t now = taken_by_others(node), before = node->forecast.others.older.keys;
+
+    return store_purge_frees_disk(store) && store_has_room_after_purge(node->replica.store) &&
+           now - MIN(now, before) <= store->dead_bytes * node->env.config.loops;
+}
+
 struct forecast forecast_of(const struct node *node)
 {
     struct forecast forecast = {0};
@@ -118,6 +135,6 @@ struct forecast forecast_of(const struct node *node)
     forecast.disk_ms = disk_left_ms(node, &store);
     forecast.threat_ms =
         loop_status_sooner(store_purge_frees_memory(&store) ? forecast.memory_ms : 0,
-                           store_purge_frees_disk(&store) ? forecast.disk_ms : 0);
+                           purge_saves_disk(node, &store) ? forecast.disk_ms : 0);
     return forecast;
 }

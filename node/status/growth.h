@@ -24,6 +24,7 @@ uint64_t growth_left_ms(double rate, double room);
 struct forecaster {
     struct growth waiting;   /* of the keys, while purging waits */
     struct growth bytes;     /* of the bytes that compaction cannot free, in the same time */
+    struct growth others;    /* of the disk space that other programs take, likewise */
     struct growth connected; /* of the keys that clients add, while all regions answer */
     double connected_rate;   /* its rate at `connected_ms` */
     uint64_t connected_ms;   /* when all regions last answered */

@@ -372,6 +372,11 @@ uint64_t store_room_bytes(const struct store *store);
 uint64_t store_spare_bytes(const struct store *store);
 /* The same for the puts of clients. */
 uint64_t store_client_room_bytes(const struct store *store);
+/* Whether clients' puts would find room if all tombstones were purged. */
+bool store_has_room_after_purge(const struct store *store);
+/* The free space and the node's own files together, so only other programs change it. 0: unknown.
+ */
+uint64_t store_usable_bytes(const struct store *store);
 /* The disk space that compaction cannot free: the newest record of each key, and a checkpoint. */
 uint64_t store_kept_bytes(const struct store *store);
 /* The part of store_own_bytes that deleted and expired keys take, until they are purged. */

@@ -180,6 +180,19 @@ uint64_t store_client_room_bytes(const struct store *store)
     return room_above(store, MAX(margin_of(store), reserve_of(store)));
 }
 
+bool store_has_room_after_purge(const struct store *store)
+{
+    const uint64_t limit = MAX(margin_of(store), reserve_of(store));
+
+    return room_above(store, limit - MIN(limit, store_dead_bytes(store) * store->options.loops)) >
+           0;
+}
+
+uint64_t store_usable_bytes(const struct store *store)
+{
+    return store->total_bytes;
+}
+
 uint64_t store_kept_bytes(const struct store *store)
 {
     return store->segments.live + store->segments.live / 9 + store_checkpoint_bytes(store);

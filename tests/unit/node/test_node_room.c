@@ -2,8 +2,11 @@
  *
  * Whole nodes that have no room left, on disk or in memory. */
 #include "node/machine.h"
+#include "node/status/status.h"
 #include "proto/base/memory.h"
 #include "tests/unit/support/node_fixture.h"
+
+#include <stdio.h>
 
 static void set_space(struct fixture *f, unsigned machine, uint64_t free_bytes)
 {
@@ -268,6 +271,40 @@ static void test_large_values_are_repaired_where_little_may_be_under_way(void **
     assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 2, key, &f->options)), 1);
 }
 
+static uint64_t threat_with(struct fixture *f, uint64_t free_bytes, uint64_t total_bytes)
+{
+    struct event event = {
+        .kind = EVENT_DISK_SPACE, .free_bytes = free_bytes, .total_bytes = total_bytes};
+
+    node_rig_feed(&f->rig, 0, &event);
+    forecast_tick(f->rig.machines[0].node, true);
+    return forecast_of(f->rig.machines[0].node).threat_ms;
+}
+
+/* Such a threat makes the cluster give up an absent member. */
+static void test_tombstones_threaten_only_a_disk_that_their_purge_would_save(void **state)
+{
+    enum { TOTAL = 1 << 30, LIMIT = TOTAL / 10, KEYS = 2000 };
+    struct fixture *f = *state;
+    struct store_status store;
+
+    form(f, 3, 3);
+    node_rig_kill(&f->rig, 2);
+    for (unsigned i = 0; i < KEYS; i++) {
+        char key[1001];
+
+        (void)snprintf(key, sizeof(key), "%01000u", i);
+        assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), &f->options)), "");
+        assert_string_equal(code(f, node_rig_delete(&f->rig, 0, key, &f->options)), "");
+    }
+    store_status(f->rig.machines[0].node->replica.store, &store);
+    assert_int_equal(store.dead_keys, KEYS);
+    assert_int_equal(threat_with(f, LIMIT, TOTAL), 1);
+    assert_int_equal(threat_with(f, LIMIT / 2, TOTAL), 0);
+    /* Another program takes half of the disk. */
+    assert_int_equal(threat_with(f, LIMIT / 2, TOTAL / 2), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -281,6 +318,7 @@ int main(void)
         TEST(test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_deleted),
         TEST(test_own_keys_are_repaired_below_the_limit_for_puts_but_not_to_the_reserve),
         TEST(test_spare_hints_get_a_sixteenth_of_the_memory_and_repair_brings_the_rest),
+        TEST(test_tombstones_threaten_only_a_disk_that_their_purge_would_save),
         TEST(test_past_memory_max_only_new_keys_are_refused),
         TEST(test_large_values_are_repaired_where_little_may_be_under_way),
     };
