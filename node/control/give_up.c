@@ -294,6 +294,41 @@ static bool block_for_hold(const struct control *control, struct give_up_outlook
                  minutes);
 }
 
+/* A member that is being restored or taken back cannot be cancelled, nor can a move whose new
+ * owners are asked already. */
+static bool may_cancel(const struct epoch *epoch)
+{
+    bool may = epoch->stage != EPOCH_SWITCHING;
+
+    for (unsigned i = 0; i < epoch->from->member_count; i++) {
+        may &= !epoch->from->members[i].removed &&
+               !given_up_find(&epoch->given_up, epoch->from->members[i].id);
+    }
+    return may;
+}
+
+static bool block_for_change(const struct control *control, struct give_up_outlook *outlook)
+{
+    CLEANUP(mem_freep) struct table *table = table_new(control->epoch, &control->agreement.wanted);
+    char change[NODE_NAME_SIZE_MAX + 32] = "";
+
+    for (unsigned i = 0; i < table->count; i++) {
+        if (!row_is_unchanged(control, &table->rows[i]))
+            (void)snprintf(change, sizeof(change), " (for %s)", table->rows[i].member.name);
+    }
+    for (unsigned i = 0; i < table->region_count; i++) {
+        const struct table_region *region = &table->regions[i];
+
+        if (region->present > 0 && region->copies[TABLE_GOAL] > 0 &&
+            region->copies[TABLE_GOAL] != region->copies[TABLE_FROM])
+            (void)snprintf(change, sizeof(change), " (`shoal replicas %u`)",
+                           region->copies[TABLE_GOAL]);
+    }
+    return block(
+        outlook, "another change of members%s is under way, and needs this member. Start it%s",
+        change, may_cancel(control->epoch) ? ", or take the change back with `shoal cancel`" : "");
+}
+
 static bool is_blocked(struct control *control, const struct survey *survey,
                        struct give_up_outlook *outlook)
 {
@@ -310,7 +345,7 @@ static bool is_blocked(struct control *control, const struct survey *survey,
     if (is_held(control))
         return block_for_hold(control, outlook);
     if (members_change(control) && !is_cancelled(control))
-        return block(outlook, "another change of members is under way");
+        return block_for_change(control, outlook);
     if (control->now_ms >= control->give_up.replan_ms)
         ask_planner(control, survey, false);
     return control->give_up.refusal[0] && block(outlook, "%s", control->give_up.refusal);

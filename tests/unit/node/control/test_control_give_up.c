@@ -124,7 +124,21 @@ static void test_nobody_is_given_up_during_another_change(void **state)
     rig->machines[B].withholds = NOTE_COPIED;
     ask(rig, RPC_WEIGHT, "n0 2", 0);
     control_rig_kill(rig, D);
-    assert_blocked(rig, D, "another change");
+    assert_blocked(rig, D, "another change of members (for n0)");
+}
+
+static void test_the_status_names_the_change_that_waits_and_how_to_end_it(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    control_rig_kill(rig, D);
+    ask(rig, RPC_REGION, "action copies name default copies 4", 0);
+    assert_blocked(rig, D,
+                   "(`shoal replicas 4`) is under way, and needs this member. Start it, or take "
+                   "the change back with `shoal cancel`");
+    ask(rig, RPC_CANCEL, "", 0);
+    control_rig_run(rig, LONG_MS);
+    assert_false(is_member(rig, D));
 }
 
 /* E waits to be added. Each change is asked for once while D is away already, and once before. */
@@ -337,6 +351,7 @@ int main(void)
         TEST(test_every_member_that_stays_must_confirm_it),
         TEST(test_nobody_is_given_up_during_a_hold),
         TEST(test_nobody_is_given_up_during_another_change),
+        TEST(test_the_status_names_the_change_that_waits_and_how_to_end_it),
         TEST(test_a_cancelled_change_keeps_nobody_from_being_given_up),
         TEST(test_quick_restarts_are_not_called_crashes),
         TEST(test_nobody_is_given_up_while_a_member_runs_an_earlier_release),
