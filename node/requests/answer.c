@@ -153,7 +153,8 @@ static struct rpc_details tell_of_attempts(const struct request *request,
 void answer_note_outright(enum rpc_error error, struct rpc_details *details)
 {
     if (details->may_apply == 1 && !details->name &&
-        (error == RPC_TOO_LARGE || error == RPC_WRONG_TYPE || error == RPC_TOO_MANY_SIBLINGS)) {
+        (error == RPC_TOO_LARGE || error == RPC_WRONG_TYPE || error == RPC_TOO_MANY_SIBLINGS ||
+         error == RPC_UNAVAILABLE)) {
         details->name = "outright";
         details->number = 1;
     }

@@ -187,8 +187,8 @@ static bool may_ask_fallback(const struct request *request)
            !all_owners_full(request) && !request->forwarding.too_old;
 }
 
-/* A write that a fallback coordinates counts at most one owner (write_quorum.c). At a level that
- * needs more, it fails before it leaves a hint, so that its client knows that nothing was done. */
+/* A write that a fallback coordinates counts at most one owner (write_quorum.c). One that needs
+ * more fails here already, so that its error says why no owner has taken it. */
 static bool is_hopeless_here(const struct request *request)
 {
     return request_level(request) != CONSISTENCY_NONE && request->pw > 1 &&

@@ -65,6 +65,13 @@ static void answer_write_failed(struct requests *requests, struct request *reque
                  options_origin(requests, request, option).text);
 }
 
+enum request_next writing_refuse(struct requests *requests, struct request *request)
+{
+    assert(!request->writing.started);
+    answer_write_failed(requests, request, &request->write_quorum, request->writing.was_applied);
+    return REQUEST_ENDS;
+}
+
 void writing_answer(struct requests *requests, struct request *request,
                     const struct request *leader)
 {

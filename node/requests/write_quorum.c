@@ -91,6 +91,7 @@ void write_quorum_init(struct write_quorum *write, const struct write_options *o
     for (unsigned i = 0; i < list->count; i++) {
         write->targets[i] =
             (struct write_target){.owner = i < write->owner_count, .down = down[i] && i != self};
+        write->some_down |= down[i];
     }
 }
 
@@ -404,4 +405,26 @@ void write_quorum_step(struct write_quorum *write, const struct write_event *eve
     for (unsigned i = 0; i < write->count; i++)
         if (write->targets[i].state == WRITE_ASKED && !write->targets[i].down)
             write->finished = false;
+}
+
+/* A copy of the machine takes the first step, so that the refusal follows the same rules as the
+ * write would. That is needless if an owner coordinates, all nodes are up, and the key has
+ * as many owners as the quorum needs. */
+bool write_quorum_is_in_reach(struct write_quorum *write)
+{
+    const struct owner_set *quorum = &write->quorum;
+    const unsigned needed = MAX(quorum->w, MAX(quorum->pw, quorum->dw));
+    struct write_effects unsent;
+    struct write_quorum trial;
+
+    assert(write->targets[write->self].state == WRITE_UNASKED);
+    if (!write->some_down && write->self < write->owner_count &&
+        quorum->owners >= (UINT32_C(1) << needed) - 1)
+        return true;
+    trial = *write;
+    write_quorum_step(&trial, &(struct write_event){.kind = WRITE_START}, &unsent);
+    if (!trial.answered || trial.outcome == WRITE_OK)
+        return true;
+    *write = trial;
+    return false;
 }

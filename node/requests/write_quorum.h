@@ -10,11 +10,12 @@
  * delivers it when the owner is back (repair/hinted_handoff.h). The price is that a read can miss
  * the write until then, unless `pw` and `pr` together exceed N.
  *
- * This state machine follows one write, which the coordinator's own replica has begun to store
- * already. It does no I/O. The caller (writing.c) passes in one event at a time, sends the copies
- * that the effects list, and answers the client when `answered` becomes true. The machine goes on
- * after that, so that an owner which fails late still gets a hint. The caller frees it when
- * `finished` becomes true.
+ * This state machine follows one write. Before anything is stored, write_quorum_is_in_reach says
+ * whether the write can succeed at all. The first event comes when the coordinator's own replica
+ * has begun to store it. The machine does no I/O. The caller (writing.c) passes in one event at a
+ * time, sends the copies that the effects list, and answers the client when `answered` becomes
+ * true. The machine goes on after that, so that an owner which fails late still gets a hint. The
+ * caller frees it when `finished` becomes true.
  *
  * Source: sections 4.5 and 4.6 of the Dynamo paper. node/PROTOCOL.md has the messages. */
 #pragma once
@@ -72,6 +73,7 @@ struct write_quorum {
     unsigned owner_count;    /* The owners of both sets, which come first in the list. */
     unsigned self;           /* This node's index in the list. */
     bool answered, finished;
+    bool some_down;  /* A node of the list was believed down at the start. */
     bool late;       /* Half of the request's time has passed. */
     uint32_t spared; /* Bit i is set if a fallback has declined a spare hint for owner i. */
     enum write_outcome outcome;
@@ -115,5 +117,8 @@ struct write_effects {
 /* `down` says for each entry of the list whether this node believes it to be down. */
 void write_quorum_init(struct write_quorum *write, const struct write_options *options,
                        const struct preflist *list, unsigned self, const bool *down);
+/* Whether the nodes that are believed up can make the quorum. It must be called before the first
+ * step. After false, the quorum has failed with WRITE_E_UNAVAILABLE, and takes no steps. */
+MUST_CHECK bool write_quorum_is_in_reach(struct write_quorum *write);
 void write_quorum_step(struct write_quorum *write, const struct write_event *event,
                        struct write_effects *ret_effects);

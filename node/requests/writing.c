@@ -254,9 +254,8 @@ static void spare_slow_links(const struct requests *requests, const struct reque
     }
 }
 
-enum request_next writing_spread(struct requests *requests, struct request *request)
+void writing_plan(struct requests *requests, struct request *request)
 {
-    struct write_event start = {.kind = WRITE_START};
     struct write_options options = {
         .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
     bool down[PREFLIST_MAX];
@@ -274,6 +273,12 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
         options_for_other_owners(request, &options);
     write_quorum_init(&request->write_quorum, &options, &request->preflist.list,
                       (unsigned)request->preflist.self, down);
+}
+
+enum request_next writing_spread(struct requests *requests, struct request *request)
+{
+    struct write_event start = {.kind = WRITE_START};
+
     request->writing.started = true;
     request_wait_for_disk(requests, request, request->dw > 0);
     return regions_spread(requests, request, &start);
@@ -315,6 +320,12 @@ static enum request_next write_local(struct requests *requests, struct request *
         writing_answer_nothing_stored(requests, request);
         return REQUEST_ENDS;
     }
+    /* A write that is stored spreads even after it has failed, and a repeat would count again. */
+    writing_plan(requests, request);
+    if (!write_quorum_is_in_reach(&request->write_quorum))
+        return writing_refuse(requests, request);
+    if (regions_refuse_write(requests, request))
+        return REQUEST_ENDS;
     r = store_object(requests, request, record, object, change.minted);
     if (r != 0)
         return fail_store(requests, request, r);

@@ -17,7 +17,9 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
 enum request_next writing_step(struct requests *requests, struct request *request,
                                struct write_event *event);
 enum request_next writing_lock(struct requests *requests, struct request *request); /* own copy */
-/* The own copy is changed: sends request->object to the other nodes. */
+/* Prepares request->write_quorum, with the nodes that are believed down at this moment. */
+void writing_plan(struct requests *requests, struct request *request);
+/* The write is planned, and the own copy is changed: sends request->object to the other nodes. */
 enum request_next writing_spread(struct requests *requests, struct request *request);
 /* A quorum has made progress or failed: answers the client if the outcome is now known. */
 enum request_next writing_go_on(struct requests *requests, struct request *request);
@@ -52,6 +54,8 @@ void change_add_version(struct requests *requests, struct request *request,
 
 /* write_answers.c: answers a write to a key that has no record and gets none. */
 void writing_answer_nothing_stored(struct requests *requests, struct request *request);
+/* Fails a write that is not stored, because its quorum is out of reach. Returns REQUEST_ENDS. */
+enum request_next writing_refuse(struct requests *requests, struct request *request);
 
 /* solo_writes.c */
 static inline bool solo_is_enough(const struct request *request)

@@ -61,7 +61,7 @@ static void answer_values(struct requests *requests, struct request *request)
     struct buffer *answer = answer_begin(requests, request);
     const struct read_quorum *read = &request->read_quorum;
     struct context *context = answer_context(requests, &read->merged);
-    const bool wide = request->regions.relays && request->regions.relays->quorum != 0;
+    const bool wide = request->regions.relays && request->regions.relays->quorum.word != 0;
     struct map_writer map = pack_map_open(answer), counts;
 
     assert(read->outcome == READ_OK || (request->options.head && read->outcome == READ_E_DAMAGED));

@@ -110,6 +110,7 @@ static enum request_next merge_and_spread(struct requests *requests, struct requ
     if (merge.changed)
         replica_remember_news(replica, merge.key, 0);
     request->writing.written = replica->appended;
+    writing_plan(requests, request);
     return writing_spread(requests, request);
 }
 

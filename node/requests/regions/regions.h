@@ -35,18 +35,26 @@ struct relay {
     char refusal[RPC_MESSAGE_SIZE_MAX];    /* of the last owner; "": none has answered */
 };
 
-/* Exists only while a request waits for other regions. Sets of regions have a bit for each. */
+/* The regions that must agree. Sets of regions have a bit for each. */
+struct region_quorum {
+    int32_t word;       /* RPC_QUORUM_GLOBAL, RPC_QUORUM_EACH; 0: a search, which needs no quorum */
+    unsigned voters[2]; /* the quorum must hold among both: the regions of the two layouts */
+    unsigned others;    /* the regions that are asked, which need not all be voters */
+};
+
+/* Exists only while a request waits for other regions. */
 struct relays {
     bool writes;
-    int32_t quorum;     /* RPC_QUORUM_GLOBAL, RPC_QUORUM_EACH; 0: a search, which needs no quorum */
-    unsigned voters[2]; /* the quorum must hold among both: the regions of the two layouts */
-    unsigned asked, open, met, searched, late;
+    struct region_quorum quorum;
+    unsigned open, met, searched, late;
     struct relay at[REGIONS_MAX];
 };
 
 /* relays.c */
 /* True: it has refused the request, because the path to a region that it needs is full. */
 bool relays_refuse(struct requests *requests, struct request *request);
+/* True: it has refused a wide write, because too few regions can take it. */
+bool relays_refuse_write(struct requests *requests, struct request *request);
 enum request_next relays_spread(struct requests *requests, struct request *request,
                                 struct write_event *start);
 void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum);
@@ -87,6 +95,11 @@ MUST_CHECK bool relay_result_decode(struct bytes packed, struct relay_result *re
 static inline bool regions_refuse(struct requests *requests, struct request *request)
 {
     return request->preflist.epoch->from->region_count > 1 && relays_refuse(requests, request);
+}
+
+static inline bool regions_refuse_write(struct requests *requests, struct request *request)
+{
+    return rpc_quorum_is_wide(request->options.w) && relays_refuse_write(requests, request);
 }
 
 /* Starts the write quorum of this region, and sends the write to the others. */

@@ -42,17 +42,31 @@ static unsigned others_among(const struct request *request, unsigned regions)
     return regions & ~(1U << request->preflist.region);
 }
 
-/* The request's own region always counts: its quorum is needed in any case. */
-static bool are_enough(const struct request *request, unsigned regions)
+static struct region_quorum quorum_of(const struct request *request, bool writes, int32_t word)
 {
-    const struct relays *relays = request->regions.relays;
+    const struct epoch *epoch = request->preflist.epoch;
+    const unsigned counted = word == RPC_QUORUM_EACH ? regions_with_members(epoch->from) : ~0U;
+    const unsigned read = regions_with_owners(epoch_read_layout(epoch));
+    const unsigned from = writes ? regions_with_owners(epoch->from) : read;
+    const unsigned to = writes ? regions_with_owners(epoch->to) : read;
 
+    /* After the switch, a region that is being removed never serves again. */
+    return (struct region_quorum){
+        .word = word,
+        .voters = {(word == RPC_QUORUM_EACH ? read : from) & counted, to & counted},
+        .others = others_among(request, from | to)};
+}
+
+/* The request's own region always counts: its quorum is needed in any case. */
+static bool are_enough(const struct request *request, const struct region_quorum *quorum,
+                       unsigned regions)
+{
     regions |= 1U << request->preflist.region;
-    for (unsigned i = 0; relays->quorum != 0 && i < ARRAY_SIZE(relays->voters); i++) {
-        const int all = __builtin_popcount(relays->voters[i]);
-        const int some = __builtin_popcount(relays->voters[i] & regions);
+    for (unsigned i = 0; quorum->word != 0 && i < ARRAY_SIZE(quorum->voters); i++) {
+        const int all = __builtin_popcount(quorum->voters[i]);
+        const int some = __builtin_popcount(quorum->voters[i] & regions);
 
-        if (relays->quorum == RPC_QUORUM_EACH ? some < all : 2 * some <= all)
+        if (quorum->word == RPC_QUORUM_EACH ? some < all : 2 * some <= all)
             return false;
     }
     return true;
@@ -60,12 +74,16 @@ static bool are_enough(const struct request *request, unsigned regions)
 
 bool relays_agree(const struct request *request)
 {
-    return are_enough(request, request->regions.relays->met);
+    const struct relays *relays = request->regions.relays;
+
+    return are_enough(request, &relays->quorum, relays->met);
 }
 
 bool relays_may_agree(const struct request *request)
 {
-    return are_enough(request, request->regions.relays->met | request->regions.relays->open);
+    const struct relays *relays = request->regions.relays;
+
+    return are_enough(request, &relays->quorum, relays->met | relays->open);
 }
 
 /* --- admission --- */
@@ -102,6 +120,65 @@ bool relays_refuse(struct requests *requests, struct request *request)
     request_fail(requests, request, RPC_OVERLOADED, &details,
                  "the link to region %s is full of requests that wait for it; try again later",
                  details.region);
+    return true;
+}
+
+static struct key_preflist preflist_in(const struct requests *requests,
+                                       const struct request *request, unsigned region)
+{
+    struct key_preflist preflist = request->preflist;
+
+    cluster_preflist_in(requests->cluster, &preflist, region);
+    return preflist;
+}
+
+/* Why a relay could not reach its quorum in that region, or NULL if it may. A node to which only
+ * this one has no link may still answer the relay, so it counts until gossip finds it dead. */
+static const char *why_out_of_reach(const struct requests *requests, const struct request *request,
+                                    unsigned region)
+{
+    const struct rpc_options *options = &request->options;
+    const struct key_preflist preflist = preflist_in(requests, request, region);
+    int32_t n = (int32_t)preflist.list.owner_count, owners = 0, nodes = 0;
+    bool has_relay = false;
+
+    for (unsigned i = 0; i < preflist.list.count; i++) {
+        const struct peer *peer = requests_peer(requests, &preflist, i);
+        const bool is_owner = i < preflist.list.owner_count, lives = !peer || !peer->gone;
+
+        has_relay |= is_owner && peer_usable(peer);
+        owners += lives && is_owner;
+        nodes += lives && (is_owner || options->sloppy);
+    }
+    if (!has_relay)
+        return "cannot be reached";
+    if (options->n != 0)
+        n = MIN(rpc_quorum_of(options->n, (unsigned)n), n);
+    if (owners < MIN(rpc_quorum_of(options->pw, (unsigned)n), n) ||
+        nodes < MAX(n / 2 + 1, MIN(rpc_quorum_of(options->dw, (unsigned)n), n)))
+        return "has too few nodes that are up";
+    return NULL;
+}
+
+bool relays_refuse_write(struct requests *requests, struct request *request)
+{
+    const struct region_quorum quorum = quorum_of(request, true, request->options.w);
+    struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->writing.was_applied);
+    unsigned lost = 0, first;
+
+    for (unsigned left = others_among(request, quorum.voters[0] | quorum.voters[1]); left;
+         left &= left - 1) {
+        if (why_out_of_reach(requests, request, (unsigned)__builtin_ctz(left)))
+            lost |= left & -left;
+    }
+    if (are_enough(request, &quorum, ~lost))
+        return false;
+    first = (unsigned)__builtin_ctz(lost);
+    details.region = request->preflist.epoch->from->regions[first].name;
+    request_fail(requests, request, RPC_UNAVAILABLE, &details, "w=%s cannot be met: region %s %s%s",
+                 rpc_quorum_word(quorum.word), details.region,
+                 why_out_of_reach(requests, request, first),
+                 options_origin(requests, request, RPC_OPTION_W).text);
     return true;
 }
 
@@ -156,15 +233,6 @@ static struct call *call_relay(struct requests *requests, struct request *reques
     requests->env->counters.relays += call != NULL;
     requests->env->counters.relay_bytes += call ? message->object.size : 0;
     return call;
-}
-
-static struct key_preflist preflist_in(const struct requests *requests,
-                                       const struct request *request, unsigned region)
-{
-    struct key_preflist preflist = request->preflist;
-
-    cluster_preflist_in(requests->cluster, &preflist, region);
-    return preflist;
 }
 
 static void send_alone(struct requests *requests, struct request *request, unsigned region,
@@ -229,24 +297,16 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
 
 void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum)
 {
-    const struct epoch *epoch = request->preflist.epoch;
-    const unsigned counted = quorum == RPC_QUORUM_EACH ? regions_with_members(epoch->from) : ~0U;
-    const unsigned read = regions_with_owners(epoch_read_layout(epoch));
-    const unsigned from = writes ? regions_with_owners(epoch->from) : read;
-    const unsigned to = writes ? regions_with_owners(epoch->to) : read;
     struct relays *relays = mem_alloc(sizeof(*relays));
 
     assert(!request->regions.relays);
     relays->writes = writes;
-    relays->quorum = quorum;
-    /* After the switch, a region that is being removed never serves again. */
-    relays->voters[0] = (quorum == RPC_QUORUM_EACH ? read : from) & counted;
-    relays->voters[1] = to & counted;
-    relays->asked = relays->open = others_among(request, from | to);
+    relays->quorum = quorum_of(request, writes, quorum);
+    relays->open = relays->quorum.others;
     request->regions.relays = relays;
     request_charge(requests, request, sizeof(*relays));
     requests->overload.far_away++;
-    for (unsigned left = relays->asked; left; left &= left - 1)
+    for (unsigned left = relays->quorum.others; left; left &= left - 1)
         ask_next_owner(requests, request, (unsigned)__builtin_ctz(left));
     request_arm(requests, request);
 }
@@ -427,7 +487,7 @@ void relays_end(struct requests *requests, struct request *request)
 int relays_failed(const struct request *request, unsigned regions)
 {
     const struct relays *relays = request->regions.relays;
-    const unsigned failed = regions & relays->asked & ~relays->met & ~relays->open;
+    const unsigned failed = regions & relays->quorum.others & ~relays->met & ~relays->open;
 
     return failed ? __builtin_ctz(failed) : -1;
 }
@@ -464,14 +524,14 @@ void relays_fail_quorum(struct requests *requests, struct request *request,
                         const struct request *leader)
 {
     const struct relays *relays = leader->regions.relays;
-    const int region = relays_failed(leader, relays->voters[0] | relays->voters[1]);
+    const int region = relays_failed(leader, relays->quorum.voters[0] | relays->quorum.voters[1]);
     const struct quorum_origin origin =
         options_origin(requests, request, relays->writes ? RPC_OPTION_W : RPC_OPTION_R);
     char what[RPC_MESSAGE_SIZE_MAX];
 
     assert(region >= 0);
     (void)snprintf(what, sizeof(what), "%s=%s cannot be met", relays->writes ? "w" : "r",
-                   rpc_quorum_word(relays->quorum));
+                   rpc_quorum_word(relays->quorum.word));
     fail_for_region(requests, request, leader, (unsigned)region,
                     (struct relay_failure){RPC_UNAVAILABLE, what, origin.text});
 }

@@ -127,11 +127,11 @@ def test_quorums_count_owners_and_say_what_they_lack(cluster):
     assert acks['owners'] == 2 and acks['fallbacks'] >= 1, acks
     error = refused('unavailable', 'pw=3', front.call, 'put', BUCKET, key, b'w', {
         'pw': 'all', 'timeout_ms': 1500})
-    assert error.details['may_apply'] is True, error
+    assert error.details['may_apply'] is False, error
     error = refused('unavailable', 'w=3', front.call, 'put', BUCKET, key, b'w', {
         'w': 'all', 'sloppy': False, 'timeout_ms': 1500})
-    assert error.details['may_apply'] is True and error.details['needed'] == 3, error
-    assert error.details['got'] == 2, error  # that can take it, although none has it yet
+    assert error.details['may_apply'] is False and error.details['needed'] == 3, error
+    assert error.details['got'] == 2, error  # that could have taken it
 
     nodes[3].kill()  # two owners are away: what nobody has is not "not found"
     wait_until('it is routed around', lambda: [
@@ -175,7 +175,7 @@ def test_every_request_is_answered_within_its_time(cluster):
         ('delete', BUCKET, key, {'timeout_ms': 400}),
         ('put', BUCKET, key, b'v', {'timeout_ms': 400, 'request_id': bytes(15) + b'1',
                                     'retry': True}))]
-    for _ in range(2):  # before and after they are believed down
+    for believed_down in False, True:
         # Of what reads a few are begun, and the others when these show that they are small.
         for requests, times in ((puts, 1), (readers, 2)):
             errors, took = pipelined(nodes[0], requests)
@@ -184,7 +184,7 @@ def test_every_request_is_answered_within_its_time(cluster):
                 assert error.code in ('timeout', 'unavailable', 'incomplete'), error
                 assert {'needed', 'got'} <= error.details.keys(), error.details
                 if request[0] == 'put' and len(request[4]) == 1:
-                    assert error.details['may_apply'] is True, error
+                    assert error.details['may_apply'] is not believed_down, error
         wait_until('they are believed down', lambda: all(
             each['routed_around'] or each['name'] == 'a'
             for each in nodes[0].status()['members']))

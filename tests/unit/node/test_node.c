@@ -275,7 +275,7 @@ static void test_a_failure_names_the_quorum_that_was_not_met(void **state)
     assert_string_equal(code(f, put), "unavailable");
     assert_int_equal(node_rig_number(&f->rig, put, "needed", NULL), 3);
     assert_int_equal(node_rig_number(&f->rig, put, "got", NULL), 2); /* owners that can take it */
-    assert_int_equal(node_rig_number(&f->rig, put, "may_apply", NULL), 1);
+    assert_int_equal(node_rig_number(&f->rig, put, "may_apply", NULL), 0);
 }
 
 static void test_a_deleted_version_is_no_sibling(void **state)

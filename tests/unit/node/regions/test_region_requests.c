@@ -35,7 +35,7 @@ static void test_wide_quorums_count_regions(void **state)
     request = put(f, 0, "k2", RPC_QUORUM_EACH);
     assert_string_equal(code(f, request), "unavailable");
     assert_true(says(f, request, "w=each_quorum cannot be met: region c cannot be reached"));
-    assert_int_equal(node_rig_number(&f->rig, request, "may_apply", NULL), 1);
+    assert_int_equal(node_rig_number(&f->rig, request, "may_apply", NULL), 0);
     assert_string_equal(code(f, get(f, 0, "k", RPC_QUORUM_EACH)), "unavailable");
     assert_string_equal(code(f, put(f, 0, "k3", RPC_QUORUM_GLOBAL)), "");
     assert_string_equal(code(f, get(f, 2, "k3", RPC_QUORUM_GLOBAL)), "");

@@ -130,12 +130,67 @@ static void test_a_level_counts_only_owners(void **state)
             const char *expected = needs[level] <= 3 - down ? "" : "unavailable";
 
             assert_string_equal(try_put(f, SPARE, at(f, level)), expected);
-            /* With all owners down, a fallback keeps no hint of a write that cannot succeed. */
-            if (down == 3 && needs[level] > 1)
+            if (*expected)
                 assert_int_equal(last_number(f, "may_apply", NULL), 0);
             assert_string_equal(try_get(f, SPARE, at(f, level)), expected);
         }
     }
+}
+
+/* The sum of the last write numbers of all stores, which hints raise too. */
+static uint64_t appended(struct fixture *f)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < f->rig.count; i++)
+        sum += node_of(f, i) ? node_of(f, i)->replica.appended : 0;
+    return sum;
+}
+
+static void assert_refused(struct fixture *f, const char *code, uint64_t before)
+{
+    assert_string_equal(code, "unavailable");
+    assert_int_equal(last_number(f, "may_apply", NULL), 0);
+    assert_int_equal(appended(f), before);
+}
+
+static void test_a_write_that_cannot_reach_its_quorum_is_not_stored(void **state)
+{
+    static const enum rpc_option quorums[] = {RPC_OPTION_W, RPC_OPTION_PW, RPC_OPTION_DW};
+    struct fixture *f = *state;
+    uint64_t before;
+
+    form(f, 3, 3);
+    strcpy(key, "k");
+    assert_string_equal(try_put(f, 0, at(f, CONSISTENCY_ALL)), "");
+    assert_string_equal(try_change(f, 0, "add", at(f, CONSISTENCY_ALL)), "");
+    kill_node(f, 2);
+    before = appended(f);
+    for (unsigned i = 0; i < ARRAY_SIZE(quorums); i++) {
+        assert_refused(f, try_put(f, 0, with(f, quorums[i], 3)), before);
+        assert_refused(f, try_put(f, 0, overwriting(with(f, quorums[i], 3))), before);
+        assert_refused(f, try_delete(f, 0, with(f, quorums[i], 3)), before);
+        assert_refused(f, try_change(f, 0, "add", with(f, quorums[i], 3)), before);
+        assert_refused(f, try_change(f, 0, "remove", with(f, quorums[i], 3)), before);
+    }
+    /* An earlier attempt of a retry may be stored, although this one is not. */
+    at(f, CONSISTENCY_ALL)->set |= RPC_OPTION_RETRY | RPC_OPTION_REQUEST_ID;
+    f->options.retry = true;
+    request_id_stamp(&f->options.request_id, node_rig_wall_ms(&f->rig));
+    assert_string_equal(try_put(f, 0, &f->options), "unavailable");
+    assert_int_equal(last_number(f, "may_apply", NULL), 1);
+    assert_int_equal(last_number(f, "outright", NULL), 1);
+    assert_int_equal(appended(f), before);
+}
+
+static void test_a_fallback_keeps_no_hint_of_a_write_that_needs_owners(void **state)
+{
+    struct fixture *f = form_five(state, NULL);
+
+    for (unsigned owner = 0; owner < 3; owner++)
+        kill_node(f, owner);
+    assert_refused(f, try_put(f, SPARE, NULL), 0);
+    assert_refused(f, try_put(f, SPARE, with(f, RPC_OPTION_PW, 2)), 0);
 }
 
 static void test_a_level_still_leaves_hints(void **state)
@@ -401,6 +456,20 @@ static void test_levels_span_regions(void **state)
     assert_levels(f, "ynnn");
 }
 
+static void test_a_write_that_another_region_cannot_take_is_not_stored(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 3, set_region);
+
+    strcpy(key, "k");
+    kill_node(f, 5);
+    node_rig_run(&f->rig, 15000); /* Gossip finds it dead. */
+    assert_refused(f, try_put(f, 0, at(f, CONSISTENCY_ALL)), 0);
+    assert_last_says(f, "region b has too few nodes that are up");
+    lose_region(f, 1);
+    assert_refused(f, try_put(f, 0, at(f, CONSISTENCY_QUORUM)), 0);
+    assert_last_says(f, "region b cannot be reached");
+}
+
 static void test_a_remove_at_a_wide_level_finds_the_element_in_another_region(void **state)
 {
     struct fixture *f = form_regions(state, 2, 1, set_region);
@@ -419,6 +488,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_level_counts_only_owners),
+        TEST(test_a_write_that_cannot_reach_its_quorum_is_not_stored),
+        TEST(test_a_fallback_keeps_no_hint_of_a_write_that_needs_owners),
         TEST(test_a_level_still_leaves_hints),
         TEST(test_an_overwrite_fails_if_its_read_misses_the_level),
         TEST(test_a_request_changes_only_the_quorums_of_a_level_that_it_names),
@@ -432,6 +503,7 @@ int main(void)
         TEST(test_pages_take_a_level),
         TEST(test_the_level_of_a_bucket_only_raises_the_quorum_of_a_listing),
         TEST(test_levels_span_regions),
+        TEST(test_a_write_that_another_region_cannot_take_is_not_stored),
         TEST(test_a_remove_at_a_wide_level_finds_the_element_in_another_region),
     };
 
