@@ -7,6 +7,8 @@
 #include "proto/wire/rpc_batch.h"
 #include "tests/sim/driver/parts.h"
 
+#include <errno.h>
+
 enum { TAG_LINK = 1, TAG_CLIENT, DIAL_US_MAX = 1000000, FRAME_HEAD_SIZE = 4 };
 
 struct driver_wire {
@@ -111,11 +113,12 @@ static void feed_link(struct driver *driver, struct driver_part *part, network_s
 }
 
 /* The stream is over for this node, which is told so. */
-static void end_wire(struct driver *driver, struct driver_part *part, network_stream stream)
+static void end_wire(struct driver *driver, struct driver_part *part, network_stream stream,
+                     int error)
 {
     struct driver_wire *wire = wire_of(driver, stream);
     struct wire_end *end = end_of(wire, part->machine->index);
-    struct event event = {.from = end->up ? stream : 0};
+    struct event event = {.from = end->up ? stream : 0, .error = end->up ? 0 : error};
 
     if (end->over)
         return;
@@ -128,7 +131,7 @@ static void end_wire(struct driver *driver, struct driver_part *part, network_st
 void driver_dial_late(struct driver *driver, struct driver_part *part, uint32_t stream)
 {
     if (!end_of(wire_of(driver, stream), part->machine->index)->up)
-        end_wire(driver, part, stream);
+        end_wire(driver, part, stream, 0);
 }
 
 static void open_link(struct driver *driver, struct driver_part *part, const struct effect *effect)
@@ -396,6 +399,7 @@ void driver_wire_event(struct driver *driver, struct machine *machine,
         on_bytes(driver, part, event);
     } else {
         assert(event->kind == NETWORK_CLOSED || event->kind == NETWORK_BROKEN);
-        end_wire(driver, part, event->stream);
+        end_wire(driver, part, event->stream,
+                 network_refuses(driver->network, event->from) ? ECONNREFUSED : 0);
     }
 }

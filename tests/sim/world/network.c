@@ -334,6 +334,11 @@ void network_break(struct network *network, network_stream stream)
     side_break(network, stream, 1);
 }
 
+bool network_refuses(const struct network *network, unsigned endpoint)
+{
+    return endpoint < network->endpoints && network->down[endpoint] == NETWORK_KILLED;
+}
+
 void network_take_down(struct network *network, unsigned endpoint, enum network_down how)
 {
     assert(!network_is_down(network, endpoint));

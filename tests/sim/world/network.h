@@ -138,6 +138,7 @@ void network_heal(struct network *network); /* unblocks every pair */
 void network_take_down(struct network *network, unsigned endpoint, enum network_down how);
 void network_bring_up(struct network *network, unsigned endpoint);
 bool network_is_down(const struct network *network, unsigned endpoint);
+bool network_refuses(const struct network *network, unsigned endpoint); /* it is NETWORK_KILLED */
 
 /* Sends a copy of `bytes`. `from` must be up. */
 void network_send(struct network *network, unsigned from, unsigned to, struct bytes bytes);
