@@ -52,6 +52,11 @@ struct node {
         uint64_t join_until_ms; /* a new member holds requests so long; 0: none has come */
     } epochs;
     struct {
+        unsigned unfit;    /* this loop's reasons, without those of disk_watch.h */
+        uint64_t found_ms; /* when all of them were last found to hold */
+        struct unreached unreached;
+    } fitness; /* as the control was told last */
+    struct {
         uint64_t until_ms;
         bool drained, ending, clean;
     } stopping;
@@ -72,6 +77,9 @@ void receive_control(struct node *node, const struct event *event);
 /* reload.c. A refusal is packed into `answer`; otherwise the client is answered later. */
 void reload_begin(struct node *node, struct client *client, uint32_t id, struct buffer *answer);
 void receive_reload(struct node *node, const struct event *event);
+
+void fitness_tick(struct node *node);              /* It needs a store. */
+unsigned fitness_of_loop(const struct node *node); /* bits of enum unfit */
 
 void layout_fetch_tick(struct node *node);
 void layout_fetch_answer(struct node *node, uint64_t link, const struct message *question);

@@ -66,7 +66,7 @@ void node_free(struct node *node)
 static uint32_t disk_flags(const struct replica *replica)
 {
     if (replica->disk.health != DISK_FAILED)
-        return replica->disk.health == DISK_SLOW ? NOTE_DISK_SLOW : 0;
+        return 0;
     return NOTE_DISK_FAILED | (replica->disk_mended ? NOTE_DISK_MENDED : 0);
 }
 
@@ -84,10 +84,12 @@ static void tell_facts(struct node *node)
                  (node->stopping.clean ? NOTE_CLEAN : 0) | disk_flags(&node->replica),
         .time_offset_ms = node->env.wall_is_known ? node->peers.time.offset_us / 1000 : 0,
         .tokens_digest = member_tokens_digest(&node->clients.auth),
+        .unfit = fitness_of_loop(node),
         .store_id = node->env.store_id};
 
     node->env.facts_changed = false;
-    note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
+    note_tell(node->env.effects, MACHINE_CONTROL, &note,
+              bytes_of(&node->fitness.unreached, sizeof(node->fitness.unreached)));
 }
 
 /* Tells the other modules what the store has reached. */
@@ -203,6 +205,7 @@ static void tick_modules(struct node *node, uint64_t worked_us)
     subscriptions_tick(&node->replica);
     if (node->replica.store) {
         replica_tick(&node->replica);
+        fitness_tick(node);
         background_tick(&node->background, gap_ms, worked_us);
         compact_steps_tick(&node->background, requests_oldest_us(&node->requests));
     }

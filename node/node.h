@@ -50,6 +50,8 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 const char *node_lacks(const struct node *node);
 /* Whether the cluster is restoring the replicas of a member that was lost, replaced or wiped. */
 bool node_sees_restoration(const struct node *node);
+/* False: some member is away or unfit, so requests would fail if another one were stopped. */
+bool node_can_spare_member(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 void node_status(const struct node *node, struct buffer *packed);
 void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */
 /* For the dashboard (node/status/dashboard.c, which describes the bytes). */

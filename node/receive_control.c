@@ -49,7 +49,11 @@ static void forget_member(struct node *node, uint64_t id)
 
 static void take_member(struct node *node, const struct note *note, struct bytes bytes)
 {
-    peers_member(&node->peers, cluster_update(&node->cluster, note, bytes));
+    const struct cluster_member *member = cluster_update(&node->cluster, note, bytes);
+
+    if (member->id == node->env.config.node_id)
+        node->env.unfit = member->meta.unfit;
+    peers_member(&node->peers, member);
     peers_follow_layout(&node->peers);
     replica_note_member(&node->replica, note->id);
 }

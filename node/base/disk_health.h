@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How well a node's disk works. Each loop judges its own share (node/replica/disk_watch.h), and the
- * member record tells all other nodes the worst of these verdicts. */
+ * How well a node's disk works. Each loop judges its own share (node/replica/disk_watch.h), which
+ * counts toward the node's verdict of fitness (fitness.h). The member record has the disk's health
+ * beside that verdict, because it is all that nodes before 0.8 know. */
 #pragma once
 
 /* The numbers are those in the member record. A node takes one that it does not know for slow. */

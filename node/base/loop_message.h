@@ -21,7 +21,7 @@ enum note_kind {
     /* a loop to the control */
     NOTE_HELLO = 1, /* what its store says: HAS_STATE, READABLE, incarnation, store_id */
     NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, UNCOMPARED, DRAINED, ENDED, CLEAN; tokens_digest,
-                       time_offset_ms; DISK_SLOW, DISK_FAILED, DISK_MENDED */
+                       time_offset_ms, unfit; DISK_FAILED, DISK_MENDED; bytes = struct unreached */
     NOTE_LEARNED,   /* bytes = a layout that a peer sent */
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
@@ -81,7 +81,6 @@ enum note_flag {
     NOTE_RESCUING = 1 << 16,    /* it still has its store from before it was given up */
     NOTE_STUCK = 1 << 17,       /* tombstones leave it no room for a copy that cannot wait */
     NOTE_READABLE = 1 << 18,    /* the loop can serve reads without saving store/state */
-    NOTE_DISK_SLOW = 1 << 20,
     NOTE_DISK_FAILED = 1 << 21,
     NOTE_DISK_MENDED = 1 << 22, /* with NOTE_DISK_FAILED: the failed store has saved all writes */
     /* The result of the search for the bucket whose groups are being declared. */
@@ -102,6 +101,7 @@ struct note {
     unsigned method;        /* enum rpc_method */
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
+    unsigned unfit;                         /* bits of enum unfit */
     struct address address;
 };
 

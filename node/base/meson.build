@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 base_lib = static_library('base',
   'effect.c',
+  'fitness.c',
   'lookalike.c',
   'loop_message.c',
   'small_file.c',

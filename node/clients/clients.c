@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/clients/clients.h"
 
+#include "node/base/fitness.h"
 #include "proto/base/memory.h"
 
 enum {
@@ -92,19 +93,33 @@ static void add_send(struct effects *effects, uint64_t to, struct bytes answer, 
     effects_end(effects, effect);
 }
 
+/* Whether answers go to this client as they were packed. */
+static bool sends_unchanged(const struct clients *clients, const struct client *to)
+{
+    return !to->string_errors && !clients->env->unfit;
+}
+
+/* An unfit node says so in each answer, because gossip cannot leave a node that is cut off. */
+static void send_changed(struct clients *clients, const struct client *to, struct bytes answer,
+                         struct after after)
+{
+    CLEANUP(buffer_fini) struct buffer extended = {0}, worded = {0};
+
+    if (clients->env->unfit)
+        answer = rpc_with_unfit(answer, unfit_text_of(clients->env->unfit)->word, &extended);
+    if (to->string_errors)
+        answer = rpc_with_string_error(answer, &worded);
+    add_send(clients->env->effects, to->id, answer, after);
+}
+
 static inline void send_to(struct clients *clients, const struct client *to,
                            const struct buffer *buffer, struct after after)
 {
-    const struct bytes answer = buffer_bytes(buffer);
-
-    assert(answer.size > 0);
-    if (to->string_errors) {
-        CLEANUP(buffer_fini) struct buffer scratch = {0};
-
-        add_send(clients->env->effects, to->id, rpc_with_string_error(answer, &scratch), after);
-    } else {
-        add_send(clients->env->effects, to->id, answer, after);
-    }
+    assert(buffer->size > 0);
+    if (sends_unchanged(clients, to))
+        add_send(clients->env->effects, to->id, buffer_bytes(buffer), after);
+    else
+        send_changed(clients, to, buffer_bytes(buffer), after);
 }
 
 void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
@@ -126,7 +141,7 @@ void clients_give(struct clients *clients, uint64_t client, struct buffer *buffe
     const struct buffer empty = effects->bytes;
     struct effect *effect;
 
-    if (!to || to->string_errors || empty.size > 0) {
+    if (!to || !sends_unchanged(clients, to) || empty.size > 0) {
         clients_send(clients, client, buffer, after);
         return;
     }

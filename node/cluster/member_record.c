@@ -51,8 +51,22 @@ uint64_t member_tokens_digest(const struct auth *auth)
     return sum;
 }
 
+static void encode_fitness(const struct member_meta *meta, struct buffer *buffer)
+{
+    unsigned count = 0;
+
+    while (count < UNREACHED_MAX && meta->unreached.ids[count])
+        count++;
+    buffer_append_u16(buffer, (uint16_t)meta->unfit);
+    buffer_append_u8(buffer, (uint8_t)count);
+    for (unsigned i = 0; i < count; i++)
+        buffer_append_u64(buffer, meta->unreached.ids[i]);
+}
+
 void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
 {
+    const bool has_trouble = meta->unfit || meta->unreached.ids[0];
+
     buffer_append_u8(buffer, MEMBER_META_VERSION);
     buffer_append_text(buffer, meta->name);
     buffer_append_text(buffer, meta->zone);
@@ -84,8 +98,10 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
         buffer_append_u64(buffer, meta->defaults_digest);
     buffer_append_u8(buffer, (uint8_t)meta->disk);
     buffer_append_text(buffer, meta->internal);
-    if (meta->memory_bytes > 0)
+    if (meta->memory_bytes > 0 || has_trouble)
         buffer_append_u64(buffer, meta->memory_bytes);
+    if (has_trouble)
+        encode_fitness(meta, buffer);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -115,6 +131,26 @@ static enum disk_health decode_disk(struct reader *reader)
     const unsigned health = reader_u8(reader);
 
     return health < DISK_HEALTH_COUNT ? (enum disk_health)health : DISK_SLOW;
+}
+
+/* The record of a fit node may end before these fields, and that of a node before 0.8 always does.
+ * Reasons that only a later version knows are left out. */
+static void decode_fitness(struct reader *reader, struct member_meta *meta)
+{
+    static const unsigned of_disk[DISK_HEALTH_COUNT] = {[DISK_SLOW] = UNFIT_DISK_SLOW,
+                                                        [DISK_FAILED] = UNFIT_DISK_FAILED,
+                                                        [DISK_FULL] = UNFIT_READ_ONLY};
+
+    meta->unfit = of_disk[meta->disk];
+    if (reader->rest.size < sizeof(uint16_t) + sizeof(uint8_t))
+        return;
+    meta->unfit |= reader_u16(reader) & UNFIT_ALL;
+    for (unsigned left = reader_u8(reader); left > 0 && !reader->failed; left--) {
+        const uint64_t id = reader_u64(reader);
+
+        if (id != 0)
+            unreached_add(&meta->unreached, id);
+    }
 }
 
 bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
@@ -162,5 +198,8 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         reader_text(&reader, ret_meta->internal, MEMBER_CLIENT_SIZE_MAX);
     if (reader.rest.size >= sizeof(uint64_t))
         ret_meta->memory_bytes = reader_u64(&reader);
+    else
+        reader.rest.size = 0;
+    decode_fitness(&reader, ret_meta);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

@@ -15,12 +15,15 @@
  *     region, only with MEMBER_REGION
  *     defaults_digest u64, only with MEMBER_DEFAULTS
  *     disk u8 (enum disk_health; a node before 0.5 counts as well)
- *     internal ("host:port", or empty) */
+ *     internal ("host:port", or empty)
+ *     memory_bytes u64
+ *     unfit u16 (enum unfit), count u8, the ids of so many unreached members u64 each */
 #pragma once
 
 #include "gossip/gossip.h"
 #include "node/base/disk_health.h"
 #include "node/base/feature.h"
+#include "node/base/fitness.h"
 #include "node/metrics/metrics.h"
 #include "proto/base/hash.h"
 #include "proto/wire/auth.h"
@@ -85,6 +88,8 @@ struct member_meta {
     struct member_pace pace;
     bool has_pace; /* decoded: its version knows paces */
     enum disk_health disk;
+    unsigned unfit; /* bits of enum unfit; of a node before 0.8, only those that `disk` shows */
+    struct unreached unreached;
 };
 
 /* The member's address for a client that has come through an internal port, or through another. */

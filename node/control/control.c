@@ -274,12 +274,18 @@ static void check_stop(struct control *control)
 
 /* --- events ---------------------------------------------------------------------------------- */
 
-static void take_facts(struct control *control, struct loop_facts *loop, const struct note *note)
+static void take_facts(struct control *control, struct loop_facts *loop, const struct note *note,
+                       struct bytes unreached)
 {
     uint32_t news = loop->flags ^ note->flags;
     bool new_tokens = loop->tokens_digest != note->tokens_digest;
+    bool new_verdict = loop->unfit != note->unfit ||
+                       !bytes_equal(unreached, bytes_of(&loop->unreached, sizeof(loop->unreached)));
 
     assert(loop->said_hello);
+    assert(unreached.size == sizeof(loop->unreached));
+    memcpy(&loop->unreached, unreached.data, unreached.size);
+    loop->unfit = note->unfit;
     loop->tokens_digest = note->tokens_digest;
     loop->flags = note->flags;
     loop->store_id = note->store_id;
@@ -291,8 +297,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
         control->phase = JOINING;
         control_publish(control);
         control_form(control);
-    } else if (news & (NOTE_CATCHING_UP | NOTE_UNCOMPARED | NOTE_DISK_SLOW | NOTE_DISK_FAILED) ||
-               new_tokens) {
+    } else if (news & (NOTE_CATCHING_UP | NOTE_UNCOMPARED) || new_verdict || new_tokens) {
         control_publish(control);
     }
     control_restart_if_mended(control);
@@ -314,7 +319,7 @@ static void take_loop_note(struct control *control, const struct event *event)
     case NOTE_FACTS:
         if (note.time_offset_ms)
             control->time_offset_ms = note.time_offset_ms;
-        take_facts(control, loop, &note);
+        take_facts(control, loop, &note, bytes);
         break;
     case NOTE_LEARNED:
         control_learned(control, bytes);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Collects what the loops say about the disk. The member record spreads the verdict, and the node
- * restarts when a disk that had failed works again.
+ * Restarts the node when a disk that had failed, or had no room, works again.
  *
  * A failed loop has dropped every answer and message that waited for the disk, so it cannot simply
  * go on. A restart within the process brings all modules back to a known state, by the path that
@@ -13,15 +12,6 @@
 #include "node/control/machine.h"
 
 #include <stdio.h>
-
-enum disk_health control_disk_health(const struct control *control)
-{
-    if (control->loop_hangs || control_some_say(control, NOTE_DISK_FAILED))
-        return DISK_FAILED;
-    if (control->config.read_only)
-        return DISK_FULL;
-    return control_some_say(control, NOTE_DISK_SLOW) ? DISK_SLOW : DISK_WELL;
-}
 
 void control_note_hung_loop(struct control *control, bool hangs)
 {

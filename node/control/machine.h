@@ -35,6 +35,8 @@ enum control_sequel { SEQUEL_EXIT, SEQUEL_RESTART };
 struct loop_facts {
     bool said_hello;
     uint32_t flags; /* enum note_flag */
+    unsigned unfit; /* bits of enum unfit */
+    struct unreached unreached;
     uint64_t incarnation, store_id, tokens_digest;
     uint64_t epoch, ignore_serial, linked; /* NOTE_EPOCH_FACTS */
     uint32_t epoch_flags;
@@ -193,7 +195,6 @@ void control_call_absent(struct control *control);
 void control_recheck_address(struct control *control, const struct address *address);
 
 /* disks.c */
-enum disk_health control_disk_health(const struct control *control);
 void control_restart_if_mended(struct control *control);
 /* For a read-only run. False: the node cannot even serve reads, so it only waits for room. */
 bool control_begin_read_only(struct control *control);
@@ -325,3 +326,8 @@ void control_rehearse_loss(struct control *control);
 /* stuck_move.c */
 
 void control_end_stuck_move(struct control *control); /* while a loop reports NOTE_STUCK */
+
+/* verdict.c. Fills in `unfit`, `unreached` and `disk` of this node's record. */
+void control_judge_fitness(const struct control *control, struct member_meta *meta);
+/* `before`: the member's reasons until now. */
+void control_log_fitness(struct control *control, const struct member_meta *meta, unsigned before);

@@ -62,7 +62,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->memory_bytes = control->first_memory_bytes;
     meta->port_step = config->loop_port_step;
     meta->pace = control->pace;
-    meta->disk = control_disk_health(control);
+    control_judge_fitness(control, meta);
 }
 
 static struct member_meta *meta_of(struct control *control, uint64_t id)
@@ -99,8 +99,10 @@ void control_publish(struct control *control)
 {
     struct member_meta *meta = meta_of(control, control->config.node_id);
     CLEANUP(buffer_fini) struct buffer payload = {0};
+    const unsigned was_unfit = meta->unfit;
 
     describe_self(control, meta);
+    control_log_fitness(control, meta, was_unfit);
     if (!control->gossip)
         return;
     member_meta_encode(meta, &payload);
@@ -387,6 +389,8 @@ static void gossip_tells(void *context, const struct gossip_member *member)
     assert(member->state < ARRAY_SIZE(states));
     if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
         log_differs(control, &decoded, meta);
+        if (member->id != control->config.node_id)
+            control_log_fitness(control, &decoded, meta ? meta->unfit : 0);
         control_see_pace(control, &decoded);
         if (news && (decoded.flags & MEMBER_JOIN) && !control_may_join(control, &decoded)) {
             effects_log(control->effects, LOG_WARNING,
@@ -533,7 +537,7 @@ void control_start_gossip(struct control *control)
                                    .seed = prng_next(&control->prng)};
 
     assert(!control->gossip);
-    describe_self(control, meta);
+    control_publish(control); /* Without gossip it only fills in `meta`. */
     member_meta_encode(meta, &payload);
     control->gossip = gossip_new(&config, buffer_bytes(&payload), control->now_ms);
     control->gate = gate_new(control->gossip, &control->banned);

@@ -23,6 +23,7 @@ control_lib = static_library('control',
   'returning.c',
   'store_fate.c',
   'stuck_move.c',
+  'verdict.c',
   dependencies: [cluster_dep])
 control_dep = declare_dependency(link_with: control_lib, dependencies: [cluster_dep])
 unit_tests += {'node/control/announcements': control_dep}

@@ -23,6 +23,7 @@ struct env {
     uint64_t store_id, incarnation; /* incarnation 0: not known yet */
     uint64_t start; /* INCARNATION_STEP times the loop's count of starts, plus a random part */
     struct node_config config; /* with its own copies of what it points to */
+    unsigned unfit;            /* the whole node's verdict, as bits of enum unfit; 0: it is fit */
     struct tls_report tls;
     struct reload_report reload;
     struct buffer_limits limits; /* they also lower two limits in `config`: env_limit_buffers */

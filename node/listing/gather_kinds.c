@@ -22,17 +22,17 @@ static struct slice_query slice_query_of(struct bytes question)
     return query;
 }
 
-/* An owner's answer waits for its writes, so one with a slow disk is asked last. */
-static bool has_sick_disk(const struct listing *listing, const struct peer *peer)
+/* An unfit owner may lack keys, or its answer may wait for a slow disk. So it is asked last. */
+static bool is_unfit(const struct listing *listing, const struct peer *peer)
 {
-    return peer->local ? listing->replica->disk.health != DISK_WELL : peer->disk_is_sick;
+    return peer->local ? listing->replica->env->unfit : peer->unfit;
 }
 
 /* An owner that was slow still owes that answer, so the next slices do not wait for it again. */
 static uint32_t slice_cost(const struct listing *listing, const struct peer *peer)
 {
-    if (has_sick_disk(listing, peer))
-        return SICK_DISK_COST + ((uint32_t)peer->behind << 30);
+    if (is_unfit(listing, peer))
+        return UNFIT_COST + ((uint32_t)peer->behind << 30);
     if (peer->local)
         return TAILQ_EMPTY(&listing->list_reads) ? 0 : 2;
     return 1 + 2 * (uint32_t)peer->bulk.outstanding + ((uint32_t)peer->behind << 30);
@@ -77,7 +77,7 @@ static uint32_t scan_cost(const struct listing *listing, const struct peer *peer
     const struct call *call = TAILQ_FIRST(&peer->interactive.calls);
     const struct owner_read *read = TAILQ_FIRST(&listing->scan_reads);
 
-    if (has_sick_disk(listing, peer))
+    if (is_unfit(listing, peer))
         return 3;
     if (peer->local)
         return read && listing->env->now_ms >= read->begun_ms + HEDGE_MS ? 3 : 0;

@@ -451,8 +451,22 @@ static void epoch_text(const struct metrics *metrics, struct buffer *text)
     }
 }
 
+static void fitness_text(const struct metrics *metrics, struct buffer *text)
+{
+    static const char name[] = "shoal_node_unfit";
+
+    exposition_family(text, name, EXPOSITION_GAUGE,
+                      "1 while this node calls itself unfit for this reason, so that clients and "
+                      "reads go around it.");
+    for (unsigned i = 0; i < METRICS_UNFIT_MAX && metrics->unfit[i].reason; i++) {
+        exposition_sample(text, name, LABEL("reason", metrics->unfit[i].reason), 1,
+                          metrics->unfit[i].holds, EXPOSITION_NUMBER);
+    }
+}
+
 static void whole_text(const struct metrics *m, struct buffer *text)
 {
+    fitness_text(m, text);
     gauge(text, "shoal_node_ready", "1 if /readyz says so.", m->ready);
     gauge(text, "shoal_store_catching_up",
           "1 while this node refills partitions that have lost data.",

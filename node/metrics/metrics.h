@@ -90,6 +90,8 @@ struct metrics_peer {
     uint64_t epoch_wait_ms;
 };
 
+enum { METRICS_UNFIT_MAX = 8 };
+
 struct metrics {
     struct counters counters;
     struct loop_status load;
@@ -103,6 +105,10 @@ struct metrics {
     unsigned phase;     /* enum node_phase */
     bool ready, removed, tokens_stale, settings_stale;
     bool alone, needs_restart;
+    struct {
+        const char *reason; /* NULL: the list has ended */
+        bool holds;
+    } unfit[METRICS_UNFIT_MAX];
     struct {
         bool unusable, overdue; /* its files; the certificate in use */
         uint64_t days_left;

@@ -54,12 +54,12 @@ void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms)
         (void)lane_ping(peers, lane, 0);
     }
     backlog->slow = peers->awake_ms < backlog->until_awake_ms;
-    peers->some_slow |= backlog->slow || peer->disk_is_sick;
+    peers->some_slow |= backlog->slow || peer->unfit & UNFIT_SICK_DISK;
 }
 
 bool peer_is_backlogged(const struct peer *peer)
 {
-    if (peer->disk_is_sick && peer->interactive.outstanding_bytes > SICK_DISK_BYTES)
+    if (peer->unfit & UNFIT_SICK_DISK && peer->interactive.outstanding_bytes > SICK_DISK_BYTES)
         return true;
     return peer->backlog.slow &&
            peer->interactive.outstanding_bytes > allowed_bytes(&peer->backlog);

@@ -138,7 +138,7 @@ uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer)
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer)
 {
     return (peer_latency_us(peers, peer) + 1) * (peer->interactive.outstanding + 1) +
-           (peer->disk_is_sick ? SICK_DISK_COST : 0);
+           (peer->unfit ? UNFIT_COST : 0);
 }
 
 void call_end(struct peers *peers, struct call *call)

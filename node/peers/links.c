@@ -181,6 +181,8 @@ void peers_link_down(struct peers *peers, const struct event *event)
 
     assert(event->kind == EVENT_LINK_DOWN);
     peers->others_refuse |= event->error == ECONNREFUSED;
+    if (lane && !event->from)
+        lane->port_closed = event->error == ECONNREFUSED;
     if (link && link->lane) {
         link->lane->dial_failures++;
         lose_link(peers, link->lane);
@@ -275,7 +277,7 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     }
     peers->reached = true;
     link->lane->greeted = true;
-    link->lane->down = false;
+    link->lane->down = link->lane->port_closed = false;
     link->lane->heard_awake_ms = peers->awake_ms;
     link->lane->dial_failures = 0;
     if (!lane_is_bulk(link->lane)) {

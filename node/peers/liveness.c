@@ -221,6 +221,7 @@ void peers_tick(struct peers *peers)
         heard |= peer_usable(peer);
     }
     check_alone(peers, heard);
+    connectivity_tick(peers);
     paths_tick(peers, passed_ms);
     if (peers->env->now_ms >= peers->time.update_ms)
         cluster_time_update(peers);

@@ -38,6 +38,7 @@ struct lane {
     bool dialling, greeted; /* greeted: the peer's hello fits ours */
     bool down;              /* it was silent while it owed a reply; the next byte clears this */
     bool pinging;
+    bool port_closed; /* the peer's machine has refused the last dial */
     unsigned dial_failures;
     uint64_t dial_ms, ping_ms; /* not before */
     uint64_t dialled_ms;       /* when the last dial began */
@@ -76,7 +77,7 @@ struct peer {
     bool gone;            /* gossip says dead, left or removed */
     bool ignored;         /* it is being removed: no request goes to it */
     bool behind;          /* it may have missed writes, and has not compared since */
-    bool disk_is_sick;    /* gossip says that its disk is slow or has failed */
+    unsigned unfit;       /* its own verdict, as bits of enum unfit; 0: it is fit */
     struct address address;
     uint64_t features; /* of its hello */
     struct latency latency;
@@ -88,6 +89,7 @@ struct peer {
     struct backlog backlog;
     struct tcp_check tcp_check;
     uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
+    uint64_t reached_awake_ms;  /* when it was last usable, or not expected to be */
     struct remote_clock clock;
     struct peer_wall wall;
     uint64_t compared_ms; /* in another region: it has fetched all that this loop had by then */
@@ -171,6 +173,14 @@ struct member_peers {
     struct peer *at[LOOPS_MAX]; /* NULL: not needed here, or this node */
 };
 
+/* This loop's links to the members of its region (connectivity.c). */
+struct connectivity {
+    unsigned unfit; /* UNFIT_CUT_OFF, UNFIT_BROKEN_LINK or 0 */
+    struct unreached unreached;
+    uint64_t serves_awake_ms;                        /* when it began to serve */
+    uint64_t connected_awake_ms, blameless_awake_ms; /* when each was last true */
+};
+
 struct peers {
     struct env *env;
     const struct cluster *cluster;
@@ -196,6 +206,7 @@ struct peers {
     bool alone;              /* for a while no peer was usable, of two or more */
     bool some_slow;          /* the link to some peer is slow, or its disk */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
+    struct connectivity connectivity;
     struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
     struct path paths[REGIONS_MAX];
@@ -258,8 +269,8 @@ static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
-/* What a slow or failed disk adds to the cost of a node, so that it is asked after all others. */
-enum { SICK_DISK_COST = 1 << 29 };
+/* What being unfit adds to the cost of a node, so that it is asked after all others. */
+enum { UNFIT_COST = 1 << 29 };
 /* Its link or its disk is slow, and has enough to do. A write that can do without it should. */
 bool peer_is_backlogged(const struct peer *peer);
 bool peer_is_stuck(const struct peer *peer); /* the same, with a queue of seconds */
@@ -269,6 +280,8 @@ bool peer_lacks_udp(const struct peer *peer);
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer);
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
 
+/* Both members serve, and the record of one says that it cannot reach the other. */
+bool connectivity_link_is_broken(const struct cluster *cluster, uint64_t one_id, uint64_t other_id);
 bool peers_reach_member(const struct peers *peers); /* some other member is usable */
 
 /* --- sending --- */

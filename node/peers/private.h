@@ -69,6 +69,9 @@ uint64_t path_queue_ms(const struct path *path, enum path_direction direction);
 uint64_t path_target_ms(const struct path *path, const struct flow *flow); /* of the queue */
 uint64_t path_window(const struct peers *peers, const struct path *path, const struct flow *flow);
 
+/* connectivity.c */
+void connectivity_tick(struct peers *peers);
+
 /* links.c */
 const char *peer_name(const struct peers *peers, const struct peer *peer);
 void lane_open(struct peers *peers, const struct lane *lane); /* only asks the driver */

@@ -55,6 +55,7 @@ static struct peer *peer_new(struct peers *peers, uint64_t id, unsigned loop)
     assert(!peer_find(peers, id, loop));
     peer->id = id;
     peer->loop = loop;
+    peer->reached_awake_ms = peers->awake_ms;
     peer->interactive.peer = peer->bulk.peer = peer;
     TAILQ_INIT(&peer->interactive.calls);
     TAILQ_INIT(&peer->bulk.calls);
@@ -79,7 +80,7 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
         peer->compared_ms = 0; /* that was about other partitions */
     }
     peer->address = address;
-    peer->disk_is_sick = member->meta.disk != DISK_WELL;
+    peer->unfit = member->meta.unfit;
     peer->loops = member->meta.loops;
     peer->interactive.down |= gone && member->state == GOSSIP_DEAD;
     if (gone && !peer->gone)

@@ -27,8 +27,7 @@ int replica_register_outcome(const struct replica *replica, const struct replica
 
 bool replica_no_room_for_register(const struct replica *replica, const struct store_key *key)
 {
-    return store_key_memory(replica->store) > replica->env->limits.key_bytes &&
-           store_size(replica->store, key) == 0;
+    return replica_memory_is_full(replica) && store_size(replica->store, key) == 0;
 }
 
 int replica_write_register(struct replica *replica, const struct store_key *key,

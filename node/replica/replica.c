@@ -35,6 +35,11 @@ uint64_t replica_memory(const struct replica *replica)
     return MAX(used, buffer_limits_key_claim(&env->config, lasting));
 }
 
+bool replica_memory_is_full(const struct replica *replica)
+{
+    return store_key_memory(replica->store) > replica->env->limits.key_bytes;
+}
+
 void replica_limit_memory(struct replica *replica)
 {
     struct env *env = replica->env;

@@ -155,5 +155,7 @@ void replica_link_sent(struct replica *replica, const struct event *event);
 void replica_link_gone(struct replica *replica, uint64_t id);
 void replica_tick(struct replica *replica);
 bool replica_idle(const struct replica *replica);
+/* The keys have used up their share of memory_max, so new ones are refused. */
+bool replica_memory_is_full(const struct replica *replica);
 void replica_take_settings(struct replica *replica); /* after a reload */
 void replica_fini(struct replica *replica);

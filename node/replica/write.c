@@ -105,8 +105,8 @@ bool replica_makes_room(const struct object *object)
 bool replica_no_room(const struct replica *replica, const struct store_key *key,
                      const struct object *object)
 {
-    return store_key_memory(replica->store) > replica->env->limits.key_bytes &&
-           !replica_makes_room(object) && store_size(replica->store, key) == 0;
+    return replica_memory_is_full(replica) && !replica_makes_room(object) &&
+           store_size(replica->store, key) == 0;
 }
 
 /* The node would hold the keys of its own partitions anyway, had it never been away. So it repairs

@@ -204,11 +204,11 @@ static bool coordinates(const struct request *request)
            (preflist->self < (int)preflist->list.owner_count || request->forwarded_here);
 }
 
-static bool has_owner_with_good_disk(const struct requests *requests, const struct request *request)
+static bool has_fit_owner(const struct requests *requests, const struct request *request)
 {
     const int owner = forwarding_cheapest_owner(requests, request);
 
-    return owner >= 0 && !request_peer(requests, request, (unsigned)owner)->disk_is_sick;
+    return owner >= 0 && !request_peer(requests, request, (unsigned)owner)->unfit;
 }
 
 /* A coordinator writes its own copy before it sends any other, so its slow disk would delay the
@@ -219,8 +219,7 @@ enum request_next forwarding_route(struct requests *requests, struct request *re
     if (!coordinates(request))
         return REQUEST_FORWARDS;
     request->forwarding.spares_disk = requests->replica->disk.health == DISK_SLOW &&
-                                      !request->forwarded_here &&
-                                      has_owner_with_good_disk(requests, request);
+                                      !request->forwarded_here && has_fit_owner(requests, request);
     return request->forwarding.spares_disk ? REQUEST_FORWARDS : REQUEST_WRITES;
 }
 
@@ -231,7 +230,7 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
     assert(!request->answered);
     mark_repeated(request);
     do {
-        if (request->forwarding.spares_disk && !has_owner_with_good_disk(requests, request)) {
+        if (request->forwarding.spares_disk && !has_fit_owner(requests, request)) {
             request->forwarding.spares_disk = false;
             return request->operation->here;
         }

@@ -174,13 +174,18 @@ enum request_next reading_go_on(struct requests *requests, struct request *reque
     return REQUEST_ENDS;
 }
 
-/* A node with a sick disk asks itself last, so a hedge would read its own copy. The answer would
- * then wait for that disk, however soon the others reply. */
+/* A hedge does not go to an unfit owner, whose copy may be stale. If that is this node with a sick
+ * disk, the answer would also wait for that disk, however soon the others reply. */
 static bool may_hedge(const struct requests *requests, const struct request *request)
 {
-    return requests->hedge_credit >= HEDGE_COST &&
-           (!requests_disk_is_sick(requests) || request->preflist.self < 0 ||
-            request_reads_own_copy(request));
+    const struct read_quorum *read = &request->read_quorum;
+    uint32_t least = UINT32_MAX;
+
+    for (unsigned i = 0; i < read->owner_count; i++) {
+        if (read->targets[i].state == READ_UNASKED && !read->targets[i].down)
+            least = MIN(least, read->targets[i].cost);
+    }
+    return requests->hedge_credit >= HEDGE_COST && !(least & UNFIT_COST);
 }
 
 /* A peer's silence is reported once, to the calls of that moment. A later call would wait for it
@@ -403,14 +408,14 @@ enum request_next reading_wake(struct requests *requests, struct request *reques
 }
 
 /* With an `n` below the number of owners, reads and writes meet at the first `n` owners that are
- * up. Owners that are behind or have a sick disk still come last. */
+ * up. Owners that are behind or unfit still come last. */
 static void prefer_first_owners(const struct request *request, uint32_t costs[static PREFLIST_MAX])
 {
-    const uint32_t later = SICK_DISK_COST - PREFLIST_MAX;
+    const uint32_t later = UNFIT_COST - PREFLIST_MAX;
 
     assert(request->preflist.list.owner_count <= request->preflist.list.count);
     for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
-        if (costs[i] < SICK_DISK_COST)
+        if (costs[i] < UNFIT_COST)
             costs[i] = i < request->n ? MIN(costs[i], later) : later + i;
     }
 }
@@ -422,7 +427,7 @@ static uint32_t cost_of(const struct requests *requests, const struct peer *peer
     const struct replica *replica = requests->replica;
     const uint64_t cost = peer ? peer_cost(requests->peers, peer)
                                : replica->disk_latency.mean_us * replica->reads.count +
-                                     (requests_disk_is_sick(requests) ? SICK_DISK_COST : 0);
+                                     (requests->env->unfit ? UNFIT_COST : 0);
     const bool behind =
         peer ? peer->behind
              : replica->votes.repair && repair_behind(replica->votes.repair, partition);

@@ -233,7 +233,7 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
 
 static bool is_slow(const struct peer *peer)
 {
-    return peer->backlog.slow || peer->disk_is_sick;
+    return peer->backlog.slow || peer->unfit & UNFIT_SICK_DISK;
 }
 
 /* Counts nodes with a slow link or disk as down, if the other owners make the quorum. */

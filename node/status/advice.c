@@ -285,35 +285,43 @@ static bool advise_on_udp(struct adviser *adviser, const struct layout_member *m
     return true;
 }
 
-static void advise_on_disk(struct adviser *adviser, unsigned index)
+static void advise_on_broken_links(struct adviser *adviser, const struct layout_member *member,
+                                   const struct unfit_text *text)
+{
+    for (unsigned i = 0; i < adviser->layout->member_count; i++) {
+        const struct layout_member *other = &adviser->layout->members[i];
+
+        if (connectivity_link_is_broken(&adviser->node->cluster, member->id, other->id)) {
+            advise(adviser, (struct subject){text->about, member->name, true}, "",
+                   "%s and %s have no working connection, so they miss each other's writes, and "
+                   "requests go around %s where they can. %s",
+                   member->name, other->name, member->name, text->cure);
+        }
+    }
+}
+
+/* A full disk is no news beside a read-only run, whose cause it is. */
+static void advise_on_fitness(struct adviser *adviser, unsigned index)
 {
     const struct layout_member *member = &adviser->layout->members[index];
     const struct cluster_member *gossiped = cluster_find(&adviser->node->cluster, member->id);
+    unsigned unfit = gossiped ? gossiped->meta.unfit : 0;
 
-    if (!gossiped || gossiped->meta.disk == DISK_WELL || !stays(adviser, index) ||
-        !is_in_state(adviser, index, "alive"))
+    if (!stays(adviser, index) || !is_in_state(adviser, index, "alive"))
         return;
-    if (gossiped->meta.disk == DISK_SLOW) {
-        advise(adviser, (struct subject){"disk", member->name, false}, "",
-               "the disk of %s is slow, so requests go around that node where they can. Its log "
-               "has the details under disk-slow",
-               member->name);
-        return;
+    if (unfit & UNFIT_READ_ONLY)
+        unfit &= ~UNFIT_DISK_FULL;
+    for (unsigned reason = 1U << (UNFIT_REASONS - 1); reason > 0; reason >>= 1) {
+        const struct unfit_text *text = unfit_text_of(reason);
+
+        if (unfit & reason & UNFIT_BROKEN_LINK) {
+            advise_on_broken_links(adviser, member, text);
+        } else if (unfit & reason) {
+            advise(adviser,
+                   (struct subject){text->about, member->name, reason & UNFIT_MISSES_WRITES}, "",
+                   "%s%s%s. %s", text->before_name, member->name, text->after_name, text->cure);
+        }
     }
-    if (gossiped->meta.disk == DISK_FULL) {
-        advise(adviser, (struct subject){"disk", member->name, true}, "",
-               "%s has no room to save its files, so it serves only reads, and holds up purging "
-               "and changes of members. Its log has the cause under read-only. It goes on by "
-               "itself when you have made room",
-               member->name);
-        return;
-    }
-    advise(adviser, (struct subject){"disk", member->name, true}, "",
-           "the disk of %s reports errors or hangs, so that node takes no writes. It goes on by "
-           "itself when the errors end. If they outlast the fault of the device, the file system "
-           "has turned read-only: stop the node, and mount the file system again. See "
-           "manual/operate/disks.md",
-           member->name);
 }
 
 /* A second loss needs `force`. The loops do not learn of the first one while it waits for this
@@ -551,7 +559,7 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     for (unsigned i = 0; i < layout->member_count; i++) {
         const struct layout_member *member = &layout->members[i];
 
-        advise_on_disk(adviser, i);
+        advise_on_fitness(adviser, i);
         if (adviser->doubts.silent[i] && stays(adviser, i) && !advise_on_udp(adviser, member) &&
             adviser->region_up[member->region] > 0)
             advise_on_member(adviser, i);

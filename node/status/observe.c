@@ -77,6 +77,15 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
     }
 }
 
+static void observe_fitness(const struct node *node, struct metrics *metrics)
+{
+    static_assert((int)UNFIT_REASONS <= (int)METRICS_UNFIT_MAX, "each reason has a series");
+    for (unsigned i = 0; i < UNFIT_REASONS; i++) {
+        metrics->unfit[i].reason = unfit_text_of(1U << i)->word;
+        metrics->unfit[i].holds = node->env.unfit & 1U << i;
+    }
+}
+
 static uint64_t certificate_left_ms(const struct node *node)
 {
     return node->env.tls.expires_ms - MIN(node->env.wall_ms, node->env.tls.expires_ms);
@@ -107,6 +116,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
                                     .layout_version =
                                         node->cluster.layout ? node->cluster.layout->version : 0};
     ret_metrics->alone = node->peers.alone;
+    observe_fitness(node, ret_metrics);
     ret_metrics->needs_restart = node->env.reload.needs_restart != 0;
     ret_metrics->tls.unusable = node->env.tls.error[0] != '\0';
     ret_metrics->tls.overdue = observe_overdue(node);
@@ -195,6 +205,8 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
         why = "it has handed over its data and is leaving the cluster";
     else if (node->env.tls.refusal[0])
         why = node->env.tls.refusal;
+    else if (!waiting[0] && probes_step_back(node, ret_why))
+        return false;
     (void)snprintf(ret_why, NODE_ERROR_SIZE, "%s", why);
     return !*why;
 }

@@ -223,6 +223,15 @@ static void pack_wall(struct peer_wall wall, struct buffer *buffer)
     pack_entry_bool(buffer, "clock_differs", wall.differs);
 }
 
+static void pack_unfit(unsigned unfit, struct buffer *buffer)
+{
+    pack_entry_array(buffer, "unfit", (uint32_t)__builtin_popcount(unfit));
+    for (unsigned reason = 1U << (UNFIT_REASONS - 1); reason > 0; reason >>= 1) {
+        if (unfit & reason)
+            pack_str(buffer, unfit_text_of(reason)->word);
+    }
+}
+
 static void pack_member(const struct node *node, bool internal, const struct loop_status *sum,
                         const struct cluster_member *member, unsigned owned, struct buffer *buffer)
 {
@@ -250,6 +259,7 @@ static void pack_member(const struct node *node, bool internal, const struct loo
     pack_entry_bool(buffer, "routed_around", status_routed_around(node, sum, member->id));
     pack_entry_bool(buffer, "udp_blocked", peer_lacks_udp(peer));
     pack_entry_str(buffer, "disk", disk_health_name(meta->disk));
+    pack_unfit(member->state == GOSSIP_ALIVE ? meta->unfit : 0, buffer);
     pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(&node->peers, peer) : 0);
     pack_wall(peer_wall(peer), buffer);
     pack_entry_uint(buffer, "layout", meta->layout_digest);

@@ -68,8 +68,8 @@
  *
  * Each piece of **advice** has:
  *
- * - `about`, `name`: majority, registers, removal, give_up, given_up, region, member, disk, room,
- *   slow_copy or aside; and the member or region, or empty.
+ * - `about`, `name`: majority, registers, removal, give_up, given_up, region, member, disk, memory,
+ *   link, room, slow_copy or aside; and the member or region, or empty.
  * - `alarm`, `text`: whether it is urgent; the problem and the safe step.
  * - `command`: the words after "shoal" that the text leads to, or empty.
  *
@@ -98,6 +98,8 @@
  * - `udp_blocked`: it counts as dead, but answers by TCP.
  * - `disk`: well, slow, failed, or full for a read-only node, as it has last reported. A node
  *   before 0.5 always shows well.
+ * - `unfit`: an array of the reasons for which it calls itself unfit (node/base/fitness.c), the
+ *   gravest first. It is empty unless the member is alive. A node before 0.8 omits this.
  * - `latency_us`: its recent time for reads, or the age of an unanswered one; 0 if unknown.
  * - `clock_offset_ms`: its wall clock minus this node's, exact to a round trip, or nil.
  * - `clock_differs`: that offset has passed 500 ms, and has not fallen to 250 ms since.
@@ -220,6 +222,9 @@ struct advice_summary advice_pack(const struct node *node, const struct loop_sta
                                   struct buffer *buffer);
 void verdict_pack(const struct node *node, const struct loop_status *sum,
                   struct advice_summary advice, struct buffer *buffer);
+
+/* probes.c. True: this node is unfit, and the others can take its clients. */
+bool probes_step_back(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 
 /* damaged_keys.c */
 void damaged_keys_observe(const struct node *node, struct loop_status *status);

@@ -407,6 +407,28 @@ int rpc_response_decode(struct bytes bytes, struct rpc_response *ret_response)
     return 0;
 }
 
+struct bytes rpc_with_unfit(struct bytes answer, const char *reason, struct buffer *scratch)
+{
+    struct rpc_response response;
+    struct reader entries;
+    struct packed map;
+    const uint8_t *end;
+
+    if (rpc_response_decode(answer, &response) != 0)
+        return answer;
+    entries = (struct reader){.rest = response.result};
+    if (!packed_next(&entries, &map) || map.type != PACKED_MAP)
+        return answer;
+    end = response.result.data + response.result.size;
+    buffer_clear(scratch);
+    buffer_append(scratch, answer.data, (size_t)(response.result.data - answer.data));
+    pack_map(scratch, (uint32_t)map.number + 1);
+    pack_raw(scratch, entries.rest);
+    pack_entry_str(scratch, "unfit", reason);
+    buffer_append(scratch, end, (size_t)(answer.data + answer.size - end));
+    return buffer_bytes(scratch);
+}
+
 enum rpc_error rpc_answer_code(struct bytes answer)
 {
     struct reader reader = {.rest = answer};

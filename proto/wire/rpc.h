@@ -201,6 +201,9 @@ struct rpc_response {
 /* For clients, and for tests: splits [1, id, error, result] into views. RPC_E_GARBAGE when it is
  * none. */
 MUST_CHECK int rpc_response_decode(struct bytes bytes, struct rpc_response *ret_response);
+/* Returns the answer with the entry `unfit` in its result, or in the details of its error. The
+ * bytes may lie in `scratch`. */
+struct bytes rpc_with_unfit(struct bytes answer, const char *reason, struct buffer *scratch);
 /* Why an answer says it failed, at little cost if it does not. RPC_OK: it does not, or for a reason
  * that this version does not know. */
 enum rpc_error rpc_answer_code(struct bytes answer);

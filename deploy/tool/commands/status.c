@@ -47,6 +47,20 @@ static void print_tls(const json_t *tls)
                json_get_string(tls, "error"));
 }
 
+/* For a node before 0.8. A later one calls itself unfit, and its advice names the cause. */
+static void print_own_ailments(const json_t *status)
+{
+    if (json_get_bool(status, "alone"))
+        puts("  ALARM          no machine of the others answers: probably this node is cut off; "
+             "look at its network");
+    if (json_get_bool(status, "disk_failed"))
+        puts("  ALARM          the disk failed: this node takes no writes until it works again");
+    if (json_get_bool(status, "disk_full") && !json_get_string(status, "read_only")[0]) {
+        puts("  ALARM          the disk is nearly full (less than disk_free_min is free): this "
+             "node forwards puts; make room");
+    }
+}
+
 static void print_alarms(const json_t *status, const json_t *layout)
 {
     const char *catching_up = json_get_string(status, "catching_up");
@@ -79,11 +93,8 @@ static void print_alarms(const json_t *status, const json_t *layout)
             "  ALARM          %lld partitions have good copies on less than a quorum of owners\n",
             json_get_number(status, "partitions_below_quorum"));
     }
-    if (json_get_bool(status, "alone"))
-        puts("  ALARM          no machine of the others answers: probably this node is cut off; "
-             "look at its network");
-    if (json_get_bool(status, "disk_failed"))
-        puts("  ALARM          the disk failed: this node takes no writes until it works again");
+    if (!json_get_string(status, "unfit")[0])
+        print_own_ailments(status);
     if (json_get_string(status, "tokens_error")[0])
         printf("  ALARM          revoked tokens still work: %s\n",
                json_get_string(status, "tokens_error"));
@@ -96,9 +107,6 @@ static void print_alarms(const json_t *status, const json_t *layout)
     if (json_get_string(status, "read_only")[0]) {
         printf("  ALARM          this node is read-only, because %s\n",
                json_get_string(status, "read_only"));
-    } else if (json_get_bool(status, "disk_full")) {
-        puts("  ALARM          the disk is nearly full (less than disk_free_min is free): this "
-             "node forwards puts; make room");
     }
     if (json_get_number(status, "unreadable_keys") || json_get_number(status, "corrupt_bytes")) {
         printf("  ALARM          %lld unreadable keys, %lld corrupt bytes in the store\n",
@@ -241,6 +249,10 @@ static void print_member_notes(const json_t *member)
     }
     if (json_get_bool(member, "catching_up"))
         begin_note(&count, "catching up");
+    JSON_EACH (reason, json_object_get(member, "unfit")) {
+        begin_note(&count, "unfit: ");
+        printf("%s", json_is_string(reason) ? json_string_value(reason) : "");
+    }
 }
 
 /* The ids of the cluster keys matter only while a key is being replaced. */
@@ -542,6 +554,8 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
         (void)json_object_set(json, "state", json_object_get(status, "state"));
         (void)json_object_set(json, "waiting_for", json_object_get(status, "waiting_for"));
         (void)json_object_set(json, "disk_failed", json_object_get(status, "disk_failed"));
+        if (json_get_string(status, "unfit")[0])
+            (void)json_object_set(json, "unfit", json_object_get(status, "unfit"));
         if (json_get_string(tls, "refusal")[0])
             (void)json_object_set(json, "tls_refusal", json_object_get(tls, "refusal"));
         (void)json_object_set_new(json, "building_indexes",
@@ -561,6 +575,8 @@ static void print_health(const json_t *health)
             printf(": %s", json_get_string(node, "waiting_for"));
         if (json_get_bool(node, "disk_failed"))
             printf(", but its disk failed");
+        else if (json_get_string(node, "unfit")[0])
+            printf(", but is unfit: %s", json_get_string(node, "unfit"));
         else if (json_get_bool(node, "building_indexes"))
             printf(", but still builds sorted indexes for scans");
         if (json_get_string(node, "tls_refusal")[0])

@@ -29,6 +29,7 @@ static void observe(struct loop_observer *observer, struct loop *loop)
     }
     part->lacks = node_lacks(loop->node);
     part->sees_restoration = node_sees_restoration(loop->node);
+    part->can_spare = node_can_spare_member(loop->node, part->cannot_spare);
     if (extras & ADMIN_STATUS) {
         buffer_clear(&part->status);
         node_status(loop->node, &part->status);
@@ -200,18 +201,20 @@ static bool has_own_data(struct admin_source *source, char ret_why[static NODE_E
 static bool show_caught_up(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
 {
     struct snapshot *part = CONTAINER_OF(source, struct snapshots, source)->parts[0];
-    bool restores;
+    bool restores, can_spare;
 
     if (!has_own_data(source, ret_why))
         return false;
     (void)pthread_mutex_lock(&part->mutex);
     restores = part->sees_restoration;
+    can_spare = part->can_spare;
+    memcpy(ret_why, part->cannot_spare, sizeof(part->cannot_spare));
     (void)pthread_mutex_unlock(&part->mutex);
     if (restores) {
         (void)snprintf(ret_why, NODE_ERROR_SIZE,
                        "the cluster is restoring a member's replicas; `shoal status` shows whose");
     }
-    return !restores;
+    return !restores && can_spare;
 }
 
 /* A restart within the process makes new snapshots, so the node must then catch up again. */

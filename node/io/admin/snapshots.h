@@ -30,6 +30,8 @@ struct snapshot {
     struct io_metrics io;
     bool ready, sees_restoration;
     char why[NODE_ERROR_SIZE];
+    bool can_spare; /* as node_can_spare_member returns these two */
+    char cannot_spare[NODE_ERROR_SIZE];
     const char *lacks;                        /* as node_lacks returns it */
     struct buffer status;                     /* packed */
     struct buffer top_samples, ring, figures; /* for the dashboard (node/node.h) */

@@ -217,7 +217,7 @@ static bool seems_frozen(const struct requests *requests, const struct peer *pee
 }
 
 /* The first owner that is up, so that proposers rarely compete. A proposer writes its own record
- * before each round, so one with a slow disk comes after the others. All nodes learn that by
+ * before each round, so one that is unfit comes after the others. All nodes learn that by
  * gossip, and so still agree on the proposer. */
 static int choose_proposer(const struct requests *requests, const struct request *request)
 {
@@ -230,7 +230,7 @@ static int choose_proposer(const struct requests *requests, const struct request
         if (request->forwarding.tried & (1U << i) || request_target_down(requests, request, i) ||
             (!is_self && seems_frozen(requests, peer)))
             continue;
-        if (is_self ? !requests_disk_is_sick(requests) : !peer->disk_is_sick)
+        if (is_self ? !requests->env->unfit : !peer->unfit)
             return (int)i;
         if (first_sick < 0)
             first_sick = (int)i;

@@ -29,6 +29,23 @@ static bool is_true(const msgpack_object *map, const char *key)
     return found && found->type == MSGPACK_OBJECT_BOOLEAN && found->via.boolean;
 }
 
+/* When the faults have ended, a member may be unfit only because it lacks room or has a slow disk.
+ */
+static bool is_unfit_for_no_reason(const msgpack_object *member)
+{
+    const msgpack_object *reasons = unpack_find(member, "unfit");
+
+    for (uint32_t i = 0; reasons && i < reasons->via.array.size; i++) {
+        struct bytes word;
+
+        if (!unpack_bytes(&reasons->via.array.ptr[i], &word) ||
+            bytes_equal(word, bytes_of_string("cut_off")) ||
+            bytes_equal(word, bytes_of_string("broken_link")))
+            return true;
+    }
+    return !reasons;
+}
+
 /* All members are known and believed alive, by gossip and on the data path. A disk that had
  * failed must have recovered without an operator. */
 static bool check_members(const struct sim_cluster *cluster, const msgpack_object *status)
@@ -43,7 +60,8 @@ static bool check_members(const struct sim_cluster *cluster, const msgpack_objec
         const msgpack_object *member = &members->via.array.ptr[i];
 
         alive += is_text(member, "state", "alive") && !is_true(member, "routed_around") &&
-                 !is_true(member, "udp_blocked") && !is_text(member, "disk", "failed");
+                 !is_true(member, "udp_blocked") && !is_text(member, "disk", "failed") &&
+                 !is_unfit_for_no_reason(member);
     }
     return alive == __builtin_popcount(cluster->driver.members);
 }

@@ -57,12 +57,13 @@ const struct scenario scenarios_regions[] = {
      .script = "each; A put; local; B hold_repair A; A cut B; wait 6000; B put; B get; "
                "A try_horizon; heal; wait 5000; A cut B; A try_get_with_context; let_go; heal;"},
     /* A gets its horizon while B lacks the last write, and then takes B's record. A passes on
-     * what it fetches, so B has no room at that time. */
+     * what it fetches, so B has no room at that time. B then gets only a little room. If it were
+     * fit again, it would ask A for a comparison, and the held answer would hold up the epochs. */
     {"regions_registers_held_horizon", .regions = 2, .nodes = 4, .copies = 2, .loops = 1,
      .script = "each; A put; local; AB cut CD; wait 3000; C put; C get; A hold_repair B; "
-               "B free_kib 0; A heal CD; wait 5000; B free_kib 1000000; "
+               "B free_kib 0; A heal CD; wait 5000; B free_kib 80000; "
                "A horizon; A cut CD; wait 3000; A damage_key; wait 5000; "
-               "A try_get_with_context; let_go; heal;"},
+               "A try_get_with_context; let_go; heal; B free_kib 1000000;"},
     {"regions_wan_rate", .regions = 2, .nodes = 2, .copies = 1, .loops = 1,
      .script = "wan_rate 20000; B kill; B start; A no_lag; B free_kib 0; A fill; wait 300; "
                "B free_kib 1000000; A no_lag; B free_kib 0; A fill; A fill; wait 300; "

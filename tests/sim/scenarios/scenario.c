@@ -141,7 +141,7 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only, 
         scenarios_basic,    scenarios_clocks,     scenarios_expiry,  scenarios_library,
         scenarios_members,  scenarios_operations, scenarios_purge,   scenarios_registers,
         scenarios_repair,   scenarios_types,      scenarios_waiting, scenarios_regions,
-        scenarios_sickness, scenarios_absences};
+        scenarios_sickness, scenarios_absences,   scenarios_fitness};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

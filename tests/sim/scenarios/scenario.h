@@ -21,9 +21,9 @@ struct scenario {
 };
 
 extern const struct scenario scenarios_absences[], scenarios_basic[], scenarios_clocks[],
-    scenarios_expiry[], scenarios_library[], scenarios_members[], scenarios_operations[],
-    scenarios_purge[], scenarios_registers[], scenarios_regions[], scenarios_repair[],
-    scenarios_sickness[], scenarios_types[], scenarios_waiting[];
+    scenarios_expiry[], scenarios_fitness[], scenarios_library[], scenarios_members[],
+    scenarios_operations[], scenarios_purge[], scenarios_registers[], scenarios_regions[],
+    scenarios_repair[], scenarios_sickness[], scenarios_types[], scenarios_waiting[];
 
 /* One step of a script, for one of its subjects. */
 struct step {
@@ -40,8 +40,9 @@ struct verb {
     unsigned variant;
 };
 
-enum { REGISTER_VERBS = 5, SICKNESS_VERBS = 28 };
+enum { FITNESS_VERBS = 11, REGISTER_VERBS = 5, SICKNESS_VERBS = 28 };
 extern const struct verb sickness_verbs[SICKNESS_VERBS];
+extern const struct verb fitness_verbs[FITNESS_VERBS];
 extern const struct verb register_verbs[REGISTER_VERBS];
 extern const struct verb region_verbs[]; /* a NULL name ends them */
 

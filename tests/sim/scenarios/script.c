@@ -517,6 +517,8 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
         if (verb == register_verbs + REGISTER_VERBS)
             verb = sickness_verbs;
         else if (verb == sickness_verbs + SICKNESS_VERBS)
+            verb = fitness_verbs;
+        else if (verb == fitness_verbs + FITNESS_VERBS)
             verb = region_verbs;
         if (!verb->name)
             return false;

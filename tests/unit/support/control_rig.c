@@ -120,8 +120,10 @@ static void tell(struct control_rig *rig, unsigned index, const struct note *not
 
 static void loop_says(struct control_rig *rig, unsigned index, enum note_kind kind, uint32_t flags)
 {
+    const struct unreached none = {0};
+
     tell(rig, index, &(struct note){.kind = kind, .flags = flags, .store_id = 1},
-         bytes_of(NULL, 0));
+         bytes_of(&none, kind == NOTE_FACTS ? sizeof(none) : 0));
 }
 
 void control_rig_start(struct control_rig *rig, unsigned index, uint64_t seeds)

@@ -17,6 +17,9 @@ const membersOf = (status) => status.members
 /** @param {Member} member */
 const isAway = (member) => !member.stray && (member.state !== 'alive' || member.routed_around);
 
+/** It calls itself unfit, and misses writes. @param {Member} member */
+const isAiling = (member) => member.unfit.some((reason) => reason !== 'disk_slow');
+
 /** Undefined if the member sends none, or they are old. @param {Answer} answer @param {Member} member */
 const figuresOf = (answer, member) => answer.cluster.figures.find(({ id, present }) => present && id === member.id);
 
@@ -26,6 +29,7 @@ function stateOf(member) {
   if (member.state === 'left') return ['bad', 'stopped'];
   if (member.state !== 'alive') return ['bad', member.state];
   if (member.routed_around) return ['bad', 'unreachable'];
+  if (member.unfit.length > 0) return [isAiling(member) ? 'bad' : 'warn', `unfit: ${member.unfit[0].replace('_', ' ')}`];
   if (member.repair?.stalled_loops) return ['bad', 'unable to write'];
   if (member.catching_up) return ['warn', 'catching up'];
   if (member.repair?.behind) return ['warn', 'behind'];
@@ -101,10 +105,12 @@ const because = (cause) => (typeof cause === 'string' ? `: ${cause}` : '');
 /** @param {Answer} answer @param {Member} member @param {Member} [self] */
 function memberAlarms(answer, member, self) {
   const [{ name }, has] = [member, gaugesOf(answer, member)];
+  // The advice names the cause of an unfit member. One before 0.8 only has its figures to show it.
+  const untold = isAiling(member) ? undefined : has;
   return applying([
-    [has?.not_ready && !isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`,
+    [untold?.not_ready && !isResting(answer, member), `${name} is not ready: ${has?.not_ready}.`,
       command('status', member)],
-    [has?.alone, `No other machine answers ${name}: it is probably cut off. Check its network.`,
+    [untold?.alone, `No other machine answers ${name}: it is probably cut off. Check its network.`,
       command('status', member)],
     [has?.no_majority && !has.alone && !answer.status.advice.some(({ about }) => about === 'majority'),
       `No majority of the members answers ${name}. Check its network, and see which:`, command('status', member)],
@@ -114,11 +120,11 @@ function memberAlarms(answer, member, self) {
     [has?.disk_left_ms && has.disk_left_ms < ROOM_LEFT_MS,
       `While purging waits, ${name}'s disk lasts about ${elapsed(has?.disk_left_ms ?? 0)}. `
       + 'Bring the missing members back, or make room. See which:', command('status', member)],
-    [has?.disk_failed, `The disk of ${name} has failed. The node goes on by itself if it recovers. `
+    [untold?.disk_failed, `The disk of ${name} has failed. The node goes on by itself if it recovers. `
       + 'If not, copy what is readable to a new one, start the node, and then:', command('repair --wait', self)],
-    [has?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,
+    [untold?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,
       command('add NEW --wait', self)],
-    [has?.memory_max && (has.memory_bytes ?? 0) >= has.memory_max,
+    [untold?.memory_max && (untold.memory_bytes ?? 0) >= untold.memory_max,
       `${name} has reached memory_max, so it refuses new keys. Raise that and reload, or add a node:`,
       command('add NEW --wait', self)],
     [has?.damaged || member.repair?.damaged, `The store of ${name} is damaged. Check its disk, and see which keys:`,
@@ -210,7 +216,7 @@ function memberWarnings(answer, member, self) {
   return applying([
     [member.stray, `${name} runs, but has not been added. Stop it, or add it:`,
       command(`add ${shellWord(name)} --wait`, self)],
-    [tone !== 'good' && !member.stray && !isAway(member), `${name} is ${state}. To follow its repair:`,
+    [tone !== 'good' && !member.stray && !isAway(member) && member.unfit.length === 0, `${name} is ${state}. To follow its repair:`,
       command('repair --wait', self)],
     [tone === 'good' && has?.registers_waiting,
       `${name} must compare its data before it votes on all registers.`, command('repair --wait', self)],

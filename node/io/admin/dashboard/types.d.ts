@@ -12,6 +12,7 @@ type Member = Texts<'name' | 'region' | 'zone' | 'address' | 'state' | 'version'
   & {
     id: unknown;
     differs: string[];
+    unfit: string[];
     repair: null | { waits_for: string | null } & Numbers<'partitions' | 'uncopied' | 'behind'
       | 'recovering' | 'behind_bytes' | 'behind_ms' | 'stalled_loops' | 'failed' | 'damaged'
       | 'incoming' | 'handover_keys' | 'left_ms' | 'copied_bytes' | 'bytes_per_s'>;

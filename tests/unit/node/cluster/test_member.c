@@ -78,6 +78,8 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
     assert_int_equal(member_differs(&known, &older), 0);
 
     buffer_append_u64(&buffer, known.memory_bytes);
+    buffer_append_u16(&buffer, UNFIT_ALL + 1); /* a reason of a later version */
+    buffer_append_u8(&buffer, 0);
     buffer_append_u64(&buffer, 99); /* of a later version */
     assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
     assert_memory_equal(&decoded, &known, sizeof(known));
@@ -113,6 +115,32 @@ static void test_an_unknown_disk_health_counts_as_slow(void **state)
     assert_int_equal(decoded.disk, DISK_SLOW);
 }
 
+static void test_the_verdict_of_fitness_comes_back(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta meta = known, decoded;
+
+    (void)state;
+    meta.unfit = UNFIT_MEMORY_FULL | UNFIT_CUT_OFF;
+    meta.unreached = (struct unreached){{7, UINT64_MAX}};
+    member_meta_encode(&meta, &buffer);
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_memory_equal(&decoded, &meta, sizeof(meta));
+    assert_false(member_meta_decode(bytes_of(buffer.data, buffer.size - 1), &decoded));
+}
+
+static void test_a_node_before_0_8_is_unfit_by_its_disk(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta meta = known, decoded;
+
+    (void)state;
+    meta.disk = DISK_FULL;
+    member_meta_encode(&meta, &buffer);
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_int_equal(decoded.unfit, UNFIT_READ_ONLY);
+}
+
 static void test_more_keys_than_there_can_be_are_refused(void **state)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
@@ -142,7 +170,8 @@ static void test_the_longest_fits_a_gossip_record(void **state)
     memset(longest.region, 'r', REGION_NAME_SIZE_MAX);
     longest.flags |= MEMBER_CAPACITY | MEMBER_REGION | MEMBER_DEFAULTS;
     longest.key_count = CLUSTER_KEYS_MAX;
-    longest.memory_bytes = 1;
+    for (uint64_t id = 1; id <= UNREACHED_MAX; id++)
+        unreached_add(&longest.unreached, id);
     member_meta_encode(&longest, &buffer);
     assert_true(buffer.size <= GOSSIP_PAYLOAD_SIZE_MAX);
 }
@@ -154,6 +183,8 @@ int main(void)
         cmocka_unit_test(test_what_is_cut_is_refused_and_what_is_added_is_skipped),
         cmocka_unit_test(test_room_and_region_come_with_their_flags),
         cmocka_unit_test(test_an_unknown_disk_health_counts_as_slow),
+        cmocka_unit_test(test_the_verdict_of_fitness_comes_back),
+        cmocka_unit_test(test_a_node_before_0_8_is_unfit_by_its_disk),
         cmocka_unit_test(test_more_keys_than_there_can_be_are_refused),
         cmocka_unit_test(test_the_longest_fits_a_gossip_record),
     };

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Whether a node is fit for its share of the work, and why not. A node that runs but misses writes
+ * would do more harm than a dead one, because clients and peers would go on using it.
+ *
+ * Each loop judges its own share (node/fitness.c). The control joins these findings into one
+ * verdict, a set of reasons that is empty for a fit node (node/control/verdict.c). The verdict
+ * returns to the loops, goes to the peers in the member record, and to the clients in every answer.
+ * It is only a preference: an unfit node serves whatever it is asked, as well as it can. */
+#pragma once
+
+#include "proto/base/base.h"
+
+/* From the mildest to the gravest. These bits are part of the member record. */
+enum unfit {
+    UNFIT_DISK_SLOW = 1 << 0,
+    UNFIT_BROKEN_LINK = 1 << 1,
+    UNFIT_MEMORY_FULL = 1 << 2,
+    UNFIT_DISK_FULL = 1 << 3,
+    UNFIT_READ_ONLY = 1 << 4,
+    UNFIT_DISK_FAILED = 1 << 5,
+    UNFIT_CUT_OFF = 1 << 6,
+};
+
+enum {
+    UNFIT_REASONS = 7,
+    UNFIT_ALL = (1 << UNFIT_REASONS) - 1,
+    /* For these reasons a node misses writes, so the loss of another one would fail requests. */
+    UNFIT_MISSES_WRITES = UNFIT_ALL & ~UNFIT_DISK_SLOW,
+    /* For these it may take long to acknowledge a copy. */
+    UNFIT_SICK_DISK = UNFIT_DISK_SLOW | UNFIT_READ_ONLY | UNFIT_DISK_FAILED,
+    UNREACHED_MAX = 4,
+};
+
+/* Running members of a node's region to which it has no working link. There may be more. */
+struct unreached {
+    uint64_t ids[UNREACHED_MAX]; /* The unused ones are 0, and come last. */
+};
+
+/* A reason in words. The cause is a clause with the node's name in its middle. */
+struct unfit_text {
+    const char *word;  /* for programs */
+    const char *about; /* as in the advice of `status` */
+    const char *before_name, *after_name, *cure;
+};
+
+/* The texts of the gravest reason in a set that is not empty. */
+const struct unfit_text *unfit_text_of(unsigned reasons);
+
+static inline bool unreached_has(const struct unreached *unreached, uint64_t id)
+{
+    for (unsigned i = 0; i < UNREACHED_MAX && unreached->ids[i]; i++) {
+        if (unreached->ids[i] == id)
+            return true;
+    }
+    return false;
+}
+
+/* Does nothing if the list has the id already, or is full. */
+void unreached_add(struct unreached *unreached, uint64_t id);

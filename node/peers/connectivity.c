@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out whether this node is cut off from its region, or is to blame for a broken link.
+ *
+ * A node sees only the links that it has dialled, so it cannot notice a firewall that closes its
+ * own port. Each node therefore names in its member record the running members that it cannot
+ * reach. Gossip brings that to them, by way of other members if need be.
+ *
+ * The two ends of a broken link miss each other's writes. It is enough that clients leave one of
+ * them, so only one calls itself unfit: the one with more broken links, or else with the higher id.
+ * Other regions do not count, because a region serves its own clients without them. */
+#include "node/peers/private.h"
+
+enum {
+    UNREACHED_MS = 1000, /* By then gossip usually suspects a member that has crashed. */
+    CUT_OFF_MS = 1000,   /* A lost connection is dialled again much sooner. */
+    BLAMED_MS = 2000,    /* By then all members have said which end they cannot reach. */
+    STARTING_MS = 3000,  /* A node that has just started is still finding the members. */
+};
+
+/* Another member of this node's region, which has not been given up. */
+static bool is_neighbour(const struct cluster *cluster, unsigned index)
+{
+    const struct layout_member *member = &cluster->layout->members[index];
+
+    return (int)index != cluster->self_member && member->region == cluster->region &&
+           !member->removed;
+}
+
+/* NULL: the member does not serve, or gossip does not say that it is alive. */
+static const struct cluster_member *serving(const struct cluster *cluster, uint64_t id)
+{
+    const struct cluster_member *member = cluster_find(cluster, id);
+
+    return member && member->state == GOSSIP_ALIVE &&
+                   (member->meta.flags & (MEMBER_SERVING | MEMBER_STOPPING)) == MEMBER_SERVING
+               ? member
+               : NULL;
+}
+
+bool connectivity_link_is_broken(const struct cluster *cluster, uint64_t one_id, uint64_t other_id)
+{
+    const struct cluster_member *one = serving(cluster, one_id),
+                                *other = serving(cluster, other_id);
+
+    return one && other &&
+           (unreached_has(&one->meta.unreached, other_id) ||
+            unreached_has(&other->meta.unreached, one_id));
+}
+
+static unsigned count_broken_links(const struct cluster *cluster, uint64_t id)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < cluster->layout->member_count; i++)
+        count += connectivity_link_is_broken(cluster, id, cluster->layout->members[i].id);
+    return count;
+}
+
+static bool is_to_blame(const struct cluster *cluster, uint64_t self_id, uint64_t other_id)
+{
+    unsigned own, others;
+
+    if (!connectivity_link_is_broken(cluster, self_id, other_id))
+        return false;
+    own = count_broken_links(cluster, self_id);
+    others = count_broken_links(cluster, other_id);
+    return own > others || (own == others && self_id > other_id);
+}
+
+/* A member that has stopped says nothing about this node's network. Neither does one that has
+ * crashed on a machine which still answers, by refusing connections. */
+static bool is_beyond_reach(const struct peers *peers, uint64_t id)
+{
+    const struct cluster_member *member = cluster_find(peers->cluster, id);
+    const struct peer *peer = peer_of(peers, id);
+
+    if (!member || !peer)
+        return true;
+    if (member->state == GOSSIP_ALIVE) {
+        return serving(peers->cluster, id) &&
+               (!peer_usable(peer) ||
+                unreached_has(&member->meta.unreached, peers->env->config.node_id));
+    }
+    return member->state <= GOSSIP_DEAD && !peer->interactive.port_closed;
+}
+
+/* An idle link would not show for ten seconds that it is broken. */
+static void ping_reported(struct peers *peers, const struct unreached *unreached)
+{
+    for (unsigned i = 0; i < UNREACHED_MAX && unreached->ids[i]; i++) {
+        struct peer *peer = peer_of(peers, unreached->ids[i]);
+
+        if (peer_usable(peer))
+            (void)lane_ping(peers, &peer->interactive, 0);
+    }
+}
+
+static void list_unreached(struct peers *peers)
+{
+    peers->connectivity.unreached = (struct unreached){0};
+    MAP_FOR_EACH (struct peer, peer, &peers->table) {
+        if (peer_usable(peer) || peer->path || peer->ignored || !peer->needed ||
+            !serving(peers->cluster, peer->id) || cluster_is_stray(peers->cluster, peer->id))
+            peer->reached_awake_ms = peers->awake_ms;
+        if (peers->awake_ms >= peer->reached_awake_ms + UNREACHED_MS)
+            unreached_add(&peers->connectivity.unreached, peer->id);
+    }
+}
+
+/* Returns whether `holds` has been true for so long. `*denied_ms` is when it was last false. */
+static bool lasts(const struct peers *peers, bool holds, uint64_t *denied_ms, uint64_t ms)
+{
+    if (!holds)
+        *denied_ms = peers->awake_ms;
+    return peers->awake_ms >= *denied_ms + ms;
+}
+
+void connectivity_tick(struct peers *peers)
+{
+    const struct cluster *cluster = peers->cluster;
+    const struct env *env = peers->env;
+    struct connectivity *found = &peers->connectivity;
+    unsigned members = 1, beyond_reach = 0;
+    bool blamed = false;
+
+    if (env->phase != NODE_SERVING || cluster->self_member < 0) {
+        *found = (struct connectivity){.serves_awake_ms = peers->awake_ms};
+        MAP_FOR_EACH (struct peer, peer, &peers->table)
+            peer->reached_awake_ms = peers->awake_ms;
+        return;
+    }
+    list_unreached(peers);
+    for (unsigned i = 0; i < cluster->layout->member_count; i++) {
+        const uint64_t id = cluster->layout->members[i].id;
+        const struct cluster_member *member = serving(cluster, id);
+
+        if (!is_neighbour(cluster, i))
+            continue;
+        members++;
+        beyond_reach += is_beyond_reach(peers, id);
+        blamed = blamed || is_to_blame(cluster, env->config.node_id, id);
+        if (member)
+            ping_reported(peers, &member->meta.unreached);
+    }
+    if (peers->awake_ms < found->serves_awake_ms + STARTING_MS - CUT_OFF_MS)
+        beyond_reach = 0;
+    found->unfit =
+        lasts(peers, blamed, &found->blameless_awake_ms, BLAMED_MS) ? UNFIT_BROKEN_LINK : 0;
+    if (lasts(peers, 2 * beyond_reach > members, &found->connected_awake_ms, CUT_OFF_MS))
+        found->unfit = UNFIT_CUT_OFF;
+}
