@@ -2,7 +2,6 @@
 #include "node/io/disk/data_dir.h"
 
 #include "node/io/clock.h"
-#include "node/io/disk/ballast.h"
 #include "node/io/disk/segment_pool.h"
 #include "node/io/disk/slots.h"
 #include "node/io/disk/store_dirs.h"
@@ -193,6 +192,8 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
     r = create ? take_lock(data, ret_error) : 0;
     if (create && r == 0)
         r = check_root(data, ret_error);
+    if (create && r == 0) /* Releases before 0.8 kept this file to free it on a full disk. */
+        (void)directory_unlink(data->directory, "ballast");
     if (create && r == 0)
         r = check_switch(data, store_switch_recover_beside(data->directory), ret_error);
     if (r != 0)
@@ -309,8 +310,7 @@ int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes by
 
         r = data_dir_lacks_space(in_slot) ? r : in_slot;
     }
-    while (data_dir_lacks_space(r) &&
-           (data_dir_make_room(data, directory) || ballast_release(data->directory)))
+    while (data_dir_lacks_space(r) && data_dir_make_room(data, directory))
         r = replace(data, file, bytes);
     return r;
 }
@@ -327,7 +327,6 @@ int data_dir_save(struct data_dir *data, enum node_file file, struct bytes bytes
     r = data_dir_lacks_space(r) ? slots_replace(directory, file, bytes) : -ENOSPC;
     if (data_dir_lacks_space(r))
         r = data_dir_replace(data, file, bytes);
-    ballast_refill(data->directory);
     return r;
 }
 

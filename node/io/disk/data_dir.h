@@ -61,9 +61,9 @@ MUST_CHECK int data_dir_read(struct data_dir *data, enum node_file file, struct 
 
 /* Writes the file new, syncs it, renames it into place, syncs the directory. 0 or -errno. On a full
  * disk it uses the file's slots (slots.h). If those do not help, the spares (segment_pool.h) make
- * room, and after them the ballast (ballast.h). */
+ * room. */
 MUST_CHECK int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes);
-/* The same for a running node, which also keeps the slots and the ballast ready. */
+/* The same for a running node, which also keeps the slots ready. */
 MUST_CHECK int data_dir_save(struct data_dir *data, enum node_file file, struct bytes bytes);
 /* The cause and the remedy when one of these two has returned `r`. */
 const char *data_dir_advice(const struct data_dir *data, enum node_file file, int r);

@@ -4,7 +4,6 @@
 #include "node/io/admin/snapshots.h"
 #include "node/io/clock.h"
 #include "node/io/config/auth_file.h"
-#include "node/io/disk/ballast.h"
 #include "node/io/disk/directory.h"
 #include "node/io/disk/originals.h"
 #include "node/io/disk/segments.h"
@@ -184,7 +183,6 @@ static int open_data(struct setup *setup, char *ret_error)
                           data_dir_advice(&setup->data, NODE_FILE_CLUSTER, r));
         return data_dir_lacks_space(r) ? -ENOSPC : r;
     }
-    ballast_create(setup->data.directory);
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
         return node_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);

@@ -97,7 +97,7 @@ def test_a_node_stops_starts_and_records_a_change_without_any_space(node, kind):
         for key in KEYS:
             node.call('put', 'b', key, key.encode(), {'dw': 1})
         for end, weight in (node.stop, 50), (node.kill, 60), (node.stop, 70):
-            for path in [*disk.rglob('spare-*'), *disk.glob('ballast')]:  # so freeing space is no way out
+            for path in list(disk.rglob('spare-*')):  # so freeing space is no way out
                 path.unlink(missing_ok=True)
             exhaust(disk)
             saved = (disk / 'cluster').read_bytes()
@@ -120,7 +120,7 @@ def test_a_node_stops_starts_and_records_a_change_without_any_space(node, kind):
         else:
             for path in disk.rglob('*.slot[01]'):
                 path.unlink()
-        for path in [*disk.glob('store/**/spare-*'), *disk.glob('ballast')]:
+        for path in list(disk.glob('store/**/spare-*')):
             path.unlink()
         exhaust(disk)
         serve(node)

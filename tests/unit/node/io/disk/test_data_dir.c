@@ -2,7 +2,6 @@
  *
  * With real files, in a directory of its own. */
 #include "node/base/small_file.h"
-#include "node/io/disk/ballast.h"
 #include "node/io/disk/data_dir.h"
 #include "proto/base/hash.h"
 
@@ -219,21 +218,17 @@ static void test_spares_of_any_loop_make_room_for_small_files(void **state)
     assert_int_equal(unlinkat(fixture->data.store, "loop1", AT_REMOVEDIR), 0);
 }
 
-static void test_the_ballast_makes_room_when_no_spare_is_left(void **state)
+static void test_a_start_removes_the_ballast_of_an_earlier_release(void **state)
 {
     struct fixture *fixture = *state;
-    const int directory = fixture->data.directory;
-    struct stat before, after;
 
-    ballast_create(directory);
-    make_spare(fixture, "spare-0");
-    assert_int_equal(fstatat(directory, "ballast", &before, 0), 0);
-    full_for = 2;
-    assert_int_equal(data_dir_replace(&fixture->data, NODE_FILE_STATE, bytes_of_string("a")), 0);
-    assert_int_equal(faccessat(fixture->data.store, "spare-0", F_OK, 0), -1);
-    assert_int_equal(fstatat(directory, "ballast", &after, 0), 0);
-    assert_int_equal(before.st_size - after.st_size, 4096); /* no more than it takes */
-    assert_int_equal(unlinkat(directory, "ballast", 0), 0);
+    make_file(fixture, "data/ballast");
+    data_dir_close(&fixture->data);
+    assert_int_equal(data_dir_open(&fixture->data, fixture->data_path, false, fixture->error), 0);
+    assert_int_equal(faccessat(fixture->parent, "data/ballast", F_OK, 0), 0); /* only a check */
+    data_dir_close(&fixture->data);
+    assert_int_equal(data_dir_open(&fixture->data, fixture->data_path, true, fixture->error), 0);
+    assert_int_equal(faccessat(fixture->parent, "data/ballast", F_OK, 0), -1);
 }
 
 /* Returns the inode that then has the file's name. */
@@ -327,7 +322,7 @@ int main(void)
         TEST(test_an_open_identity_is_closed_and_a_damaged_one_refused),
         TEST(test_small_files_are_replaced_whole),
         TEST(test_spares_of_any_loop_make_room_for_small_files),
-        TEST(test_the_ballast_makes_room_when_no_spare_is_left),
+        TEST(test_a_start_removes_the_ballast_of_an_earlier_release),
         TEST(test_a_slot_is_used_before_a_spare_and_is_made_anew),
         TEST(test_a_secret_is_never_overwritten_nor_read_if_open),
         TEST(test_a_secret_that_cannot_be_written_leaves_no_file),
