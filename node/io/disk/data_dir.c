@@ -300,23 +300,26 @@ bool data_dir_lacks_space(int r)
     return r == -ENOSPC || r == -EDQUOT;
 }
 
-int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes)
+/* Gives up one spare after another until the file fits. `r` is the result of the last attempt. */
+static int retry_with_spares(struct data_dir *data, enum node_file file, struct bytes bytes, int r)
 {
-    const int directory = file_directory(data, file);
-    int r = replace(data, file, bytes);
-
-    if (data_dir_lacks_space(r)) {
-        const int in_slot = slots_replace(directory, file, bytes);
-
-        r = data_dir_lacks_space(in_slot) ? r : in_slot;
-    }
-    while (data_dir_lacks_space(r) && data_dir_make_room(data, directory))
+    while (data_dir_lacks_space(r) && data_dir_make_room(data, file_directory(data, file)))
         r = replace(data, file, bytes);
     return r;
 }
 
-/* While the slots cannot be made anew, the file itself may be one of them. An ordinary replacement
- * might just fit, but would give that slot's blocks away. */
+int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes)
+{
+    int r = replace(data, file, bytes);
+
+    if (data_dir_lacks_space(r)) {
+        const int in_slot = slots_replace(file_directory(data, file), file, bytes);
+
+        r = data_dir_lacks_space(in_slot) ? r : in_slot;
+    }
+    return retry_with_spares(data, file, bytes, r);
+}
+
 int data_dir_save(struct data_dir *data, enum node_file file, struct bytes bytes)
 {
     const int directory = file_directory(data, file);
@@ -324,10 +327,15 @@ int data_dir_save(struct data_dir *data, enum node_file file, struct bytes bytes
 
     if (r == 0 && file == NODE_FILE_STATE) /* a start seldom writes FORMAT */
         (void)slots_prepare(directory, NODE_FILE_FORMAT, 0);
-    r = data_dir_lacks_space(r) ? slots_replace(directory, file, bytes) : -ENOSPC;
+    if (!data_dir_lacks_space(r))
+        return data_dir_replace(data, file, bytes);
+
+    /* The slots cannot be made anew, so the file itself may be one of them. An ordinary replacement
+     * might just fit, but would give that slot's blocks away. So it comes second. */
+    r = slots_replace(directory, file, bytes);
     if (data_dir_lacks_space(r))
-        r = data_dir_replace(data, file, bytes);
-    return r;
+        r = replace(data, file, bytes);
+    return retry_with_spares(data, file, bytes, r);
 }
 
 /* btrfs reports no available block while it is short of metadata, or has not committed a removal.
