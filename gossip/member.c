@@ -74,6 +74,7 @@ void members_drop(struct members *members, unsigned index)
     struct member *member = members->by_id[index];
     unsigned order_index = 0;
 
+    assert(member->is.state == GOSSIP_DEAD || member->is.state == GOSSIP_LEFT);
     while (members->probe_order[order_index] != member)
         order_index++;
     members->count--;

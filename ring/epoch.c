@@ -265,6 +265,7 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
         epoch->declaration.stage != DECLARATION_NONE) {
         change_table(next, epoch);
         declaration_advance(next, epoch);
+        assert(epoch_read_layout(next)->version > epoch_read_layout(epoch)->version);
         return next;
     }
     if (epoch->stage == EPOCH_COPYING)

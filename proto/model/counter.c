@@ -321,6 +321,7 @@ static void append_tally(struct buffer *buffer, const struct counter_tally *tall
 {
     uint8_t *at;
 
+    assert(tally->count == 0 || tally->shares[0].epoch > tally->base.through);
     buffer_reserve(buffer, (5 + 4 * (size_t)tally->count) * VARINT_SIZE_MAX);
     at = varint_store(buffer->data + buffer->size, tally->base.through);
     if (tally->base.through > 0) {

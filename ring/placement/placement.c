@@ -121,6 +121,7 @@ void placement_init(struct placement *placement, const struct placement_input *i
     struct matching matching;
     struct cost cost;
 
+    assert(!input->before || !input->owners);
     for (unsigned i = 0; i < input->node_count; i++) {
         assert(i == 0 || input->nodes[i - 1].id < input->nodes[i].id);
         assert(input->nodes[i].zone < input->zone_count);
