@@ -3,6 +3,7 @@
  * Drives repair/purge.h: sends its questions, answers those of other leaders, and erases the
  * records on which all have agreed, or strips their old metadata. */
 #include "node/background/private.h"
+#include "node/store/index/expiry_notices.h"
 #include "proto/base/memory.h"
 
 /* Where an answer goes. */
@@ -258,6 +259,7 @@ void purging_tick(struct background *background)
         return;
     if (!background->purge)
         start_purging(background);
+    store_limit_notices(background->replica->store, background->env->limits.key_bytes);
     store_expire(background->replica->store, background->env->wall_ms);
     kept_deletes_tick(background->replica, compact_steps_hurry(&background->compact_steps));
     if (background->replica->kept_deletes.gives_way) /* The other leaders still keep theirs. */

@@ -98,6 +98,8 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     entry_set_tag(&set, entry && entry_tag(entry) ? entry_tag(entry) : store_key_tag(key));
     if (store->sorted.sets->count > 0 && key->space == STORE_OWN)
         store_sorted_follow(store, &record->record, entry, &set);
+    if (notices_are_used(&store->notices))
+        notices_replace(store, entry, &set);
     if (entry) {
         assert(entry->sequence <= record->sequence);
         count(store, entry, false);
@@ -118,6 +120,7 @@ void store_state_drop(struct store *store, struct entry *entry)
     count(store, entry, false);
     if (entry->flags & ENTRY_HINT)
         store_hints_remove_sequence(&store->hints, entry->position, entry->sequence);
+    notices_replace(store, entry, NULL);
     store_index_remove(&store->index, entry);
 }
 

@@ -8,6 +8,7 @@
 #include "node/store/compression/rewrite.h"
 #include "node/store/damage.h"
 #include "node/store/index/buckets.h"
+#include "node/store/index/expiry_notices.h"
 #include "node/store/index/hints.h"
 #include "node/store/index/index.h"
 #include "node/store/index/merkle_sums.h"
@@ -48,6 +49,7 @@ struct store {
     struct store_candidates candidates;
     struct store_newest *newest; /* by partition; NULL: nobody has followed yet */
     uint64_t *kept_from;         /* see store_keep_deletes */
+    struct store_notices notices;
     struct store_segments segments;
     struct store_writer writer;
     struct store_hints hints;

@@ -86,6 +86,7 @@ void store_free(struct store *store)
     mem_free(store->tree.leaves);
     store_candidates_fini(&store->candidates);
     store_newest_fini(store);
+    map_free_values(&store->notices.by_key);
     mem_free(store->kept_from);
     store_segments_fini(&store->segments);
     buffer_fini(&store->read_buffer);

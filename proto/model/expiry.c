@@ -3,7 +3,22 @@
  * Expiry of values that were put with `ttl_ms`. Readers stop seeing a value at its `expires_ms`
  * (version_visible). The functions here later take its bytes out of one copy of the object. The
  * result is newer than the whole copy, so no join brings them back. */
+#include "proto/model/expiry.h"
+
 #include "proto/model/object_private.h"
+
+uint64_t object_next_expiry_ms(const struct object *object, uint64_t wall_ms)
+{
+    uint64_t next_ms = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const uint64_t expires_ms = object->versions[i].expires_ms;
+
+        if (expires_ms > wall_ms && (next_ms == 0 || expires_ms < next_ms))
+            next_ms = expires_ms;
+    }
+    return next_ms;
+}
 
 bool object_expire(struct object *object, uint64_t wall_ms)
 {

@@ -72,6 +72,7 @@ static void encode_question(const struct listing *listing, const struct follow_r
         buffer_append_u16(question, (uint16_t)partition);
         bookmark_append(question, bookmark);
     }
+    buffer_append_u64(question, listing->env->wall_ms); /* Owners before 0.8 ignore it. */
 }
 
 static void send_question(struct listing *listing, struct follow_round *round, unsigned number,

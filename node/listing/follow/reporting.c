@@ -4,8 +4,10 @@
  * new bookmarks and the sums in one step, and then reads the records. A record that is written in
  * between lies behind the new bookmark, and is reported again. */
 #include "node/listing/follow/follow.h"
+#include "node/store/index/expiry_notices.h"
 #include "node/store/index/newest.h"
 #include "proto/base/memory.h"
+#include "proto/model/expiry.h"
 
 enum {
     ASKED_SIZE = 26,       /* a partition's number and its bookmark */
@@ -13,6 +15,7 @@ enum {
     /* A waiting follower repeats its search, until that passes over this much in vain. */
     IN_VAIN_ENTRIES = 4096,
     IN_VAIN_RECORDS = 8,
+    OLD_COORDINATOR_LAG_MS = 1000, /* One before 0.8 does not tell its time. */
 };
 
 struct reported_partition {
@@ -34,6 +37,7 @@ struct reporting {
     struct change_search search;
     unsigned count, records, records_max, unwanted;
     uint64_t bytes;
+    uint64_t asked_ms; /* the coordinator's Unix time */
     struct chosen_record *chosen;
     struct reported_partition partitions[];
 };
@@ -147,6 +151,22 @@ static void add_record(struct owner_read *read, struct chosen_record *record,
     record->partition->count++;
 }
 
+/* The coordinator decides by its own time what has expired. If the two times disagree about this
+ * record, the follower may get a wrong state, so the record is reported again in a second. */
+static void plan_next_report(struct listing *listing, const struct reporting *work,
+                             const struct store_record *found)
+{
+    const uint64_t wall_ms = listing->env->wall_ms;
+    uint64_t next_ms;
+
+    if (!object_decode(&listing->object, found->object))
+        return;
+    next_ms = object_next_expiry_ms(&listing->object, MIN(wall_ms, work->asked_ms));
+    if (next_ms != 0 && next_ms <= MAX(wall_ms, work->asked_ms))
+        next_ms = wall_ms + 1000;
+    store_plan_notice(listing->replica->store, &found->key, next_ms ? next_ms : UINT64_MAX);
+}
+
 static void take_changed(void *owner, struct replica_op *op, int outcome,
                          const struct store_record *found)
 {
@@ -165,6 +185,8 @@ static void take_changed(void *owner, struct replica_op *op, int outcome,
         add_record(read, record, found);
     else
         record->partition->state = REPORTED_DAMAGED;
+    if (found)
+        plan_next_report(owner, read->reporting, found);
     assert(read->waiting > 0);
     if (--read->waiting == 0)
         send_reports(owner, read);
@@ -196,6 +218,9 @@ static struct reporting *plan_reports(struct listing *listing, struct change_sea
             store_may_have_changes(store, at->number, at->bookmark.next))
             choose_records(listing, work, at);
     }
+    work->asked_ms = asked->rest.size >= sizeof(uint64_t)
+                         ? reader_u64(asked)
+                         : listing->env->wall_ms - OLD_COORDINATOR_LAG_MS;
     return work;
 }
 
@@ -248,5 +273,6 @@ void reporting_begin(struct listing *listing, uint64_t link, const struct messag
     if (topic != 0)
         subscriptions_follow(listing->replica, link, topic);
     search.tag = store_key_tag(&(struct store_key){.bucket = message->bucket});
+    bookmarks_note_follower(listing->replica, search.tag);
     read_records(listing, link, message, plan_reports(listing, search, records_max, &reader));
 }

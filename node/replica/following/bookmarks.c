@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
+#include "node/store/index/expiry_notices.h"
 #include "node/store/index/newest.h"
 
 /* The high bit keeps the run from being 0, which means that there is no bookmark. */
@@ -92,8 +93,14 @@ void bookmarks_void_unowned(struct replica *replica)
             replica->bookmarks.partition_floors[p] = floor;
 }
 
-/* A purge voids only the bookmarks that have not reported the record. Any other removal takes away
- * what a follower may have, and leaves no tombstone. */
+void bookmarks_note_follower(struct replica *replica, unsigned tag)
+{
+    store_tags_set(&replica->bookmarks.asked, tag);
+    store_follow_tag(replica->store, tag);
+}
+
+/* A purge voids only the bookmarks that have not reported the delete or the expiry. Any other
+ * removal takes away what a follower may have, and leaves no tombstone. */
 void bookmarks_note_erased(struct replica *replica, const struct merkle_item *items, unsigned count)
 {
     uint64_t *floors = replica->bookmarks.bucket_floors;
@@ -103,11 +110,13 @@ void bookmarks_note_erased(struct replica *replica, const struct merkle_item *it
         uint64_t sequence;
         unsigned tag;
 
-        if (is_owned(replica->cluster, partition) &&
-            store_item_ends(replica->store, &items[i], &sequence, &tag))
-            floors[tag] = MAX(floors[tag], sequence + 1);
-        else
+        if (!is_owned(replica->cluster, partition) ||
+            !store_item_ends(replica->store, &items[i], &sequence, &tag))
             bookmarks_void(replica, partition);
+        else if (sequence == UINT64_MAX)
+            floors[tag] = above_all_bookmarks(replica);
+        else
+            floors[tag] = MAX(floors[tag], sequence + 1);
     }
 }
 
@@ -143,6 +152,7 @@ void bookmarks_save(const struct replica *replica, struct buffer *saved)
     }
     save_floors(bookmarks->partition_floors, replica->env->config.partitions, saved);
     save_floors(bookmarks->bucket_floors, STORE_TAGS, saved);
+    buffer_append(saved, &bookmarks->asked, sizeof(bookmarks->asked));
 }
 
 void bookmarks_load(struct replica *replica, struct bytes saved)
@@ -156,6 +166,8 @@ void bookmarks_load(struct replica *replica, struct bytes saved)
     }
     load_floors(bookmarks->partition_floors, replica->env->config.partitions, &reader);
     load_floors(bookmarks->bucket_floors, STORE_TAGS, &reader);
+    if (reader.rest.size >= sizeof(bookmarks->asked_before)) /* Nodes before 0.8 save none. */
+        memcpy(&bookmarks->asked_before, reader.rest.data, sizeof(bookmarks->asked_before));
     if (reader.failed)
         bookmarks_void_all(replica);
 }
@@ -169,6 +181,9 @@ void bookmarks_store_opened(struct replica *replica, bool is_whole)
 
     if (is_whole && bookmarks->former[0].run != 0) {
         store_skip_sequences(replica->store, bookmarks->former[0].next);
+        for (unsigned tag = 0; tag < STORE_TAGS; tag++)
+            if (store_tags_have(&bookmarks->asked_before, tag))
+                store_follow_tag(replica->store, tag);
         return;
     }
     *bookmarks = (struct bookmarks){.partition_floors = bookmarks->partition_floors};

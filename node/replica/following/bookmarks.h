@@ -27,6 +27,8 @@ struct bookmarks {
     uint64_t bucket_floors[STORE_TAGS]; /* By tag. The first applies to all buckets. */
     /* The runs that led to this one by clean stops, latest first, and their last numbers. */
     struct bookmark former[FORMER_RUNS_MAX];
+    /* The buckets that followers have asked for, in this run and in the one before it. */
+    struct store_tags asked, asked_before;
 };
 
 struct bookmark bookmarks_now(const struct replica *replica);
@@ -35,6 +37,8 @@ bool bookmarks_is_valid(const struct replica *replica, struct bookmark bookmark,
 enum reset_cause bookmarks_why_void(const struct replica *replica, struct bookmark bookmark,
                                     unsigned partition);
 
+/* A follower has asked for a bucket with this tag, so its expiries must be reported. */
+void bookmarks_note_follower(struct replica *replica, unsigned tag);
 /* Call it before the records are erased. */
 void bookmarks_note_erased(struct replica *replica, const struct merkle_item *items,
                            unsigned count);

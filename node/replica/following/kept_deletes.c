@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
+#include "node/store/index/expiry_notices.h"
 #include "node/store/index/newest.h"
 #include "proto/base/memory.h"
 
@@ -47,7 +48,8 @@ static uint64_t first_younger(const struct buffer *moments, uint64_t wall_ms, ui
     return sequence;
 }
 
-/* Returns NULL if no bucket has the setting. */
+/* Returns NULL if no bucket has the setting. One that has it counts as followed, because its
+ * followers may be away for long. */
 static uint64_t *sequences_to_keep(const struct replica *replica)
 {
     const struct env *env = replica->env;
@@ -60,6 +62,7 @@ static uint64_t *sequences_to_keep(const struct replica *replica)
 
         if (bucket->keep_deletes_ms == 0)
             continue;
+        store_follow_tag(replica->store, tag);
         if (!kept_from) {
             kept_from = mem_resize(NULL, STORE_TAGS, sizeof(*kept_from));
             memset(kept_from, UINT8_MAX, STORE_TAGS * sizeof(*kept_from));

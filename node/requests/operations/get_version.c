@@ -5,6 +5,7 @@
  * digest may never change. */
 #include "node/requests/reading.h"
 #include "proto/base/memory.h"
+#include "proto/model/expiry.h"
 #include "proto/wire/typed_answer.h"
 
 /* Counters get new dots when old shares are folded, so a data type counts by its value. */
@@ -45,20 +46,6 @@ static uint64_t version_of(const struct requests *requests, const struct request
            1;
 }
 
-/* Unix time. 0: nothing will expire. */
-static uint64_t next_expiry_ms(const struct object *object, uint64_t wall_ms)
-{
-    uint64_t next_ms = 0;
-
-    for (unsigned i = 0; i < object->version_count; i++) {
-        const uint64_t expires_ms = object->versions[i].expires_ms;
-
-        if (expires_ms > wall_ms && (next_ms == 0 || expires_ms < next_ms))
-            next_ms = expires_ms;
-    }
-    return next_ms;
-}
-
 /* A context does not say whether its reader saw values. So a key without any counts as changed,
  * unless it had never been written. */
 static bool outdates_context(const struct request *request, uint64_t version)
@@ -78,5 +65,5 @@ void get_pack_version(const struct requests *requests, const struct request *req
     pack_uint(pack_key(map, "version"), version);
     pack_bool(pack_key(map, "changed"), request->has_context && outdates_context(request, version));
     pack_uint(pack_key(map, "next_expiry_ms"),
-              next_expiry_ms(&request->read_quorum.merged, requests->env->wall_ms));
+              object_next_expiry_ms(&request->read_quorum.merged, requests->env->wall_ms));
 }

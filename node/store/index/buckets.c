@@ -32,11 +32,8 @@ static_assert(1 + PLAIN_TAGS + REGISTER_TAGS <= 8 * sizeof(struct store_tags), "
 
 void store_tags_add(struct store_tags *tags, struct bytes bucket)
 {
-    for (unsigned registers = 0; registers < 2; registers++) {
-        const unsigned tag = tag_of(bucket, registers);
-
-        tags->bits[tag / 8] |= (uint8_t)(1U << tag % 8);
-    }
+    for (unsigned registers = 0; registers < 2; registers++)
+        store_tags_set(tags, tag_of(bucket, registers));
 }
 
 struct search {

@@ -26,6 +26,11 @@ struct store_tags {
 
 void store_tags_add(struct store_tags *tags, struct bytes bucket); /* its keys and registers */
 
+static inline void store_tags_set(struct store_tags *tags, unsigned tag)
+{
+    tags->bits[tag / 8] |= (uint8_t)(1U << tag % 8);
+}
+
 static inline bool store_tags_have(const struct store_tags *tags, unsigned tag)
 {
     return tags->bits[tag / 8] >> tag % 8 & 1;

@@ -37,10 +37,11 @@ void store_newest_note(struct store *store, const struct entry *entry)
     const unsigned shift = 64 - partition_bits(store);
     struct store_newest *newest = &store->newest[entry->position >> shift];
     const uint64_t range = entry->position >> (shift - newest->bits) & ((1U << newest->bits) - 1);
-    const uint64_t sequence = entry->sequence;
+    uint64_t sequence;
 
     if (!newest->ends)
         return;
+    sequence = notices_sequence(store, entry);
     newest->ends[range] = MAX(newest->ends[range], sequence + 1);
     newest->end = MAX(newest->end, sequence + 1);
 }
@@ -159,11 +160,13 @@ void store_find_changes(struct store *store, struct change_search *search, unsig
 
         for (const struct entry *entry;
              (entry = store_merkle_next(store, &cursor, merkle_last(range))); search->visited++) {
-            if (entry->sequence < since || entry->sequence >= too_new || !is_sought(search, entry))
+            if (!is_sought(search, entry))
                 continue;
-            const struct store_change change = {entry->sequence, store_merkle_item(entry)};
+            const struct store_change change = {notices_sequence(store, entry),
+                                                store_merkle_item(entry)};
 
-            buffer_append(ret_changes, &change, sizeof(change));
+            if (change.sequence >= since && change.sequence < too_new)
+                buffer_append(ret_changes, &change, sizeof(change));
         }
         if (ret_changes->size > sizeof(struct store_change) * 2 * max)
             too_new = keep_oldest(ret_changes, max);
@@ -179,7 +182,7 @@ bool store_item_ends(const struct store *store, const struct merkle_item *item,
 
     if (!entry || entry->flags & (ENTRY_UNREADABLE | ENTRY_UNCONFIRMED))
         return false;
-    *ret_sequence = entry->sequence;
+    *ret_sequence = notices_owe(store, entry) ? UINT64_MAX : notices_sequence(store, entry);
     *ret_tag = entry_tag(entry);
     return ends_one_day(entry);
 }

@@ -43,7 +43,9 @@ bool store_may_have_changes(const struct store *store, unsigned partition, uint6
  * `since`, as struct store_change, oldest first. Other buckets with the same tag are among them. */
 void store_find_changes(struct store *store, struct change_search *search, unsigned partition,
                         uint64_t since, unsigned max, struct buffer *ret_changes);
-/* Whether the item is a readable record that is deleted or expires, so that a purge may take it. */
+/* Whether the item is a readable record that is deleted or expires, so that a purge may take it.
+ * A follower knows of its end once it has passed `ret_sequence`. That is UINT64_MAX if the expiry
+ * has had no notice (expiry_notices.h). */
 bool store_item_ends(const struct store *store, const struct merkle_item *item,
                      uint64_t *ret_sequence, unsigned *ret_tag);
 /* Takes over an array that has a sequence number for each tag, or NULL. The search for keys to

@@ -31,11 +31,6 @@ void store_candidates_reset(struct store_candidates *candidates)
 
 /* --- Entries --- */
 
-static bool is_register(const struct entry *entry)
-{
-    return (entry->flags & (ENTRY_DELETED | ENTRY_ENDS)) == ENTRY_DELETED;
-}
-
 /* A register that may never be purged waits for nothing, even if it has no value. If its value
  * expires, it is stripped like a key with an expired sibling. So is one whose request ids lie far
  * beyond its expiry. */
@@ -78,7 +73,7 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
     else if (!hint && (outlook.surplus * STRIP_GAIN >= object.size || outlook.drops_counter))
         entry->flags |= ENTRY_SURPLUS;
     due_ms = MIN(outlook.expiry_ms, outlook.end_ms);
-    if (outlook.end_ms - due_ms <= CANDIDATES_TOGETHER_MS) {
+    if (outlook.end_ms - due_ms <= CANDIDATES_SIBLINGS_MS) {
         entry->flags |= ENTRY_ENDS;
         due_ms = outlook.end_ms;
     }
@@ -100,7 +95,7 @@ static enum purge_kind kind_of(const struct entry *entry)
     if (!(entry->flags & (ENTRY_DELETED | ENTRY_SURPLUS | ENTRY_DUE)) ||
         (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT)))
         return PURGE_KINDS;
-    if (is_register(entry))
+    if (candidates_is_register(entry))
         return awaits_expiry(entry) ? PURGE_KINDS : PURGE_ERASE;
     if ((entry->flags & ENTRY_ENDS) && (entry->flags & (ENTRY_DELETED | ENTRY_DUE)))
         return PURGE_ERASE;
@@ -205,6 +200,8 @@ static void judge_range(struct store *store, uint64_t number)
 
         candidates->visited++;
         due_s = MIN(due_s, due ? NEVER : entry->due_s);
+        if (notices_are_used(&store->notices))
+            due_s = MIN(due_s, notices_judge(store, entry, candidates->wall_s));
         if (due == ((entry->flags & ENTRY_DUE) != 0))
             continue;
         store_candidates_count(store, entry, false);
@@ -220,6 +217,23 @@ static void doubt_all(struct store_candidates *candidates)
     for (uint64_t i = 0; i >> candidates->bits == 0; i++)
         candidates->ranges[i].due_s = 0;
     candidates->due_s = 0;
+}
+
+void store_candidates_judge_at(struct store_candidates *candidates, uint64_t position,
+                               uint32_t due_s)
+{
+    struct candidates_range *range = &candidates->ranges[position >> (64 - candidates->bits)];
+
+    range->due_s = MIN(range->due_s, due_s);
+    candidates->due_s = MIN(candidates->due_s, due_s);
+}
+
+void store_candidates_judge_expired(struct store_candidates *candidates)
+{
+    for (uint64_t i = 0; i >> candidates->bits == 0; i++) {
+        if (candidates->ranges[i].expired || candidates->ranges[i].waiting[PURGE_ERASE])
+            candidates->ranges[i].due_s = candidates->due_s = 0;
+    }
 }
 
 void store_expire(struct store *store, uint64_t wall_ms)
@@ -265,8 +279,9 @@ static uint64_t count_waiting(void *context, enum purge_kind kind)
 
 static bool is_ripe(const struct entry *entry, const struct purge_search *search)
 {
-    const uint64_t wall_ms = search->cut.wall_ms -
-                             (is_register(entry) ? MIN(search->cut.wall_ms, search->linger_ms) : 0);
+    const uint64_t wall_ms =
+        search->cut.wall_ms -
+        (candidates_is_register(entry) ? MIN(search->cut.wall_ms, search->linger_ms) : 0);
 
     assert(entry->position <= search->last);
     if (search->kind == PURGE_UNCONFIRMED)
@@ -282,10 +297,13 @@ void store_keep_deletes(struct store *store, uint64_t *kept_from)
     store->kept_from = kept_from;
 }
 
-static bool is_kept(const struct store *store, const struct entry *entry)
+static bool is_kept(const struct store *store, const struct entry *entry, struct purge_cut cut)
 {
-    return store->kept_from && kind_of(entry) == PURGE_ERASE &&
-           entry->sequence >= store->kept_from[entry_tag(entry)];
+    if (kind_of(entry) != PURGE_ERASE)
+        return false;
+    return notices_hold(store, entry, (uint32_t)(cut.wall_ms / 1000)) ||
+           (store->kept_from &&
+            notices_sequence(store, entry) >= store->kept_from[entry_tag(entry)]);
 }
 
 /* Searches the rest of one range. */
@@ -311,7 +329,7 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
             search->next = entry->position;
             if (count == max)
                 return count;
-            if (is_ripe(entry, search) && !is_kept(store, entry))
+            if (is_ripe(entry, search) && !is_kept(store, entry, search->cut))
                 ret_items[count++] = store_merkle_item(entry);
         }
     }

@@ -11,8 +11,10 @@
 
 struct store;
 
-/* Siblings that expire within this time are purged together, and `due_s` is that of the last. */
-enum { CANDIDATES_TOGETHER_MS = 60000 };
+/* Siblings that expire within this time are purged together, and `due_s` is that of the last. So a
+ * follower may hear of the first one that much later. Registers have the longer time, and so have
+ * keys in the checkpoints of nodes before 0.8. */
+enum { CANDIDATES_SIBLINGS_MS = 10000, CANDIDATES_TOGETHER_MS = 60000 };
 
 /* Of a range of the ring. It may promise too much, until a search corrects it. */
 struct candidates_range {
@@ -53,6 +55,11 @@ struct store_candidates {
     struct candidates_expired expired;
 };
 
+static inline bool candidates_is_register(const struct entry *entry)
+{
+    return (entry->flags & (ENTRY_DELETED | ENTRY_ENDS)) == ENTRY_DELETED;
+}
+
 /* The record can be read, and has the bytes of an expired value. */
 static inline bool candidates_has_expired(const struct entry *entry)
 {
@@ -68,6 +75,11 @@ void store_candidates_describe(struct entry *entry, struct bytes object);
 void store_candidates_count(struct store *store, const struct entry *entry, bool added);
 /* Describes an entry of the index anew. */
 void store_candidates_review(struct store *store, struct entry *entry, struct bytes object);
+/* Makes store_expire look at the entries around this position again, at this Unix time. */
+void store_candidates_judge_at(struct store_candidates *candidates, uint64_t position,
+                               uint32_t due_s);
+/* Makes it look again at all entries that have expired or are deleted. */
+void store_candidates_judge_expired(struct store_candidates *candidates);
 
 /* Whether it is deleted, expired or unconfirmed, so that no client can read it. */
 bool candidates_is_dead(const struct entry *entry);

@@ -5,6 +5,7 @@
 #include "node/listing/private.h"
 #include "node/machine.h"
 #include "node/store/private.h"
+#include "proto/model/expiry.h"
 #include "tests/sim/world/cluster.h"
 
 struct copied_value {
@@ -133,12 +134,17 @@ static bool has_value(const struct buffer *values, struct copied_value value)
     return false;
 }
 
-/* A value does not count once any node has taken it for expired. */
+/* Some node has taken it for expired, and the followers need not have heard of that yet. */
+static bool is_expiring(const struct followers *followers, uint64_t expires_ms)
+{
+    return expires_ms > followers->reported_ms && expires_ms <= followers->latest_wall_ms;
+}
+
 static bool lacks_some(const struct sim_cluster *cluster, const struct buffer *values,
                        const struct buffer *wanted)
 {
     for (size_t at = 0; at < wanted->size; at += sizeof(struct copied_value)) {
-        if (value_at(wanted, at).expires_ms > cluster->followers.latest_wall_ms &&
+        if (!is_expiring(&cluster->followers, value_at(wanted, at).expires_ms) &&
             !has_value(values, value_at(wanted, at)))
             return true;
     }
@@ -165,7 +171,9 @@ static bool stored_values(const struct sim_cluster *cluster, const struct driver
     entry.record =
         (struct slice_record){.bucket = at.bucket, .key = at.key, .object = found.record.object};
     if (!entry_open(&entry, &part->node->env) ||
-        (entry.object.typed && outlook.expiry_ms <= cluster->followers.latest_wall_ms))
+        (entry.object.typed && outlook.expiry_ms <= cluster->followers.latest_wall_ms &&
+         is_expiring(&cluster->followers,
+                     object_next_expiry_ms(&entry.object, cluster->followers.reported_ms))))
         return false;
     (void)entry_pack_change(&entry, &part->node->env, true, at.partition, &packed);
     if (unpack_part(&tree, buffer_bytes(&packed)))

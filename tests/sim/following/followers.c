@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/machine.h"
 #include "tests/sim/world/cluster.h"
 
 enum {
@@ -6,6 +7,9 @@ enum {
     FOLLOW_PAUSE_US = 60000,
     AWAY_US_MAX = 5000000,
     CATCH_UP_US = 20000000,
+    EXPIRY_REPORTED_US = 13000000, /* An expiry may wait 10 s for that of a sibling. */
+    LAST_PAUSE_US = 500000,
+    LAST_TTL_MS = 1500,
 };
 
 static uint64_t draw(struct sim_cluster *cluster, uint64_t limit)
@@ -182,6 +186,69 @@ bool followers_catch_up(struct sim_cluster *cluster, bool must)
     }
     followers->drawing = false;
     return !cluster->checker.failed;
+}
+
+static uint64_t earliest_wall_ms(const struct sim_cluster *cluster)
+{
+    uint64_t wall_ms = cluster->followers.latest_wall_ms;
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const struct node *node = driver_part_of(&cluster->driver.machines[i], 0)->node;
+
+        if (node && node->env.phase == NODE_SERVING)
+            wall_ms = MIN(wall_ms, node->env.wall_ms);
+    }
+    return wall_ms;
+}
+
+/* The workload soon replaces most values that would expire, so these are left alone. Some keys
+ * expire as a whole, and others keep their older siblings. */
+static bool put_expiring_values(struct sim_cluster *cluster)
+{
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        struct workload_order order = {
+            .node = driver_pick(&cluster->followers.prng, cluster->driver.members),
+            .key = key,
+            .request.method = RPC_PUT,
+            .value_size = 20};
+        struct rpc_options *options = &order.request.options;
+
+        if (ledger_class(key) != KEY_LOOSE)
+            continue;
+        rpc_options_default(options);
+        options->set |= RPC_OPTION_TTL_MS | RPC_OPTION_OVERWRITE;
+        options->ttl_ms = LAST_TTL_MS;
+        options->overwrite = draw(cluster, 2) == 0;
+        if (!cluster_call(cluster, &order))
+            return false;
+    }
+    return true;
+}
+
+static bool follow_for(struct sim_cluster *cluster, uint64_t us)
+{
+    for (const uint64_t until_us = cluster->heap.now_us + us; cluster->heap.now_us < until_us;) {
+        if (!followers_catch_up(cluster, true) ||
+            !cluster_run(cluster, cluster->heap.now_us + LAST_PAUSE_US))
+            return false;
+    }
+    return true;
+}
+
+bool followers_end(struct sim_cluster *cluster)
+{
+    uint64_t wall_ms;
+
+    if (!cluster->options.followers)
+        return true;
+    if (!followers_catch_up(cluster, true) || !put_expiring_values(cluster) ||
+        !follow_for(cluster, LAST_TTL_MS * UINT64_C(1000) + LAST_PAUSE_US))
+        return false;
+    wall_ms = earliest_wall_ms(cluster);
+    if (!follow_for(cluster, EXPIRY_REPORTED_US))
+        return false;
+    cluster->followers.reported_ms = wall_ms;
+    return followers_catch_up(cluster, true);
 }
 
 void followers_fini(struct followers *followers)

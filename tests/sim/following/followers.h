@@ -12,7 +12,8 @@
  *  - the nodes name no cause for a reset, or one that the guarantee does not list, or one that has
  *    not happened in this run
  *  - a follower that is never away gets a reset in a run without faults
- *  - a follower cannot catch up with a healed cluster */
+ *  - a follower cannot catch up with a healed cluster
+ *  - at the end, a follower that ignores `expires_ms` has anything that expired 13 s before */
 #pragma once
 
 #include "node/metrics/counters.h"
@@ -56,6 +57,7 @@ struct followers {
     bool drawing, ending;
     struct sim_follower at[FOLLOWERS];
     uint64_t latest_wall_ms; /* that any node has had */
+    uint64_t reported_ms;    /* The nodes must have reported all expiries up to this Unix time. */
     uint64_t first_layout;   /* the first digest that any node has had */
     bool owners_changed, has_erased;
     unsigned causes[RESET_CAUSES];
@@ -66,6 +68,8 @@ void followers_start(struct sim_cluster *cluster);
 /* In a quiet cluster, all catch up and then rest. Unless they `must`, they may fail to, because a
  * key whose last copy is damaged stops them until it is given up. */
 bool followers_catch_up(struct sim_cluster *cluster, bool must);
+/* Lets some values expire, and compares the copies once they must have heard of that. */
+bool followers_end(struct sim_cluster *cluster);
 void followers_event(struct sim_cluster *cluster, const struct heap_event *event);
 void followers_network(struct sim_cluster *cluster, const struct network_event *event);
 void followers_fini(struct followers *followers);

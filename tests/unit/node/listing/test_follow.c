@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `follow` among whole nodes. Each key is a letter, and the first byte stands for its value. */
+#include "node/listing/follow/cursor.h"
 #include "node/machine.h"
 #include "node/store/index/newest.h"
 #include "proto/msgpack/tree.h"
@@ -522,6 +523,155 @@ static void test_one_node_can_purge_kept_deletes_to_make_room(void **state)
     assert_string_equal(catch_up(f, 0), "a1");
 }
 
+/* Adds a sibling to the key. */
+static void put_expiring(struct fixture *f, const char *key, const char *value, uint64_t ttl_ms)
+{
+    struct rpc_options options = f->options;
+
+    options.set |= RPC_OPTION_TTL_MS;
+    options.ttl_ms = ttl_ms;
+    assert_string_equal(await(f, node_rig_put(&f->rig, 0, key, text(value), &options)), "");
+}
+
+static const char *follow_for(struct fixture *f, unsigned seconds)
+{
+    for (unsigned i = 0; i < 2 * seconds; i++) {
+        node_rig_run(&f->rig, 500);
+        (void)catch_up(f, 0);
+    }
+    return catch_up(f, 0);
+}
+
+static void test_an_expiry_comes_without_a_write_while_an_owner_is_away(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+    uint64_t appended;
+
+    for (const char *key = "d\0e\0f\0g\0h\0"; *key; key += 2)
+        put_expiring(f, key, "2", 5000);
+    assert_string_equal(catch_up(f, 0), "a1b1c1d2e2f2g2h2");
+    node_rig_kill(&f->rig, 2);
+    appended = replica_of(f, 0)->appended;
+    follower.entries = 0;
+    assert_string_equal(follow_for(f, 7), "a1b1c1");
+    assert_string_equal(follow_for(f, 15), "a1b1c1");
+    assert_in_range(follower.entries, 5, 10);
+    assert_int_equal(follower.resets, 0);
+    assert_int_equal(replica_of(f, 0)->appended, appended);
+}
+
+/* The follower shows only the first sibling, so each expiry changes its value. */
+static void test_each_expired_part_brings_the_key_again(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    put_expiring(f, "d", "1", 2000);
+    put_expiring(f, "d", "2", 6000);
+    put_expiring(f, "d", "3", 30000);
+    assert_string_equal(catch_up(f, 0), "a1b1c1d1");
+    assert_string_equal(follow_for(f, 4), "a1b1c1d2");
+    assert_string_equal(follow_for(f, 4), "a1b1c1d3");
+    follower.entries = 0;
+    assert_string_equal(follow_for(f, 20), "a1b1c1d3");
+    assert_int_equal(follower.entries, 0);
+    assert_string_equal(follow_for(f, 4), "a1b1c1");
+}
+
+static void test_a_follower_from_now_on_hears_of_later_parts(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    put_expiring(f, "d", "1", 1000);
+    put_expiring(f, "d", "2", 20000);
+    node_rig_run(&f->rig, 4000);
+    follower = (struct follower){.limit = 2, .cursor = text("now")};
+    (void)catch_up(f, 0);
+    follower.values['d'] = '2';
+    assert_string_equal(follow_for(f, 18), "");
+}
+
+static void test_a_purge_resets_only_those_who_missed_the_expiry(void **state)
+{
+    struct fixture *f = followed(state, purge_soon);
+    struct follower away;
+
+    put_expiring(f, "d", "2", 2000);
+    assert_string_equal(catch_up(f, 0), "a1b1c1d2");
+    away = follower;
+    assert_string_equal(follow_for(f, 12), "a1b1c1");
+    assert_int_equal(records_at(f, 0), 3);
+    assert_int_equal(follower.resets, 0);
+    follower = away;
+    assert_string_equal(catch_up(f, 0), "a1b1c1");
+    assert_string_equal(follower.cause, "purge");
+}
+
+/* After the second restart, the nodes have forgotten that the bucket has a follower. */
+static void test_an_expiry_is_not_lost_in_restarts(void **state)
+{
+    struct fixture *f = followed(state, purge_soon);
+
+    put_expiring(f, "d", "2", 14000);
+    put_expiring(f, "e", "2", 50000);
+    assert_string_equal(catch_up(f, 0), "a1b1c1d2e2");
+    for (unsigned i = 0; i < 3; i++)
+        restart(f, i, true);
+    assert_string_equal(catch_up(f, 0), "a1b1c1e2");
+    assert_int_equal(follower.resets, 0);
+    (void)follow_for(f, 5);
+    for (unsigned i = 0; i < 6; i++)
+        restart(f, i % 3, true);
+    node_rig_run(&f->rig, 15000);
+    assert_int_equal(records_at(f, 0), 3);
+    assert_string_equal(catch_up(f, 0), "a1b1c1");
+    assert_string_equal(follower.cause, "purge");
+}
+
+static void test_an_expiry_is_kept_as_long_as_a_delete(void **state)
+{
+    struct fixture *f = followed(state, keep_for_a_minute);
+
+    put_expiring(f, "d", "2", 70000);
+    node_rig_run(&f->rig, 65000);
+    assert_string_equal(catch_up(f, 0), "a1b1c1d2");
+    node_rig_run(&f->rig, 55000);
+    assert_string_equal(catch_up(f, 0), "a1b1c1");
+    assert_int_equal(follower.resets, 0);
+}
+
+/* Asks the second node for its changes, as a coordinator with this time would. */
+static void ask_owner_at(struct fixture *f, uint64_t wall_ms)
+{
+    struct replica *owner = replica_of(f, 1);
+    struct message question = {.kind = MESSAGE_FOLLOW, .id = 1, .bucket = text("b")};
+    CLEANUP(buffer_fini) struct buffer payload = {0};
+
+    buffer_append_u16(&payload, 100);
+    for (unsigned i = 0; i < 3; i++) /* no topic, and no mask */
+        buffer_append_u64(&payload, 0);
+    buffer_append_u16(&payload, (uint16_t)follower.partitions['d']);
+    bookmark_append(&payload, (struct bookmark){.run = bookmarks_now(owner).run, .next = 1});
+    buffer_append_u64(&payload, wall_ms);
+    question.payload = buffer_bytes(&payload);
+    cluster_stamp(owner->cluster->epoch, &question);
+    say(f, 0, 1, &question);
+}
+
+static void test_a_key_comes_again_if_the_clocks_disagree_about_it(void **state)
+{
+    struct fixture *f = followed(state, NULL);
+
+    put_expiring(f, "d", "2", 10000);
+    (void)catch_up(f, 0);
+    for (unsigned has_expired = 0; has_expired < 2; has_expired++) {
+        follower.entries = 0;
+        ask_owner_at(f, node_rig_wall_ms(&f->rig) + 60000 - has_expired * UINT64_C(120000));
+        assert_string_equal(follow_for(f, 3), has_expired ? "a1b1c1" : "a1b1c1d2");
+        assert_int_equal(follower.entries, 1);
+        assert_string_equal(follow_for(f, 10), "a1b1c1");
+    }
+}
+
 static void test_a_damaged_change_is_not_skipped(void **state)
 {
     struct fixture *f = followed(state, NULL);
@@ -642,6 +792,19 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_one_node_can_purge_kept_deletes_to_make_room, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_an_expiry_comes_without_a_write_while_an_owner_is_away,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_each_expired_part_brings_the_key_again, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_follower_from_now_on_hears_of_later_parts, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_purge_resets_only_those_who_missed_the_expiry, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_an_expiry_is_not_lost_in_restarts, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_an_expiry_is_kept_as_long_as_a_delete, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_key_comes_again_if_the_clocks_disagree_about_it,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_damaged_change_is_not_skipped, setup, teardown),
         cmocka_unit_test_setup_teardown(test_any_damage_to_a_cursor_is_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_search_visits_few_entries_beside_the_changes, setup,

@@ -155,9 +155,64 @@ static void test_a_short_disk_is_searched_segment_by_segment(void **state)
     assert_int_equal(total, KEYS);
 }
 
+/* Follows all buckets, and returns how many entries a follower finds from this number on. */
+static unsigned noticed_by(uint64_t wall_ms, uint64_t since)
+{
+    struct index_cursor cursor;
+    unsigned count = 0;
+
+    for (unsigned tag = 0; tag < STORE_TAGS; tag++)
+        store_follow_tag(rig.store, tag);
+    rig_pass(&rig, 1000);
+    store_expire(rig.store, wall_ms);
+    cursor = store_index_from(&rig.store->index, 0);
+    for (const struct entry *entry; (entry = store_index_next(&rig.store->index, &cursor));)
+        count += notices_sequence(rig.store, entry) >= since;
+    return count;
+}
+
+static void test_a_clock_that_is_set_back_brings_new_notices(void **state)
+{
+    (void)state;
+    rig_put_versions(&rig, STORE_OWN, 1, 1, 1, &(struct version){.expires_ms = NOW_MS + 1});
+    rig_put_versions(&rig, STORE_HINT, 2, 1, 1, &(struct version){.expires_ms = NOW_MS + 1});
+    assert_int_equal(noticed_by(NOW_MS, store_next_sequence(rig.store)), 0);
+    assert_int_equal(noticed_by(NOW_MS + HOUR_MS, store_next_sequence(rig.store)), 1);
+    assert_int_equal(noticed_by(NOW_MS + HOUR_MS + 60000, store_next_sequence(rig.store)), 0);
+    assert_int_equal(noticed_by(NOW_MS, store_next_sequence(rig.store)), 1);
+    assert_int_equal(noticed_by(NOW_MS + 1000, store_next_sequence(rig.store)), 1);
+}
+
+static void test_notices_wait_for_memory_and_give_it_back(void **state)
+{
+    enum { KEYS = 5000 };
+    uint64_t since;
+
+    (void)state;
+    for (unsigned key = 0; key < KEYS; key++) {
+        rig_put_versions(&rig, STORE_OWN, key, 1, 1, &(struct version){.expires_ms = NOW_MS});
+        if (key % 100 == 0)
+            rig_settle(&rig, 10);
+    }
+    since = store_next_sequence(rig.store);
+    store_limit_notices(rig.store, store_key_memory(rig.store));
+    assert_int_equal(noticed_by(NOW_MS, since), 4096);
+    store_limit_notices(rig.store, UINT32_MAX);
+    assert_int_equal(noticed_by(NOW_MS + 10000, since), KEYS);
+    for (unsigned key = 0; key < KEYS; key++) {
+        rig_put_versions(&rig, STORE_OWN, key, 1, 1, &(struct version){0});
+        if (key % 100 == 0)
+            rig_settle(&rig, 10);
+    }
+    assert_int_equal(notices_memory(&rig.store->notices), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_a_clock_that_is_set_back_brings_new_notices, start,
+                                        stop),
+        cmocka_unit_test_setup_teardown(test_notices_wait_for_memory_and_give_it_back, start, stop),
         cmocka_unit_test_setup_teardown(test_the_index_knows_the_expired_records_and_hints, start,
                                         stop),
         cmocka_unit_test_setup_teardown(test_hints_from_an_older_checkpoint_are_read_once, start,

@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/private.h"
+#include "proto/base/memory.h"
+
+enum {
+    NOTICE_BYTES = 32,   /* with the allocator's overhead */
+    NOTICES_FREE = 4096, /* So many are made even if memory is short. */
+    LOOK_AGAIN_S = 10,
+};
+
+#define NEVER UINT32_MAX
+
+struct expiry_notice {
+    uint64_t sequence; /* 0: the first notice is only planned */
+    uint32_t given_s, again_s;
+    /* The index knows only a key's first expiry. Until a report has read the record, the notice of
+     * a key with several is simply repeated. */
+    bool is_guess;
+};
+
+static uint64_t slot_of(const struct entry *entry)
+{
+    return map_key(entry->position ^ entry->fingerprint * UINT64_C(0x9e3779b97f4a7c15));
+}
+
+static struct expiry_notice *notice_of(const struct store *store, const struct entry *entry)
+{
+    if (store->notices.by_key.count == 0 || entry->flags & ENTRY_HINT)
+        return NULL;
+    return map_get(&store->notices.by_key, slot_of(entry));
+}
+
+static bool is_followed(const struct store *store, const struct entry *entry)
+{
+    return store_tags_have(&store->notices.followed, entry_tag(entry)) &&
+           !(entry->flags & ENTRY_HINT) && !candidates_is_register(entry);
+}
+
+/* This includes the tombstones of `lww` keys. The index cannot tell them from a counter, set or map
+ * whose lifetime has ended. */
+static bool has_expiry(const struct entry *entry)
+{
+    return entry->due_s != 0 && entry->due_s != NEVER && !candidates_is_register(entry);
+}
+
+uint64_t notices_memory(const struct store_notices *notices)
+{
+    return (uint64_t)notices->by_key.count * NOTICE_BYTES +
+           notices->by_key.capacity * sizeof(struct map_entry);
+}
+
+/* The last eighth is left to new keys. The table may have to double for one more notice. */
+static bool memory_is_short(const struct store *store)
+{
+    return store_key_memory(store) + notices_memory(&store->notices) >
+           store->notices.key_bytes_max / 8 * 7;
+}
+
+/* NULL: there is no room. */
+static struct expiry_notice *add_notice(struct store *store, const struct entry *entry)
+{
+    struct expiry_notice *notice;
+
+    if (store->notices.by_key.count >= NOTICES_FREE && memory_is_short(store))
+        return NULL;
+    notice = mem_alloc(sizeof(*notice));
+    notice->again_s = NEVER;
+    map_set(&store->notices.by_key, slot_of(entry), notice);
+    return notice;
+}
+
+void store_limit_notices(struct store *store, uint64_t key_bytes_max)
+{
+    store->notices.key_bytes_max = key_bytes_max;
+}
+
+void store_follow_tag(struct store *store, unsigned tag)
+{
+    assert(tag < STORE_TAGS);
+    if (store_tags_have(&store->notices.followed, tag))
+        return;
+    store_tags_set(&store->notices.followed, tag);
+    store_tags_set(&store->notices.followed, 0);
+    store_candidates_judge_expired(&store->candidates);
+}
+
+uint64_t notices_sequence(const struct store *store, const struct entry *entry)
+{
+    const struct expiry_notice *notice = notice_of(store, entry);
+    const uint64_t written = entry->sequence;
+
+    return notice ? MAX(notice->sequence, written) : written;
+}
+
+/* When the next notice is due. If the clock was set back, expired values may have returned. */
+static uint32_t next_notice_s(const struct entry *entry, const struct expiry_notice *notice,
+                              uint32_t wall_s)
+{
+    const uint32_t first_s = has_expiry(entry) ? entry->due_s : NEVER;
+
+    if (!notice)
+        return first_s;
+    if (wall_s < notice->given_s)
+        return wall_s;
+    return MIN(notice->again_s, notice->given_s < first_s ? first_s : NEVER);
+}
+
+uint32_t notices_judge(struct store *store, const struct entry *entry, uint32_t wall_s)
+{
+    struct expiry_notice *notice;
+    uint32_t next_s;
+
+    if (!is_followed(store, entry))
+        return NEVER;
+    notice = notice_of(store, entry);
+    next_s = next_notice_s(entry, notice, wall_s);
+    if (next_s > wall_s)
+        return next_s;
+    if (entry->flags & (ENTRY_UNREADABLE | ENTRY_UNCONFIRMED))
+        return wall_s + LOOK_AGAIN_S; /* A report would fail on it. */
+    notice = notice ? notice : add_notice(store, entry);
+    if (!notice)
+        return wall_s + LOOK_AGAIN_S;
+    *notice =
+        (struct expiry_notice){.sequence = store->writer.next_sequence++,
+                               .given_s = wall_s,
+                               .again_s = entry->flags & ENTRY_ENDS ? NEVER : wall_s + LOOK_AGAIN_S,
+                               .is_guess = true};
+    if (store->newest)
+        store_newest_note(store, entry);
+    return next_notice_s(entry, notice, wall_s);
+}
+
+void store_plan_notice(struct store *store, const struct store_key *key, uint64_t wall_ms)
+{
+    const uint32_t again_s = (uint32_t)MIN(wall_ms / 1000 + (wall_ms % 1000 > 0), (uint64_t)NEVER);
+    const struct entry *entry;
+    struct expiry_notice *notice;
+
+    if (again_s == NEVER && store->notices.by_key.count == 0)
+        return;
+    entry = store_state_find(store, key);
+    if (!entry || !is_followed(store, entry))
+        return;
+    notice = notice_of(store, entry);
+    if (!notice && again_s < next_notice_s(entry, NULL, 0))
+        notice = add_notice(store, entry);
+    if (!notice)
+        return;
+    notice->again_s = notice->is_guess ? again_s : MIN(notice->again_s, again_s);
+    notice->is_guess = false;
+    store_candidates_judge_at(&store->candidates, entry->position, again_s);
+}
+
+bool notices_owe(const struct store *store, const struct entry *entry)
+{
+    return has_expiry(entry) && next_notice_s(entry, notice_of(store, entry), NEVER) != NEVER;
+}
+
+bool notices_hold(const struct store *store, const struct entry *entry, uint32_t cut_s)
+{
+    if (!is_followed(store, entry) || !has_expiry(entry) || memory_is_short(store))
+        return false;
+    return notices_owe(store, entry) || notice_of(store, entry)->given_s >= cut_s;
+}
+
+void notices_replace(struct store *store, const struct entry *former, const struct entry *set)
+{
+    struct map *by_key = &store->notices.by_key;
+
+    /* Compaction moves a record without changing its sequence number, and the notice stays. */
+    if (former && notice_of(store, former) && !(set && set->sequence == former->sequence)) {
+        mem_free(map_remove(by_key, slot_of(former)));
+        if (by_key->count == 0)
+            map_fini(by_key);
+    }
+    if (set && is_followed(store, set) && has_expiry(set))
+        store_candidates_judge_at(&store->candidates, set->position, set->due_s);
+}
