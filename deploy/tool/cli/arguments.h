@@ -86,7 +86,7 @@ struct arguments {
 
     const char *after, *before; /* scan */
     const char *cursor_file;    /* follow */
-    bool reverse, from_now;
+    bool reverse, from_now, print_cursor;
     uint64_t limit; /* 0: none */
 
     uint64_t seconds, requests; /* bench: bounds; others: how long to wait */

@@ -130,7 +130,7 @@ COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "have built its sorted index, which they keep in memory.\n"
     "A set or map is printed as MessagePack; shoal get shows it readably.\n")
 COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
-    "consistency prefix values cursor-file from-now wait-ms retry-seconds",
+    "consistency prefix values cursor-file print-cursor from-now wait-ms retry-seconds",
     "prints all keys of a bucket, and then their changes",
     "follow fruit --values --wait-ms 0",
     "A line is 'changed' or 'deleted', a tab, and the key as scan --values prints it.\n"
@@ -138,7 +138,9 @@ COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
     "With --from-now they do not, and it means that you may have missed some changes.\n"
     "The line 'caught-up' means that you have all changes so far. With --json, each\n"
     "line is an object with that word as its event. --wait-ms 0 ends at 'caught-up'.\n"
-    "The cursor is saved once the lines are printed, even if nobody has read them.\n")
+    "The cursor is saved once the reader has taken the lines out of the pipe. A reader\n"
+    "that must not lose a line saves it itself: with --print-cursor, a line 'cursor'\n"
+    "has the text to write into the --cursor-file once the lines before it are done.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "consistency n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
     "retry-seconds connections depth", "stores each row of a file",

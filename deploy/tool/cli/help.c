@@ -180,6 +180,8 @@ const struct flag help_flags[] = {
     {"yes", FLAG_ON, ARGUMENT(yes), 0, 0, 0, NULL, "do not ask, even at a terminal"},
     {"cursor-file", FLAG_TEXT, ARGUMENT(cursor_file), 0, 0, 0, "FILE",
      "go on from the cursor in this file, and keep it there"},
+    {"print-cursor", FLAG_ON, ARGUMENT(print_cursor), 0, 0, 0, NULL,
+     "print each cursor for the reader to save; --cursor-file is then only read"},
     {"from-now", FLAG_ON, ARGUMENT(from_now), 0, 0, 0, NULL,
      "print only changes, and not the keys that exist"},
     {"after", FLAG_TEXT, ARGUMENT(after), 0, 0, 0, "KEY", "only keys above this"},

@@ -5,12 +5,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-enum { COLUMNS_DEFAULT = 80, COLUMNS_MIN = 20, CHARACTER_SIZE_MAX = 4 };
+enum { COLUMNS_DEFAULT = 80, COLUMNS_MIN = 20, CHARACTER_SIZE_MAX = 4, DRAIN_PAUSE_MS_MAX = 50 };
 
 struct output {
     int fd;
@@ -197,4 +199,36 @@ void terminal_lose_reader(void)
 {
     (void)raise(SIGPIPE);
     standard_output.error = EPIPE;
+}
+
+bool terminal_wait_with_reader(int fd, int ms)
+{
+    struct pollfd polled[] = {{.fd = standard_output.fd}, {.fd = fd, .events = POLLIN}};
+
+    if (poll(polled, ARRAY_SIZE(polled), ms) <= 0 || polled[0].revents == 0)
+        return true;
+    terminal_lose_reader();
+    return false;
+}
+
+static bool has_unread_output(void)
+{
+    struct stat status;
+    int size = 0;
+
+    if (fstat(standard_output.fd, &status) < 0 ||
+        !(S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode)))
+        return false;
+    return ioctl(standard_output.fd, S_ISFIFO(status.st_mode) ? FIONREAD : SIOCOUTQ, &size) == 0 &&
+           size > 0;
+}
+
+/* No event tells that a pipe is empty, so this polls. A socket also becomes empty when its reader
+ * closes it, hence the last look. */
+bool terminal_drain(void)
+{
+    for (int ms = 1; has_unread_output(); ms = MIN(2 * ms, (int)DRAIN_PAUSE_MS_MAX))
+        if (!terminal_wait_with_reader(-1, ms))
+            return false;
+    return terminal_wait_with_reader(-1, 0);
 }

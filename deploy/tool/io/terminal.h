@@ -33,5 +33,11 @@ bool terminal_has_person(void);
 
 int terminal_output_fd(
     void); /* of standard output; poll reports an error when its reader is gone */
+/* Waits until `fd` is readable, or for so many milliseconds; -1 stands for none in both. False: the
+ * reader of standard output is gone, and terminal_lose_reader was called. */
+MUST_CHECK bool terminal_wait_with_reader(int fd, int ms);
+/* Waits until the reader has taken all that was flushed into a pipe or a socket. False: as above.
+ */
+MUST_CHECK bool terminal_drain(void);
 /* Does what a write without a reader does: raises SIGPIPE, and else makes terminal_end fail. */
 void terminal_lose_reader(void);

@@ -4,8 +4,10 @@
  * partitions, so any reset becomes one of all keys. */
 #include "deploy/tool/cli/retry.h"
 #include "deploy/tool/io/directory.h"
-#include "deploy/tool/io/wait.h"
+#include "deploy/tool/io/terminal.h"
 #include "deploy/tool/reads/entries.h"
+#include "deploy/tool/reads/hints.h"
+#include "proto/base/base64.h"
 #include "proto/client/shoal_follow.h"
 
 #include <errno.h>
@@ -22,9 +24,29 @@ struct follower {
     struct patience patience;
     struct buffer cursor;
     bool caught_up, has_page;
+    bool found_nothing; /* so far, since it began without a cursor */
     uint32_t limit;
     uint64_t changed_us;
 };
+
+/* The file may have the text that --print-cursor gave. No binary cursor is valid base64. */
+static void decode_printed(struct buffer *cursor)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    CLEANUP(buffer_fini) struct buffer decoded = {0};
+
+    for (size_t i = 0; i < cursor->size; i++) {
+        if (cursor->data[i] == '\0')
+            return;
+        if (!strchr(" \t\r\n", cursor->data[i]))
+            buffer_append_u8(&text, cursor->data[i]);
+    }
+    buffer_append_u8(&text, '\0');
+    if (!base64_decode((const char *)text.data, &decoded))
+        return;
+    buffer_clear(cursor);
+    buffer_append(cursor, decoded.data, decoded.size);
+}
 
 static enum exit_code load_cursor(const char *path, struct buffer *cursor)
 {
@@ -35,10 +57,11 @@ static enum exit_code load_cursor(const char *path, struct buffer *cursor)
     if (!file)
         return errno == ENOENT ? TOOL_OK
                                : tool_complain("cannot read %s: %s", path, strerror(errno));
-    while (cursor->size <= SHOAL_FOLLOW_CURSOR_SIZE_MAX &&
+    while (cursor->size <= 2 * (size_t)SHOAL_FOLLOW_CURSOR_SIZE_MAX &&
            (size = fread(piece, 1, sizeof(piece), file)) > 0)
         buffer_append(cursor, piece, size);
     (void)fclose(file);
+    decode_printed(cursor);
     if (cursor->size > SHOAL_FOLLOW_CURSOR_SIZE_MAX)
         return tool_complain("%s is too large to hold a cursor", path);
     return TOOL_OK;
@@ -70,13 +93,21 @@ static void print_event(const struct arguments *arguments, const char *event)
         puts(event);
 }
 
-/* Returns whether the item expires. */
-static bool append_item(json_t *items, json_t *item, uint64_t expires_ms)
+static void print_cursor(const struct arguments *arguments, struct shoal_bytes cursor)
+{
+    json_auto_t *text = json_view(cursor);
+
+    if (arguments->json)
+        json_print(json_pack("{s:s, s:O}", "event", "cursor", "cursor", text));
+    else
+        printf("cursor\t%s\n", json_string_value(text));
+}
+
+static void append_item(json_t *items, json_t *item, uint64_t expires_ms)
 {
     if (expires_ms)
         (void)json_object_set_new(item, "expires_ms", json_integer((json_int_t)expires_ms));
     (void)json_array_append_new(items, item);
-    return expires_ms != 0;
 }
 
 static json_t *item_json(const struct shoal_item *item)
@@ -94,23 +125,21 @@ static json_t *item_json(const struct shoal_item *item)
     return json;
 }
 
-/* The parts of the page's next key, or NULL if none of them expires. */
-static json_t *expiring_items(struct shoal_page page)
+/* The parts of the page's next key, or NULL if it has come without them. */
+static json_t *items_json(struct shoal_page page)
 {
     json_auto_t *items = json_array();
     struct shoal_entry entry;
     struct shoal_typed typed;
-    bool some_expire = false;
 
     if (!shoal_page_next_typed(&page, &entry, &typed))
         return NULL;
     for (struct shoal_value value; shoal_entry_next(&entry, &value);) {
-        some_expire |= append_item(items, json_pack("{s:o}", "value", json_view(value.bytes)),
-                                   value.expires_ms);
+        append_item(items, json_pack("{s:o}", "value", json_view(value.bytes)), value.expires_ms);
     }
     for (struct shoal_item item; shoal_typed_next(&typed, &item);)
-        some_expire |= append_item(items, item_json(&item), item.expires_ms);
-    return some_expire ? json_incref(items) : NULL;
+        append_item(items, item_json(&item), item.expires_ms);
+    return json_array_size(items) > 0 ? json_incref(items) : NULL;
 }
 
 static void print_changes(const struct arguments *arguments, struct shoal_follow_page page)
@@ -132,7 +161,7 @@ static void print_changes(const struct arguments *arguments, struct shoal_follow
         }
         json = json_pack("{s:s, s:o*, s:o*}", "event", event, "expires_ms",
                          change.expires_ms ? json_integer((json_int_t)change.expires_ms) : NULL,
-                         "items", expiring_items(at));
+                         "items", items_json(at));
         (void)json_object_update_new(json, entry_json(entry, type, arguments->options.return_body));
         json_print(json);
     }
@@ -167,6 +196,9 @@ static enum exit_code take_page(struct follower *follower, struct shoal_follow_p
     const struct arguments *arguments = &follower->tool->arguments;
     const bool was_caught_up = follower->caught_up;
     const uint64_t begun_us = shoal_now_us();
+    const bool moves =
+        !bytes_equal(buffer_bytes(&follower->cursor), bytes_of(page.cursor.data, page.cursor.size));
+    const bool saves = arguments->cursor_file && !arguments->print_cursor;
     uint32_t partition;
     const bool resets = shoal_follow_next_reset(&page, &partition);
     int r = 0;
@@ -180,14 +212,24 @@ static enum exit_code take_page(struct follower *follower, struct shoal_follow_p
     print_changes(arguments, page);
     if (page.caught_up && (!was_caught_up || page.keys.count > 0))
         print_event(arguments, "caught-up");
-    if (fflush(stdout) != 0 || ferror(stdout))
+    if (arguments->print_cursor && moves)
+        print_cursor(arguments, page.cursor);
+    /* Lines that still lie in the pipe are lost with it, so the cursor must not pass them. */
+    if (fflush(stdout) != 0 || ferror(stdout) || (saves && !terminal_drain()))
         return TOOL_ERROR;
     adapt_limit(follower, page.keys.count, shoal_now_us() - begun_us);
     buffer_append(&follower->cursor, page.cursor.data, page.cursor.size);
     follower->caught_up = page.caught_up;
     if (page.keys.count > 0 || !page.caught_up)
         follower->changed_us = shoal_now_us();
-    if (arguments->cursor_file)
+    follower->found_nothing &= page.keys.count == 0;
+    if (page.caught_up && follower->found_nothing) {
+        hint_at_registers(
+            follower->tool, arguments->prefix,
+            "follow does not cover them, but `shoal watch --registers` waits for one");
+    }
+    follower->found_nothing &= !page.caught_up;
+    if (saves)
         r = save_cursor(arguments->cursor_file, page.cursor);
     return r ? tool_complain("cannot write %s: %s", arguments->cursor_file, strerror(-r)) : TOOL_OK;
 }
@@ -201,24 +243,53 @@ static uint32_t wait_left_ms(const struct follower *follower)
     return wait_ms->given && left_ms < WAIT_MS ? (uint32_t)MAX(left_ms, INT64_C(0)) : WAIT_MS;
 }
 
-static void explain_bad_cursor(const struct follower *follower)
+/* A node of 0.6 calls the cursors of --from-now bad, and only its words say why. */
+static bool node_lacks_from_now(const struct follower *follower, const struct shoal_reply *reply)
 {
-    const char *path = follower->tool->arguments.cursor_file;
-
-    if (bytes_equal(buffer_bytes(&follower->cursor), bytes_of_string(SHOAL_FOLLOW_NOW)))
-        (void)tool_complain("--from-now needs Shoal 0.7 on all members");
-    else if (path)
-        (void)tool_complain("the cursor in %s cannot be used; delete that file to begin anew",
-                            path);
+    return follower->tool->arguments.from_now &&
+           (bytes_equal(buffer_bytes(&follower->cursor), bytes_of_string(SHOAL_FOLLOW_NOW)) ||
+            strstr(reply->message, "a later version"));
 }
 
-/* Waiting cannot cure a certificate that was wrong from the start. */
+static enum exit_code explain_failure(const struct follower *follower,
+                                      const struct shoal_reply *reply)
+{
+    const char *path = follower->tool->arguments.cursor_file;
+    const bool is_bad_cursor = reply_has_reason(reply, REASON_BAD_CURSOR);
+
+    if (is_bad_cursor && node_lacks_from_now(follower, reply)) {
+        return tool_complain("--from-now needs Shoal 0.7 on all members, and %s is older; upgrade "
+                             "it, and then repeat this command",
+                             reply->node);
+    }
+    if (is_bad_cursor && path)
+        (void)tool_complain("the cursor in %s cannot be used; delete that file to begin anew",
+                            path);
+    return tool_failed(follower->tool, reply);
+}
+
+/* Waiting cannot cure a certificate that was wrong from the start, or TLS that was forgotten. */
 static bool tries_again(struct follower *follower, const struct shoal_reply *reply,
                         uint64_t *failing_us)
 {
-    if (!follower->has_page && reply->failed && strcmp(shoal_reason_of(reply), "certificate") == 0)
+    if (!follower->has_page && reply->failed &&
+        (reply_has_reason(reply, REASON_CERTIFICATE) ||
+         (reply_has_reason(reply, REASON_TLS) && !follower->tool->arguments.tls)))
         return false;
     return retry_repeats(&follower->patience, follower->tool, reply, failing_us);
+}
+
+/* As shoal_follow_call, but it ends with -EPIPE as soon as nobody reads the output any more. */
+static int call_for_reader(struct shoal *shoal, const struct shoal_follow_request *request,
+                           struct shoal_reply *ret_reply)
+{
+    uint64_t id;
+    int r = shoal_follow_submit(shoal, request, &id);
+
+    while (r == 0 && (r = shoal_step(shoal, 0)) == 0 && !shoal_next(shoal, ret_reply))
+        if (!terminal_wait_with_reader(shoal_fd(shoal), shoal_wait_ms(shoal)))
+            r = -EPIPE;
+    return r;
 }
 
 static enum exit_code next_page(struct follower *follower)
@@ -234,20 +305,20 @@ static enum exit_code next_page(struct follower *follower)
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     struct shoal_follow_page page;
 
-    for (uint64_t failing_us = 0;; wait_readable(-1, RETRY_PAUSE_US)) {
-        const int r = shoal_follow_call(tool->shoal, &request, &reply);
+    for (uint64_t failing_us = 0;;) {
+        const int r = call_for_reader(tool->shoal, &request, &reply);
 
         if (r)
-            return tool_refused(r);
+            return r == -EPIPE ? TOOL_ERROR : tool_refused(r);
         if (!tries_again(follower, &reply, &failing_us))
             break;
         shoal_reply_fini(&reply);
         request.wait_ms = 0; /* so that the end of the outage shows at once */
+        if (!terminal_wait_with_reader(-1, RETRY_PAUSE_US / 1000))
+            return TOOL_ERROR;
     }
-    if (reply.failed && strcmp(shoal_reason_of(&reply), "bad_cursor") == 0)
-        explain_bad_cursor(follower);
     if (reply.failed)
-        return tool_failed(tool, &reply);
+        return explain_failure(follower, &reply);
     if (!shoal_follow_open(&reply, &page))
         return tool_complain("%s sent a malformed page", reply.node);
     if (shoal_follow_is_from_now(&reply) != tool->arguments.from_now) {
@@ -272,6 +343,7 @@ enum exit_code tool_follow(struct tool *tool)
     code = path ? load_cursor(path, &follower.cursor) : TOOL_OK;
     if (tool->arguments.from_now && follower.cursor.size == 0)
         buffer_append(&follower.cursor, SHOAL_FOLLOW_NOW, strlen(SHOAL_FOLLOW_NOW));
+    follower.found_nothing = follower.cursor.size == 0;
     /* Without a time limit, it also waits for a cluster that is down at its start. */
     follower.patience.reached = !tool->arguments.wait_ms.given;
     while (code == TOOL_OK && !(follower.caught_up && wait_left_ms(&follower) == 0))
