@@ -15,7 +15,9 @@
 /* The shipped schedules end a whole run after six hours. */
 enum { DEFAULT_SECONDS = 5 * 3600, LIST_NAME_SIZE = 32 };
 
-#define ANY_DEPTH "--max-depth=-1" /* overrides RCLONE_MAX_DEPTH, as all files lie in folders */
+/* All files lie in folders. Some versions of rclone let RCLONE_MAX_DEPTH win over this flag; the
+ * count of the copied files then shows what is missing. */
+#define ANY_DEPTH "--max-depth=-1"
 
 struct copy {
     const struct arguments *arguments;
