@@ -57,6 +57,27 @@ static void ask_control(struct node *node, struct client_call *call)
         call->event->bytes);
 }
 
+static bool has_those_groups(const struct node *node, const struct rpc_request *request)
+{
+    const struct grouped_bucket *grouped =
+        node->cluster.epoch ? groups_find(&node->cluster.epoch->groups, request->bucket) : NULL;
+
+    return grouped && bytes_equal(bytes_of(&grouped->separator, 1), request->key);
+}
+
+/* Clients repeat `group` until the bucket is grouped, so a busy control only means "not yet". */
+static void declare_groups(struct node *node, struct client_call *call)
+{
+    const bool is_grouped = has_those_groups(node, call->request);
+
+    if (!is_grouped && !node->asks_control) {
+        ask_control(node, call);
+        return;
+    }
+    pack_map(result_of(call), 1);
+    pack_entry_bool(&call->answer, "grouped", is_grouped);
+}
+
 void receive_answer(struct node *node, const struct note *note, struct bytes bytes)
 {
     struct client *client = map_get(&node->clients.connections, note->id);
@@ -219,6 +240,20 @@ void receive_client_garbage(struct node *node, const struct address *from, struc
                 (int)why.size, (const char *)why.data);
 }
 
+/* To declare the groups that a bucket has already changes nothing, and the layout shows them to any
+ * token for that bucket. */
+static bool token_allows(struct node *node, struct client *client,
+                         const struct rpc_request *request)
+{
+    if (request->method == RPC_GROUP && has_those_groups(node, request)) {
+        const struct auth_token *token = client_token(&node->clients, client);
+
+        if (token && auth_sees(token, request->bucket))
+            return true;
+    }
+    return clients_allow(&node->clients, client, request);
+}
+
 /* False: the client was told. A request that the token does not allow uses its rates, too. */
 static bool token_admits(struct node *node, struct client *client,
                          const struct rpc_request *request, bool valid, const struct event *event)
@@ -227,7 +262,7 @@ static bool token_admits(struct node *node, struct client *client,
     const unsigned keys = is_batch ? MAX(rpc_batch_count(request), 1U) : 1;
     const int token = client->token;
     const bool admits = clients_count(&node->clients, client, request, keys, event->bytes.size) &&
-                        clients_allow(&node->clients, client, request);
+                        token_allows(node, client, request);
 
     if (client->token != token)
         waiting_check_rights(&node->waiting, client);

@@ -82,7 +82,7 @@ enum rpc_trait {
     X(REGISTER_DELETE_MANY, "register_delete_many", WRITE, KEYS, RPC_BATCH,     begin_batch)       \
     X(CHANGES, "changes", READ,  PACKED,        RPC_PAGED,                       begin_changes)    \
     X(COMPACT, "compact", OPERATE, PACKED,      RPC_OPERATES | RPC_NEEDS_LAYOUT, answer_compact)   \
-    X(GROUP,   "group",   OPERATE, KEY,         RPC_OPERATES,                    ask_control)      \
+    X(GROUP,   "group",   OPERATE, KEY,         RPC_OPERATES,                    declare_groups)   \
     X(FOLLOW,  "follow",  READ,  BUCKET,        RPC_PAGED,                       begin_follow)
 /* clang-format on */
 

@@ -12,6 +12,7 @@ from harness.cluster import refused, wait_until, wait_whole
 from harness.faults import Faults
 from harness.node_client import NodeClient
 from harness.python_client import shoal
+from harness.tokens import Tokens, start_with
 
 ALL = {'w': 'all'}
 
@@ -171,3 +172,16 @@ def test_the_libraries_declare_groups(cluster):
             fails('Unavailable', 'only an empty bucket', db.declare_groups, 'used', '/')
             fails('BadRequest', 'separator', db.declare_groups, 'other', '::')
         assert f'bucket {name} has groups' in command(nodes[0], 'group')
+
+
+def test_workers_declare_together_and_need_no_right_for_groups_that_exist(cluster):
+    tokens = Tokens(cluster)
+    tokens.make('chief', 'admin')
+    tokens.make('app', 'write', 'feed', 'new')
+    (node,), _ = start_with(cluster, 'a', tokens)
+    with tokens.connect(node, 'chief') as chief, tokens.connect(node, 'app') as app:
+        together = [('group', bucket, '/') for bucket in ['feed', 'other'] * 4]
+        wait_until('both have groups', lambda: all([each['grouped'] for each in chief.pipeline(together)]))
+        assert app.call('group', 'feed', '/') == {'grouped': True}
+        for bucket, separator in ('feed', ':'), ('new', '/'), ('other', '/'):
+            refused('unauthorized', 'takes a token', app.call, 'group', bucket, separator)

@@ -18,7 +18,11 @@ const TIMEOUT_MS = 60_000;
  */
 export async function declareGroups(newRequest, bucket, separator, options) {
   const [byte, timeoutMs] = [toBytes('separator', separator, 1, 1), options.timeout_ms ?? TIMEOUT_MS];
-  for (const until = now() + timeoutMs; !await newRequest([bucket, byte], { ...options }).group(); await sleep(POLL_MS)) {
+  const until = now() + timeoutMs;
+  const isGrouped = () => newRequest([bucket, byte], { ...options }).group().catch((error) => {
+    if (error.code !== 'overloaded' || now() >= until) throw error; // A node before 0.8 takes one declaration at a time.
+  });
+  for (; !await isGrouped(); await sleep(POLL_MS)) {
     if (now() >= until) {
       throw errorOf('timeout', `the members have not confirmed within ${timeoutMs} ms that the bucket is empty; ` +
         'look at `shoal status`, and then repeat this call');

@@ -44,8 +44,12 @@ def declare_groups(client: BaseClient, bucket: Data, separator: Data, timeout_ms
     while True:
         request = _GroupRequest(client._cluster, 'group', options, client._timeout_ms, now())
         request.plan = request.ask(*names)
-        if (yield request) == [True]:
-            return
+        try:
+            if (yield request) == [True]:
+                return
+        except ShoalError as error:  # A node before 0.8 takes one declaration at a time.
+            if error.code != 'overloaded' or now() >= until:
+                raise
         if now() >= until:
             raise error_of('timeout', f'the members have not confirmed within {limit_ms} ms that the '
                                       'bucket is empty; look at `shoal status`, and then repeat this call')
