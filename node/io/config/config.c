@@ -417,6 +417,19 @@ static void warn_ignored(struct config *config)
         config_warn(config, "loop_port_step", "loops is 1");
 }
 
+/* Only a warning, because a bucket may really have such a name. */
+static void warn_of_patterns(struct config *config, const struct node_bucket *bucket)
+{
+    char what[CONFIG_ORIGIN_SIZE];
+
+    if (!strpbrk(bucket->name, ",*"))
+        return;
+    (void)snprintf(what, sizeof(what), "a list or a pattern in [bucket %.48s]", bucket->name);
+    config_warn(config, what,
+                "the section applies only to a bucket with exactly that name; give each bucket a "
+                "section of its own");
+}
+
 /* Only a warning, because a region can be given more copies than n_max. */
 static void warn_of_large_quorums(struct config *config, const struct node_bucket *bucket)
 {
@@ -524,8 +537,10 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
     check_key(&config->node, ret_error);
     check_tls(config, ret_error);
     warn_ignored(config);
-    for (unsigned i = 0; i < config->node.bucket_count; i++)
+    for (unsigned i = 0; i < config->node.bucket_count; i++) {
+        warn_of_patterns(config, &config->node.buckets[i]);
         warn_of_large_quorums(config, &config->node.buckets[i]);
+    }
     return ret_error[0] ? CONFIG_E_INVALID : 0;
 }
 

@@ -339,6 +339,8 @@ static void test_settings_that_others_make_void_are_told(void **state)
         {"client_open = true\nclient_auth_file = x\n", "client_open has no effect: clients need a"},
         {"client_open = true\n", ""},
         {"loop_port_step = 5\n", "loop_port_step has no effect: loops is 1"},
+        {"[bucket orders, carts]\nr = 1\n", "a list or a pattern in [bucket orders, carts] has no"},
+        {"[bucket orders*]\nr = 1\n", "a list or a pattern in [bucket orders*] has no effect"},
         {"loop_port_step = 5\nloops = 2\n", ""},
     };
     struct fixture *fixture = *state;
