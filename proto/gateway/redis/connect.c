@@ -47,14 +47,15 @@ void redis_select(struct redis_command *command)
 
 void redis_info(struct redis_command *command)
 {
-    char text[256];
+    char text[384];
 
     (void)snprintf(text, sizeof(text),
                    "# Server\r\nredis_version:" REDIS_VERSION "\r\nserver_name:shoal\r\n"
-                   "shoal_version:%s\r\nredis_mode:standalone\r\n\r\n# Clients\r\n"
+                   "shoal_version:%s\r\nredis_mode:standalone\r\narch_bits:%zu\r\n\r\n# Clients\r\n"
                    "connected_clients:%u\r\n\r\n# Persistence\r\nloading:0\r\n\r\n"
-                   "# Replication\r\nrole:master\r\n",
-                   shoal_version(), (unsigned)command->session->connection->counters->connections);
+                   "# Replication\r\nrole:master\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n",
+                   shoal_version(), 8 * sizeof(void *),
+                   (unsigned)command->session->connection->counters->connections);
     resp_text(&command->answer, text);
 }
 

@@ -35,6 +35,7 @@ def test_native_clients_see_the_same_registers(cluster):
     assert node.call('register_add', 'cache', 'n', 2)['value'] == 7 and redis('decr', 'n') == 6
     node.call('register_put', 'cache', 'n', '-007')
     assert redis.pipeline('incr n', 'set n 007', 'multi', 'incr n', 'exec')[::4] == [-6, [8]]
+    assert {b'arch_bits:64', b'cluster_enabled:0'} <= set(redis('info').split())
     node.call('put', 'cache', 'plain', 'p')
     assert redis.pipeline('get plain', 'flushdb', 'dbsize') == [None, 'OK', 0]
     assert node.call('get', 'cache', 'plain')['values'] == [b'p']
