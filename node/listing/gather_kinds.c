@@ -28,14 +28,27 @@ static bool is_unfit(const struct listing *listing, const struct peer *peer)
     return peer->local ? listing->replica->env->unfit : peer->unfit;
 }
 
-/* An owner that was slow still owes that answer, so the next slices do not wait for it again. */
+static bool owes_late_slice(const struct listing *listing, const struct peer *peer)
+{
+    const struct call *call = TAILQ_FIRST(&peer->bulk.calls);
+    const struct owner_read *read = TAILQ_FIRST(&listing->list_reads);
+
+    if (peer->local)
+        return read && listing->env->now_ms >= read->begun_ms + HEDGE_MS;
+    return call && listing->env->now_us >= call->sent_us + HEDGE_MS * UINT64_C(1000);
+}
+
+/* An owner that was slow still owes that answer, so the next slices do not wait for it again. The
+ * number of its calls cannot show that, because read-ahead gives every owner many. */
 static uint32_t slice_cost(const struct listing *listing, const struct peer *peer)
 {
+    const uint32_t late = owes_late_slice(listing, peer) ? UNFIT_COST / 2 : 0;
+
     if (is_unfit(listing, peer))
         return UNFIT_COST + ((uint32_t)peer->behind << 30);
     if (peer->local)
-        return TAILQ_EMPTY(&listing->list_reads) ? 0 : 2;
-    return 1 + 2 * (uint32_t)peer->bulk.outstanding + ((uint32_t)peer->behind << 30);
+        return late + (TAILQ_EMPTY(&listing->list_reads) ? 0 : 2);
+    return late + 1 + 2 * (uint32_t)peer->bulk.outstanding + ((uint32_t)peer->behind << 30);
 }
 
 static bool open_slice(struct bytes question, struct bytes partitions, struct bytes answer,

@@ -56,14 +56,15 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
 }
 
 /* How many of the items fit into a slice. Those of one position stay together. */
-static unsigned count_fitting(const struct merkle_item *items, unsigned count, unsigned max)
+static unsigned count_fitting(const struct merkle_item *items, unsigned count,
+                              const struct slice_query *query)
 {
     unsigned fitting = 0;
     uint64_t bytes = 0;
 
-    for (unsigned i = 0; i < MIN(count, max); i++) {
+    for (unsigned i = 0; i < MIN(count, query->records_max); i++) {
         bytes += items[i].size;
-        if (fitting > 0 && bytes > SLICE_BYTES)
+        if (query->bytes_max > 0 ? bytes > query->bytes_max : fitting > 0 && bytes > SLICE_BYTES)
             break;
         if (i + 1 == count || items[i + 1].position != items[i].position)
             fitting = i + 1;
@@ -85,7 +86,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
                                         .last = merkle_last(rest)};
     const unsigned found =
         store_select(listing->replica->store, &selection, items, query->records_max + 1);
-    const unsigned count = count_fitting(items, found, query->records_max);
+    const unsigned count = count_fitting(items, found, query);
     struct owner_read *read = owner_read_new(listing, &listing->list_reads, link, message, count);
     uint8_t *names;
 
@@ -94,7 +95,9 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     read->query = *query;
     read->query.bucket = bytes_copy_to(&names, query->bucket);
     read->query.prefix = bytes_copy_to(&names, query->prefix);
-    if (count == 0 && found > 0)
+    if (count == 0 && found > 0 && query->bytes_max > 0 && items[0].position > query->first)
+        slice_shorten(&read->slice, slice_end_between(query->first, items[0].position));
+    else if (count == 0 && found > 0)
         read->trouble = MESSAGE_UNREADABLE;
     slice_shorten(&read->slice, selection.last);
     if (count > 0 && count < found) {

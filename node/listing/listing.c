@@ -63,7 +63,7 @@ void listing_reply(struct listing *listing, const struct call_for *call,
     else if (call->kind == CALL_PROBE)
         page_take_probe(listing, call, reply);
     else if (call->kind == CALL_LIST_PAGE)
-        page_take_slice(listing, call->owner, reply);
+        page_take_slice(listing, call, reply);
     else
         page_take_delete(listing, call, reply->payload);
 }

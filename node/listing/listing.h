@@ -4,13 +4,14 @@
  * gathers and reads that are under way. Only the files at the top of node/ call it.
  *
  *                                             list and drop       scan
- *     the client's loop fills a page          page.c, probe.c     scan_page.c
+ *     the client's loop fills a page          page.c              scan_page.c
+ *     it saves round trips                    probe.c, read_ahead.c
  *     a loop asks the owners, and merges      gather.h, merge.h   the same
  *     an owner reads from its store           list_read.c         scan_read.c
  *     the payloads between them               slice.h             scan_query.h
  *
- * A listing goes through the ring, one partition at a time. A scan goes by keys, and so covers all
- * partitions at once.
+ * A listing goes through the ring, and asks for up to 65 partitions at once. A scan goes by keys,
+ * and so always covers all partitions.
  *
  * The method `changes`, for backups, takes the same steps: see changes.h.
  * The method `follow` has steps of its own: see follow/follow.h.

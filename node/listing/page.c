@@ -18,9 +18,8 @@ enum {
     PAGES_MAX = 32,       /* under way in one loop */
     SCAN_PAGES_MAX = 256, /* beside those */
     DELETES_MAX = SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX,
-    PAGE_SLICES_MAX = 64,
-    PAGE_BYTES = 1 << 20,
-    PAGE_VALUES = 4096, /* clients refuse answers with too many parts */
+    PAGE_SLICES_MAX = 64, /* a listing may have more if they have fewer records */
+    PAGE_VALUES = 4096,   /* clients refuse answers with too many parts */
     RETRY_MS = 200,
 };
 
@@ -109,6 +108,7 @@ static void page_free(struct listing *listing, struct page *page)
     if (page->scan)
         scan_page_free(listing, page);
     probe_free(page->probe);
+    read_ahead_free(listing, page->ahead);
     mem_free(page->deletes);
     mem_free(page->changes);
     timers_cancel(&listing->pages, &page->timer);
@@ -183,23 +183,45 @@ void page_finish_late(struct listing *listing, struct page *page)
 
 /* The loop gets less time than is left, so that its error, which names the cause, comes before the
  * page's own timeout. */
-static struct call *hop_to(struct listing *listing, struct call_for what, unsigned partition,
-                           struct message *message)
+static struct call *try_hop(struct listing *listing, struct call_for what, unsigned partition,
+                            struct message *message)
 {
-    struct page *page = what.owner;
+    const struct page *page = what.owner;
     const uint32_t left_ms = (uint32_t)(page->deadline_ms - listing->env->now_ms);
-    struct call *call;
 
     assert(listing->env->now_ms < page->deadline_ms);
     cluster_stamp(listing->cluster->epoch, message);
     message->flags = MESSAGE_HOP;
     message->timeout_ms = left_ms - left_ms / 10;
-    call = peers_call(listing->peers, loop_for(listing->peers, partition), what, message,
+    return peers_call(listing->peers, loop_for(listing->peers, partition), what, message,
                       (struct after){0});
+}
+
+static void refuse_hop(struct page *page)
+{
+    (void)rpc_refuse(&page->failure, RPC_OVERLOADED,
+                     "this node has too much under way (" PEER_LIMITS_TEXT ")");
+}
+
+static struct call *hop_to(struct listing *listing, struct call_for what, unsigned partition,
+                           struct message *message)
+{
+    struct call *call = try_hop(listing, what, partition, message);
+
     if (!call)
-        (void)rpc_refuse(&page->failure, RPC_OVERLOADED,
-                         "this node has too much under way (" PEER_LIMITS_TEXT ")");
+        refuse_hop(what.owner);
     return call;
+}
+
+struct call *page_ask_slice(struct listing *listing, struct page *page,
+                            const struct slice_query *query, unsigned target)
+{
+    struct message message = {.kind = MESSAGE_LIST};
+
+    slice_query_encode(query, &listing->env->scratch);
+    message.payload = buffer_bytes(&listing->env->scratch);
+    return try_hop(listing, (struct call_for){CALL_LIST_PAGE, page, target},
+                   layout_partition(listing->cluster->layout, query->first), &message);
 }
 
 struct call *page_hop(struct listing *listing, struct call_for what, struct message *message)
@@ -230,40 +252,69 @@ bool page_goes_on(const struct listing *listing, struct page *page)
 {
     page->slices++;
     return !page->ended && !page->full && page->keys < page->request.options.limit &&
-           page->slices < PAGE_SLICES_MAX && listing->env->now_ms < page->half_ms &&
+           (page->scan ? page->slices < PAGE_SLICES_MAX : page->records_left > 0) &&
+           listing->env->now_ms < page->half_ms &&
            map_get(&listing->clients->connections, page->client);
+}
+
+static unsigned slice_records_for(unsigned keys)
+{
+    return MIN(MAX(keys, (unsigned)SLICE_RECORDS_MIN), (unsigned)SLICE_RECORDS_MAX);
 }
 
 static void ask_slice(struct listing *listing, struct page *page)
 {
-    const unsigned room = page->request.options.limit - page->keys;
-    struct message message = {.kind = MESSAGE_LIST};
-
     assert(!page->call && page->keys < page->request.options.limit);
-    page->query.records_max = MIN(MAX(room, SLICE_RECORDS_MIN), SLICE_RECORDS_MAX);
-    slice_query_encode(&page->query, &listing->env->scratch);
-    message.payload = buffer_bytes(&listing->env->scratch);
-    page->call = page_hop(listing, (struct call_for){CALL_LIST_PAGE, page, 0}, &message);
-    if (!page->call)
-        page_finish(listing, page);
+    page->query.records_max = slice_records_for(page->request.options.limit - page->keys);
+    page->records_left -= MIN(page->records_left, page->query.records_max);
+    page->call = page_ask_slice(listing, page, &page->query, 0);
+    if (page->call) {
+        read_ahead_begin(listing, page);
+        return;
+    }
+    refuse_hop(page);
+    page_finish(listing, page);
 }
 
-/* The cursor passes a slice only if all its deletes have met their quorum. */
-static void end_slice(struct listing *listing, struct page *page)
+static void take_entries(struct listing *listing, struct page *page, struct bytes slice);
+
+/* True: the next slice was at hand, and is done. Otherwise the page waits, or has been freed. */
+static bool take_next_slice(struct listing *listing, struct page *page)
+{
+    CLEANUP(buffer_fini) struct buffer slice = {0};
+    const enum read_ahead_result result = read_ahead_take(listing, page, &slice);
+
+    if (result == READ_AHEAD_MISSING)
+        ask_slice(listing, page);
+    if (result != READ_AHEAD_TAKEN)
+        return false;
+    take_entries(listing, page, buffer_bytes(&slice));
+    return page->deletes_waiting == 0;
+}
+
+/* The cursor passes a slice only if all its deletes have met their quorum. False: the page waits
+ * for a probe, or has been freed. */
+static bool pass_slice(struct listing *listing, struct page *page)
 {
     assert(page->deletes_waiting == 0);
     page->delete_count = 0;
     if (page->failure.error != RPC_OK) {
         page_finish(listing, page);
-        return;
+        return false;
     }
     page->ended = page->last == UINT64_MAX;
     page->query.first = page->last + !page->ended;
     probe_skip(listing, page);
-    if (!page_goes_on(listing, page))
-        page_finish(listing, page);
-    else if (!page->slice_empty || !probe_begin(listing, page))
-        ask_slice(listing, page);
+    if (page_goes_on(listing, page))
+        return !page->slice_empty || !probe_begin(listing, page);
+    page_finish(listing, page);
+    return false;
+}
+
+static void end_slice(struct listing *listing, struct page *page)
+{
+    while (pass_slice(listing, page) && take_next_slice(listing, page)) {
+    }
 }
 
 void page_take_probe(struct listing *listing, const struct call_for *call,
@@ -286,7 +337,8 @@ static void begin_delete(struct listing *listing, struct page *page, const struc
     entry_encode_delete(entry, listing->env, &page->request.options, &listing->env->scratch);
     message.payload = buffer_bytes(&listing->env->scratch);
     page->deletes[index].call =
-        page_hop(listing, (struct call_for){CALL_DROP, page, index}, &message);
+        hop_to(listing, (struct call_for){CALL_DROP, page, index},
+               layout_partition(listing->cluster->layout, entry->record.position), &message);
     page->deletes[index].live = entry->shown_count > 0;
     page->deletes[index].version = entry->state.version;
     page->deletes_waiting += page->deletes[index].call != NULL;
@@ -393,10 +445,16 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
     }
 }
 
-void page_take_slice(struct listing *listing, struct page *page, const struct message *reply)
+void page_take_slice(struct listing *listing, const struct call_for *call,
+                     const struct message *reply)
 {
-    assert(page->call);
-    page->call = NULL;
+    struct page *page = call->owner;
+
+    assert(call->target > 0 || page->call);
+    if (call->target == 0)
+        page->call = NULL;
+    else if (!read_ahead_store(listing, page, call->target, reply))
+        return;
     /* A late slice may have values that were written after the client gave up. */
     if (listing->env->now_ms >= page->deadline_ms) {
         page_finish_late(listing, page);
@@ -406,10 +464,15 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
         changes_page_take(listing, page, reply);
         return;
     }
-    if (reply->outcome == MESSAGE_DONE)
+    if (call->target > 0) {
+        if (!take_next_slice(listing, page))
+            return;
+    } else if (reply->outcome == MESSAGE_DONE) {
+        read_ahead_note(listing, page, reply->payload);
         take_entries(listing, page, reply->payload);
-    else
+    } else {
         page_take_refusal(page, reply);
+    }
     if (page->deletes_waiting == 0)
         end_slice(listing, page);
 }
@@ -524,6 +587,7 @@ void listing_begin(struct listing *listing, struct client *client,
     }
     page->has_share = true;
     client_hold(client, share_of(page), 1);
+    page->records_left = PAGE_SLICES_MAX * slice_records_for(options->limit);
     page->half_ms = (listing->env->now_ms + page->deadline_ms) / 2;
     client_check_limits(listing->clients, client);
     timers_set(&listing->pages, &page->timer, page->deadline_ms);

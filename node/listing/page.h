@@ -6,7 +6,7 @@
 #include "node/listing/private.h"
 #include "node/listing/scan_query.h"
 
-enum { SLICE_RECORDS_MIN = 32 };
+enum { SLICE_RECORDS_MIN = 32, PAGE_BYTES = 1 << 20 };
 
 struct page {
     struct timer timer;
@@ -19,6 +19,7 @@ struct page {
     uint64_t last;            /* of the present slice, as far as it is taken */
     bool full, ended;         /* the page; the ring */
     unsigned slices, keys, values;
+    unsigned records_left; /* list and drop: how many more an owner may be asked to read */
     struct buffer entries; /* counted in env->request_bytes */
     struct rpc_refusal failure;
 
@@ -35,6 +36,7 @@ struct page {
 
     bool slice_empty;
     struct probe *probe;          /* NULL: the page has sent none */
+    struct read_ahead *ahead;     /* NULL: no slice has arrived */
     struct scan_page *scan;       /* of a scan, in place of `call` and the positions */
     struct changes_page *changes; /* of `changes`, which makes one call */
     uint8_t names[];              /* for `query` */
@@ -42,6 +44,10 @@ struct page {
 
 /* Asks this node's loop for the partition of `query.first`. NULL: page->failure says why not. */
 struct call *page_hop(struct listing *listing, struct call_for what, struct message *message);
+/* Asks for a merged slice. `target` is 0 for the slice that the page needs now. NULL: this node has
+ * too much under way. */
+struct call *page_ask_slice(struct listing *listing, struct page *page,
+                            const struct slice_query *query, unsigned target);
 /* Sends the query to each loop of this node, with its number as the call's target. Returns how many
  * calls it has made; if some are missing, page->failure says why. */
 unsigned page_hop_to_all(struct listing *listing, struct call_for what,
@@ -68,6 +74,26 @@ void scan_page_free(struct listing *listing, struct page *page);
 MUST_CHECK bool probe_begin(struct listing *listing, struct page *page);
 /* True: that was the last reply. */
 MUST_CHECK bool probe_take(struct page *page, unsigned loop, const struct message *reply);
+bool probe_found_empty(const struct listing *listing, const struct page *page, uint64_t position);
 /* Moves the page over the partitions that are known to be empty. */
 void probe_skip(const struct listing *listing, struct page *page);
 void probe_free(struct probe *probe);
+
+/* read_ahead.c */
+enum read_ahead_result {
+    READ_AHEAD_MISSING, /* the page must ask for the slice itself */
+    READ_AHEAD_AWAITED, /* read_ahead_store will say when it has ended */
+    READ_AHEAD_TAKEN,
+};
+
+/* Learns from a slice that the page has asked for itself. */
+void read_ahead_note(const struct listing *listing, struct page *page, struct bytes slice);
+/* Asks for the partitions behind that of `query.first`, if that is worthwhile. */
+void read_ahead_begin(struct listing *listing, struct page *page);
+/* Keeps the reply to such a call. True: the page was waiting for it. */
+MUST_CHECK bool read_ahead_store(const struct listing *listing, struct page *page, unsigned target,
+                                 const struct message *reply);
+/* Looks for a slice that begins at `query.first`. It may cover several partitions. */
+enum read_ahead_result read_ahead_take(struct listing *listing, struct page *page,
+                                       struct buffer *ret_slice);
+void read_ahead_free(struct listing *listing, struct read_ahead *ahead);

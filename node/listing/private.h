@@ -9,7 +9,8 @@ enum { HEDGE_MS = 100 }; /* then a further owner is asked */
 
 struct page;
 
-void page_take_slice(struct listing *listing, struct page *page, const struct message *reply);
+void page_take_slice(struct listing *listing, const struct call_for *call,
+                     const struct message *reply);
 void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer);
 void page_take_probe(struct listing *listing, const struct call_for *call,
                      const struct message *reply);

@@ -55,14 +55,18 @@ bool probe_take(struct page *page, unsigned loop, const struct message *reply)
     return --probe->waiting == 0;
 }
 
+bool probe_found_empty(const struct listing *listing, const struct page *page, uint64_t position)
+{
+    return page->probe && partitions_have(buffer_bytes(&page->probe->empty),
+                                          layout_partition(listing->cluster->layout, position));
+}
+
 void probe_skip(const struct listing *listing, struct page *page)
 {
     const struct layout *layout = listing->cluster->layout;
     const uint64_t within = UINT64_MAX / layout->parameters.partitions;
 
-    while (page->probe && !page->ended &&
-           partitions_have(buffer_bytes(&page->probe->empty),
-                           layout_partition(layout, page->query.first))) {
+    while (!page->ended && probe_found_empty(listing, page, page->query.first)) {
         page->last = page->query.first | within;
         page->ended = page->last == UINT64_MAX;
         page->query.first = page->last + !page->ended;

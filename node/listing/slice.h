@@ -21,6 +21,9 @@ struct slice_query {
     bool values;                 /* false: the versions come with empty values */
     struct bytes bucket, prefix; /* empty: any */
     bool registers;              /* in place of plain keys */
+    /* For read-ahead: a limit below SLICE_BYTES, which holds even for the first position. 0: none.
+     */
+    uint32_t bytes_max;
 };
 
 struct slice_record {

@@ -65,7 +65,7 @@ def test_export_import_into_another_size_and_list_agree(cluster):
 
 def test_an_export_outlasts_the_loss_of_its_quorum(cluster):
     nodes = cluster.start('abc', partitions=256)
-    keys = fill(nodes[0], 200, size=4000)  # each page is more than a pipe holds
+    keys = fill(nodes[0], 200, size=16000)  # several pages, and each is more than a pipe holds
     with subprocess.Popen([*TOOL, '--node', nodes[0].address, 'export'], text=True, env=environment(),
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as export:
         lines = [export.stdout.readline() for _ in range(2)]

@@ -18,6 +18,7 @@ struct walk {
     bool registers;
     const char *prefix; /* NULL: none */
     int32_t r;          /* 0: the default */
+    uint32_t limit;     /* 0: LIMIT */
 };
 
 static const char *await(struct fixture *f, uint32_t request)
@@ -52,7 +53,7 @@ static uint32_t ask_page(struct fixture *f, unsigned machine, const struct walk 
     struct rpc_options options = {.set = RPC_OPTION_CURSOR | RPC_OPTION_LIMIT |
                                          RPC_OPTION_REGISTERS | (walk->r ? RPC_OPTION_R : 0),
                                   .cursor = walk->cursor,
-                                  .limit = LIMIT,
+                                  .limit = walk->limit ? walk->limit : LIMIT,
                                   .registers = walk->registers,
                                   .r = walk->r};
 
@@ -80,7 +81,7 @@ static bool take_page(struct fixture *f, uint32_t request, struct walk *walk)
     if (!entries)
         walk->dropped += (uint64_t)node_rig_number(&f->rig, request, "dropped", NULL);
     for (unsigned i = 0; entries && i < entries->via.array.size; i++) {
-        assert_true(i < LIMIT);
+        assert_true(i < (walk->limit ? walk->limit : LIMIT));
         assert_true(unpack_bytes(unpack_find(&entries->via.array.ptr[i], "key"), &key));
         assert_false(walk->keys >> (key.data[0] - 'A') & 1);
         walk->keys |= UINT64_C(1) << (key.data[0] - 'A');
@@ -513,6 +514,56 @@ static void test_partitions_are_skipped_only_if_all_asked_owners_find_them_empty
     assert_in_range(f->rig.frames[MESSAGE_LIST], 2, 3);
 }
 
+/* --- read-ahead --- */
+
+/* Walks with one page that has room for all keys. Returns the round trips between the nodes. */
+static uint64_t round_trips_of(struct fixture *f, struct walk *walk)
+{
+    const uint64_t begun_ms = f->rig.now_ms;
+
+    f->rig.group_size = 1;
+    f->rig.delay_ms = 10;
+    walk->limit = 1000;
+    assert_string_equal(walk_on(f, 0, walk), "");
+    return (f->rig.now_ms - begun_ms) / 20;
+}
+
+static void test_many_partitions_are_listed_and_dropped_at_once(void **state)
+{
+    struct fixture *f = filled(state);
+    struct walk list = {.method = RPC_LIST}, drop = {.method = RPC_DROP};
+
+    assert_in_range(round_trips_of(f, &list), 1, 5);
+    assert_int_equal(list.keys, ALL);
+    assert_in_range(round_trips_of(f, &drop), 2, 12);
+    assert_int_equal(drop.dropped, KEYS);
+    assert_int_equal(listed(f, 1), 0);
+}
+
+/* Some keys are larger than any share of a batch, so the owners end those slices early. */
+static void test_a_slice_that_outgrows_its_share_is_completed(void **state)
+{
+    static char large[150 << 10];
+    struct fixture *f = *state;
+    struct walk walk = {.method = RPC_LIST};
+    unsigned whole_slices;
+
+    node_rig_init(&f->rig, 3, 3);
+    f->rig.machines[0].inflight_bytes_max = 1 << 20;
+    node_rig_form(&f->rig);
+    write_keys(f, 0, ALL, "v");
+    (void)round_trips_of(f, &walk);
+    whole_slices = f->rig.frames[MESSAGE_LIST];
+    memset(large, 'v', sizeof(large) - 1);
+    write_keys(f, 0, ALL / 255, large);
+    walk.keys = f->rig.frames[MESSAGE_LIST] = 0;
+    (void)round_trips_of(f, &walk);
+    assert_int_equal(walk.keys, ALL);
+    assert_true(f->rig.frames[MESSAGE_LIST] > whole_slices);
+    node_rig_run(&f->rig, 100);
+    assert_int_equal(f->rig.machines[0].node->env.request_bytes, 0);
+}
+
 static void test_registers_are_not_listed_while_a_member_lacks_them(void **state)
 {
     struct fixture *f = filled(state);
@@ -552,6 +603,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_drop_repeats_deletes_that_missed_their_quorum, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_late_drop_deletes_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_many_partitions_are_listed_and_dropped_at_once, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_slice_that_outgrows_its_share_is_completed, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(
             test_partitions_are_skipped_only_if_all_asked_owners_find_them_empty, setup, teardown),
         cmocka_unit_test_setup_teardown(test_the_records_of_other_buckets_are_not_read, setup,
