@@ -184,6 +184,15 @@ static void adapt_second_read(struct survey_pair *pair, uint64_t planned_us, boo
         pair->second_read_us = MAX(pair->second_read_us, planned_us + planned_us / 5);
 }
 
+/* A read in another region shows only that the write was there before the read was answered. */
+static uint64_t fresh_after_us(const struct survey_key *key, const struct shoal_reply *reply)
+{
+    const bool as_promised = key->pair->promised && key->reads == 1;
+
+    return key->read_after_us +
+           (survey_reads_afar(key->pair) && !as_promised ? reply->latency_us : 0);
+}
+
 static void take_read(struct prober *prober, struct survey_key *key,
                       const struct shoal_reply *reply)
 {
@@ -200,7 +209,7 @@ static void take_read(struct prober *prober, struct survey_key *key,
         adapt_second_read(pair, key->planned_us, fresh);
     }
     if (fresh || after_us >= SURVEY_PATIENCE_S * UINT64_C(1000000)) {
-        histogram_add(&pair->fresh_us, fresh ? after_us : SURVEY_UNSEEN_US);
+        histogram_add(&pair->fresh_us, fresh ? fresh_after_us(key, reply) : SURVEY_UNSEEN_US);
         end_probe(prober, key);
         return;
     }

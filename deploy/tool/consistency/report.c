@@ -56,6 +56,12 @@ static double share_if_none_missed(const struct survey_pair *pair)
     return 3 / (double)MAX(pair->read_us.count, UINT64_C(3));
 }
 
+/* A read that breaks a promise is worth reporting from anywhere. */
+static bool knows_misses(const struct survey_pair *pair)
+{
+    return pair->promised || !survey_reads_afar(pair);
+}
+
 /* Returns the names of the nodes that were left out because they do not answer. */
 static json_t *absent_nodes(const struct survey *survey)
 {
@@ -93,6 +99,8 @@ static void write_latency(char *cell, const struct histogram *histogram, unsigne
 
 static void write_missed(char *cell, const struct survey_pair *pair)
 {
+    if (!knows_misses(pair))
+        return;
     if (pair->missed > 0) {
         write_number(cell, "", 100 * (double)pair->missed / (double)pair->read_us.count,
                      pair->promised ? " %, despite the promise" : " %");
@@ -115,7 +123,7 @@ static void write_fresh(char *cell, const struct survey_pair *pair)
     else if (us == 0)
         (void)snprintf(cell, CELL_SIZE, "at once");
     else
-        write_number(cell, "", (double)us / 1000, " ms");
+        write_number(cell, survey_reads_afar(pair) ? "at most " : "", (double)us / 1000, " ms");
     if (per_mille < 999 && (!pair->promised || pair->missed > 0))
         (void)snprintf(cell + strlen(cell), CELL_SIZE - strlen(cell), " (%u %%)", per_mille / 10);
 }
@@ -129,8 +137,10 @@ static void fill_row(const struct survey *survey, const struct survey_pair *pair
     (void)snprintf(cells[COLUMN_REGION], CELL_SIZE, "%s", survey->regions[pair->region].name);
     write_latency(cells[COLUMN_WRITE_MEDIAN], &pair->write_us, 500);
     write_latency(cells[COLUMN_WRITE_P99], &pair->write_us, 990);
-    write_latency(cells[COLUMN_READ_MEDIAN], &pair->read_us, 500);
-    write_latency(cells[COLUMN_READ_P99], &pair->read_us, 990);
+    if (!survey_reads_afar(pair)) {
+        write_latency(cells[COLUMN_READ_MEDIAN], &pair->read_us, 500);
+        write_latency(cells[COLUMN_READ_P99], &pair->read_us, 990);
+    }
     (void)snprintf(cells[COLUMN_SAMPLES], CELL_SIZE, "%" PRIu64, pair->read_us.count);
     write_missed(cells[COLUMN_MISSED], pair);
     write_fresh(cells[COLUMN_FRESH], pair);
@@ -176,7 +186,7 @@ static void print_legend(const struct survey *survey)
         const struct survey_pair *pair = &survey->pairs[i];
         const bool may_miss = pair->read_us.count > 0 && (!pair->promised || pair->missed > 0);
 
-        unmissed |= may_miss && pair->missed == 0;
+        unmissed |= may_miss && pair->missed == 0 && knows_misses(pair);
         few |= may_miss && !supports(&pair->fresh_us, 999);
         unseen |= pair->fresh_us.max_us >= SURVEY_UNSEEN_US;
     }
@@ -195,8 +205,11 @@ static void print_legend(const struct survey *survey)
                SURVEY_PATIENCE_S);
     }
     if (survey->region_count > 1) {
-        puts("All requests come from this machine. So a read in another region includes the way\n"
-             "there, and the write has that much more time to arrive.");
+        puts(
+            "All requests come from this machine, so a read in another region arrives late. Those\n"
+            "rows therefore give no latency of reads and no share of misses, and only an upper\n"
+            "bound for the time until a write is seen. Without a promise, expect a read there to\n"
+            "miss every write that is younger than the way between the regions.");
     }
 }
 
@@ -252,26 +265,30 @@ static json_t *json_of_quantile(const struct histogram *histogram, unsigned per_
     return json_integer((json_int_t)us);
 }
 
-static json_t *json_of_requests(enum shoal_consistency level, const struct histogram *latencies)
+static json_t *json_of_requests(enum shoal_consistency level, const struct histogram *latencies,
+                                bool is_timed)
 {
     return json_pack("{s:s, s:I, s:o, s:o}", "level", level_name(level), "requests",
-                     (json_int_t)latencies->count, "p50_us", json_of_quantile(latencies, 500),
-                     "p99_us", json_of_quantile(latencies, 990));
+                     (json_int_t)latencies->count, "p50_us",
+                     json_of_quantile(latencies, is_timed ? 500 : 0), "p99_us",
+                     json_of_quantile(latencies, is_timed ? 990 : 0));
 }
 
 static json_t *json_of_pair(const struct survey *survey, const struct survey_pair *pair)
 {
     const unsigned per_mille = fresh_per_mille(pair);
-    const bool unmissed = pair->read_us.count > 0 && pair->missed == 0;
+    const bool afar = survey_reads_afar(pair);
+    const bool unmissed = pair->read_us.count > 0 && pair->missed == 0 && !afar;
 
     return json_pack(
-        "{s:o, s:o, s:s, s:b, s:I, s:I, s:o, s:o, s:o, s:i, s:I, s:o}", "write",
-        json_of_requests(pair->write, &pair->write_us), "read",
-        json_of_requests(pair->read, &pair->read_us), "read_region",
+        "{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o, s:o, s:i, s:I, s:o}", "write",
+        json_of_requests(pair->write, &pair->write_us, true), "read",
+        json_of_requests(pair->read, &pair->read_us, !afar), "read_region",
         survey->regions[pair->region].name, "promised", (int)pair->promised, "samples",
-        (json_int_t)pair->read_us.count, "missed", (json_int_t)pair->missed, "missed_share_below",
-        unmissed ? json_real(share_if_none_missed(pair)) : json_null(), "fresh_per_mille",
-        per_mille ? json_integer(per_mille) : json_null(), "fresh_after_us",
+        (json_int_t)pair->read_us.count, "missed",
+        knows_misses(pair) ? json_integer((json_int_t)pair->missed) : json_null(),
+        "missed_share_below", unmissed ? json_real(share_if_none_missed(pair)) : json_null(),
+        "fresh_per_mille", per_mille ? json_integer(per_mille) : json_null(), "fresh_after_us",
         json_of_quantile(&pair->fresh_us, per_mille), "tolerated_failures", (int)pair->tolerated,
         "failed", (json_int_t)pair->failed, "failure",
         pair->failed ? json_text(bytes_of_string(pair->failure)) : json_null());

@@ -81,6 +81,14 @@ struct survey {
     uint64_t requests, seconds;
 };
 
+/* The tool runs in the region that takes the writes. Its read in another region crosses the same
+ * link as the write, so it arrives later than that of a program there, and takes longer. Neither
+ * its latency nor the share of misses says anything about such a program. */
+static inline bool survey_reads_afar(const struct survey_pair *pair)
+{
+    return pair->region != 0;
+}
+
 /* consistency.c. These two print the cause of a failure. */
 enum exit_code survey_failed(const struct survey *survey, const struct shoal_reply *reply);
 MUST_CHECK bool survey_await(struct shoal *shoal, struct shoal_reply *ret_reply);

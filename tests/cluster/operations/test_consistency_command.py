@@ -142,7 +142,11 @@ def test_it_reads_in_other_regions(cluster):
         ('local_quorum', 'local_quorum', True, 1), ('local_quorum', 'local_quorum', False, 1),
         ('quorum', 'quorum', True, 1), ('local_quorum', 'each_quorum', True, 1),
         ('each_quorum', 'local_quorum', True, 1)]
-    assert result['pairs'][3]['missed'] and all(pair['samples'] for pair in result['pairs']), result
+    assert all(pair['samples'] for pair in result['pairs']), result
+    # The tool's own reads cross the link too, so they cannot show what a program over there sees.
+    assert [pair['missed'] for pair in result['pairs'][3:]] == [None, 0, 0, 0]
+    assert not any(pair['read']['p50_us'] or pair['missed_share_below'] for pair in result['pairs'][3:])
+    assert result['pairs'][3]['fresh_after_us'] >= 25000, 'no write arrives sooner than the link allows'
 
 
 @pytest.mark.upgrade
