@@ -6,6 +6,8 @@ faults = shared_library('faults', 'harness/faults.c', name_prefix: '', override_
 packet_relay = executable('packet_relay', 'harness/packet_relay.c', build_by_default: dep_cmocka.found())
 print_keys = executable('print_keys', 'harness/print_keys.c', dependencies: tool_dep,
   build_by_default: dep_cmocka.found())
+print_quorums = executable('print_quorums', 'harness/print_quorums.c', dependencies: env_dep,
+  build_by_default: dep_cmocka.found())
 if not dep_cmocka.found()
   subdir_done()
 endif
@@ -21,4 +23,4 @@ levels = executable('libshoal_levels', 'clients/libshoal_levels.c', link_with: l
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 # What the tests in these folders run. pytest finds the tests themselves.
 alias_target('cluster_programs', shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes,
-  many_registers, levels, print_keys, compare_load)
+  many_registers, levels, print_keys, print_quorums, compare_load)

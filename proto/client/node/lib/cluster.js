@@ -91,6 +91,11 @@ export class Cluster {
     }
   }
 
+  /** Of each key, in this region. */
+  get replicas() {
+    return this.#layout?.replicas;
+  }
+
   /** @param {Buffer} bucket @param {Buffer} prefix */
   groupOf(bucket, prefix) {
     return this.#layout?.group(bucket, prefix);

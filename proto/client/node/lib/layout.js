@@ -101,7 +101,7 @@ export class Layout {
     this.#members = answer.members.map(loopAddresses);
     this.#seed = [0, 4, 8, 12].map((at) => Buffer.from(answer.seed).readInt32LE(at));
     this.#partitions = Number(answer.partitions);
-    this.#count = Number(answer.owner_count);
+    this.replicas = this.#count = Number(answer.owner_count);
     this.#owners = Array.from({ length: owners.length / 2 }, (_, i) => owners.readUInt16BE(2 * i));
     if (answer.seed.length !== 16 || this.#owners.some((index) => index >= this.#members.length)) {
       throw new RangeError('the layout is malformed');

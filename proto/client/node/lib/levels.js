@@ -3,7 +3,8 @@
 //
 // The nodes resolve a level, and refuse a request that names a quorum beside it. So if a call names a quorum
 // on a handle that has a level, this module must spell out the rest of that level. It follows the rule by
-// which a node applies a bucket's level (node/env/quorums.c).
+// which a node applies a bucket's level (node/env/quorums.c), and test_handle_levels.py compares the two. The
+// words stay words, so that the node still computes each majority.
 import { errorOf } from './errors.js';
 
 /** @import { Options } from './options.js' */
@@ -16,8 +17,8 @@ const LEVELS = {
   all: ['each_quorum', 'all'], local_one: [1, 1], local_quorum: ['quorum', 'quorum'],
   each_quorum: ['each_quorum', 'quorum'],
 };
-/** Orders the words among the numbers, without knowing the number of replicas. @type {Record<string, number>} */
-const SIZES = { one: 1, quorum: 2.5, global_quorum: 2.5, each_quorum: 2.5, all: 256 };
+const WIDE = ['global_quorum', 'each_quorum']; // only `r` and `w` take these
+const USUAL_REPLICAS = 3;
 
 /** The level of a bucket handle, which yields to the quorums that a call names. */
 class HandleLevel {
@@ -60,16 +61,17 @@ export function yieldDefaults(defaults, own) {
   else if (defaults.consistency) defaults.consistency = new HandleLevel(defaults.consistency);
 }
 
-/** @param {number | string} quorum */
-function sizeOf(quorum) {
-  return typeof quorum === 'string' ? SIZES[quorum] ?? 256 : quorum;
+/** @param {number | string} quorum @param {number} replicas */
+function sizeOf(quorum, replicas) {
+  if (typeof quorum !== 'string') return quorum;
+  return quorum === 'all' ? replicas : quorum === 'one' ? 1 : (replicas >> 1) + 1;
 }
 
 /**
  * Changes the options of one request to a node, if they have both a level and a quorum.
- * @param {string} method @param {Options} options
+ * @param {string} method @param {Options} options @param {number} [replicas] of each key, in this region
  */
-export function spellOutLevel(method, options) {
+export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
   if (!OF_LEVEL.some((name) => name in options)) return;
   const [nodes, owners] = LEVELS[options.consistency];
   delete options.consistency;
@@ -78,7 +80,9 @@ export function spellOutLevel(method, options) {
   if (method === 'list' || method === 'scan') return;
   const [count, among] = method === 'get' ? ['r', 'pr'] : ['w', 'pw'];
   if (count in options) {
-    options[among] ??= sizeOf(options[count]) < sizeOf(owners) ? options[count] : owners;
+    const n = Math.min(replicas, sizeOf(options.n ?? 'all', replicas));
+    const named = WIDE.includes(options[count]) ? 'quorum' : options[count];
+    options[among] ??= sizeOf(named, n) < sizeOf(owners, n) ? named : owners; // those few must all be owners
   } else {
     options[count] = owners === 'all' && among in options ? 'all' : nodes;
     options[among] ??= owners;

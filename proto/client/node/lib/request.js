@@ -9,6 +9,7 @@ import { asShoalError, errorOf, failInCaller } from './errors.js';
 import { registerName } from './layout.js';
 import { mustReadAtLevel, spellOutLevel } from './levels.js';
 import { URGENT, checkTimeout, splitOptions, toBytes } from './options.js';
+import { Turn } from './turns.js';
 
 /** @import { ClientOptions, Data, Read, Written } from '../index.js' */
 /** @import { Cluster, Key, Use } from './cluster.js' */
@@ -246,7 +247,7 @@ export class Request {
     }
     this.#node = this.#connection.node;
     this.#options.timeout_ms = this.#wholeMs(this.deadline - time);
-    if (this.#options.consistency) spellOutLevel('get', this.#options);
+    if (this.#options.consistency) spellOutLevel('get', this.#options, this.#cluster.replicas);
     this.#connection.send('get', [this.#key[0], this.#key[1], this.#options], this, this.batched);
   }
 
@@ -403,7 +404,7 @@ export class Request {
       if (this.#urgent) connection = await this.#cluster.unhindered(connection);
       const sent = Object.assign({}, options);
       const retry = this.#mayApply;
-      if (sent.consistency) spellOutLevel(method, sent);
+      if (sent.consistency) spellOutLevel(method, sent, this.#cluster.replicas);
       if (method === 'drop') this.#dropMayRepeat = repeatProvesQuorum(sent, this.#settingsAt(connection));
       try {
         if (writes) {

@@ -35,7 +35,7 @@ class DropRequest(Request):
         method, params, options = self.call
         options = {**options, 'timeout_ms': self._left_ms(now)}
         if 'consistency' in options:
-            spell_out_level(method, options)
+            spell_out_level(method, options, self._cluster.layout)
         self._may_repeat = self._repeat_proves_quorum(params[0], options)
         self._retry, self.may_apply = self.may_apply, True
         if times := link.time_options(self.submitted, self.deadline, 0):

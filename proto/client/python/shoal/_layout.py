@@ -85,6 +85,11 @@ class Layout:
         self.likely_owners = sorted(self.addresses) if small else None
         self.owners_of_all = self.likely_owners if len(self._members) == self._count else None
 
+    @property
+    def replicas(self) -> int:
+        """Of each key, in this region."""
+        return self._count
+
     def group(self, bucket: bytes, key: bytes) -> bytes:
         """The group of a key or a prefix. It is empty if there is none."""
         separator = self._separators.get(bucket)

@@ -3,11 +3,13 @@
 
 The nodes resolve a level, and refuse a request that names a quorum beside it. So if a call names a quorum
 on a handle that has a level, this module must spell out the rest of that level. It follows the rule by
-which a node applies a bucket's level (node/env/quorums.c)."""
+which a node applies a bucket's level (node/env/quorums.c), and test_handle_levels.py compares the two. The
+words stay words, so that the node still computes each majority."""
 from collections.abc import Mapping
 from typing import Any
 
 from ._errors import error_of
+from ._layout import Layout
 
 OF_LEVEL = 'n', 'r', 'w', 'pr', 'pw'  # a level takes their place
 _OLDER_WORDS = {'local_one': 'one', 'local_quorum': 'quorum'}  # for nodes before 0.3
@@ -16,8 +18,8 @@ _LEVELS: dict[str, tuple[int | str, int | str]] = {
     'any': (1, 0), 'one': (1, 1), 'two': (2, 2), 'three': (3, 3), 'quorum': ('global_quorum', 'quorum'),
     'all': ('each_quorum', 'all'), 'local_one': (1, 1), 'local_quorum': ('quorum', 'quorum'),
     'each_quorum': ('each_quorum', 'quorum')}
-# Orders the words among the numbers, without knowing the number of replicas.
-_SIZES = {'one': 1, 'quorum': 2.5, 'global_quorum': 2.5, 'each_quorum': 2.5, 'all': 256}
+_WIDE = 'global_quorum', 'each_quorum'  # only `r` and `w` take these
+_USUAL_REPLICAS = 3
 
 
 class HandleLevel(str):
@@ -57,7 +59,7 @@ def join_defaults(defaults: dict[str, Any], own: dict[str, Any]) -> dict[str, An
     return defaults | own
 
 
-def spell_out_level(method: str, options: dict[str, Any]) -> None:
+def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None) -> None:
     """Changes the options of one request to a node, if they have both a level and a quorum."""
     if not any(name in options for name in OF_LEVEL):
         return
@@ -67,15 +69,19 @@ def spell_out_level(method: str, options: dict[str, Any]) -> None:
     if method in ('list', 'scan'):
         return
     count, among = ('r', 'pr') if method in ('get', 'get_many') else ('w', 'pw')
-    if count in options:
-        options.setdefault(among, min(owners, options[count], key=_size))
-    else:
+    if count not in options:
         options[count] = 'all' if owners == 'all' and among in options else nodes
         options.setdefault(among, owners)
+        return
+    replicas = layout.replicas if layout else _USUAL_REPLICAS
+    replicas = min(replicas, _size(options.get('n', 'all'), replicas))
+    if _size(options[count], replicas) < _size(owners, replicas):  # those few must all be owners
+        owners = 'quorum' if options[count] in _WIDE else options[count]
+    options.setdefault(among, owners)
 
 
-def _size(quorum: int | str) -> float:
-    return _SIZES.get(quorum, 256) if isinstance(quorum, str) else quorum
+def _size(quorum: int | str, replicas: int) -> int:
+    return {'one': 1, 'all': replicas}.get(quorum, replicas // 2 + 1) if isinstance(quorum, str) else quorum
 
 
 def must_read_at_level(options: Mapping[str, object], of_bucket: Mapping[str, object]) -> bool:

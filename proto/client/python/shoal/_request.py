@@ -172,7 +172,7 @@ class Request:
             options['request_id'] = self._cluster.callers.restamp(options['request_id'], now)
         options = {**options, 'timeout_ms': self._left_ms(now)}
         if 'consistency' in options:
-            spell_out_level(method, options)
+            spell_out_level(method, options, self._cluster.layout)
         if self.writes:
             self._retry, self.may_apply = self.may_apply, True
             options.update(link.time_options(self.submitted, self.deadline, self._after_us))

@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A call that names a quorum on a handle with a level gets what it would get if that level were in the
+bucket's settings. Python and Node.js spell the level out themselves, so this compares their requests with
+the node's own rule, for all combinations."""
+import importlib
+import itertools
+import json
+import os
+import subprocess
+import types
+
+import msgpack
+import pytest
+
+from harness.client_rules import CLIENTS
+from harness.python_client import shoal
+
+levels = importlib.import_module('shoal._levels')
+
+pytestmark = pytest.mark.quick
+
+LEVELS = 'any', 'one', 'two', 'three', 'quorum', 'all', 'local_one', 'local_quorum', 'each_quorum'
+COUNTS = None, 1, 2, 3, 4, 'one', 'quorum', 'all', 'global_quorum', 'each_quorum'
+OWNERS = None, 0, 1, 2, 'quorum', 'all'
+NAMES = {'get': ('n', 'r', 'pr'), 'put': ('n', 'w', 'pw')}
+NODE_JS = """
+import { readFileSync } from 'node:fs';
+const { mustReadAtLevel, spellOutLevel } = await import(process.argv[1]);
+console.log(JSON.stringify(JSON.parse(readFileSync(0)).map(([method, replicas, consistency, named]) => {
+  const options = { ...named, consistency };
+  const atLevel = mustReadAtLevel(options, {});
+  spellOutLevel(method, options, replicas);
+  return [options, atLevel];
+})));
+"""
+
+
+def combinations():
+    """The method, the number of replicas, the handle's level, and the call's own options."""
+    for method, replicas, level, *values in itertools.product(
+            NAMES, (1, 2, 3, 4, 7), LEVELS, (None, 2, 'quorum'), COUNTS, OWNERS):
+        yield method, replicas, level, {name: value for name, value in zip(NAMES[method], values)
+                                        if value is not None}
+
+
+def in_python(cases):
+    for method, replicas, level, named in cases:
+        options = {**named, 'consistency': level}
+        at_level = levels.must_read_at_level(options, {})
+        levels.spell_out_level(method, options, types.SimpleNamespace(replicas=replicas))
+        yield [options, at_level]
+
+
+def in_node_js(cases):
+    return json.loads(subprocess.run(
+        ['node', '--input-type=module', '-e', NODE_JS, CLIENTS / 'node/lib/levels.js'],
+        input=json.dumps(cases), stdout=subprocess.PIPE, text=True, check=True).stdout)
+
+
+def at_node(requests, has_regions):
+    """For each request: what it demands, and '1' if it reads at a level."""
+    text = ''.join(
+        f'{replicas} {has_regions:d} {level} '
+        f'{msgpack.packb([0, 1, method, ["b", "k", *["v"] * (method == "put"), options]]).hex()}\n'
+        for method, replicas, level, options in requests)
+    lines = subprocess.run([f'{os.environ["BUILD"]}/tests/cluster/print_quorums'], input=text,
+                           stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
+    assert len(lines) == len(requests) > 2 * lines.count('refused')
+    return [line.partition('; ')[::2] for line in lines]
+
+
+def test_a_spelled_out_level_means_what_the_node_makes_of_it():
+    cases = list(combinations())
+    spelled = list(in_python(cases))
+    assert in_node_js(cases) == spelled
+    sent = [(*case[:2], 'none', options) for case, (options, _) in zip(cases, spelled)]
+    wanted_alone = at_node(cases, False)
+    for has_regions, all_wanted in (False, wanted_alone), (True, at_node(cases, True)):
+        for case, (_, at_level), (wanted, reads_at_level), (alone, _), (got, _) in zip(
+                cases, spelled, all_wanted, wanted_alone, at_node(sent, has_regions)):
+            method, _, level, named = case
+            # The manual's exception: naming only `pr` or `pw` limits `all` to the client's region.
+            if level == 'all' and named.keys() - {'n'} == {NAMES[method][2]}:
+                wanted = alone
+            assert got == wanted, (case, has_regions)
+            assert wanted == 'refused' or reads_at_level == f'{at_level:d}', case
+
+
+def test_a_quorum_that_spans_regions_works_on_a_handle_with_a_level(cluster):
+    node, = cluster.start('a')
+    with shoal.Client(node.address) as db:
+        handle = db.bucket('b', consistency='all')
+        assert handle.put('k', 'v', w='each_quorum').owners == 1
+        assert handle.get('k', r='global_quorum').values == [b'v']
