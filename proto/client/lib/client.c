@@ -54,6 +54,7 @@ void client_fini(struct client *client)
     endpoints_fini(&client->endpoints);
     pending_fini(&client->pending);
     callers_fini(&client->callers);
+    map_fini(&client->overwriters);
     route_fini(&client->route);
     regions_fini(&client->regions);
     mem_free(client->token);

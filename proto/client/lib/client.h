@@ -16,6 +16,7 @@
  * node says that a retry will soon help. */
 #pragma once
 
+#include "proto/base/map.h"
 #include "proto/client/lib/endpoint.h"
 #include "proto/client/lib/pending.h"
 #include "proto/client/lib/regions/state.h"
@@ -103,6 +104,7 @@ struct client {
     uint64_t request_serial;
     struct callers callers;
     uint8_t gates[CLIENT_GATES]; /* writes under way, by the hash of their register */
+    struct map overwriters;      /* 1 + the slot that has a key's turn (overwrites.h) */
     unsigned turn;               /* whose turn it is, where any node will do */
     unsigned layout_turn;        /* the endpoint that is asked for the layout next */
     uint64_t refresh_us;         /* from then on a request makes the layout wanted */

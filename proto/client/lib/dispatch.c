@@ -5,6 +5,7 @@
 #include "proto/client/lib/answers/drops.h"
 #include "proto/client/lib/batches/gather.h"
 #include "proto/client/lib/greeting.h"
+#include "proto/client/lib/overwrites.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/read_first.h"
 #include "proto/client/lib/regions/regions.h"
@@ -115,6 +116,8 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     else if (pending_writes(pending) && !pending->request.change.counts)
         give_request_id(turn->client, options, turn->now_us);
     read_first_decide(pending, link);
+    if (pending_reads_first(pending) && overwrites_must_wait(turn, pending))
+        return;
     if (pending->request.method == RPC_DROP)
         drops_decide(pending, link);
     if (has_deadline(pending)) {
@@ -198,6 +201,8 @@ static void finish(struct client_turn *turn, struct pending *pending)
     pending_move(&turn->client->pending, pending, PENDING_DONE);
     if (pending->admitted)
         admit_next(turn, pending->gate);
+    if (pending->overwrite.holds_turn)
+        overwrites_pass_turn(turn, pending);
 }
 
 __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
@@ -280,6 +285,8 @@ static void fail_hopeless(struct client_turn *turn)
 /* The reply is final: it ends the request, or the read before its write. */
 static void settle(struct client_turn *turn, struct pending *pending, uint64_t layout)
 {
+    if (pending->reply.failed && overwrites_read_again(turn, pending))
+        return;
     if (!pending_reads_first(pending) ||
         !read_first_continue(pending, layout, turn->client->route.owner_count)) {
         finish(turn, pending);

@@ -66,6 +66,12 @@ struct pending {
     enum pending_read read;
     unsigned read_repeats; /* and attempts that only waited for the cluster; not in `attempts` */
     struct buffer context; /* that was read */
+    struct {               /* overwrites.h */
+        uint64_t line;     /* a hash of its key */
+        uint64_t read_options; /* the bits of `set` that its context has replaced */
+        bool waits, holds_turn;
+        bool is_awaited; /* another overwrite may wait for this one */
+    } overwrite;
 
     int refused_by[PENDING_REFUSALS_MAX]; /* endpoints */
     unsigned refusal_count;

@@ -76,12 +76,15 @@ struct rpc_request read_first_request(const struct pending *pending)
 
 static void take_context(struct pending *pending)
 {
+    const uint64_t of_read = RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR;
     const struct shoal_bytes context = pending->reply.context;
     struct rpc_options *options = &pending->request.options;
 
     pending->read = READ_NONE;
+    if (pending->request.method == RPC_PUT)
+        pending->overwrite.read_options = options->set & of_read;
     options->overwrite = false;
-    options->set &= ~(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
+    options->set &= ~of_read;
     if (context.size == 0)
         return;
     /* The node refuses a longer one anyway. */

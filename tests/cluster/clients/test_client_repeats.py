@@ -18,7 +18,8 @@ pytestmark = pytest.mark.quick
 
 TIMEOUT_MS = 30000
 AHEAD_MS = 2000
-ASKED_AGAIN = 'ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large', 'unknown?', 'stale@'
+ASKED_AGAIN = ('ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large', 'unknown?', 'stale@',
+               'too_many_siblings')
 TURNS_MS = {'limited': 2, 'limited_long': TIMEOUT_MS}
 TYPES = 'counter', 'set', 'map'
 INCREMENTS = 'counter_add', 'counter_add-wide', 'map_add', 'map_reset'
@@ -84,7 +85,7 @@ def check_writes(request, calls):
         if answer == 'stale@':
             assert time_of(other) > time_of(one) + AHEAD_MS
         else:
-            assert one.get('context') == other.get('context')
+            assert answer == 'too_many_siblings' or one.get('context') == other.get('context')
             assert request in INCREMENTS or one['request_id'] == other['request_id']
 
 

@@ -37,6 +37,8 @@ export class Cluster {
   /** Gets that wait for a change, which nodes do not count toward the limit of a connection, and urgent requests. */
   waits = new Schedule(Infinity);
   #seeds;
+  /** The lines in which the overwrites of each key take turns. @type {import('./turns.js').Lines} */
+  overwrites = new Map();
   #token;
   /** @type {Map<string, Host>} */
   #hosts = new Map();

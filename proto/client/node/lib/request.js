@@ -25,6 +25,8 @@ const REFUSALS_MAX = 3;
 const PAUSE_MS = 10; // before the second attempt; doubles
 const SOON_MS = 100; // the `retry_after_ms` of a register whose owners may be restarting
 const TURN_MARGIN_MS = 50; // the attempt after a refusal for a rate needs so much time
+const REREAD_PAUSE_MS = 50; // at most, before an overwrite reads again
+const REREAD_MS = 200; // with less time left, its refusal would only become a timeout
 
 const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 // Another node may not have these troubles. Not `overloaded`: overload must not create load.
@@ -130,10 +132,43 @@ export class Request {
     if (this.#options.overwrite && 'context' in this.#options) {
       throw errorOf('bad_request', 'overwrite and context exclude each other');
     }
-    return this.#run('put', async () => {
-      if (this.#options.overwrite === true && !await this.isLww()) await this.#readContext(true);
-      return this.#write('put', [value]);
-    });
+    if (this.#options.overwrite === true && !this.#options.lww) return this.#overwriteInTurn(value);
+    return this.#run('put', () => this.#write('put', [value]));
+  }
+
+  /**
+   * Waits for the other overwrites of the key, which would otherwise become its siblings. It takes no place in
+   * the schedule meanwhile. A turn only saves work, so after half of its time it goes on without one.
+   * @param {Buffer} value
+   */
+  async #overwriteInTurn(value) {
+    const turn = new Turn(this.#cluster.overwrites, /** @type {[Buffer, Buffer]} */ (this.#key));
+    await turn.take((this.submitted + this.deadline) / 2, Infinity);
+    try {
+      return await this.#run('put', async () => {
+        if (!await this.isLww()) return this.#overwrite(value);
+        turn.pass();
+        return this.#write('put', [value]);
+      });
+    } finally {
+      turn.pass();
+    }
+  }
+
+  /** @param {Buffer} value */
+  async #overwrite(value) {
+    for (const given = this.#options; ; this.#options = { ...given, request_id: this.#options.request_id }) {
+      await this.#readContext(true);
+      try {
+        return await this.#write('put', [value]);
+      } catch (error) {
+        // Other clients have filled the key since the read. An attempt with a new context must not follow one
+        // that may still be applied, because the two would replace different values.
+        if (asShoalError(error).code !== 'too_many_siblings' || this.#mayApply ||
+          now() + REREAD_PAUSE_MS + REREAD_MS >= this.deadline) throw error;
+      }
+      await sleep(Math.random() * REREAD_PAUSE_MS);
+    }
   }
 
   delete() {

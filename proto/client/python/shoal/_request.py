@@ -17,6 +17,8 @@ _REFUSALS_MAX = 3
 _PAUSE_S = 0.01  # before the second attempt; doubles
 _SOON_MS = 100  # a node that names no longer pause expects that its trouble will pass
 _TURN_MARGIN_S = 0.05  # the attempt after a refusal for a rate needs so much time
+_REREAD_PAUSE_S = 0.05  # at most, before an overwrite reads again
+_REREAD_S = 0.2  # with less time left, its refusal would only become a timeout
 _GRACE_S = 0.5  # after the deadline, for the node's own answer
 
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
@@ -60,7 +62,7 @@ class Request:
     writes = False
     attempts = 0
     failure: ShoalError | None = None
-    resume_at = 0.0
+    resume_at = _failed_at = 0.0
     _passing = False  # a node has said that a retry will soon help
     waiting_since = math.inf  # for a link
 
@@ -101,6 +103,15 @@ class Request:
             raise error_of('bad_request', 'overwrite and context exclude each other')
         self._identify(request_id)
         return self
+
+    def turn_until(self) -> float | None:
+        """How long a put waits for other overwrites of its key, which would otherwise become its siblings.
+        A turn only saves work, so it then goes on without one. None: the put needs no turn."""
+        assert self._key
+        if not self._options.get('overwrite') or self._options.get(
+                'lww', self._settings_of(self._key[0]).get('lww')):
+            return None
+        return (self.submitted + self.deadline) / 2
 
     def delete(self, bucket: Data, key: Data, request_id: bytes) -> 'Request':
         self.plan = self._delete(self._set_key(bucket, key))
@@ -188,7 +199,7 @@ class Request:
 
     def repeats(self, node: Node, error: ShoalError, now: float) -> bool:
         """Whether the call is made again, from `resume_at` on."""
-        self.failure, self._owners = error, None
+        self.failure, self._failed_at, self._owners = error, now, None
         if error.details.get('reason') == 'rate_limit':  # this counts as no attempt
             self.resume_at = now + max(error.details.get('retry_after_ms', math.inf), 1) / 1000
             self.waiting_since = math.inf
@@ -263,19 +274,32 @@ class Request:
                 options['version'] = self.version or 0
 
     def _put(self, key: tuple[bytes, bytes], value: bytes) -> Plan[Written]:
-        if self._options.get('overwrite') and not (yield from self._is_lww(key)):
-            read, self._options = split_options(self._options)
-            read['notfound_ok'] = True
-            at_level = must_read_at_level(read, self._settings_of(key[0]))
-            for options in read, {**read, 'r': 1, 'pr': 0}:
-                try:
-                    seen = yield from self._read_first(key, options)
-                    self._options['context'] = seen['context'] or None
-                    break
-                except ShoalError as error:
-                    if at_level or error.code not in _READ_INCOMPLETE:
-                        raise
-        return (yield from self._write('put', (*key, value)))
+        if not self._options.get('overwrite') or (yield from self._is_lww(key)):
+            return (yield from self._write('put', (*key, value)))
+        read, self._options = split_options(self._options)
+        while True:
+            yield from self._read_for_overwrite(key, {**read, 'notfound_ok': True})
+            try:
+                return (yield from self._write('put', (*key, value)))
+            except ShoalError as error:
+                # Other clients have filled the key since the read. An attempt with a new context must not
+                # follow one that may still be applied, because the two would replace different values.
+                if (error.code != 'too_many_siblings' or self.may_apply
+                        or self._failed_at + _REREAD_PAUSE_S + _REREAD_S >= self.deadline):
+                    raise
+            self._options.pop('context', None)
+            self.resume_at = self._failed_at + random.uniform(0, _REREAD_PAUSE_S)
+
+    def _read_for_overwrite(self, key: tuple[bytes, bytes], read: Options) -> Plan[None]:
+        """Without a level, the overwrite goes on with whatever can be read."""
+        at_level = must_read_at_level(read, self._settings_of(key[0]))
+        for options in read, {**read, 'r': 1, 'pr': 0}:
+            try:
+                self._options['context'] = (yield from self._read_first(key, options))['context'] or None
+                return
+            except ShoalError as error:
+                if at_level or error.code not in _READ_INCOMPLETE:
+                    raise
 
     def _delete(self, key: tuple[bytes, bytes]) -> Plan[Written]:
         if 'context' not in self._options and not (yield from self._is_lww(key)):

@@ -50,7 +50,11 @@ class Client(BaseClient):
         """Stores a value. It replaces what `context` covers, with `overwrite` what is there now,
         and otherwise nothing."""
         request = self._request('put', options).put(bucket, key, value, new_request_id())
-        return cast(Written, self._run(request))
+        if (until := request.turn_until()) is None:
+            return cast(Written, self._run(request))
+        with self._turn('overwrite', bucket, key) as turn:
+            follow(turn.wait(until), self._run)
+            return cast(Written, self._run(request))
 
     def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
         """Removes what `context` covers, or without one what is there now."""

@@ -81,12 +81,44 @@ static void test_an_overwrite_goes_on_with_what_can_be_read(void **state)
     answer_read(&f, "seen");
     assert_int_equal(f.heard.request.options.r, 1);
     assert_int_equal(hear(&f)->options.context.size, 4);
+    answer(&f, f.heard.link, f.heard.request.id);
 
     submit_request(&f, &overwrite);
     refuse_next(&f, RPC_TIMEOUT, -1);
     refuse_next(&f, RPC_UNAVAILABLE, -1);
     assert_int_equal(hear(&f)->method, RPC_PUT);
     assert_false(f.heard.request.options.overwrite);
+    finish(&f);
+}
+
+static void test_overwrites_of_one_key_take_turns_for_half_of_their_time(void **state)
+{
+    struct shoal_request other_key = overwrite, hurried = overwrite;
+    struct fixture f;
+    uint32_t first;
+
+    (void)state;
+    other_key.key = shoal_text("other");
+    hurried.options.set |= SHOAL_OPTION_TIMEOUT_MS;
+    hurried.options.timeout_ms = 10;
+    (void)start_with_one(&f);
+    submit_request(&f, &overwrite);
+    submit_request(&f, &overwrite);
+    submit_request(&f, &hurried);
+    answer_read(&f, "first");
+    first = hear(&f)->id;
+    assert_int_equal(f.heard.request.method, RPC_PUT);
+    assert_null(hear(&f));
+
+    submit_request(&f, &other_key);
+    assert_true(bytes_equal(hear(&f)->key, bytes_of_string("other")));
+    answer_error(&f, f.heard.link, first, RPC_TOO_LARGE);
+    answer_read(&f, "second");
+    assert_int_equal(hear(&f)->method, RPC_PUT);
+    wait_us(&f, 4999);
+    assert_null(hear(&f));
+    wait_us(&f, 1);
+    assert_int_equal(hear(&f)->method, RPC_GET);
     finish(&f);
 }
 
@@ -220,6 +252,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_attempts_replace_what_was_read_first),
         cmocka_unit_test(test_an_overwrite_goes_on_with_what_can_be_read),
+        cmocka_unit_test(test_overwrites_of_one_key_take_turns_for_half_of_their_time),
         cmocka_unit_test(test_a_delete_that_read_nothing_is_not_sent),
         cmocka_unit_test(test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete),
         cmocka_unit_test(test_some_overwrites_are_left_to_the_node),

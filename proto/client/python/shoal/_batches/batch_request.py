@@ -2,7 +2,7 @@
 """A request for up to a thousand keys. It sends a batch to each owner. A key that fails there, or
 cannot go in a batch, goes on as a request of its own, under the usual rules. It does no I/O."""
 import itertools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -125,6 +125,8 @@ class Many(Request):
     def _write_all(self, writes: list[Write]) -> Plan[list[Any]]:
         def again(index: int, error: ShoalError) -> Request:
             writes[index].may_apply = error.may_apply
+            if error.code == 'too_many_siblings':
+                writes[index].context = None  # so it reads again
             return self._single_write(writes[index], options)
 
         self._results = [None] * len(writes)
@@ -136,6 +138,7 @@ class Many(Request):
         together = [index for index in range(len(writes)) if index not in self._alone]
         self.may_apply = True
         batches = []
+        may_reread: set[int] = set()
         if self.method == 'delete_many' or options.get('overwrite'):
             blind = [index for index in together if not writes[index].context]
             if self._is_lww_bucket():
@@ -144,11 +147,12 @@ class Many(Request):
             else:
                 failed = yield from self._read_contexts(writes, blind)
                 together = [index for index in together if index not in failed]
+                may_reread = set(blind)
             batches += self._write_batches(writes, together, split_options(options)[1])
         else:
             batches = self._write_batches(writes, together, options)
         yield from self._run(batches)
-        self._take(batches, self.written, again)
+        self._take(batches, self.written, again, may_reread)
         yield from self._run([])
         return self._results
 
@@ -175,12 +179,13 @@ class Many(Request):
             self._results[index] = single.outcome
 
     def _take(self, batches: list[_Batch], result_of: Callable[[Answer], object],
-              again: Callable[[int, ShoalError], Request]) -> None:
+              again: Callable[[int, ShoalError], Request], may_reread: Container[int] = ()) -> None:
         for batch in batches:
             for index, answer in zip(batch.indexes, batch.answers()):
                 if not isinstance(answer, ShoalError):
                     self._results[index] = result_of(answer)
-                elif _goes_on_alone(answer, batch):
+                elif _goes_on_alone(answer, batch) or (
+                        answer.code == 'too_many_siblings' and not answer.may_apply and index in may_reread):
                     self._alone[index] = again(index, answer)
                 else:
                     self._results[index] = answer
