@@ -138,7 +138,7 @@ uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer)
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer)
 {
     return (peer_latency_us(peers, peer) + 1) * (peer->interactive.outstanding + 1) +
-           (peer->unfit ? UNFIT_COST : 0);
+           (peer->slowness.slow ? SLOW_COST : 0) + (peer->unfit ? UNFIT_COST : 0);
 }
 
 void call_end(struct peers *peers, struct call *call)
@@ -211,8 +211,12 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
         return false;
     if (message->kind == MESSAGE_READ_REPLY) /* late ones too */
         latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);
-    if (call->kind == CALL_PING && lane == &lane->peer->interactive)
+    if (peers->env->now_us - call->sent_us >= LATE_US && lane == &lane->peer->interactive)
+        lane->peer->slowness.suspected = true;
+    if (call->kind == CALL_PING && lane == &lane->peer->interactive) {
         peer_clock_sample(peers, lane->peer, message, call->sent_us / 1000);
+        slowness_sample(peers, lane->peer, peers->env->now_us - call->sent_us);
+    }
     if (call->kind == CALL_PATH_PROBE)
         probe_answered(peers, lane->peer, call->sent_us / 1000, message->clock_ms);
     if (call->passage)

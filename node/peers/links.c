@@ -236,7 +236,8 @@ static void link_refuse(struct peers *peers, struct link *link, const char *why)
 
 bool lane_ping(struct peers *peers, struct lane *lane, uint32_t flags)
 {
-    struct message message = {.kind = MESSAGE_PING, .flags = flags};
+    struct message message = {.kind = MESSAGE_PING,
+                              .flags = flags | (lane->peer->slowness.slow ? MESSAGE_SLOW : 0)};
 
     if (!lane->greeted || lane->pinging || peers->env->now_ms < lane->ping_ms)
         return false;

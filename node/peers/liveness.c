@@ -222,6 +222,7 @@ void peers_tick(struct peers *peers)
     }
     check_alone(peers, heard);
     connectivity_tick(peers);
+    slowness_tick(peers);
     paths_tick(peers, passed_ms);
     if (peers->env->now_ms >= peers->time.update_ms)
         cluster_time_update(peers);

@@ -13,6 +13,7 @@ peers_lib = static_library('peers',
   'peers.c',
   'probes.c',
   'local_loops.c',
+  'slowness.c',
   'table.c',
   'tcp_check.c',
   dependencies: [cluster_dep])

@@ -61,6 +61,15 @@ struct backlog {
     bool slow; /* until then: the link carries less than is sent */
 };
 
+/* Of a peer in this region (slowness.c). Times are in `awake_ms`. */
+struct slowness {
+    uint64_t mean_us;            /* of its recent pongs */
+    uint64_t until_ms;           /* it counts as slow until then */
+    uint64_t complains_until_ms; /* its pings say that this node is slow */
+    bool suspected;              /* a reply was late, and no pong has been prompt since */
+    bool slow;                   /* it answers far later than the quickest peer */
+};
+
 /* Of a peer that gossip calls dead (tcp_check.c). */
 struct tcp_check {
     uint64_t next_ms; /* 0: it is not dead */
@@ -87,6 +96,7 @@ struct peer {
     struct path *path;            /* to its region; NULL: it is in this one */
     struct probe_bases bases;
     struct backlog backlog;
+    struct slowness slowness;
     struct tcp_check tcp_check;
     uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
     uint64_t reached_awake_ms;  /* when it was last usable, or not expected to be */
@@ -207,6 +217,8 @@ struct peers {
     bool some_slow;          /* the link to some peer is slow, or its disk */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
     struct connectivity connectivity;
+    bool is_called_slow;     /* a peer finds that this node answers far later than the others */
+    uint64_t slow_limit_us;  /* for the mean of a peer's pongs */
     struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
     struct path paths[REGIONS_MAX];
@@ -271,6 +283,7 @@ uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
 /* What being unfit adds to the cost of a node, so that it is asked after all others. */
 enum { UNFIT_COST = 1 << 29 };
+enum { SLOW_COST = UNFIT_COST / 2 }; /* the same for a peer that answers late */
 /* Its link or its disk is slow, and has enough to do. A write that can do without it should. */
 bool peer_is_backlogged(const struct peer *peer);
 bool peer_is_stuck(const struct peer *peer); /* the same, with a queue of seconds */
@@ -323,6 +336,7 @@ void peers_link_down(struct peers *peers, const struct event *event);
 void peers_close_given_up(struct peers *peers); /* the links of members that were given up */
 void peers_close(struct peers *peers);          /* the links that this loop has dialled */
 void peers_close_all(struct peers *peers);      /* accepted ones too */
+void peers_note_called_slow(struct peers *peers, uint64_t link); /* a ping had MESSAGE_SLOW */
 void peers_tick(struct peers *peers);
 uint64_t peers_wake_ms(const struct peers *peers);
 void peers_fini(struct peers *peers);

@@ -48,6 +48,11 @@ MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
 /* backlog.c */
 void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms);
 
+/* slowness.c */
+enum { LATE_US = 20000 }; /* no peer that answers sooner is slow, however quick the others are */
+void slowness_sample(const struct peers *peers, struct peer *peer, uint64_t took_us); /* a pong */
+void slowness_tick(struct peers *peers);
+
 /* tcp_check.c. The second takes the end of a dial that no lane waits for. */
 void tcp_check_tick(struct peers *peers, struct peer *peer);
 void tcp_check_ended(struct peers *peers, struct peer *peer, bool answered);

@@ -166,6 +166,7 @@ enum message_flag {
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
     MESSAGE_READ_ONLY = 1 << 17, /* HELLO: the sender saves nothing, and repeats its incarnation */
+    MESSAGE_SLOW = 1 << 18,      /* PING: the receiver answers far later than other nodes */
     MESSAGE_PROBE = 1 << 19,     /* PING: the pong needs no report */
     MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error;
                                     RELAY: all owners in the sender's region have lost the key */

@@ -218,7 +218,8 @@ static bool seems_frozen(const struct requests *requests, const struct peer *pee
 
 /* The first owner that is up, so that proposers rarely compete. A proposer writes its own record
  * before each round, so one that is unfit comes after the others. All nodes learn that by
- * gossip, and so still agree on the proposer. */
+ * gossip, and so still agree on the proposer. The same holds for an owner that answers late, which
+ * all its peers measure and tell it (peers/slowness.c). */
 static int choose_proposer(const struct requests *requests, const struct request *request)
 {
     int first_sick = -1;
@@ -226,11 +227,13 @@ static int choose_proposer(const struct requests *requests, const struct request
     for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
         const struct peer *peer = request_peer(requests, request, i);
         const bool is_self = (int)i == request->preflist.self;
+        bool is_slow;
 
         if (request->forwarding.tried & (1U << i) || request_target_down(requests, request, i) ||
             (!is_self && seems_frozen(requests, peer)))
             continue;
-        if (is_self ? !requests->env->unfit : !peer->unfit)
+        is_slow = is_self ? requests->peers->is_called_slow : peer->slowness.slow;
+        if (!is_slow && (is_self ? !requests->env->unfit : !peer->unfit))
             return (int)i;
         if (first_sick < 0)
             first_sick = (int)i;

@@ -72,6 +72,63 @@ static void test_a_forwarded_request_leaves_a_frozen_proposer(void **state)
     assert_true(node_rig_number(&f->rig, request, "version", NULL) > 0);
 }
 
+static uint64_t rounds_at(struct fixture *f, unsigned machine)
+{
+    const uint64_t *rounds = node_of(f, machine)->env.counters.register_rounds;
+
+    return rounds[0] + rounds[1] + rounds[2];
+}
+
+/* Writes a register of which this machine is the first owner, through each node in turn. Returns
+ * the machines that have proposed, by bit. */
+static unsigned proposers_for(struct fixture *f, unsigned owner, unsigned seconds)
+{
+    const uint64_t before[] = {rounds_at(f, 0), rounds_at(f, 1), rounds_at(f, 2)};
+    unsigned proposers = 0;
+    char key[] = "a";
+
+    while (owner_of(f, key, 0) != owner)
+        key[0]++;
+    for (unsigned i = 0; i < 3 * seconds; i++) {
+        (void)node_rig_put_register(&f->rig, i % 3, key, text("v"));
+        node_rig_run(&f->rig, 333);
+    }
+    for (unsigned i = 0; i < 3; i++)
+        proposers |= (unsigned)(rounds_at(f, i) > before[i]) << i;
+    return proposers;
+}
+
+static void test_all_nodes_pass_over_a_slow_owner_until_it_recovers(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    unsigned proposers;
+
+    f->rig.group_size = 2;
+    f->rig.delay_ms = 50; /* to and from machine 2 */
+    (void)proposers_for(f, 2, 4);
+    proposers = proposers_for(f, 2, 8);
+    assert_true(proposers == 1U << 0 || proposers == 1U << 1);
+    assert_int_equal(proposers_for(f, 1, 2), 1U << 1); /* machine 2 blames neither of its peers */
+    f->rig.delay_ms = 1;
+    (void)proposers_for(f, 2, 12);
+    assert_int_equal(proposers_for(f, 2, 2), 1U << 2);
+}
+
+static void test_neither_one_pause_nor_equal_distances_make_an_owner_slow(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    f->rig.machines[2].frozen = true;
+    (void)proposers_for(f, 2, 2);
+    f->rig.machines[2].frozen = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 200);
+    assert_int_equal(proposers_for(f, 2, 2), 1U << 2);
+    f->rig.group_size = 1;
+    f->rig.delay_ms = 30;
+    assert_int_equal(proposers_for(f, 2, 10), 1U << 2);
+}
+
 /* The owner may only be cut off, and can propose the write until its timeout. */
 static void test_a_lost_write_without_an_id_fails_at_its_timeout(void **state)
 {
@@ -263,6 +320,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_forwarded_request_leaves_a_frozen_proposer),
+        TEST(test_all_nodes_pass_over_a_slow_owner_until_it_recovers),
+        TEST(test_neither_one_pause_nor_equal_distances_make_an_owner_slow),
         TEST(test_a_lost_write_without_an_id_fails_at_its_timeout),
         TEST(test_the_slow_log_names_the_owner_that_a_round_waited_for),
         TEST(test_a_group_answers_only_some_gets_of_a_large_value),
