@@ -96,7 +96,7 @@ static uint32_t scan_cost(const struct listing *listing, const struct peer *peer
         return read && listing->env->now_ms >= read->begun_ms + HEDGE_MS ? 3 : 0;
     if (call && listing->env->now_us >= call->sent_us + HEDGE_MS * UINT64_C(1000))
         return 3;
-    return peer->behind ? 2 : 1;
+    return peer->behind || peer->slowness.slow ? 2 : 1;
 }
 
 static void narrow_scan(struct bytes question, struct bytes partitions, struct buffer *ret_question)

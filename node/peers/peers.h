@@ -64,7 +64,7 @@ struct backlog {
 /* Of a peer in this region (slowness.c). Times are in `awake_ms`. */
 struct slowness {
     uint64_t mean_us;            /* of its recent pongs */
-    uint64_t until_ms;           /* it counts as slow until then */
+    uint64_t since_ms, until_ms; /* it counts as slow between these */
     uint64_t complains_until_ms; /* its pings say that this node is slow */
     bool suspected;              /* a reply was late, and no pong has been prompt since */
     bool slow;                   /* it answers far later than the quickest peer */
@@ -218,6 +218,7 @@ struct peers {
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
     struct connectivity connectivity;
     bool is_called_slow;     /* a peer finds that this node answers far later than the others */
+    uint64_t called_slow_ms; /* since when, in `awake_ms` */
     uint64_t slow_limit_us;  /* for the mean of a peer's pongs */
     struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */

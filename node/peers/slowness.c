@@ -55,6 +55,8 @@ void slowness_tick(struct peers *peers)
         if (is_compared(peer) && slowness->mean_us > peers->slow_limit_us)
             slowness->until_ms = peers->awake_ms + HOLD_MS;
         slowness->slow = peers->awake_ms < slowness->until_ms;
+        if (!slowness->slow)
+            slowness->since_ms = peers->awake_ms;
         if (!is_compared(peer))
             continue;
         /* If each of two nodes finds the other slow, the cause is the link between them. */
@@ -64,6 +66,8 @@ void slowness_tick(struct peers *peers)
             measures = true;
         }
     }
+    if (!peers->is_called_slow)
+        peers->called_slow_ms = peers->awake_ms;
     if (measures)
         (void)lane_ping(peers, &quickest->interactive, 0);
 }

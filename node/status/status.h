@@ -68,8 +68,8 @@
  *
  * Each piece of **advice** has:
  *
- * - `about`, `name`: majority, registers, removal, give_up, given_up, region, member, disk, memory,
- *   link, room, slow_copy or aside; and the member or region, or empty.
+ * - `about`, `name`: majority, registers, removal, give_up, given_up, region, member, slow, disk,
+ * memory, link, room, slow_copy or aside; and the member or region, or empty.
  * - `alarm`, `text`: whether it is urgent; the problem and the safe step.
  * - `command`: the words after "shoal" that the text leads to, or empty.
  *

@@ -47,6 +47,22 @@ static const char *name_of(struct fixture *f, unsigned machine)
     return layout->members[layout_find(layout, node_rig_id(machine))].name;
 }
 
+static void test_each_node_names_a_member_that_stays_slow(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    f->rig.group_size = 2;
+    f->rig.delay_ms = 50; /* to and from C */
+    node_rig_run(&f->rig, 25000);
+    assert_true(status_has(f, A, "gamma answers far later") && status_has(f, B, "Needs attention"));
+    assert_true(status_has(f, C, "find that gamma answers late"));
+    assert_false(status_has(f, C, "far later"));
+    f->rig.delay_ms = 1;
+    node_rig_run(&f->rig, 15000);
+    assert_false(status_has(f, A, "far later") || status_has(f, C, "answers late"));
+}
+
 static void as_copy(struct node_config *config)
 {
     config->state_copied = true;
@@ -164,6 +180,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        TEST(test_each_node_names_a_member_that_stays_slow),
         TEST(test_a_member_may_have_last_copies_beside_a_wiped_owner),
         TEST(test_a_member_may_have_last_copies_beside_a_restored_owner),
         TEST(test_a_member_may_have_the_last_copy_of_a_damaged_key),
