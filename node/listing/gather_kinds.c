@@ -42,7 +42,7 @@ static bool owes_late_slice(const struct listing *listing, const struct peer *pe
  * number of its calls cannot show that, because read-ahead gives every owner many. */
 static uint32_t slice_cost(const struct listing *listing, const struct peer *peer)
 {
-    const uint32_t late = owes_late_slice(listing, peer) ? UNFIT_COST / 2 : 0;
+    const uint32_t late = peer->slowness.slow || owes_late_slice(listing, peer) ? SLOW_COST : 0;
 
     if (is_unfit(listing, peer))
         return UNFIT_COST + ((uint32_t)peer->behind << 30);
