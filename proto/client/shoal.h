@@ -32,9 +32,10 @@
  *
  * HOW IT WORKS. A handle is told of a few nodes. It connects when there is work, learns the layout
  * from whoever answers (unless `no_routing`), and sends each request to an owner of its key:
- * writes to the best that answers, reads to the owners in turn. Answers say when the layout
- * changed; it is asked for again. Connections are dialled, watched and dialled anew by the handle;
- * there is no "connection lost" to handle, only requests that fail.
+ * writes to the first that answers, reads to the owners in turn. It avoids a node that is unfit or
+ * slow, and prefers the zone named with shoal_set_zone (client-protocol.md, "Choosing a node").
+ * Answers say when the layout changed; it is asked for again. Connections are dialled, watched and
+ * dialled anew by the handle; there is no "connection lost" to handle, only requests that fail.
  *
  * ONE CLUSTER. A handle belongs to the cluster of the first node that answers, or to the one named
  * with shoal_expect_cluster. It checks each new connection, and sends a node of another cluster
@@ -603,6 +604,11 @@ const char *shoal_region(const struct shoal *shoal);
 /* A sentence with the known regions, if one given to shoal_set_region is not among them; else "".
  * It is known once a node has answered, and valid until the next call with this handle. */
 const char *shoal_region_problem(const struct shoal *shoal);
+
+/* Names the zone in which the program runs, as the nodes' setting `zone` does. A fit and quick
+ * owner in that zone then gets each request, except those for registers. NULL or "": none.
+ * SHOAL_E_OPTIONS: the name has over 63 bytes, or a request was submitted already. */
+SHOAL_MUST_CHECK int shoal_set_zone(struct shoal *shoal, const char *zone);
 
 struct shoal_region_counts {
     char name[SHOAL_REGION_SIZE];

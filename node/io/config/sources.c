@@ -173,9 +173,9 @@ int config_read_text(struct config *config, const char *path, const char *text,
  * SHOAL_PORT_7401_TCP_ADDR, SHOAL_CLIENT_SERVICE_PORT, ... */
 static bool is_others(const char *key)
 {
-    static const char *const names[] = {"CONFIG",           "NODES",    "TOKEN_FILE",  "CA_FILE",
-                                        "CERTIFICATE_FILE", "KEY_FILE", "SERVER_NAME", "FAILOVER",
-                                        "CLIENT_REGION"};
+    static const char *const names[] = {
+        "CONFIG",      "NODES",    "TOKEN_FILE",    "CA_FILE",     "CERTIFICATE_FILE",  "KEY_FILE",
+        "SERVER_NAME", "FAILOVER", "CLIENT_REGION", "CLIENT_ZONE", "CLIENT_CONSISTENCY"};
     const char *port = strstr(key, "_PORT");
 
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {

@@ -17,3 +17,8 @@ const char *shoal_region_problem(const struct shoal *shoal)
 {
     return shoal ? shoal->client.regions.problem : "";
 }
+
+int shoal_set_zone(struct shoal *shoal, const char *zone)
+{
+    return shoal ? client_set_zone(&shoal->client, zone ? zone : "") : SHOAL_E_ARGUMENT;
+}

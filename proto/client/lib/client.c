@@ -5,6 +5,7 @@
 #include "proto/client/lib/batches/gather.h"
 #include "proto/client/lib/dispatch.h"
 #include "proto/client/lib/greeting.h"
+#include "proto/client/lib/health.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/regions/regions.h"
@@ -32,6 +33,9 @@ int client_init(struct client *client, const struct client_config *config)
     *client = (struct client){.routing = config->routing,
                               .layout_wanted = config->routing,
                               .regions = {.count = config->routing, .probed = -1},
+                              .round_trip_us = HEALTH_ROUND_TRIP_US_MAX,
+                              .look_us = UINT64_MAX,
+                              .ping_us = UINT64_MAX,
                               .wake_us = UINT64_MAX};
     memcpy(client->entropy, config->entropy, sizeof(client->entropy));
     client->token = config->token ? mem_string(config->token) : NULL;
@@ -66,6 +70,14 @@ int client_expect_cluster(struct client *client, const char *cluster_id)
         (*cluster_id && !cluster_id_valid(bytes_of_string(cluster_id))))
         return SHOAL_E_OPTIONS;
     memcpy(client->cluster_id, cluster_id, strlen(cluster_id) + 1);
+    return 0;
+}
+
+int client_set_zone(struct client *client, const char *zone)
+{
+    if (client->pending.serial > 0 || strlen(zone) >= sizeof(client->zone))
+        return SHOAL_E_OPTIONS;
+    memcpy(client->zone, zone, strlen(zone) + 1);
     return 0;
 }
 
@@ -126,6 +138,11 @@ static void greeted(struct client_turn *turn, unsigned index, struct link *link)
 {
     struct endpoint *endpoint = &turn->client->endpoints.at[index];
 
+    turn->client->round_trip_us = MIN(turn->client->round_trip_us, turn->now_us - link->since_us);
+    if (turn->client->layout_is_from_unfit && !endpoint->health.unfit) {
+        turn->client->layout_wanted = true;
+        turn->client->layout_us = turn->now_us;
+    }
     link->state = LINK_UP;
     link->since_us = turn->now_us;
     endpoint_forgive(endpoint);
@@ -141,17 +158,21 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
         return;
     }
     if (response->id & DISPATCH_OWN_MSGID) {
+        if (health_told_in(response->result) != FITNESS_FIT)
+            health_note_unfit(turn, index);
         if (link->state == LINK_GREETING && greeting_answer(turn, link, response))
             greeted(turn, index, link);
         if (response->id == (DISPATCH_OWN_MSGID | RPC_LAYOUT))
             refresh_answer(turn, link, response);
         else if (response->id == TIMING_MSGID)
             timing_answer(turn, link, response);
+        else if (response->id == HEALTH_MSGID)
+            health_take_ping(turn, index, link, response);
         return;
     }
     pending = dispatch_answered(turn, link, response->id);
     if (pending)
-        dispatch_answer(turn, pending, index, link, response);
+        dispatch_answer(turn, pending, index, link, response, FITNESS_FIT);
 }
 
 /* Takes the messages that are complete. False: what came is not an answer. */
@@ -192,6 +213,8 @@ static void received(struct client_turn *turn, unsigned index, struct link *link
         dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
     }
     buffer_append(&link->in, bytes.data, bytes.size);
+    if (link->in.size >= HEALTH_BULK_SIZE)
+        health_note_bulk(link, bytes.size, turn->now_us);
     if (!take_messages(turn, index, link)) {
         hang_up(turn, index, link, "answered something that is not MessagePack-RPC");
     } else if (learns_size && link->need > ANSWER_SIZE_LARGE && !mem_available(3 * link->need)) {
@@ -251,11 +274,11 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
         reason = "accepted the connection but did not answer for a second";
         break;
     case LINK_UP:
-        if (link->under_way == 0 && !link->probe_us)
+        if (link->under_way == 0 && !link->probe_us && link->ping == LINK_PING_NONE)
             return UINT64_MAX;
         if (!link->probe_us && turn->now_us >= silent_us) {
             probe(turn, link);
-            if (!link->routine_probe)
+            if (!link->routine_probe && link->under_way > 0)
                 probe_idle_links(turn);
         }
         due_us = link->probe_us ? link->probe_us + CLIENT_PROBE_US + far_us : silent_us;
@@ -328,6 +351,10 @@ static void tick(struct client_turn *turn)
     struct client *client = turn->client;
     uint64_t due_us;
 
+    if (turn->now_us >= client->look_us)
+        health_look(turn);
+    if (turn->now_us < client->wake_us)
+        return;
     client->wake_us = UINT64_MAX;
     for (unsigned i = 0; i < client->endpoints.count; i++) {
         for (unsigned lane = 0; client->endpoints.at[i].links && lane < client->endpoints.lanes;
@@ -347,9 +374,13 @@ static void begin(struct client_turn *turn, const struct pending *pending)
     struct client *client = turn->client;
 
     client->layout_wanted |= turn->now_us >= client->refresh_us;
+    if (client_under_way(client) == 1) /* nobody has looked while the handle was idle */
+        client->look_us = UINT64_MAX;
     dispatch_wake(client, pending->deadline_us);
     if (client->regions.active != 0)
         regions_probe(turn);
+    if (turn->now_us >= client->ping_us)
+        health_ping_avoided(turn);
     refresh_ask(turn);
     dispatch_waiting(turn);
 }
@@ -515,7 +546,8 @@ void client_step(struct client *client, const struct client_event *event,
 
 uint64_t client_wake_us(const struct client *client)
 {
-    return client->wake_us;
+    /* An idle handle is not woken for a look. */
+    return client_under_way(client) > 0 ? MIN(client->wake_us, client->look_us) : client->wake_us;
 }
 
 const char *client_address(const struct client *client, uint64_t link)
@@ -569,6 +601,8 @@ void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now
     if (!found)
         return;
     buffer_consume(&found->out, size);
+    if (size >= HEALTH_BULK_SIZE)
+        health_note_bulk(found, size, now_us);
     found->batch.end = 0;
     found->announced = found->out.size > 0;
     /* A large request on a slow way is no silence. */

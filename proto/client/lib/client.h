@@ -5,9 +5,9 @@
  *
  * It dials nodes when there is work, greets them with `hello` (a stopped process accepts
  * connections too), asks one for the layout, and sends each request to an owner of its key: writes
- * and registers to the best owner that answers, reads to the owners in turn. Where no owner
- * answers, any node will do: it hands the request on. A node that is silent while it owes answers
- * is asked with `ping`, and given up a second later.
+ * and registers to the first owner, reads to the owners in turn, unless pick.h knows better. Where
+ * no owner answers, any node will do: it hands the request on. A node that is silent while it owes
+ * answers is asked with `ping`, and given up a second later.
  *
  * What is repeated, unless a request says `once`: reads, when their link breaks; writes, only under
  * their request id and with `retry`, when their link breaks or the coordinator is
@@ -38,8 +38,10 @@ enum {
     CLIENT_LAYOUT_US = 500 * 1000,    /* between two questions for the layout */
     CLIENT_REFRESH_US = 30000 * 1000, /* age at which a request has the layout asked for again */
     CLIENT_REFRESH_SOON_US = 2000 * 1000, /* the same for a layout that lacks addresses */
-    CLIENT_SHUN_US = 5000 * 1000, /* for which other nodes are preferred to one that refused */
+    CLIENT_SHUN_US = 5000 * 1000,    /* for which other nodes are preferred to one that refused */
+    CLIENT_PATIENCE_US = 250 * 1000, /* of a request, for a better node that is being dialled */
     CLIENT_CLUSTER_ID_SIZE = 17,
+    CLIENT_ZONE_SIZE = 64,
     /* A register keeps 128 outcomes, so writes in greater number would push out each other's. */
     CLIENT_REGISTER_WRITES_MAX = 64,
     CLIENT_GATES = 4096,
@@ -110,7 +112,11 @@ struct client {
     uint64_t refresh_us;         /* from then on a request makes the layout wanted */
     uint64_t layout_us;          /* not to be asked for before */
     bool layout_wanted;
-    uint64_t wake_us; /* not later than anything is due */
+    bool layout_is_from_unfit;   /* so it holds only until a fit node is connected */
+    char zone[CLIENT_ZONE_SIZE]; /* "": none */
+    uint64_t round_trip_us;      /* the shortest time in which the region has answered */
+    uint64_t look_us, ping_us;   /* health.h; UINT64_MAX: nothing is due */
+    uint64_t wake_us;            /* not later than anything else is due */
 };
 
 /* SHOAL_E_NODES, or 0. */
@@ -119,6 +125,9 @@ void client_fini(struct client *client);
 
 /* As shoal_expect_cluster. */
 MUST_CHECK int client_expect_cluster(struct client *client, const char *cluster_id);
+
+/* As shoal_set_zone. */
+MUST_CHECK int client_set_zone(struct client *client, const char *zone);
 
 /* Takes a request. An outcome of enum shoal_outcome, -ENOMEM, or 0. */
 MUST_CHECK int client_submit(struct client *client, const struct shoal_request *request,

@@ -5,6 +5,7 @@
 #include "proto/client/lib/answers/drops.h"
 #include "proto/client/lib/batches/gather.h"
 #include "proto/client/lib/greeting.h"
+#include "proto/client/lib/health.h"
 #include "proto/client/lib/overwrites.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/read_first.h"
@@ -151,6 +152,7 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
         link->heard_us = turn->now_us;
         dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
     }
+    health_look_soon(turn);
     link->under_way++;
     link->waits += pending->waits;
     link->under_way_bytes += pending->waits ? 0 : pending->size;
@@ -502,8 +504,31 @@ struct pending *dispatch_answered(struct client_turn *turn, struct link *link, u
     return pending;
 }
 
+/* A node that is cut off reads old values, and the others do not get its writes. So its answer
+ * counts as lost, if a fit node can be had. */
+static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
+{
+    const enum rpc_method method = pending->request.method;
+    const bool repeatable = method == RPC_GET || method == RPC_PUT || method == RPC_DELETE ||
+                            method == RPC_CHANGE || method == RPC_LIST || method == RPC_SCAN;
+
+    if (!repeatable || !turn->client->routing || pending->asked_again || pending->waits ||
+        (pending->request.change.counts && pending_sends_write(pending)) ||
+        !dispatch_may_repeat(turn, pending) ||
+        turn->now_us >= (pending->submitted_us + pending->deadline_us) / 2)
+        return false;
+    pending->asked_again = true;
+    pending->patient_us = 0;
+    if (!pick_finds_fit(turn, pending))
+        return false;
+    pending->maybe_applied |= pending_sends_write(pending);
+    pending_clear_reply(pending);
+    pending_move(&turn->client->pending, pending, PENDING_WAITING);
+    return true;
+}
+
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
-                     struct link *link, const struct rpc_response *response)
+                     struct link *link, const struct rpc_response *response, enum fitness of_batch)
 {
     const bool head = pending->request.options.head || pending_reads_first(pending);
     struct client *client = turn->client;
@@ -518,6 +543,13 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
+    if (!pending->waits && !response->failed)
+        health_note_answer(turn, link, pending->submitted_us);
+    notes.fitness = MAX(notes.fitness, of_batch);
+    if (notes.fitness != FITNESS_FIT)
+        health_note_unfit(turn, index);
+    if (notes.fitness == FITNESS_CUT_OFF && !response->failed && ask_fit_node(turn, pending))
+        return;
     if (pending->request.method == RPC_CHANGE ? pending_sends_write(pending)
                                               : pending->request.options.typed)
         reply_check_typed(&pending->reply, client->endpoints.at[index].address);

@@ -34,6 +34,9 @@ enum link_state {
 /* The answer that a link in LINK_GREETING waits for (greeting.h). */
 enum greeting_step { GREETING_CLUSTER, GREETING_TOKEN, GREETING_LAYOUT, GREETING_REGIONS };
 
+/* Why a link was sent the ping that it has not answered yet (health.h). */
+enum link_ping { LINK_PING_NONE, LINK_PING_CHECK, LINK_PING_RECOVERY };
+
 /* The batch that was begun last in a link's output (batches/gather.h). */
 struct link_batch {
     uint32_t msgid;
@@ -61,6 +64,12 @@ struct link {
     struct remote_clock clock;
     uint64_t clock_asked_us; /* 0: no question is open */
 
+    bool late; /* an answer was, so the next look checks the node with a ping */
+    enum link_ping ping;
+    uint64_t ping_us; /* when the last one was sent */
+    unsigned looks;   /* since then */
+    uint64_t busy_us; /* until then with large messages */
+
     enum greeting_step step;
     bool tells_cluster;                 /* its `hello` has the key `cluster_id` */
     bool verified;                      /* it belongs to the handle's cluster */
@@ -84,10 +93,26 @@ struct link {
     struct buffer in, out;
 };
 
+/* Whether requests avoid a node, and until when (health.h). */
+struct node_health {
+    bool unfit, slow;
+    unsigned quick_pings; /* in a row */
+    uint64_t ping_us;     /* the next one, not before */
+    uint64_t pause_us;    /* before the first one */
+    uint64_t recovered_us;
+};
+
+static inline bool health_is_avoided(const struct node_health *health)
+{
+    return health->unfit || health->slow;
+}
+
 struct endpoint {
     char address[SHOAL_NODE_SIZE]; /* "": this slot in the table is free */
     bool seed;                     /* named by the user: never forgotten */
     bool member;                   /* in the layout */
+    bool near;                     /* in the client's zone */
+    struct node_health health;
     unsigned dials;
     unsigned addresses;     /* of its name, as far as is known; 0 or 1: nothing to choose */
     unsigned failures;      /* since it last answered */

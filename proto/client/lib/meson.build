@@ -2,7 +2,7 @@
 client_lib = static_library('shoal_client',
   'batches/gather.c',
   'answers/regions.c', 'regions/regions.c',
-  'callers.c', 'client.c', 'dispatch.c', 'endpoint.c', 'footprint.c', 'greeting.c',
+  'callers.c', 'client.c', 'dispatch.c', 'endpoint.c', 'footprint.c', 'greeting.c', 'health.c',
   'scan.c', 'wire/numbers.c',
   'lock/lease.c', 'lock/locks.c', 'watch/waits.c', 'outcome.c', 'overwrites.c',
   'answers/page.c', 'pending.c', 'pick.c', 'read_first.c', 'refresh.c', 'reply.c',

@@ -4,7 +4,9 @@
 #include "proto/client/lib/batches/gather.h"
 
 /* Which nodes a request may go to; each level includes those before it. */
-enum choice { CHOOSE_UNSHUNNED, CHOOSE_UNTRIED, CHOOSE_ANY };
+enum choice { CHOOSE_FIT, CHOOSE_UNTRIED, CHOOSE_ANY };
+
+#define RANK_NONE UINT64_MAX
 
 /* A link with so much under way might delay the renewal of a lock. */
 enum { BACKLOG_REQUESTS = 8, BACKLOG_BYTES = 64 << 10 };
@@ -64,7 +66,7 @@ static struct link *use(struct client_turn *turn, const struct pending *pending,
     return link;
 }
 
-static bool eligible(const struct client_turn *turn, const struct pending *pending, int index,
+static bool eligible(const struct client *client, const struct pending *pending, int index,
                      enum choice choice)
 {
     if (index < 0 || choice == CHOOSE_ANY)
@@ -73,122 +75,27 @@ static bool eligible(const struct client_turn *turn, const struct pending *pendi
         if (pending->refused_by[i] == index)
             return false;
     }
-    if (index == pending->avoid)
-        return false;
-    return choice == CHOOSE_UNTRIED ||
-           turn->now_us >= turn->client->endpoints.at[index].shunned_us[pending_writes(pending)];
+    return index != pending->avoid &&
+           (choice == CHOOSE_UNTRIED || !client->endpoints.at[index].health.unfit);
 }
 
-/* A write, or a get of a register, joins a batch that its first owner is about to be sent. Other
- * reads join that of any owner. */
-static struct link *pick_open_batch(const struct client_turn *turn, const struct pending *pending,
-                                    const uint16_t *owners, enum choice choice)
+/* A request prefers the node with the lowest: one that is not shunned or the soonest no longer,
+ * then one that is not slow, then one in its zone. RANK_NONE: it may not go there. */
+static uint64_t rank_of(const struct client_turn *turn, const struct pending *pending, int index,
+                        enum choice choice)
 {
-    const struct client *client = turn->client;
-    const unsigned count =
-        pending_writes(pending) || pending_on_register(pending) ? 1 : client->route.owner_count;
+    const struct endpoint *endpoint;
+    uint64_t until_us;
+    bool far;
 
-    for (unsigned i = 0; i < count; i++) {
-        const int index = client->route.nodes[owners[i]].endpoint;
-        struct link *link = eligible(turn, pending, index, choice)
-                                ? gather_open_link(&client->endpoints, (unsigned)index)
-                                : NULL;
-
-        if (link)
-            return link;
-    }
-    return NULL;
-}
-
-/* A request for a prefix within one group goes to the owners of that group. */
-static struct bytes routing_key(const struct route *route, const struct rpc_request *request)
-{
-    if (request->key.size > 0)
-        return request->key;
-    return group_of(&route->groups, request->bucket, request->options.prefix);
-}
-
-static struct link *pick_owner(struct client_turn *turn, const struct pending *pending,
-                               enum choice choice)
-{
-    struct client *client = turn->client;
-    const struct rpc_request *request = &pending->request;
-    const uint16_t *owners;
-    unsigned first;
-
-    if (!client->routing || client->route.partitions == 0 || request->bucket.size == 0)
-        return NULL;
-    owners =
-        pending_on_register(pending)
-            ? route_register_owners(&client->route, request->bucket, request->key)
-            : route_owners(&client->route, request->bucket, routing_key(&client->route, request));
-    if (pending->batched) {
-        struct link *link = pick_open_batch(turn, pending, owners, choice);
-
-        if (link)
-            return link;
-    }
-    first = pending_writes(pending) || pending_on_register(pending) ? 0 : client->turn++;
-    for (unsigned i = 0; i < client->route.owner_count; i++) {
-        const uint16_t owner = owners[(first + i) % client->route.owner_count];
-        const int index = client->route.nodes[owner].endpoint;
-        struct link *link =
-            eligible(turn, pending, index, choice) ? use(turn, pending, (unsigned)index) : NULL;
-
-        if (link)
-            return link;
-    }
-    return NULL;
-}
-
-static struct link *pick_any(struct client_turn *turn, const struct pending *pending,
-                             enum choice choice)
-{
-    struct client *client = turn->client;
-    const unsigned count = client->endpoints.count;
-    const unsigned first = client->turn++;
-
-    for (unsigned i = 0; i < count; i++) {
-        const unsigned index = (first + i) % count;
-        struct link *link;
-
-        if (!eligible(turn, pending, (int)index, choice))
-            continue;
-        /* Without routing the named nodes take turns, so all of them are wanted. */
-        link = client->routing ? ready_for(client, pending, index) : use(turn, pending, index);
-        if (link)
-            return link;
-    }
-    return NULL;
-}
-
-struct link *pick_link(struct client_turn *turn, const struct pending *pending)
-{
-    struct link *link = pick_owner(turn, pending, CHOOSE_UNSHUNNED);
-
-    if (!link)
-        link = pick_owner(turn, pending, CHOOSE_UNTRIED);
-    if (!link)
-        link = pick_any(turn, pending, CHOOSE_UNSHUNNED);
-    if (!link)
-        link = pick_any(turn, pending, CHOOSE_UNTRIED);
-    if (!link && !pending_holds_refusal(pending))
-        link = pick_any(turn, pending, CHOOSE_ANY);
-    if (link && turn->client->pending.locks > 0)
-        prepare_for_locks(turn, link, pending->size);
-    return link;
-}
-
-bool pick_expects_another(struct client_turn *turn, const struct pending *pending)
-{
-    const struct endpoints *endpoints = &turn->client->endpoints;
-
-    for (unsigned i = 0; i < endpoints->count; i++) {
-        if (endpoints->at[i].failures == 0 && eligible(turn, pending, (int)i, CHOOSE_UNTRIED) &&
-            (endpoint_open(endpoints, i) || dial(turn, i)))
-            return true;
-    }
-    return false;
+    if (!eligible(turn->client, pending, index, choice))
+        return RANK_NONE;
+    endpoint = &turn->client->endpoints.at[index];
+    until_us = endpoint->shunned_us[pending_writes(pending)];
+    /* Any other owner would only forward a register to the first. */
+    far = turn->client->zone[0] && !endpoint->near && !pending_on_register(pending);
+    return MIN(until_us - MIN(until_us, turn->now_us), (uint64_t)CLIENT_SHUN_US) << 2 |
+           (uint64_t)endpoint->health.slow << 1 | far;
 }
 
 /* Whether the node was dialled just now. An older dial may be to a silent address, and must not
@@ -201,6 +108,226 @@ static bool just_dialled(const struct client_turn *turn, unsigned index)
     for (unsigned lane = 0; links && lane < endpoints->lanes; lane++) {
         if ((links[lane].state == LINK_DIALLING || links[lane].state == LINK_GREETING) &&
             turn->now_us < links[lane].since_us + CLIENT_SILENCE_US)
+            return true;
+    }
+    return false;
+}
+
+/* Whether its first connection has just begun, and nothing speaks against it. */
+static bool is_coming(const struct client_turn *turn, unsigned index)
+{
+    const struct endpoint *endpoint = &turn->client->endpoints.at[index];
+
+    return endpoint->failures == 0 && !health_is_avoided(&endpoint->health) && endpoint->links &&
+           endpoint->links[0].state != LINK_UP && just_dialled(turn, index);
+}
+
+/* Whether the request may still wait for a better node than those that are ready. */
+static bool is_patient(struct client_turn *turn, struct pending *pending)
+{
+    if (!pending->patient_us) {
+        pending->patient_us = turn->now_us + MIN((pending->deadline_us - turn->now_us) / 4,
+                                                 (uint64_t)CLIENT_PATIENCE_US);
+    }
+    if (turn->now_us >= pending->patient_us)
+        return false;
+    dispatch_wake(turn->client, pending->patient_us);
+    return true;
+}
+
+/* A request for a prefix within one group goes to the owners of that group. */
+static struct bytes routing_key(const struct route *route, const struct rpc_request *request)
+{
+    if (request->key.size > 0)
+        return request->key;
+    return group_of(&route->groups, request->bucket, request->options.prefix);
+}
+
+/* The endpoints of a key's owners, in the order that decides between equal ranks. */
+struct owners {
+    unsigned count;
+    int at[ROUTE_OWNERS_MAX];
+    bool in_turn; /* else the order is the layout's */
+    bool awaited; /* the request waits for one of them */
+};
+
+static void find_owners(struct client *client, const struct pending *pending, struct owners *ret)
+{
+    const struct rpc_request *request = &pending->request;
+    const struct route *route = &client->route;
+    const uint16_t *owners;
+    unsigned first;
+
+    ret->count = 0;
+    ret->awaited = false;
+    ret->in_turn = !pending_writes(pending) && !pending_on_register(pending);
+    if (!client->routing || route->partitions == 0 || request->bucket.size == 0)
+        return;
+    owners = pending_on_register(pending)
+                 ? route_register_owners(route, request->bucket, request->key)
+                 : route_owners(route, request->bucket, routing_key(route, request));
+    first = ret->in_turn ? client->turn++ : 0;
+    for (; ret->count < route->owner_count; ret->count++)
+        ret->at[ret->count] =
+            route->nodes[owners[(first + ret->count) % route->owner_count]].endpoint;
+}
+
+/* A read joins a batch that any owner of this rank is about to be sent. */
+static struct link *pick_open_batch(const struct client_turn *turn, const struct pending *pending,
+                                    const struct owners *owners, enum choice choice, uint64_t rank)
+{
+    for (unsigned i = 0; i < owners->count; i++) {
+        struct link *link =
+            rank_of(turn, pending, owners->at[i], choice) == rank
+                ? gather_open_link(&turn->client->endpoints, (unsigned)owners->at[i])
+                : NULL;
+
+        if (link)
+            return link;
+    }
+    return NULL;
+}
+
+static struct link *pick_owner(struct client_turn *turn, struct pending *pending,
+                               struct owners *owners, enum choice choice)
+{
+    unsigned tried = 0; /* a bit for each owner */
+
+    for (;;) {
+        uint64_t lowest = RANK_NONE;
+        unsigned best = 0, index;
+        struct link *link = NULL;
+
+        for (unsigned i = 0; i < owners->count && lowest > 0; i++) {
+            const uint64_t rank =
+                tried & 1U << i ? RANK_NONE : rank_of(turn, pending, owners->at[i], choice);
+
+            if (rank < lowest) {
+                lowest = rank;
+                best = i;
+            }
+        }
+        if (lowest == RANK_NONE)
+            return NULL;
+        tried |= 1U << best;
+        index = (unsigned)owners->at[best];
+        if (pending->batched) {
+            link = owners->in_turn ? pick_open_batch(turn, pending, owners, choice, lowest)
+                                   : gather_open_link(&turn->client->endpoints, index);
+        }
+        if (link || (link = use(turn, pending, index)))
+            return link;
+        /* One node may not have room for the batches of all owners. */
+        owners->awaited = pending->batched && is_coming(turn, index) && is_patient(turn, pending);
+        if (owners->awaited)
+            return NULL;
+    }
+}
+
+static struct link *pick_any(struct client_turn *turn, const struct pending *pending,
+                             enum choice choice)
+{
+    struct client *client = turn->client;
+    const unsigned count = client->endpoints.count;
+    const unsigned first = client->turn++;
+    uint64_t lowest = RANK_NONE;
+    struct link *best = NULL;
+
+    for (unsigned i = 0; i < count && lowest > 0; i++) {
+        const unsigned index = (first + i) % count;
+        const uint64_t rank = rank_of(turn, pending, (int)index, choice);
+        struct link *link;
+
+        if (rank >= lowest)
+            continue;
+        /* Without routing the named nodes take turns, so all of them are wanted. */
+        link = client->routing ? ready_for(client, pending, index) : use(turn, pending, index);
+        if (link) {
+            best = link;
+            lowest = rank;
+        }
+    }
+    return best;
+}
+
+/* Whether a node that may be fit and quick will soon be ready. Dials a few. */
+static bool expects_better(struct client_turn *turn, const struct pending *pending)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+    unsigned untried = 0;
+    bool expects = false;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        const struct endpoint *endpoint = &endpoints->at[i];
+
+        if (!endpoint->links || endpoint->failures > 0 || health_is_avoided(&endpoint->health) ||
+            !eligible(turn->client, pending, (int)i, CHOOSE_FIT))
+            continue;
+        if (untried++ < CLIENT_DIALS_MAX && !endpoint_open(endpoints, i))
+            (void)dial(turn, i);
+        expects |= is_coming(turn, i);
+    }
+    return expects;
+}
+
+static const struct node_health *health_of(const struct client *client, const struct link *link)
+{
+    return &client->endpoints.at[link_slot(link->id) / client->endpoints.lanes].health;
+}
+
+/* Whether this new link is likely to bring the layout, and with it the other nodes. */
+static bool expects_layout(const struct client_turn *turn, const struct link *link)
+{
+    return turn->client->route.partitions == 0 && turn->client->layout_wanted &&
+           turn->now_us < link->since_us + CLIENT_PATIENCE_US;
+}
+
+static bool awaits_better(struct client_turn *turn, struct pending *pending,
+                          const struct link *link)
+{
+    if (!health_is_avoided(health_of(turn->client, link)))
+        return pending->batched && expects_layout(turn, link) && is_patient(turn, pending);
+    return (expects_better(turn, pending) || expects_layout(turn, link)) &&
+           is_patient(turn, pending);
+}
+
+struct link *pick_link(struct client_turn *turn, struct pending *pending)
+{
+    struct link *link = NULL;
+    struct owners owners;
+
+    find_owners(turn->client, pending, &owners);
+    for (enum choice choice = CHOOSE_FIT; !link && choice < CHOOSE_ANY; choice++) {
+        link = pick_owner(turn, pending, &owners, choice);
+        if (owners.awaited)
+            return NULL;
+        if (!link)
+            link = pick_any(turn, pending, choice);
+    }
+    if (!link && !pending_holds_refusal(pending))
+        link = pick_any(turn, pending, CHOOSE_ANY);
+    if (!link || awaits_better(turn, pending, link))
+        return NULL;
+    if (turn->client->pending.locks > 0)
+        prepare_for_locks(turn, link, pending->size);
+    return link;
+}
+
+bool pick_finds_fit(struct client_turn *turn, struct pending *pending)
+{
+    const struct link *link = pick_link(turn, pending);
+
+    return !link || !health_of(turn->client, link)->unfit;
+}
+
+bool pick_expects_another(struct client_turn *turn, const struct pending *pending)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        if (endpoints->at[i].failures == 0 &&
+            eligible(turn->client, pending, (int)i, CHOOSE_UNTRIED) &&
+            (endpoint_open(endpoints, i) || dial(turn, i)))
             return true;
     }
     return false;

@@ -5,9 +5,12 @@
 
 #include "proto/client/lib/dispatch.h"
 
-/* Prefers owners of the key to other nodes, and within both those that are not shunned. A request
- * that holds a refusal goes to no node that has refused it. NULL: no link is ready. */
-struct link *pick_link(struct client_turn *turn, const struct pending *pending);
+/* The best link by the rule of client-protocol.md, "Choosing a node". A request that holds a
+ * refusal goes to no node that has refused it. NULL: no link is ready, or the request waits briefly
+ * for a better one. */
+struct link *pick_link(struct client_turn *turn, struct pending *pending);
+/* False: the request would go to an unfit node. */
+bool pick_finds_fit(struct client_turn *turn, struct pending *pending);
 /* Whether a node that has not refused this request is likely to be ready soon; dials one. */
 bool pick_expects_another(struct client_turn *turn, const struct pending *pending);
 void pick_dial(struct client_turn *turn, unsigned index); /* unless it is open or left alone */

@@ -2,6 +2,7 @@
 #include "proto/client/lib/refresh.h"
 
 #include "proto/client/lib/greeting.h"
+#include "proto/client/lib/health.h"
 #include "proto/client/lib/regions/regions.h"
 
 /* Failover needs the addresses of the other regions. Nodes before 0.3 refuse that option. */
@@ -16,6 +17,15 @@ static void ask(struct client_turn *turn, struct link *link)
     dispatch_write(turn, link, &request);
 }
 
+static bool has_fit_link(const struct endpoints *endpoints)
+{
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        if (!endpoints->at[i].health.unfit && endpoint_ready(endpoints, i))
+            return true;
+    }
+    return false;
+}
+
 void refresh_ask(struct client_turn *turn)
 {
     struct client *client = turn->client;
@@ -27,7 +37,8 @@ void refresh_ask(struct client_turn *turn)
         const unsigned index = client->layout_turn++ % client->endpoints.count;
         struct link *link = endpoint_ready(&client->endpoints, index);
 
-        if (!link || link->layout_asked)
+        if (!link || link->layout_asked ||
+            (client->endpoints.at[index].health.unfit && has_fit_link(&client->endpoints)))
             continue;
         link->layout_asked = true;
         client->layout_us = turn->now_us + CLIENT_LAYOUT_US;
@@ -46,14 +57,16 @@ static bool has_all_addresses(const struct route *route)
     return true;
 }
 
-static void adopt(struct client_turn *turn, struct route *route)
+static void adopt(struct client_turn *turn, struct route *route, bool from_unfit)
 {
     struct client *client = turn->client;
     const bool complete = has_all_addresses(route);
 
-    /* A node that has just started knows few addresses: keep the others until they fail. */
+    /* A node that has just started or is cut off knows few addresses: keep the others until they
+     * fail. */
     for (unsigned i = 0; i < client->endpoints.count; i++) {
-        if (complete || client->endpoints.at[i].failures > 0)
+        client->endpoints.at[i].near = false;
+        if ((complete && !from_unfit) || client->endpoints.at[i].failures > 0)
             client->endpoints.at[i].member = false;
     }
     for (unsigned i = 0; i < route->node_count; i++) {
@@ -62,10 +75,13 @@ static void adopt(struct client_turn *turn, struct route *route)
         node->endpoint = endpoint_address_valid(node->address)
                              ? endpoints_add(&client->endpoints, node->address)
                              : -1;
-        if (node->endpoint >= 0)
-            client->endpoints.at[node->endpoint].member = true;
+        if (node->endpoint < 0)
+            continue;
+        client->endpoints.at[node->endpoint].member = true;
+        client->endpoints.at[node->endpoint].near = node->near;
     }
     client->refresh_us = turn->now_us + (complete ? CLIENT_REFRESH_US : CLIENT_REFRESH_SOON_US);
+    client->layout_is_from_unfit = from_unfit;
     route_fini(&client->route);
     client->route = *route;
     *route = (struct route){0};
@@ -77,15 +93,20 @@ void refresh_answer(struct client_turn *turn, struct link *link,
     CLEANUP(route_fini) struct route route = {0};
     struct client *client = turn->client;
     const bool asked = link->layout_asked;
+    const bool from_unfit = health_told_in(response->result) != FITNESS_FIT;
 
     link->layout_asked = false;
-    if (!asked || response->failed || route_decode(&route, response->result))
+    if (!asked || response->failed || route_decode_for(&route, response->result, client->zone))
         return;
     greeting_saw_layout(turn, link, route.digest);
     if (!link->verified || !regions_note_layout(client, link, response->result))
         return;
+    if (from_unfit && has_fit_link(&client->endpoints)) {
+        client->layout_us = turn->now_us; /* that node is asked at once */
+        return;
+    }
     client->layout_wanted = false;
     /* A node that lags behind tells an older one. */
     if (route.version >= client->route.version)
-        adopt(turn, &route);
+        adopt(turn, &route, from_unfit);
 }

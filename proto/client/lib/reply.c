@@ -343,7 +343,8 @@ static struct reply_notes notes_of(enum shoal_method method, const msgpack_objec
     const msgpack_object *uncounted = method == SHOAL_DROP ? unpack_find(map, "uncounted") : NULL;
     struct reply_notes notes = {.layout = find_note(map, "layout", UINT64_MAX),
                                 .timestamp_us = find_note(map, "timestamp_us", RPC_TIME_MAX),
-                                .after_ms = find_note(map, "after_ms", CALLERS_TIME_MS_MAX)};
+                                .after_ms = find_note(map, "after_ms", CALLERS_TIME_MS_MAX),
+                                .fitness = fitness_of(find_text(map, "unfit"))};
 
     if (uncounted && uncounted->type == MSGPACK_OBJECT_BOOLEAN && uncounted->via.boolean) {
         notes.uncounted = true;

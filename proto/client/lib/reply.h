@@ -10,13 +10,28 @@
 /* Everything unknown or empty; `ok` for reply_fail or reply_fill, and for shoal_reply_fini. */
 void reply_init(struct shoal_reply *reply, enum shoal_method method);
 
+/* A node may be cut off from most other nodes, or from one. */
+enum fitness { FITNESS_FIT, FITNESS_UNFIT, FITNESS_CUT_OFF };
+
+/* Of the word that an answer has as `unfit`. */
+static inline enum fitness fitness_of(struct bytes word)
+{
+    if (word.size == 0)
+        return FITNESS_FIT;
+    if (bytes_equal(word, bytes_of_string("cut_off")) ||
+        bytes_equal(word, bytes_of_string("broken_link")))
+        return FITNESS_CUT_OFF;
+    return FITNESS_UNFIT;
+}
+
 /* What an answer tells the client machine; 0: not told. */
 struct reply_notes {
     uint64_t layout;       /* digest of the layout that the node answered under */
     uint64_t timestamp_us; /* of an lww write */
     uint64_t after_ms;     /* a register refuses request ids up to this time */
-    bool uncounted;        /* some deletes of this page of a drop may have failed */
-    bool is_last_page;     /* only with `uncounted` */
+    enum fitness fitness;
+    bool uncounted;    /* some deletes of this page of a drop may have failed */
+    bool is_last_page; /* only with `uncounted` */
 };
 
 /* Fills in what the node answered, as rpc_response_decode found it. Copies `response`, whose views

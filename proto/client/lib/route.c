@@ -74,12 +74,14 @@ static void set_address(struct route_node *node, struct bytes address, const msg
 }
 
 /* A member without an address that fits is one that cannot be asked; it keeps its index. */
-static bool decode_nodes(struct route *route, const msgpack_object_array *members,
+static bool decode_nodes(struct route *route, const msgpack_object_array *members, const char *zone,
                          struct loops *ret_loops)
 {
     for (unsigned i = 0; i < members->size; i++) {
         const msgpack_object_array *ports;
-        struct bytes address;
+        struct bytes address, told;
+        const bool near = zone[0] && unpack_bytes(unpack_find(&members->ptr[i], "zone"), &told) &&
+                          bytes_equal(told, bytes_of_string(zone));
 
         if (!find_ports(&members->ptr[i], &ports))
             return false;
@@ -93,7 +95,7 @@ static bool decode_nodes(struct route *route, const msgpack_object_array *member
         for (unsigned loop = 0; loop < ret_loops[i].count; loop++) {
             struct route_node *node = &route->nodes[ret_loops[i].first + loop];
 
-            *node = (struct route_node){0};
+            *node = (struct route_node){.near = near};
             set_address(node, address, ports ? &ports->ptr[loop] : NULL);
         }
     }
@@ -121,7 +123,7 @@ static bool decode_owners(struct route *route, const msgpack_object *map, const 
     return true;
 }
 
-static bool decode_members(struct route *route, const msgpack_object *map)
+static bool decode_members(struct route *route, const msgpack_object *map, const char *zone)
 {
     const msgpack_object *members = unpack_find(map, "members");
     CLEANUP(mem_freep) struct loops *loops = NULL;
@@ -130,7 +132,7 @@ static bool decode_members(struct route *route, const msgpack_object *map)
         members->via.array.size > ROUTE_NODES_MAX)
         return false;
     loops = mem_alloc(members->via.array.size * sizeof(*loops));
-    return decode_nodes(route, &members->via.array, loops) &&
+    return decode_nodes(route, &members->via.array, zone, loops) &&
            decode_owners(route, map, loops, members->via.array.size);
 }
 
@@ -155,13 +157,13 @@ static bool decode_groups(struct route *route, const msgpack_object *groups)
     return true;
 }
 
-int route_decode(struct route *route, struct bytes result)
+int route_decode_for(struct route *route, struct bytes result, const char *zone)
 {
     CLEANUP(unpacked_fini) struct unpacked unpacked;
     CLEANUP(route_fini) struct route decoded = {0};
 
     if (!unpack(&unpacked, result, &scan_answer) || !decode_numbers(&decoded, &unpacked.root) ||
-        !decode_members(&decoded, &unpacked.root) ||
+        !decode_members(&decoded, &unpacked.root, zone) ||
         !decode_groups(&decoded, unpack_find(&unpacked.root, "groups")))
         return ROUTE_E_MALFORMED;
     route_fini(route);

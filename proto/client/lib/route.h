@@ -19,6 +19,7 @@ enum route_outcome { ROUTE_E_MALFORMED = 1 };
 
 struct route_node {
     char address[SHOAL_NODE_SIZE]; /* "host:port" for clients; "": it has not told one */
+    bool near;                     /* in the zone that route_decode_for was given */
     int endpoint;                  /* for the client machine; -1 when decoded */
 };
 
@@ -34,8 +35,14 @@ struct route {
     struct groups groups;
 };
 
-/* `result` is the packed answer. On success `route` is replaced. */
-MUST_CHECK int route_decode(struct route *route, struct bytes result);
+/* `result` is the packed answer. On success `route` is replaced. `zone` may be empty. */
+MUST_CHECK int route_decode_for(struct route *route, struct bytes result, const char *zone);
+
+MUST_CHECK static inline int route_decode(struct route *route, struct bytes result)
+{
+    return route_decode_for(route, result, "");
+}
+
 void route_fini(struct route *route);
 
 /* The owners of a key: `route->owner_count` indexes into nodes. There must be a route. */

@@ -37,7 +37,7 @@ export interface ClientOptions {
   /** For each request. Default: 5000. */
   timeoutMs?: number;
   onRequest?: (report: Report) => unknown;
-  /** Is told when a node fails, and when it is back. */
+  /** Is told when a node fails, is unfit or is slow, and when it is back. */
   logger?: Logger;
   /** Use TLS for all nodes. So do a node named shoals://HOST:PORT and each of the next four options. */
   tls?: boolean;
@@ -53,6 +53,8 @@ export interface ClientOptions {
   region?: string;
   /** Regions to use, in this order, while no node of that one answers. Default: SHOAL_FAILOVER, or none. */
   failover?: string | readonly string[];
+  /** Prefer the owners in this zone. Default: SHOAL_CLIENT_ZONE, or none. */
+  zone?: string;
 }
 
 export interface ReadOptions {

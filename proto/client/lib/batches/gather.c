@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/batches/gather.h"
 
+#include "proto/client/lib/health.h"
 #include "proto/msgpack/tree.h"
 #include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_options.h"
@@ -147,14 +148,14 @@ static bool had_no_room(const struct rpc_response *response)
 }
 
 static void take_result(struct client_turn *turn, unsigned index, struct link *link,
-                        const struct rpc_response *response)
+                        const struct rpc_response *response, enum fitness fitness)
 {
     struct pending *pending = dispatch_answered(turn, link, response->id);
 
     if (!pending)
         return;
     if (!response->failed || !had_no_room(response) || !dispatch_may_repeat(turn, pending)) {
-        dispatch_answer(turn, pending, index, link, response);
+        dispatch_answer(turn, pending, index, link, response, fitness);
         return;
     }
     pending->batched = false;
@@ -168,6 +169,7 @@ void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
     uint32_t msgids[KEYS_MAX];
     const unsigned count = take_msgids(link, response->id, msgids);
     struct rpc_response part = *response; /* the error of a whole batch is that of each key */
+    const enum fitness fitness = health_told_in(response->result);
     struct reader results = {0};
     bool valid = response->failed || rpc_batch_open_results(response->result, count, &results);
 
@@ -177,7 +179,7 @@ void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
         valid = response->failed || rpc_batch_next_result(&results, &part);
         part.id = msgids[i];
         if (valid)
-            take_result(turn, index, link, &part);
+            take_result(turn, index, link, &part, fitness);
     }
     if (!valid)
         (void)snprintf(link->refusal, sizeof(link->refusal),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/regions/regions.h"
 
+#include "proto/client/lib/health.h"
 #include "proto/client/lib/pick.h"
 
 #include <stdio.h>
@@ -136,6 +137,7 @@ static void enter(struct client_turn *turn, unsigned active)
     route_fini(&client->route); /* the next one has the same digest, but other nodes */
     client->layout_wanted = client->routing;
     client->layout_us = 0;
+    client->round_trip_us = HEALTH_ROUND_TRIP_US_MAX;
 }
 
 /* The home region is that of the first listed node that answers. */

@@ -4,6 +4,7 @@ import { debuglog } from 'node:util';
 import { ClusterTime, now } from './clock.js';
 import { Connection } from './connection.js';
 import { ShoalError, Unauthorized, errorOf } from './errors.js';
+import { Monitor } from './health.js';
 import { Host, Node } from './hosts.js';
 import { Layout } from './layout.js';
 import { Regions } from './regions.js';
@@ -11,6 +12,7 @@ import { Schedule } from './schedule.js';
 
 const DIALS_MAX = 3; // while no node is ready; as many more every SEARCH_MS, as some may be silent
 const SEARCH_MS = 250;
+const COMING_MS = 500; // a dial that is older may be to a silent address
 const BACKOFF_MS = [100, 200, 400, 800, 1600];
 const READS_IN_A_TURN = 1024;
 const SMALL_BYTES = 4096;
@@ -29,6 +31,13 @@ const debug = debuglog('shoal');
 /** @typedef {'read' | 'write'} Use */
 /** @typedef {{has(node: Node): boolean, size: number} | undefined} Refusers */
 /** @typedef {[Buffer, Buffer] | null} Key */
+/** @typedef {Pick<import('./request.js').Request, 'batched' | 'onRegister' | 'failedAt' | 'isPatient'>} Seeker */
+
+/** Whether its first lookup or connection has just begun. @param {Host} host @param {Refusers} refusedBy @param {number} time */
+function isComing(host, refusedBy, time) {
+  return host.lookedUpAt === -Infinity || host.nodes.some((node) => node.dialling &&
+    time < node.dialling.openedAt + COMING_MS && !node.failures && !node.health.avoided && !refusedBy?.has(node));
+}
 
 export class Cluster {
   time = new ClusterTime();
@@ -36,6 +45,9 @@ export class Cluster {
   schedule = new Schedule();
   /** Gets that wait for a change, which nodes do not count toward the limit of a connection, and urgent requests. */
   waits = new Schedule(Infinity);
+  monitor = new Monitor(() => [...this.#nodes.values()].filter(({ region }) => region === this.regions.active),
+    (node) => this.#dial(node), (level, message) => this.log(level, message));
+  #zone;
   #seeds;
   /** The lines in which the overwrites of each key take turns. @type {import('./turns.js').Lines} */
   overwrites = new Map();
@@ -48,6 +60,8 @@ export class Cluster {
   #layout;
   /** All regions have the same digest, but other nodes. */
   #layoutRegion = '';
+  /** So it holds only until a fit node is connected. */
+  #layoutIsFromUnfit = false;
   /** Connections to a former region, until their requests are answered. @type {Set<Connection>} */
   #retired = new Set();
   #refreshedAt = 0;
@@ -62,9 +76,10 @@ export class Cluster {
 
   /**
    * @param {string[]} seeds @param {string} [token] @param {string} [id] @param {Logger} [logger]
-   * @param {Tls} [tls] @param {{home: string, failover: string[]}} [regions]
+   * @param {Tls} [tls] @param {{home: string, failover: string[]}} [regions] @param {string} [zone]
    */
-  constructor(seeds, token, id, logger, tls, { home, failover } = { home: '', failover: [] }) {
+  constructor(seeds, token, id, logger, tls, { home, failover } = { home: '', failover: [] }, zone = '') {
+    this.#zone = zone;
     this.regions = new Regions(home, failover, () => this.#followRegion());
     this.tls = tls;
     this.id = id;
@@ -104,46 +119,72 @@ export class Cluster {
   }
 
   /**
-   * The best connection that is ready. It dials better owners for later requests.
-   * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} time
+   * The best connection that is ready (client-protocol.md, "Choosing a node"). It dials better owners for later
+   * requests. Returns nothing if the request has to wait.
+   * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} time @param {Seeker} request
    */
-  ready(key, use, refusedBy, time) {
+  ready(key, use, refusedBy, time, request) {
     if (this.#closed) return undefined;
     this.#pickedAt = time;
     this.#refreshIfDue(time);
     if (time >= this.regions.probeAt) this.#probe(time);
+    if (time >= this.monitor.dueAt) this.monitor.onRequest(time);
     if (this.#retired.size > 0) this.#closeRetired();
     const turn = use === 'read' ? Math.floor(this.#reads++ / READS_IN_A_TURN) : undefined;
-    const shunned = [];
-    for (const address of this.#layout?.owners(key, turn) ?? []) {
+    let owners = this.#layout?.owners(key, turn) ?? [];
+    if (this.#zone && !request.onRegister) { // any other owner would only forward a register to the first
+      const near = this.#layout?.near;
+      owners = [...owners].sort((a, b) => Number(near?.has(b)) - Number(near?.has(a)));
+    }
+    const troubled = [];
+    for (const address of owners) {
       const host = this.#hosts.get(address);
       if (!host) continue;
       if (time - host.lookedUpAt > NAME_FAILING_AGE_MAX_MS) this.#renew(host, time);
       for (const node of host.nodes) {
         if (refusedBy?.has(node)) continue;
-        if (node.shunnedUntil[use] > time) shunned.push(node);
+        if (node.shunnedUntil[use] > time || node.health.avoided) troubled.push(node);
         else if (node.connection?.responsive) return node.connection;
         else this.#dial(node);
       }
+      // One node may not have room for the batches of all owners.
+      if (request.batched && isComing(host, refusedBy, time) && request.isPatient(time)) return undefined;
     }
-    for (const nodes of [shunned, [...this.#nodes.values()]]) {
-      nodes.sort((a, b) => Math.max(a.shunnedUntil[use], time) - Math.max(b.shunnedUntil[use], time));
-      for (const node of nodes) {
-        if (node.connection?.responsive && !refusedBy?.has(node)) return node.connection;
-        if (nodes === shunned) this.#dial(node);
+    return this.#readyAmongRest(troubled, use, refusedBy, time, request);
+  }
+
+  /**
+   * No owner without trouble is ready, so any other node competes with the troubled `owners`.
+   * @param {Node[]} owners @param {Use} use @param {Refusers} refusedBy @param {number} time @param {Seeker} request
+   */
+  #readyAmongRest(owners, use, refusedBy, time, request) {
+    const nodes = [...new Set([...owners, ...this.#nodes.values()])].filter((node) => !refusedBy?.has(node));
+    const rank = (/** @type {Node} */ node) => [node === request.failedAt, Boolean(node.health.unfit),
+      !owners.includes(node), Math.max(node.shunnedUntil[use], time), node.health.slow].map(Number);
+    const ranked = nodes.map((node) => ({ node, numbers: rank(node) }))
+      .sort((a, b) => a.numbers.map((number, index) => number - b.numbers[index]).find(Boolean) ?? 0);
+    for (const { node } of ranked) {
+      if (!node.connection?.responsive) {
+        if (owners.includes(node)) this.#dial(node);
+        continue;
       }
+      if (!node.health.avoided) return node.connection;
+      // The request may wait for a node that is perhaps fit and quick.
+      nodes.filter(({ failures, health }) => !failures && !health.avoided).slice(0, DIALS_MAX).forEach((each) => this.#dial(each));
+      const waits = [...this.#hosts.values()].some((host) => isComing(host, refusedBy, time)) && request.isPatient(time);
+      return waits ? undefined : node.connection;
     }
     return undefined;
   }
 
   /**
    * Waits for a connection. Throws if all nodes outside `refusedBy` fail, or none is ready by `until`.
-   * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} until
+   * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} until @param {Seeker} request
    */
-  async pick(key, use, refusedBy, until) {
+  async pick(key, use, refusedBy, until, request) {
     const begun = now();
     for (let time = begun; !this.#closed; time = now()) {
-      const connection = this.ready(key, use, refusedBy, time);
+      const connection = this.ready(key, use, refusedBy, time, request);
       if (connection) return connection;
       if (![...this.#nodes.values()].some((node) => node.connection)) this.#missed(time);
       const nodes = [...this.#nodes.values()].filter((node) => !refusedBy?.has(node));
@@ -297,6 +338,7 @@ export class Cluster {
     }
     this.#dropStrays();
     this.#layoutDoubted = true;
+    this.monitor.forgetRoundTrip();
   }
 
   #closeRetired() {
@@ -436,7 +478,12 @@ export class Cluster {
       this.#learnRegions(await connection.call('layout', [{ regions: true }]));
       if (!this.#admits(node, hello)) return false; // the client may have failed over meanwhile
     }
-    if (layout || this.#layoutRegion !== node.region) this.#adopt(layout || await this.#askLayout(connection), node);
+    this.monitor.noteRoundTrip(connection.roundTripMs);
+    if (layout || this.#layoutRegion !== node.region || (this.#layoutIsFromUnfit && !node.health.unfit)) {
+      const told = layout || await this.#askLayout(connection);
+      // A fit node may have told its layout meanwhile.
+      if (!told.unfit || this.#layoutRegion !== node.region) this.#adopt(told, node);
+    }
     return true;
   }
 
@@ -481,31 +528,36 @@ export class Cluster {
   /** @param {number} time */
   #refreshIfDue(time) {
     if (time - this.#refreshedAt < (this.#layoutDoubted ? REFRESH_SOON_MS : REFRESH_MS)) return;
-    const connections = [...this.#nodes.values()].flatMap((node) => node.connection ?? []);
+    const all = [...this.#nodes.values()].flatMap((node) => node.connection ?? []);
+    const fit = all.filter(({ node }) => !node.health.unfit);
+    const connections = fit.length > 0 ? fit : all;
     if (connections.length === 0) return;
     this.#refreshedAt = time;
     const connection = connections[Math.floor(Math.random() * connections.length)];
-    this.#askLayout(connection).then((answer) => this.#adopt(answer, connection.node))
-      .catch(() => { this.#layoutDoubted = true; });
+    this.#askLayout(connection).then((answer) => {
+      if (answer.unfit && fit.some(({ node }) => !node.health.unfit)) this.#layoutDoubted = true;
+      else this.#adopt(answer, connection.node);
+    }).catch(() => { this.#layoutDoubted = true; });
   }
 
   /** Takes a node's answer to `layout`. @param {Answer} answer @param {Node} node */
   #adopt(answer, node) {
     if (answer.regions) this.#learnRegions(answer);
-    const [layout, region] = [new Layout(answer), answer.region ?? node.region];
+    const [layout, region] = [new Layout(answer, this.#zone), answer.region ?? node.region];
     if (region !== this.regions.active) return;
     if (this.#layout && this.#layoutRegion === region && layout.version < this.#layout.version) return;
     const complete = !layout.addresses.has('');
     for (const [address, host] of this.#hosts) {
       if (layout.addresses.has(address) || this.#seeds.has(address)) continue;
       if (this.regions.homeAddresses.includes(address)) continue;
-      // A node that has just started knows few addresses: keep the others until they fail.
-      if (complete || host.nodes.every((node) => node.failures > 0)) this.#hosts.delete(address);
+      // A node that has just started or is cut off knows few addresses: keep the others until they fail.
+      if ((complete && !answer.unfit) || host.nodes.every((node) => node.failures > 0)) this.#hosts.delete(address);
     }
     this.#addHosts(layout.addresses);
     this.#dropStrays();
     this.#layout = layout;
     this.#layoutRegion = region;
+    this.#layoutIsFromUnfit = Boolean(answer.unfit);
     this.#layoutDoubted = !complete;
     this.#refreshedAt = now();
   }

@@ -26,6 +26,9 @@ const CLOCK_AGE_MAX_MS = 10_000;
 const NEAR_MS = 10;
 const ROUND_TRIP_MS_MAX = 500;
 const WRITE_BYTES = 64 << 10;
+const BULK_BYTES = 16 << 10;
+const BULK_BYTES_PER_MS = 10_000;
+const BULK_MAX_MS = 1000;
 const received = Buffer.alloc(64 << 10);
 
 export class Connection {
@@ -37,6 +40,10 @@ export class Connection {
   waits = false;
   /** When its last waiting get ends. */
   waitsUntil = 0;
+  /** With large messages, which a ping may have to wait for. */
+  busyUntil = 0;
+  openedAt = now();
+  heardAt = 0;
   /** A second connection to the node, for urgent requests. @type {{connection: Connection, greeted: Promise<boolean>} | undefined} */
   spare;
   /** @type {Slots<Caller>} */
@@ -51,8 +58,7 @@ export class Connection {
   #framer = new Framer();
   #lost = '';
   #silentTicks = 0;
-  #heardAt = 0;
-  #roundTripMs = ROUND_TRIP_MS_MAX; // the shortest so far
+  roundTripMs = ROUND_TRIP_MS_MAX; // the shortest so far
   #mayBeFar = false; // the cluster has several regions; in one, a slow answer means load
   tellsRegion = false; // so the node knows the option `regions`
   /**
@@ -88,7 +94,7 @@ export class Connection {
 
   /** @param {number} time */
   idleSince(time) {
-    return this.#calls.size === 0 && this.#heardAt < time;
+    return this.#calls.size === 0 && this.heardAt < time;
   }
 
   /** @param {string} method @param {unknown[]} params @returns {Promise<Answer>} */
@@ -159,7 +165,7 @@ export class Connection {
   async #sampleClock(method, options) {
     const asked = now();
     const answer = await this.call(method, [options]);
-    this.#roundTripMs = Math.min(this.#roundTripMs, now() - asked);
+    this.roundTripMs = Math.min(this.roundTripMs, now() - asked);
     if ('clock_ms' in answer) {
       this.#clock = { ms: Number(answer.clock_ms), asked, answered: now() };
     }
@@ -171,6 +177,7 @@ export class Connection {
   async #flush() {
     for (this.#gatherer?.flush(); this.#output.size > 0 && !this.#lost; this.#gatherer?.flush()) {
       const bytes = this.#output.take();
+      this.#moved(bytes.length);
       if (bytes.length <= WRITE_BYTES) {
         this.#socket.write(bytes);
         continue;
@@ -183,10 +190,18 @@ export class Connection {
     this.#flushing = false;
   }
 
+  /** @param {number} size that was sent or received at once */
+  #moved(size) {
+    if (size < BULK_BYTES) return;
+    const time = now();
+    this.busyUntil = Math.min(Math.max(this.busyUntil, time) + size / BULK_BYTES_PER_MS, time + BULK_MAX_MS);
+  }
+
   /** Pings a node that owes answers and is silent; gives it up a second later. */
   #tick() {
     if (this.#calls.size === 0) return;
-    const far = this.#mayBeFar && this.#roundTripMs >= NEAR_MS ? Math.ceil(2 * this.#roundTripMs / TICK_MS) : 0;
+    this.#cluster.monitor.lookSoon();
+    const far = this.#mayBeFar && this.roundTripMs >= NEAR_MS ? Math.ceil(2 * this.roundTripMs / TICK_MS) : 0;
     if (this.#socket.connecting && this.#cluster.idleFor(TICK_MS)) {
       this.node.close('is not needed'); // until it is connected, it keeps the process alive
     } else if (++this.#silentTicks - far > (this.onLost ? SILENT_TICKS_MAX : GREETING_TICKS_MAX)) {
@@ -195,7 +210,7 @@ export class Connection {
       this.call('ping', []).catch(() => {}); // so that a wait never looks like silence
     } else if (this.#silentTicks === PING_TICKS && this.onLost) {
       this.call('ping', []).catch(() => {}); // any answer will do
-    } else if (this.#silentTicks - far === DOUBT_TICKS && this.onLost) {
+    } else if (this.#silentTicks - far === DOUBT_TICKS && this.onLost && !this.node.health.recoveryAsked) {
       this.#cluster.sawSilence(now() - PING_TICKS * TICK_MS);
     }
   }
@@ -203,13 +218,16 @@ export class Connection {
   /** @param {Buffer} chunk */
   #receive(chunk) {
     this.#silentTicks = 0;
-    this.#heardAt = now();
+    this.heardAt = now();
+    this.#moved(chunk.length);
     try {
       for (const message of this.#framer.feed(chunk)) {
         const [kind, msgid, error, result] = decode(message);
         const failure = error && errorOf(error[0], error[1], withNumbers(error[2]));
         const call = kind === 1 && this.#calls.take(msgid);
         if (!call) throw new RangeError('no answer to a request');
+        const unfit = (failure ? failure.details : result)?.unfit;
+        if (unfit) this.#cluster.monitor.avoid(this.node, String(unfit));
         if (failure) call.reject(failure);
         else call.resolve(result);
       }

@@ -93,8 +93,8 @@ export class Layout {
   /** The separators of the buckets that have groups. @type {Map<string, number>} */
   #separators = new Map();
 
-  /** @param {import('./connection.js').Answer} answer */
-  constructor(answer) {
+  /** @param {import('./connection.js').Answer} answer @param {string} [zone] of the client */
+  constructor(answer, zone) {
     const owners = Buffer.from(answer.owners);
     this.version = Number(answer.version);
     this.digest = BigInt(answer.digest);
@@ -111,8 +111,13 @@ export class Layout {
     }
     this.addresses = new Set(this.#members.flat());
     this.#all = [...this.addresses];
-    /** Each member has one loop, and owns about half of the keys or more. */
-    this.small = this.#all.length === this.#members.length && this.#all.length <= 2 * this.#count;
+    /** The addresses in the client's zone. */
+    this.near = new Set(this.#members.filter((_, index) => zone && answer.members[index].zone === zone).flat());
+    /**
+     * Each member has one loop, and owns about half of the keys or more. With a zone it must own all, because a near
+     * node that is no owner would fetch the value, perhaps from another zone.
+     */
+    this.small = this.#all.length === this.#members.length && this.#all.length <= (this.near.size > 0 ? 1 : 2) * this.#count;
   }
 
   /**

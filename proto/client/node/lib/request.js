@@ -24,6 +24,7 @@ const ATTEMPTS_MAX = 8;
 const REFUSALS_MAX = 3;
 const PAUSE_MS = 10; // before the second attempt; doubles
 const SOON_MS = 100; // the `retry_after_ms` of a register whose owners may be restarting
+const PATIENCE_MS = 250; // for a better node that is being connected
 const TURN_MARGIN_MS = 50; // the attempt after a refusal for a rate needs so much time
 const REREAD_PAUSE_MS = 50; // at most, before an overwrite reads again
 const REREAD_MS = 200; // with less time left, its refusal would only become a timeout
@@ -34,6 +35,8 @@ const CANNOT_WRITE = ['disk_full', 'disk_failed', 'memory_full', 'clock_skew'];
 const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'];
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
 const TOO_OLD = ['refused', 'unknown_method']; // a member before 0.3 rules out registers and changes
+const CUT_OFF = ['cut_off', 'broken_link']; // from most other nodes, or from one
+const ASKED_AGAIN = ['get', 'put', 'delete', 'change', 'list', 'scan'];
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
 /** After such a refusal, a request is repeated until its timeout. @param {ShoalError} error */
@@ -72,6 +75,10 @@ export class Request {
   done = false;
   batched = false; // its attempts may share a batch with others
   slot = -1; // in the schedule, once it is under way
+  /** The node of its last failed attempt. @type {Node | undefined} */
+  failedAt;
+  #patientUntil = 0;
+  #askedAgain = false; // after an answer from a node that is cut off
   #cluster;
   /** @type {Key} */
   #key;
@@ -276,7 +283,7 @@ export class Request {
     const time = this.#adding ? this.submitted : now();
     // An option such as r=1 may call for an owner.
     const anywhere = this.#cluster.readsAnywhere && !this.batched && Object.keys(this.#options).length === 0;
-    this.#connection = this.#cluster.ready(anywhere ? null : this.#key, 'read', undefined, time);
+    this.#connection = this.#cluster.ready(anywhere ? null : this.#key, 'read', undefined, time, this);
     if (!this.#connection || !this.#key || time >= this.deadline) {
       return this.#await(this.#call('get', this.#options, []).then(readOf));
     }
@@ -289,6 +296,11 @@ export class Request {
   /** Takes the answer to the first attempt of a get. @param {Answer} answer */
   resolve(answer) {
     try {
+      this.#cluster.monitor.took(/** @type {Connection} */ (this.#connection), this.submitted);
+      if (answer.unfit && this.#asksFitNode('get', 'read', answer)) {
+        this.#await(this.#call('get', this.#options, []).then(readOf));
+        return;
+      }
       this.#cluster.sawLayout(answer.layout);
       this.#cluster.regions.served();
       const read = readOf(answer);
@@ -304,6 +316,25 @@ export class Request {
     const [connection, refusals] = [/** @type {Connection} */ (this.#connection), new Map()];
     this.#await(this.#beforeRepeat(connection, error, 1, refusals)
       .then(() => this.#call('get', this.#options, [], 1, 2, refusals)).then(readOf));
+  }
+
+  /** Whether it may still wait for a better node than those that are connected. @param {number} time */
+  isPatient(time) {
+    this.#patientUntil ||= time + Math.min((this.deadline - time) / 4, PATIENCE_MS);
+    return time < this.#patientUntil;
+  }
+
+  /**
+   * A node that is cut off reads old values, and the others do not get its writes. So its answer counts as lost, if a
+   * fit node can be had.
+   * @param {string} method @param {Use} use @param {Answer} answer @param {Map<Node, ShoalError>} [refusals]
+   */
+  #asksFitNode(method, use, answer, refusals) {
+    const time = now();
+    if (!CUT_OFF.includes(answer.unfit) || this.#askedAgain || !ASKED_AGAIN.includes(method) || this.#wait ||
+        this.#change?.increments || time >= (this.submitted + this.deadline) / 2) return false;
+    [this.#askedAgain, this.#patientUntil] = [true, 0];
+    return !this.#cluster.ready(this.#place, use, refusals, time, this)?.node.health.unfit;
   }
 
   /** Its work sends nothing more, because #call checks the deadline. */
@@ -394,7 +425,7 @@ export class Request {
     }
   }
 
-  get #onRegister() {
+  get onRegister() {
     return Boolean(this.#key) && this.#place !== this.#key;
   }
 
@@ -432,9 +463,9 @@ export class Request {
   async #call(method, options, params, share = 1, attempt = 1, refusals = undefined) {
     const writes = method === 'put' || method === 'delete' || method === 'change' || method === 'drop' ||
       !!this.#registerWrite;
-    const use = writes || this.#onRegister || method === 'group' ? 'write' : 'read'; // the first owner serves a register
+    const use = writes || this.onRegister || method === 'group' ? 'write' : 'read'; // the first owner serves a register
     for (; ; attempt++) {
-      let connection = this.#cluster.ready(this.#place, use, refusals, now()) ??
+      let connection = this.#cluster.ready(this.#place, use, refusals, now(), this) ??
         await this.#pick(use, refusals);
       if (this.#urgent) connection = await this.#cluster.unhindered(connection);
       const sent = Object.assign({}, options);
@@ -456,6 +487,8 @@ export class Request {
         this.#node = connection.node;
         const answer = await connection.call(method,
           this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this.batched);
+        if (!this.#wait) this.#cluster.monitor.took(connection, this.submitted);
+        if (answer.unfit && this.#asksFitNode(method, use, answer, refusals)) continue;
         this.#cluster.sawLayout(answer.layout);
         if (method !== 'ping') this.#cluster.regions.served(); // a region that is being removed answers pings
         return answer;
@@ -511,9 +544,10 @@ export class Request {
       return sleep(turnMs);
     }
     if (!REPEATABLE.includes(error.code)) throw error;
-    if ((this.#change || this.#onRegister || this.#method === 'group') && TOO_OLD.includes(error.code)) throw error;
+    if ((this.#change || this.onRegister || this.#method === 'group') && TOO_OLD.includes(error.code)) throw error;
     if (this.#registerWrite && 'after_ms' in error.details) throw error; // no node has the receipt
     if (error.code === 'not_ready') connection.doubtClock(); // it may have jumped past the deadline
+    this.failedAt = connection.node;
     this.#cluster.shun(connection.node, CANNOT_WRITE.includes(error.code) ? ['write'] : ['read', 'write']);
     if (this.#change?.increments && this.#mayApply) {
       throw error.code === 'unreachable' ? errorOf('unknown', `the increment may have counted: ${error.message}`) : error;
@@ -536,7 +570,7 @@ export class Request {
     const time = now();
     const until = refusals?.size ? time + Math.min((this.deadline - time) / 4, 1000) : this.deadline;
     try {
-      return await this.#cluster.pick(this.#place, use, refusals, until);
+      return await this.#cluster.pick(this.#place, use, refusals, until, this);
     } catch (error) {
       throw [...refusals?.values() ?? []].at(-1) ?? error;
     }

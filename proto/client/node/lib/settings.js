@@ -6,6 +6,7 @@ import { holdsSecret, splitAddress } from './layout.js';
 const PORT = 7401;
 const REGIONS_MAX = 5;
 const REGION_BYTES_MAX = 31;
+const ZONE_BYTES_MAX = 63;
 const TOKEN_FILE_BYTES_MAX = 1 << 16;
 const URL_FORM = /^shoals?:\/\/(?:([^/?#]*)@)?([^/?#@]+)\/?(?:\?([^#@]*))?$/i;
 const SECURE = /^\s*shoals:\/\//i;
@@ -45,10 +46,11 @@ export function parseUrl(url) {
   for (const [name, value] of new URLSearchParams(match[3])) {
     if (name === 'cluster_id') {
       options.clusterId = value;
-    } else if (name === 'region' || name === 'failover') {
+    } else if (name === 'region' || name === 'failover' || name === 'zone') {
       options[name] = value;
     } else if (name !== 'timeout_ms') {
-      throw new TypeError(`the URL has an unknown setting '${name}'; known: cluster_id, failover, region, timeout_ms`);
+      throw new TypeError(`the URL has an unknown setting '${name}'; known: ` +
+        'cluster_id, failover, region, timeout_ms, zone');
     } else if (/^\d+$/.test(value)) {
       options.timeoutMs = Number(value);
     } else {
@@ -77,6 +79,16 @@ export function parseRegions(region = process.env.SHOAL_CLIENT_REGION ?? '',
       `1 to ${REGION_BYTES_MAX} bytes`);
   }
   return { home: home[0] ?? '', failover: others };
+}
+
+/** Empty: the client prefers no zone. @param {unknown} zone */
+export function parseZone(zone = process.env.SHOAL_CLIENT_ZONE ?? '') {
+  if (typeof zone !== 'string') throw new TypeError(`option 'zone' cannot be ${typeof zone}`);
+  const name = zone.trim();
+  if (Buffer.byteLength(name) > ZONE_BYTES_MAX || /\p{Cc}/u.test(name)) {
+    throw new TypeError(`the name of a zone has at most ${ZONE_BYTES_MAX} bytes, all printable`);
+  }
+  return name;
 }
 
 /** @param {string} path */

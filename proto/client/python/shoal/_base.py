@@ -11,7 +11,8 @@ from ._errors import ShoalError
 from ._options import check_options, to_bytes
 from ._registers.request import RegisterRequest
 from ._request import Request
-from ._settings import File, clean_token, default_nodes, default_token, parse_nodes, parse_regions, parse_url
+from ._settings import (File, clean_token, default_nodes, default_token, parse_nodes, parse_regions,
+                        parse_url, parse_zone)
 from ._system import now
 from ._tls import Tls
 from ._turns import Lines, TaskTurn, ThreadTurn, Turn
@@ -27,7 +28,7 @@ class BaseClient:
                  on_request: Hook | None = None, tls: bool = False, ca_file: File | None = None,
                  certificate_file: File | None = None, key_file: File | None = None,
                  server_name: str | None = None, region: str | None = None,
-                 failover: str | Iterable[str] | None = None) -> None:
+                 failover: str | Iterable[str] | None = None, zone: str | None = None) -> None:
         seeds, named_tls = default_nodes() if nodes is None else parse_nodes(nodes)
         token = default_token(required=nodes is None) if token is None else clean_token(token)
         self._timeout_ms = 5000 if timeout_ms is None else timeout_ms
@@ -35,14 +36,14 @@ class BaseClient:
         settings = ca_file, certificate_file, key_file, server_name
         secure = tls or named_tls or any(setting is not None for setting in settings)
         self._start(Cluster(seeds, token, cluster_id, Tls(*settings) if secure else None,
-                            parse_regions(region, failover)))
+                            parse_regions(region, failover), parse_zone(zone)))
 
     @classmethod
     def from_url(cls, url: str, *, token: str | None = None, cluster_id: str | None = None,
                  timeout_ms: int | None = None, on_request: Hook | None = None, tls: bool = False,
                  ca_file: File | None = None, certificate_file: File | None = None,
                  key_file: File | None = None, server_name: str | None = None, region: str | None = None,
-                 failover: str | Iterable[str] | None = None) -> Self:
+                 failover: str | Iterable[str] | None = None, zone: str | None = None) -> Self:
         """Takes 'shoal://token@host1,host2:7401?timeout_ms=500', or 'shoals://...' for TLS. The
         arguments win over the URL, but cannot switch its TLS off."""
         nodes, given = parse_url(url)
@@ -52,7 +53,8 @@ class BaseClient:
                    tls=tls or 'tls' in given, ca_file=ca_file, certificate_file=certificate_file,
                    key_file=key_file, server_name=server_name,
                    region=given.get('region') if region is None else region,
-                   failover=given.get('failover') if failover is None else failover)
+                   failover=given.get('failover') if failover is None else failover,
+                   zone=given.get('zone') if zone is None else zone)
 
     @property
     def cluster_id(self) -> str | None:

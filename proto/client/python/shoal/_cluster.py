@@ -8,10 +8,11 @@ import ipaddress
 import logging
 import math
 import weakref
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from ._errors import ShoalError, error_of
+from ._health import Health
 from ._layout import Layout, split_address
 from ._registers.callers import Callers
 from ._types import Answer
@@ -25,11 +26,14 @@ log.addHandler(logging.NullHandler())
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
 _REFRESH_S, _REFRESH_SOON_S = 30, 0.25
+_ROUND_TRIP_MAX_S = 0.5
 _LEAVE_S = 2  # without a node of the region, before the next is used
 _RETURN_S = 30  # of answers from the home region, before it is used again
 _PROBE_S = 2  # between two greetings of the home region
 _CHOOSE_S = 1  # for the first listed node, once a later one has answered
 _GAP_S, _SECOND_LOOK_S = 1, 0.3  # after a gap without requests, a region may show that it is back
+
+Rank = tuple[bool, float, bool]
 
 
 class Node:
@@ -44,6 +48,11 @@ class Node:
         self.other_cluster = ''  # its id, if that was the reason of the last failure
         self.failed_at = self.retry_at = -math.inf
         self.shunned_until = [0.0, 0.0]  # for reads, for writes
+        self.health = Health()
+
+    def rank(self, writes: bool, now: float) -> Rank:
+        """Requests prefer the node with the lowest."""
+        return bool(self.health.unfit), max(self.shunned_until[writes], now), self.health.slow
 
 
 class Host:
@@ -151,9 +160,13 @@ class Regions:
 
 class Cluster:
     def __init__(self, seeds: list[str], token: str | None, cluster_id: str | None,
-                 tls: 'Tls | None' = None, regions: Regions | None = None) -> None:
+                 tls: 'Tls | None' = None, regions: Regions | None = None, zone: str = '') -> None:
+        self.zone = zone
         self.regions = regions or Regions('', [])
         self.layout_region = ''  # all regions have the same digest, but other nodes
+        self.layout_is_from_unfit = False  # so it holds only until a fit node is connected
+        self.round_trip = _ROUND_TRIP_MAX_S  # the shortest time in which the region has answered
+        self.ping_at = math.inf  # no avoided node is due for a ping before
         self._entered = self.regions.active  # the region that `hosts` are for
         self.seeds, self.token, self.tls = seeds, token, tls
         self._ids = {'id': cluster_id} if cluster_id else {}  # so that setdefault picks one winner
@@ -171,7 +184,7 @@ class Cluster:
         self.hosts = {address: self._new_host(address) for address in seeds}
 
     def __reduce__(self) -> tuple[object, ...]:
-        return Cluster, (self.seeds, self.token, self.id, self.tls, self.regions)
+        return Cluster, (self.seeds, self.token, self.id, self.tls, self.regions, self.zone)
 
     @property
     def id(self) -> str | None:
@@ -179,7 +192,7 @@ class Cluster:
 
     def for_child(self) -> 'Cluster':
         """For a forked process, in which the parent's lookups never end."""
-        cluster = Cluster(self.seeds, self.token, self.id, self.tls, Regions('', []))
+        cluster = Cluster(self.seeds, self.token, self.id, self.tls, Regions('', []), self.zone)
         vars(cluster.regions).update(vars(self.regions))
         cluster._entered = self._entered
         cluster.timestamp_us = self.timestamp_us
@@ -279,6 +292,26 @@ class Cluster:
         if reads_too:
             node.shunned_until[False] = now + _SHUN_S
 
+    def avoid(self, node: Node, unfit: str, now: float) -> None:
+        """Requests prefer other nodes until pings show that this one is neither unfit nor slow."""
+        if unfit and not node.health.unfit:
+            log.warning('%s is unfit (%r), so other nodes are preferred', node.label, unfit)
+        elif not unfit:
+            log.info('%s is slow, so other nodes are preferred', node.label)
+        node.health.avoid(unfit, now)
+        self.ping_at = min(self.ping_at, node.health.ping_at)
+
+    def preference(self, writes: bool, now: float) -> Callable[[str], tuple[object, ...]] | None:
+        """A key that sorts the layout's addresses, to group the keys of a batch. None: all are equal."""
+        layout, plain = self.layout, (False, now, False)
+        assert layout
+        ranks = {}
+        for address in layout.addresses:
+            nodes = host.nodes if (host := self.hosts.get(address)) else ()
+            best = min((node.rank(writes, now) for node in nodes), default=plain)
+            ranks[address] = (*best, address not in layout.near)
+        return ranks.__getitem__ if len(set(ranks.values())) > 1 else None
+
     def looked_up(self, host: Host, found: Iterable[str] | str, now: float) -> None:
         """`found` are IP addresses, or the reason for a failure; then the old ones stay in use."""
         if isinstance(found, str):
@@ -302,17 +335,17 @@ class Cluster:
         """Takes a node's answer to `layout`."""
         if 'regions' in answer:
             self.learn_regions(answer)
-        layout, region = Layout(answer), answer.get('region', node.region)
+        layout, region = Layout(answer, self.zone), answer.get('region', node.region)
         if region != self.regions.active or (
                 self.layout and self.layout_region == region and layout.version < self.layout.version):
             return
-        complete = '' not in layout.addresses
-        # A node that has just started knows few addresses: keep the others until they fail.
+        complete, unfit = '' not in layout.addresses, bool(answer.get('unfit'))
+        # A node that has just started or is cut off knows few addresses: keep the others until they fail.
         hosts = {address: host for address, host in self.hosts.items()
                  if address in layout.addresses or address in self.seeds
-                 or not (complete or all(node.failures for node in host.nodes))}
+                 or not (complete and not unfit or all(node.failures for node in host.nodes))}
         self._set_hosts(hosts, layout.addresses)
-        self.layout, self.layout_region = layout, region
+        self.layout, self.layout_region, self.layout_is_from_unfit = layout, region, unfit
         self._refreshed_at = now
         self.refresh_at = now + (_REFRESH_S if complete else _REFRESH_SOON_S)
 
@@ -336,7 +369,7 @@ class Cluster:
         if former:
             log.warning('now using region %s instead of %s', region, former)
             self._set_hosts(dict(zip(self.seeds, self._seed_hosts())), addresses)
-            self.refresh_at = -math.inf
+            self.refresh_at, self.round_trip = -math.inf, _ROUND_TRIP_MAX_S
         for address, host in self.hosts.items():
             for node in host.nodes:
                 if node.region == region or address in addresses:

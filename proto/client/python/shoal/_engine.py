@@ -21,6 +21,7 @@ _REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,02
 # Under way for one register. It keeps the outcomes of 128 callers, and other clients need some too.
 _REGISTER_WRITES_MAX = 64
 _NO_NODE = 'not_ready', 'unreachable'
+_CUT_OFF = 'cut_off', 'broken_link'  # from most other nodes, or from one
 _UNREADY_ATTEMPTS_MAX = 3
 _SMALL_BYTES, _SMALL_IN_A_ROW = 4096, 64
 _EXPIRY_BATCH, _EXPIRY_PAUSE_S = 128, 0.002
@@ -70,7 +71,7 @@ class Engine:
 
     @property
     def wake_at(self) -> float:
-        return min(self._due_at, self.router.tick_at)
+        return min(self._due_at, self.router.tick_at, self.router.look_at)
 
     def submit(self, request: Request, now: float) -> None:
         self.router.now = now
@@ -94,7 +95,7 @@ class Engine:
         if now >= router.tick_at or now >= self._cluster.refresh_at or now >= request.deadline:
             return None
         owners = request.likely_owners() if self._small_answers >= _SMALL_IN_A_ROW else request.owners()
-        link = router.pick(owners, request.writes, ())
+        link = router.pick(request, owners)
         if not link or link.calls or router.changed or router.lookups:
             return None
         return link, link.encode(*request.attempt(link, now))
@@ -104,9 +105,12 @@ class Engine:
         self._small_answers = self._small_answers + 1 if len(data) <= _SMALL_BYTES else 0
         try:
             answer = link.sole_result(data, now)
-            if self._cluster.layout and answer['layout'] == self._cluster.layout.digest:
+            if self._cluster.layout and answer['layout'] == self._cluster.layout.digest and (
+                    'unfit' not in answer):
                 request.outcome, request.done = request.read(answer), True
                 self._cluster.regions.leave_at = math.inf
+                if now - request.submitted < self._cluster.round_trip:
+                    self._cluster.round_trip = now - request.submitted
                 return
         except MALFORMED:
             pass
@@ -140,6 +144,8 @@ class Engine:
         self._expire_queued(now)
         if now >= self.router.tick_at:
             self.router.tick(searching=bool(self._waiting))
+        if now >= self.router.look_at:
+            self.router.look()
         self.router.news = True
         self._settle()
         for request in list(self._active):
@@ -290,7 +296,7 @@ class Engine:
         router, now = self.router, self.router.now
         if now < request.resume_at:
             return False
-        link = router.pick(request.owners(), request.writes, request.refusals)
+        link = router.pick(request, request.owners())
         if not link:
             request.waiting_since = min(request.waiting_since, now)
             return False
@@ -329,13 +335,31 @@ class Engine:
         if request.method != 'ping' and not (isinstance(answer, ShoalError) and answer.code in _NO_NODE):
             self._cluster.regions.leave_at = math.inf
         if isinstance(answer, ShoalError):
+            self.router.heard(link, answer)
             request.refused(answer)
             self._failed(request, link, answer)
+            return
+        if request.wait_until is None:
+            self.router.took(link, self.router.now - request.submitted)
+        if 'unfit' in answer and self._asks_fit_node(request, link, answer):
             return
         layout = self._cluster.layout
         if layout and answer.get('layout', layout.digest) != layout.digest:
             self._cluster.doubt_layout()
         self._advance(request, answer)
+
+    def _asks_fit_node(self, request: Request, link: Link, answer: Answer) -> bool:
+        """A node that is cut off reads old values, and the others do not get its writes. So its answer
+        counts as lost, if a fit node can be had."""
+        router = self.router
+        router.heard(link, answer)
+        if answer['unfit'] not in _CUT_OFF or not request.may_ask_again(router.now):
+            return False
+        other = router.pick(request, request.owners())
+        if other and other.node.health.unfit:
+            return False
+        self._dispatch(request)
+        return True
 
     def _failed(self, request: Request, link: Link, error: ShoalError) -> None:
         if error.code == 'not_ready':  # perhaps its clock has jumped past the deadline

@@ -59,7 +59,7 @@ def _loop_addresses(member: dict[str, Any]) -> list[str]:
 class Layout:
     """The answer to `layout`. An address that the node did not know is empty."""
 
-    def __init__(self, answer: dict[str, Any]) -> None:
+    def __init__(self, answer: dict[str, Any], zone: str = '') -> None:
         self.version = int(answer['version'])
         self.digest = int(answer['digest'])
         self._members = [_loop_addresses(member) for member in answer['members']]
@@ -79,11 +79,14 @@ class Layout:
         if max(self._owners) >= len(self._members):
             raise ValueError('an owner is no member of the layout')
         self.addresses = {address for loops in self._members for address in loops}
+        self.near = {address for member, loops in zip(answer['members'], self._members)
+                     if zone and member.get('zone') == zone for address in loops}  # in the client's zone
         # In a small cluster each node owns all keys, or at least half of them, so a read may do without the
         # hash. A node with several loops has several addresses.
         small = len(self._members) == len(self.addresses) <= 2 * self._count
-        self.likely_owners = sorted(self.addresses) if small else None
-        self.owners_of_all = self.likely_owners if len(self._members) == self._count else None
+        self.owners_of_all = sorted(self.addresses) if small and len(self._members) == self._count else None
+        # A near node that is no owner would fetch the value, perhaps from another zone.
+        self.likely_owners = sorted(self.addresses) if small and not self.near else self.owners_of_all
 
     @property
     def replicas(self) -> int:

@@ -18,6 +18,8 @@ _CLOCK_ERROR_MAX_S = 0.25
 _NEAR_S, _ROUND_TRIP_MAX_S = 0.01, 0.5
 _ANSWER_BYTES_MAX = 64 << 20
 _ANSWER_VALUES_MAX = 1 << 19
+BULK_BYTES = 1 << 14
+_BULK_BYTES_PER_S, _BULK_MAX_S = 1e7, 1
 _RECORD_BYTES = 1 << 14
 _SEAL_BYTES = 1 << 16
 _UNKNOWN_AUTHORITY = ('has a certificate from an unknown authority: no CA file was given for it, or the '
@@ -55,6 +57,11 @@ class Link:
         self.may_be_far = False  # the cluster has several regions; in one, a slow answer means load
         self._round_trip = _ROUND_TRIP_MAX_S  # the shortest so far
         self.silent_ticks = 0
+        self.late = False  # an answer was, so the next look checks the node with a ping
+        self.check_at = 0.0  # not before
+        self.check_looks: int | None = None  # since that ping, while it is unanswered
+        self.recovery_asked = False  # a ping to an avoided node is unanswered
+        self.busy_until = 0.0  # with large messages, which a ping may have to wait for
         self.output = bytearray()
         self.calls: dict[int, Callback] = {}
         self._impatient: set[int] = set()  # the calls that soon go elsewhere if the node is silent
@@ -94,6 +101,10 @@ class Link:
         self.calls.update(dict.fromkeys(msgids, lambda _: None))
         return callbacks
 
+    def moved(self, size: int, now: float) -> None:
+        """So many bytes of large messages were sent or received."""
+        self.busy_until = min(max(self.busy_until, now) + size / _BULK_BYTES_PER_S, now + _BULK_MAX_S)
+
     def sole_result(self, data: bytes, now: float) -> Answer:
         """Raises unless the data is exactly the result of the call that was encoded last."""
         result: Answer
@@ -107,6 +118,8 @@ class Link:
         """Passes complete answers to their callbacks. Returns what is wrong with the data."""
         self.heard_at, self.silent_ticks = now, 0
         self._partial_bytes += len(data)
+        if self._partial_bytes >= BULK_BYTES:
+            self.moved(len(data), now)
         try:
             self._unpacker.feed(data)
             for kind, msgid, error, result in self._unpacker:

@@ -9,13 +9,14 @@ from collections import deque
 
 from ._cluster import Cluster
 from ._engine import Engine, closed_error, next_in_line
+from ._health import LOOK_S
 from ._request import Request
 from ._router import TICK_S
 from ._system import Sockets, new_poller, now
 
 _WORKERS_MAX = 128
 _WAITS_MAX = 128  # gets that wait for a change have workers of their own; further ones do not wait
-_TICK_MS = TICK_S * 1000
+_TICK_MS, _LOOK_MS = TICK_S * 1000, LOOK_S * 1000
 _GETS = 'get', 'register_get'
 
 
@@ -37,7 +38,7 @@ class _Worker:
         if request.method in _GETS and request.wait_until is None and (
                 shortcut := engine.shortcut(request, time)):
             link, message = shortcut
-            engine.end_shortcut(request, link, sockets.exchange(link, message, self._poller, _TICK_MS), now())
+            engine.end_shortcut(request, link, sockets.exchange(link, message, self._poller, _LOOK_MS), now())
             if request.done and not engine.finished:
                 return
         else:
@@ -45,6 +46,8 @@ class _Worker:
             for fd, events in self._poller.poll(0):
                 sockets.ready(fd, events)
             engine.submit(request, time)
+        if request.wait_until is None:  # a late node can be checked only while this thread waits for it
+            engine.router.look_at = time + LOOK_S
         sockets.carry_out()
         time = now()
         while not request.done:

@@ -19,6 +19,7 @@ _SOON_MS = 100  # a node that names no longer pause expects that its trouble wil
 _TURN_MARGIN_S = 0.05  # the attempt after a refusal for a rate needs so much time
 _REREAD_PAUSE_S = 0.05  # at most, before an overwrite reads again
 _REREAD_S = 0.2  # with less time left, its refusal would only become a timeout
+_PATIENCE_S = 0.25  # for a better node that is being connected
 _GRACE_S = 0.5  # after the deadline, for the node's own answer
 
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
@@ -26,6 +27,7 @@ _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
 _CANNOT_WRITE = {'disk_full', 'disk_failed', 'memory_full', 'clock_skew'}
 _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'}
 REPEATABLE = _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE
+_ASKED_AGAIN = {'get', 'put', 'delete', 'change', 'get_many', 'put_many', 'delete_many', 'list', 'scan'}
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
 T = TypeVar('T')
@@ -51,12 +53,14 @@ class Request:
     node: Node | None = None  # that was asked last
     changes: Name | None = None  # the register, if this is a write of one
     urgent = False  # it keeps or frees a lock, so it shares no queue or connection with other requests
+    zoned = True  # an owner in the client's zone serves it best
     needs = ''  # a method that the node must have named in its hello
     parts: 'list[Request] | None' = None  # if its plan sets them and yields None, it waits for them
     parts_left = 0
     whole: 'Request | None' = None  # that this is a part of
     wait_until: float | None = None  # a get that waits for a change
     version: int | None = None  # that such a get has, and then that of its answer; None: not known
+    _asked_again = False  # after an answer from a node that is cut off
     _own_id = False  # it has an id from this machine's clock that no node has seen
     # About the present call:
     writes = False
@@ -65,6 +69,7 @@ class Request:
     resume_at = _failed_at = 0.0
     _passing = False  # a node has said that a retry will soon help
     waiting_since = math.inf  # for a link
+    _patient_until = 0.0
 
     _key: tuple[bytes, bytes] | None = None
     _owners: list[str] | None = None
@@ -215,6 +220,19 @@ class Request:
         self._passing |= error.details.get('retry_after_ms', math.inf) <= _SOON_MS
         return (self.attempts < _ATTEMPTS_MAX and len(self.refusals) <= _REFUSALS_MAX
                 and max(now, self.resume_at) < self.deadline) or self._begins_anew(now)
+
+    def is_patient(self, now: float) -> bool:
+        """Whether it may still wait for a better node than those that are connected."""
+        self._patient_until = self._patient_until or now + min((self.deadline - now) / 4, _PATIENCE_S)
+        return now < self._patient_until
+
+    def may_ask_again(self, now: float) -> bool:
+        """Whether a fit node should answer in place of one that is cut off. It holds only once."""
+        again, self._asked_again, self._patient_until = self._asked_again, True, 0
+        return not again and self._is_repeatable() and now < (self.submitted + self.deadline) / 2
+
+    def _is_repeatable(self) -> bool:
+        return self.call is not None and self.call[0] in _ASKED_AGAIN and self.wait_until is None
 
     def gives_up(self, now: float, failing_since: float) -> ShoalError | None:
         """For a call that waits for a link. After a refusal it waits only briefly."""

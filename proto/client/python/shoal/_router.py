@@ -2,19 +2,22 @@
 """Keeps at most one link to each node: opens, verifies and watches them, and picks one for each
 attempt. It does no I/O. A driver carries out what it finds in `changed` and `lookups`."""
 import math
-from collections.abc import Collection, Generator
+from collections.abc import Generator
 from functools import partial
 
-from ._cluster import Cluster, Host, Node
+from ._cluster import Cluster, Host, Node, log
 from ._errors import MALFORMED, ShoalError, Unauthorized, error_of
+from ._health import LATE_LOOKS, LOOK_S, PING_S, ROUND_TRIPS
 from ._layout import Layout
 from ._link import Callback, Link
+from ._request import Request
 from ._types import Answer
 
 # Silence is counted in ticks, not in time, so that a blocked process is not blamed on the node.
 TICK_S = 0.25
 _PING_TICKS, _DOUBT_TICKS, _SILENT_TICKS_MAX, _GREETING_TICKS_MAX = 2, 3, 5, 12
 _GREETING_ABANDONED_S = 8  # a node closes a connection that shows no token for 10 s
+_ALERT_S = 10  # after a late answer, each call is looked at; otherwise a timer for each would cost too much
 _DIALS_MAX = 3  # while no link is ready; as many more with each tick, as some may be silent
 _READS_IN_A_ROW = 32  # for one owner, so that they share a system call and warm caches
 _LINKS_ENOUGH = 256  # of the whole client; beyond it, any link is used before an owner is dialled
@@ -26,7 +29,7 @@ Greeting = Generator[tuple[str, Answer], Answer, None]
 class Router:
     def __init__(self, cluster: Cluster) -> None:
         self.now = 0.0  # of the present event
-        self.tick_at = math.inf
+        self.tick_at = self.look_at = math.inf
         self.changed: dict[Link, None] = {}  # links that are new, have output, or are lost
         self.lookups: list[Host] = []
         self.news = False  # a link was verified or lost, so waiting requests should look again
@@ -35,34 +38,127 @@ class Router:
         self._links: dict[Node, Link] = {}
         self._reads = id(self) >> 4 & 0xffff  # counted to spread them over the owners
         self._dials_max = _DIALS_MAX
+        self._alert_until = 0.0
 
-    def pick(self, owners: list[str], writes: bool, refused_by: Collection[Node]) -> Link | None:
-        """The best link that is ready. It dials better owners for later requests."""
-        cluster, now = self._cluster, self.now
+    def pick(self, request: Request, owners: list[str]) -> Link | None:
+        """The best link that is ready (client-protocol.md, "Choosing a node"). It dials better owners
+        for later requests. None: the request has to wait."""
+        cluster, now, writes = self._cluster, self.now, request.writes
         if self._version is not cluster.version:
             self._close_strays()
         if now >= cluster.regions.probe_at:
             self._probe()
+        if now >= cluster.ping_at:
+            self._ping_avoided()
         if owners and not writes:
             self._reads += 1
             first = self._reads // _READS_IN_A_ROW % len(owners)
             owners = owners[first:] + owners[:first]
-        shunned = []
+        if cluster.zone and request.zoned and cluster.layout:
+            owners = sorted(owners, key=cluster.layout.near.__contains__, reverse=True)
+        troubled = []
         for address in owners:
             if not (host := cluster.hosts.get(address)):
                 continue
             if now - host.looked_up_at > _NAME_FAILING_AGE_MAX_S:
                 self._renew(host)
             for node in host.nodes:
-                if node.shunned_until[writes] > now:
-                    shunned.append(node)
-                elif node not in refused_by and (link := self._ready(node, dial=True)):
+                if node.shunned_until[writes] > now or node.health.avoided:
+                    troubled.append(node)
+                elif node not in request.refusals and (link := self._ready(node, dial=True)):
                     return link
-        for nodes in shunned, self._links:
-            for node in sorted(nodes, key=lambda node: max(node.shunned_until[writes], now)):
-                if node not in refused_by and (link := self._ready(node, dial=nodes is shunned)):
-                    return link
+            if request.needs and self._is_coming(host, request) and request.is_patient(now):
+                return None  # one node may not have room for the batches of all owners
+        return self._pick_among_rest(request, troubled)
+
+    def _pick_among_rest(self, request: Request, owners: list[Node]) -> Link | None:
+        """No owner without trouble is ready, so any other node competes with the troubled `owners`."""
+        def order(node: Node) -> tuple[object, ...]:
+            unfit, *rest = node.rank(request.writes, self.now)
+            return node is failed_last, unfit, node not in owners, rest
+
+        failed_last = request.node if request.failure else None
+        for node in sorted(dict.fromkeys([*owners, *self._links]), key=order):
+            if node not in request.refusals and (link := self._ready(node, dial=node in owners)):
+                return None if node.health.avoided and self._expects_better(request) else link
         return None
+
+    def _expects_better(self, request: Request) -> bool:
+        """Whether the request should wait for a node that may be fit and quick. Dials a few."""
+        untried = [node for node in self._cluster.nodes()
+                   if not (node.failures or node.health.avoided or node in request.refusals)]
+        for node in untried[:_DIALS_MAX]:
+            self._dial(node)
+        return (any(self._is_coming(host, request) for host in self._cluster.hosts.values())
+                and request.is_patient(self.now))
+
+    def _is_coming(self, host: Host, request: Request) -> bool:
+        """Whether its first lookup or connection has just begun."""
+        return host.looked_up_at == -math.inf or any(
+            (link := self._links.get(node)) and not link.verified and link.silent_ticks < _PING_TICKS
+            and not (node.failures or node.health.avoided or node in request.refusals) for node in host.nodes)
+
+    def heard(self, link: Link, answer: Answer | ShoalError) -> None:
+        """Any answer may say that its node is unfit."""
+        if unfit := (answer.details if isinstance(answer, ShoalError) else answer).get('unfit'):
+            self._cluster.avoid(link.node, str(unfit), self.now)
+
+    def took(self, link: Link, seconds: float) -> None:
+        """A late answer proves nothing, because the request may have had much to do. Pings decide."""
+        if seconds < self._cluster.round_trip:
+            self._cluster.round_trip = seconds
+        elif seconds > LATE_LOOKS * LOOK_S + ROUND_TRIPS * self._cluster.round_trip:
+            link.late, self._alert_until = True, self.now + _ALERT_S
+            self.look_at = min(self.look_at, self.now + LOOK_S)
+
+    def look(self) -> None:
+        """Pings a node that is late, and finds it slow if that ping is late too. The ping's age is counted
+        in looks, so that a pause of this process is not blamed on the node."""
+        now, far_s = self.now, ROUND_TRIPS * self._cluster.round_trip
+        again = False
+        for link in self._links.values():
+            if not link.verified or link.node.health.slow:
+                link.late, link.check_looks = False, None
+                continue
+            owes = bool(link.calls) and now >= link.waits_until
+            silent = owes and now >= link.heard_at + LOOK_S + far_s
+            if now < link.busy_until:
+                link.late = False
+            elif link.check_looks is not None:
+                link.check_looks += 1
+                if link.check_looks >= LATE_LOOKS + far_s // LOOK_S:
+                    self._cluster.avoid(link.node, '', now)
+            elif (silent or link.late) and now >= link.check_at:
+                link.late, link.check_looks, link.check_at = False, 0, now + PING_S
+                self.call(link, 'ping', (), partial(self._checked, link))
+            again |= silent or link.late or link.check_looks is not None or owes and now < self._alert_until
+        self.look_at = now + LOOK_S if again else math.inf
+
+    def _checked(self, link: Link, answer: Answer | ShoalError) -> None:
+        link.check_looks = None
+        self.heard(link, answer)
+
+    def _ping_avoided(self) -> None:
+        """Pings, and not the users' requests, find out whether a node has recovered."""
+        cluster, now = self._cluster, self.now
+        cluster.ping_at = math.inf
+        for node in cluster.nodes():
+            if not node.health.avoided or not self._is_local(node):
+                continue
+            if now >= node.health.ping_at:
+                node.health.note_ping(now)
+                if (link := self._ready(node, dial=True)) and not link.recovery_asked:
+                    link.recovery_asked = True
+                    self.call(link, 'ping', (), partial(self._recovery_told, link, now))
+            cluster.ping_at = min(cluster.ping_at, node.health.ping_at)
+
+    def _recovery_told(self, link: Link, asked: float, answer: Answer | ShoalError) -> None:
+        link.recovery_asked = False
+        quick = self.now - asked <= LOOK_S + ROUND_TRIPS * self._cluster.round_trip
+        if not isinstance(answer, ShoalError) and link.node.health.note_answer(
+                bool(answer.get('unfit')), quick, self.now):
+            log.info('%s has recovered', link.node.label)
+        self.heard(link, answer)
 
     def search(self) -> float:
         """Dials and looks up more while requests wait for a link. Returns when to call it again."""
@@ -89,15 +185,22 @@ class Router:
         self.changed[link] = None
         if self.tick_at == math.inf:
             self.tick_at = self.now + TICK_S
+        if self.now < self._alert_until and self.look_at == math.inf:
+            self.look_at = self.now + LOOK_S
 
     def refresh(self, link: Link) -> None:
         def answered(answer: Answer | ShoalError) -> None:
-            if not isinstance(answer, ShoalError):
+            self.heard(link, answer)
+            if not isinstance(answer, ShoalError) and not (answer.get('unfit') and self._has_fit_link()):
                 self._cluster.adopt(answer, link.node, self.now)
 
         self._cluster.asks_for_layout(self.now)
         options = self._layout_options(link)
         self.call(link, 'layout', (options,) if options else (), answered)
+
+    def _has_fit_link(self) -> bool:
+        return any(link.verified and not node.health.unfit and self._is_local(node)
+                   for node, link in self._links.items())
 
     def _note_clocks(self, link: Link, answer: Answer, asked: float) -> None:
         link.note_clock(answer, asked)
@@ -108,6 +211,7 @@ class Router:
         """All writes that wait for a node's clock share one question."""
         def answered(asked: float, answer: Answer | ShoalError) -> None:
             waiters, link.clock_waiters = link.clock_waiters, []
+            self.heard(link, answer)
             if not isinstance(answer, ShoalError):
                 self._note_clocks(link, answer, asked)
             for waiter in waiters:  # each needs an error of its own, for its `may_apply`
@@ -122,6 +226,8 @@ class Router:
         owing = [link for link in self._links.values() if link.calls]
         self.tick_at = self.now + TICK_S if owing or searching else math.inf
         self._dials_max = self._dials_max + _DIALS_MAX if searching else _DIALS_MAX
+        if self.look_at == math.inf:
+            self.look()
         for link in owing:
             link.silent_ticks += 1
             far = math.ceil(link.far_s() / TICK_S)
@@ -132,7 +238,8 @@ class Router:
             elif link.verified and link.silent_ticks == _PING_TICKS:
                 self.call(link, 'ping', (), lambda _: None)
             elif link.verified and link.silent_ticks - far == _DOUBT_TICKS:
-                self._cluster.silent_since = self.now - _PING_TICKS * TICK_S
+                if not link.recovery_asked:  # else the trouble is known to be the node's own
+                    self._cluster.silent_since = self.now - _PING_TICKS * TICK_S
                 for callback in link.abandon_impatient():
                     callback(error_of('unreachable', f'{link.node.label} did not answer'))
 
@@ -245,6 +352,8 @@ class Router:
             asked = self.now
             hello = yield 'hello', {'token': cluster.token}
         self._note_clocks(link, hello, asked)
+        self.heard(link, hello)
+        took = self.now - asked
         link.methods = frozenset(hello.get('methods', ()))
         link.waits = 'wait_ms' in hello.get('limits', ())
         buckets = {name.encode(): dict(each) for name, each in hello['defaults']['buckets'].items()}
@@ -253,8 +362,13 @@ class Router:
             layout = yield 'layout', {}
             cluster.verify(link.node, f'{Layout(layout).digest:016x}')
         yield from self._check_region(link, hello)
-        if layout or cluster.layout_region != link.node.region:
-            cluster.adopt(layout or (yield 'layout', self._layout_options(link)), link.node, self.now)
+        cluster.round_trip = min(cluster.round_trip, took)
+        if layout or cluster.layout_region != link.node.region or (
+                cluster.layout_is_from_unfit and not link.node.health.unfit):
+            layout = layout or (yield 'layout', self._layout_options(link))
+            # A fit node may have told its layout meanwhile.
+            if not layout.get('unfit') or cluster.layout_region != link.node.region:
+                cluster.adopt(layout, link.node, self.now)
         cluster.buckets = buckets
 
     def _check_region(self, link: Link, hello: Answer) -> Greeting:

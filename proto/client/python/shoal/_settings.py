@@ -13,8 +13,8 @@ from ._layout import holds_secret, split_address
 File = str | os.PathLike[str]
 
 _PORT = 7401
-_URL_SETTINGS = 'cluster_id', 'failover', 'region', 'timeout_ms'
-_REGIONS_MAX, _REGION_BYTES_MAX = 5, 31
+_URL_SETTINGS = 'cluster_id', 'failover', 'region', 'timeout_ms', 'zone'
+_REGIONS_MAX, _REGION_BYTES_MAX, _ZONE_BYTES_MAX = 5, 31, 63
 _TOKEN_FILE_BYTES_MAX = 1 << 16
 _URL = re.compile(r'shoals?://(?:([^/?#]*)@)?([^/?#@]+)/?(?:\?([^#@]*))?', re.IGNORECASE)
 _SCHEME = re.compile(r'^shoals?://', re.IGNORECASE)
@@ -84,6 +84,16 @@ def parse_regions(region: str | None, failover: str | Iterable[str] | None) -> R
         raise ValueError(f'a client has one region and at most {_REGIONS_MAX} for failover, each with a '
                          f'name of 1 to {_REGION_BYTES_MAX} bytes')
     return Regions(''.join(home), others)
+
+
+def parse_zone(zone: str | None) -> str:
+    """None comes from the variable. Empty: the client prefers no zone."""
+    if not isinstance(zone, str | None):
+        raise TypeError(f"zone cannot be {type(zone).__name__}; name a zone, such as 'eu-west-1a'")
+    name = (os.environ.get('SHOAL_CLIENT_ZONE', '') if zone is None else zone).strip()
+    if not name.isprintable() or len(name.encode()) > _ZONE_BYTES_MAX:
+        raise ValueError(f'the name of a zone has at most {_ZONE_BYTES_MAX} bytes, all printable')
+    return name
 
 
 def clean_token(token: str) -> str:

@@ -14,7 +14,7 @@ from typing import Protocol
 from ._cluster import Cluster, Host
 from ._engine import Engine
 from ._layout import split_address
-from ._link import Link, Stream
+from ._link import BULK_BYTES, Link, Stream
 from ._tls import Tls
 
 _READ_BYTES = 1 << 16
@@ -209,6 +209,8 @@ class Sockets:
 
     def _send(self, known: _Socket) -> None:
         link, tls = known.link, known.tls
+        if len(link.output) >= BULK_BYTES:
+            link.moved(len(link.output), now())
         if tls:
             self._send_records(known, tls)
             return

@@ -60,7 +60,7 @@ export class Gatherer {
       if (!Array.isArray(results) || results.length !== batch.callers.length) {
         return reject(errorOf('malformed', 'the answer is not what the protocol says'));
       }
-      results.forEach((result, index) => this.#hand(batch, index, result));
+      results.forEach((result, index) => this.#hand(batch, index, answer.unfit ? { ...result, unfit: answer.unfit } : result));
     };
     this.#send(`${batch.method}_many`, [batch.bucket, batch.elements], { resolve, reject });
   }

@@ -53,7 +53,10 @@ class _Batch(Request):
         self.writes = self.method != 'get'
 
     def _send(self, call: Call) -> Plan[list[Answer]]:
-        results: list[Answer] = (yield call)['results']
+        answer = yield call
+        results: list[Answer] = answer['results']
+        if 'unfit' in answer:
+            results = [each | {'unfit': answer['unfit']} for each in results]
         if len(results) != len(self.indexes):
             raise ValueError('a batch has the wrong number of results')
         layout = self._cluster.layout
@@ -215,10 +218,14 @@ class Many(Request):
         layout, turn = self._cluster.layout, next(_turns)
         assert layout
         groups: dict[str, list[int]] = {}
+        rank = self._cluster.preference(False, self.submitted)
         if layout.owners_of_all:
             groups[''] = list(indexes)
         for index in () if groups else indexes:
             owners = layout.owners(self._bucket, keys[index])
+            if rank:
+                best = min(map(rank, owners))
+                owners = [each for each in owners if rank(each) == best]
             owner = next(filter(groups.__contains__, owners), owners[turn % len(owners)])
             groups.setdefault(owner, []).append(index)
         return [self._batch('get', options, group, layout.owners_of_all or [owner])
@@ -226,13 +233,16 @@ class Many(Request):
                 for owner, group in groups.items() if group]
 
     def _write_batches(self, writes: list[Write], indexes: list[int], options: Options) -> list[_Batch]:
-        """A write goes to its first owner, as a single one does."""
+        """A write goes to its best owner, as a single one does."""
         layout, method = self._cluster.layout, self.method.removesuffix('_many')
         assert layout
         batches: list[_Batch] = []
         filling: dict[str, tuple[_Batch | None, int]] = {}  # by owner, with its bytes
+        rank = self._cluster.preference(True, self.submitted)
         for index in indexes:
             owners = layout.owners(self._bucket, writes[index].key)
+            if rank:
+                owners = sorted(owners, key=rank)
             batch, size = filling.get(owners[0], (None, 0))
             if not batch or size >= BATCH_BYTES_MAX:
                 batch, size = self._batch(method, options, [], owners), 0

@@ -13,6 +13,7 @@ _FINAL = 'refused', 'unknown_method'  # until all members are upgraded
 
 class RegisterRequest(Request):
     writes = True  # a get also goes to the first owner, which proposes
+    zoned = False  # any other owner would only forward it there
     _caller: Caller | None = None
     _time_doubted = False
     _fresh_id = b''  # has the time of submission, and a name for a new caller; empty if the user gave an id

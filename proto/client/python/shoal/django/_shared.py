@@ -12,7 +12,7 @@ from .. import BucketRegisters, Client, ShoalError
 
 CACHE_BUCKET, SESSIONS_BUCKET = 'django-cache', 'django-sessions'
 IGNORE_OUTAGES = 'IGNORE_EXCEPTIONS'  # as django-redis names it; only for the cache
-_CLIENT_OPTIONS = 'cluster_id', 'failover', 'region', 'timeout_ms', 'token'
+_CLIENT_OPTIONS = 'cluster_id', 'failover', 'region', 'timeout_ms', 'token', 'zone'
 _IGNORED_OPTIONS = 'CULL_FREQUENCY', 'MAX_ENTRIES'  # Django allows them for every backend
 _TTL_MAX_MS = 3_155_760_000_000
 

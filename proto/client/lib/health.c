@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/health.h"
+
+#include "proto/client/lib/pick.h"
+#include "proto/msgpack/read.h"
+
+enum {
+    LATE_LOOKS = 2,       /* a node is slow if a ping stays unanswered for so many */
+    ROUND_TRIPS = 3,      /* each limit grows by so many of the client's shortest round trip */
+    PING_US = 250 * 1000, /* between two pings that check a node, or that go to a slow one */
+    UNFIT_PING_US = 1000 * 1000,
+    QUICK_PINGS = 5,        /* in a row, before a slow node is used again */
+    PAUSE_US = 1000 * 1000, /* before the first of those pings */
+    PAUSE_US_MAX = 32 * 1000 * 1000,
+    RELAPSE_US = 30 * 1000 * 1000, /* trouble within this time after a recovery doubles the pause */
+    BULK_BYTES_PER_US = 10,
+    BULK_US_MAX = 1000 * 1000,
+};
+
+enum fitness health_told_in(struct bytes map)
+{
+    struct reader reader = {.rest = map};
+    struct packed head;
+    struct bytes name, value;
+
+    if (!packed_next(&reader, &head) || head.type != PACKED_MAP)
+        return FITNESS_FIT;
+    for (uint64_t i = 0; i < head.number && packed_bytes(&reader, &name); i++) {
+        if (bytes_equal(name, bytes_of_string("unfit")) && packed_bytes(&reader, &value))
+            return fitness_of(value);
+        if (i + 1 == head.number || !packed_take(&reader, &scan_answer, &value))
+            break;
+    }
+    return FITNESS_FIT;
+}
+
+static void begin_avoiding(struct client_turn *turn, struct node_health *health)
+{
+    const bool relapse = health->recovered_us && turn->now_us < health->recovered_us + RELAPSE_US;
+
+    if (health_is_avoided(health))
+        return;
+    health->pause_us = relapse ? MIN(2 * health->pause_us, (uint64_t)PAUSE_US_MAX) : PAUSE_US;
+    health->ping_us = turn->now_us + health->pause_us;
+    turn->client->ping_us = MIN(turn->client->ping_us, health->ping_us);
+}
+
+void health_note_unfit(struct client_turn *turn, unsigned index)
+{
+    struct node_health *health = &turn->client->endpoints.at[index].health;
+
+    if (!turn->client->routing)
+        return;
+    begin_avoiding(turn, health);
+    health->unfit = true;
+}
+
+static uint64_t far_us(const struct client *client)
+{
+    return ROUND_TRIPS * client->round_trip_us;
+}
+
+void health_note_answer(struct client_turn *turn, struct link *link, uint64_t asked_us)
+{
+    const uint64_t took_us = turn->now_us - asked_us;
+
+    if (took_us < turn->client->round_trip_us) {
+        turn->client->round_trip_us = took_us;
+    } else if (took_us > (uint64_t)LATE_LOOKS * HEALTH_LOOK_US + far_us(turn->client)) {
+        link->late = true;
+        health_look_soon(turn);
+    }
+}
+
+void health_note_bulk(struct link *link, size_t size, uint64_t now_us)
+{
+    link->busy_us =
+        MIN(MAX(link->busy_us, now_us) + size / BULK_BYTES_PER_US, now_us + BULK_US_MAX);
+}
+
+static void ping(struct client_turn *turn, struct link *link, enum link_ping purpose)
+{
+    const struct rpc_request request = {.id = HEALTH_MSGID, .method = RPC_PING};
+
+    assert(link->ping == LINK_PING_NONE);
+    link->ping = purpose;
+    link->ping_us = turn->now_us;
+    link->looks = 0;
+    dispatch_write(turn, link, &request);
+    dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
+}
+
+/* Returns whether to look again. The ping's age is counted in looks, so that a pause of this
+ * process is not blamed on the node. */
+static bool look_at(struct client_turn *turn, struct node_health *health, struct link *link)
+{
+    const bool owes = link->under_way > link->waits;
+    const bool silent =
+        owes && turn->now_us >= link->heard_us + HEALTH_LOOK_US + far_us(turn->client);
+
+    if (turn->now_us < link->busy_us) {
+        link->late = false;
+    } else if (link->ping == LINK_PING_CHECK) {
+        if (++link->looks >= LATE_LOOKS + far_us(turn->client) / HEALTH_LOOK_US) {
+            begin_avoiding(turn, health);
+            health->slow = true;
+            health->quick_pings = 0;
+        }
+    } else if ((silent || link->late) && link->ping == LINK_PING_NONE &&
+               turn->now_us >= link->ping_us + PING_US) {
+        link->late = false;
+        ping(turn, link, LINK_PING_CHECK);
+    }
+    return owes || link->late || link->ping == LINK_PING_CHECK;
+}
+
+void health_look(struct client_turn *turn)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    turn->client->look_us = UINT64_MAX;
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        struct endpoint *endpoint = &endpoints->at[i];
+
+        for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+            struct link *link = &endpoint->links[lane];
+
+            if (link->state != LINK_UP || link->retired || endpoint->health.slow)
+                link->late = false;
+            else if (look_at(turn, &endpoint->health, link))
+                health_look_soon(turn);
+        }
+    }
+}
+
+void health_ping_avoided(struct client_turn *turn)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    turn->client->ping_us = UINT64_MAX;
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        struct node_health *health = &endpoints->at[i].health;
+
+        if (!health_is_avoided(health))
+            continue;
+        if (turn->now_us >= health->ping_us) {
+            struct link *link = endpoint_ready(endpoints, i);
+
+            health->ping_us = turn->now_us + (health->unfit ? UNFIT_PING_US : PING_US);
+            if (!link && endpoints->at[i].cause != REASON_REGION)
+                pick_dial(turn, i);
+            else if (link && link->ping == LINK_PING_NONE)
+                ping(turn, link, LINK_PING_RECOVERY);
+        }
+        turn->client->ping_us = MIN(turn->client->ping_us, health->ping_us);
+    }
+}
+
+void health_take_ping(struct client_turn *turn, unsigned index, struct link *link,
+                      const struct rpc_response *response)
+{
+    struct node_health *health = &turn->client->endpoints.at[index].health;
+    const bool asked = link->ping == LINK_PING_RECOVERY;
+    const bool quick = turn->now_us <= link->ping_us + HEALTH_LOOK_US + far_us(turn->client);
+
+    link->ping = LINK_PING_NONE;
+    if (!asked || response->failed || !health_is_avoided(health))
+        return;
+    health->unfit &= health_told_in(response->result) != FITNESS_FIT;
+    health->quick_pings = quick ? health->quick_pings + 1 : 0;
+    health->slow &= health->quick_pings < QUICK_PINGS;
+    if (!health_is_avoided(health))
+        health->recovered_us = turn->now_us;
+}

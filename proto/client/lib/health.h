@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out which nodes are unfit or slow, and when they have recovered. pick.h then prefers other
+ * nodes (client-protocol.md, "Choosing a node"). A handle without routing takes no part,
+ * because it must reach the nodes that were named. */
+#pragma once
+
+#include "proto/client/lib/dispatch.h"
+#include "proto/client/lib/reply.h"
+
+#define HEALTH_MSGID (DISPATCH_OWN_MSGID | 2U << 8 | RPC_PING)
+
+enum {
+    HEALTH_LOOK_US = 20 * 1000, /* between two looks at the links that owe answers */
+    HEALTH_ROUND_TRIP_US_MAX = 500 * 1000,
+    HEALTH_BULK_SIZE = 16 << 10,
+};
+
+/* What an answer says of its node. `map` is a packed result, or the details of an error. */
+enum fitness health_told_in(struct bytes map);
+/* The node has said that it is unfit. */
+void health_note_unfit(struct client_turn *turn, unsigned index);
+
+/* A request was answered. A late answer proves nothing, because the request may have
+ * had much to do, so it only leads to a ping. */
+void health_note_answer(struct client_turn *turn, struct link *link, uint64_t asked_us);
+/* So many bytes of large messages were sent or received. A ping may have to wait for them. */
+void health_note_bulk(struct link *link, size_t size, uint64_t now_us);
+
+/* A link has been given work. */
+static inline void health_look_soon(struct client_turn *turn)
+{
+    if (turn->client->look_us == UINT64_MAX && turn->client->routing)
+        turn->client->look_us = turn->now_us + HEALTH_LOOK_US;
+}
+
+/* At `look_us`: pings a node that is late, and finds it slow if that ping is late too. */
+void health_look(struct client_turn *turn);
+/* With a request from `ping_us` on: asks the avoided nodes whether they have recovered. */
+void health_ping_avoided(struct client_turn *turn);
+/* Takes the answer to either ping. */
+void health_take_ping(struct client_turn *turn, unsigned index, struct link *link,
+                      const struct rpc_response *response);

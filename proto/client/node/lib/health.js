@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds out which nodes are unfit or slow, and when they have recovered
+// (client-protocol.md, "Choosing a node").
+import { setImmediate, setTimeout } from 'node:timers';
+import { now } from './clock.js';
+
+/** @import { Logger } from '../index.js' */
+/** @import { Connection } from './connection.js' */
+/** @import { Node } from './hosts.js' */
+
+const LOOK_MS = 20; // between two looks at the connections that owe answers
+const LATE_LOOKS = 2; // a node is slow if a ping stays unanswered for so many
+const ROUND_TRIPS = 3; // each limit grows by so many of the client's shortest round trip
+const ROUND_TRIP_MAX_MS = 500;
+const ALERT_MS = 10_000; // after a late answer, each call is looked at; otherwise a timer for each would cost too much
+const PING_MS = 250; // between two pings that check a node, or that ask whether a slow one has recovered
+const UNFIT_PING_MS = 1000;
+const QUICK_PINGS = 5; // in a row, before a slow node is used again
+const PAUSE_MS = 1000; // before the first of those pings
+const PAUSE_MAX_MS = 32_000;
+const RELAPSE_MS = 30_000; // trouble within this time after a recovery doubles the pause
+
+/** Of one node. */
+export class Health {
+  unfit = ''; // the node's own word for the cause
+  slow = false;
+  avoided = false; // for either reason
+  pingAt = 0;
+  late = false; // an answer was, so the next look checks the node with a ping
+  checkAt = 0; // not before
+  /** Since that ping, while it is unanswered. @type {number | undefined} */
+  checkLooks;
+  recoveryAsked = false; // a ping to an avoided node is unanswered
+  #pauseMs = PAUSE_MS;
+  #quickPings = 0;
+  #recoveredAt = -Infinity;
+
+  /** The node has said that it is unfit. Without such a word, it was found slow. @param {string} unfit @param {number} time */
+  avoid(unfit, time) {
+    if (!this.avoided) {
+      this.#pauseMs = time < this.#recoveredAt + RELAPSE_MS ? Math.min(2 * this.#pauseMs, PAUSE_MAX_MS) : PAUSE_MS;
+      [this.avoided, this.pingAt] = [true, time + this.#pauseMs];
+    }
+    if (unfit) this.unfit = unfit;
+    else [this.slow, this.#quickPings] = [true, 0];
+  }
+
+  /**
+   * Takes the answer to a ping after the pause. Returns whether the node has recovered with it.
+   * @param {boolean} unfit @param {boolean} quick @param {number} time
+   */
+  noteAnswer(unfit, quick, time) {
+    if (!unfit) this.unfit = '';
+    this.#quickPings = quick ? this.#quickPings + 1 : 0;
+    this.slow &&= this.#quickPings < QUICK_PINGS;
+    if (!this.avoided || this.unfit || this.slow) return false;
+    [this.avoided, this.#recoveredAt] = [false, time];
+    return true;
+  }
+}
+
+/** Keeps the health of all nodes of one client up to date. */
+export class Monitor {
+  /** A request from then on must call `onRequest`. */
+  dueAt = Infinity;
+  #pingAt = Infinity; // no avoided node is due for a ping before
+  #alertUntil = 0;
+  #roundTripMs = ROUND_TRIP_MAX_MS; // the shortest time in which the region has answered
+  #looking = false;
+  #nodes;
+  #dial;
+  #log;
+
+  /**
+   * @param {() => Iterable<Node>} nodes of the region in use @param {(node: Node) => void} dial
+   * @param {(level: keyof Logger, message: string) => void} log
+   */
+  constructor(nodes, dial, log) {
+    this.#nodes = nodes;
+    this.#dial = dial;
+    this.#log = log;
+  }
+
+  /** @param {number} ms */
+  noteRoundTrip(ms) {
+    this.#roundTripMs = Math.min(this.#roundTripMs, ms);
+  }
+
+  forgetRoundTrip() {
+    this.#roundTripMs = ROUND_TRIP_MAX_MS;
+  }
+
+  /** Requests prefer other nodes until pings show that this one is neither unfit nor slow. @param {Node} node */
+  avoid({ health, label }, unfit = '') {
+    if (unfit && !health.unfit) this.#log('warn', `${label} is unfit (${JSON.stringify(unfit)}), so other nodes are preferred`);
+    else if (!unfit) this.#log('info', `${label} is slow, so other nodes are preferred`);
+    health.avoid(unfit, now());
+    this.#pingAt = Math.min(this.#pingAt, health.pingAt);
+    this.dueAt = Math.min(this.dueAt, this.#pingAt);
+  }
+
+  /**
+   * A late answer proves nothing, because the request may have had much to do. Pings decide.
+   * @param {Connection} connection that has just answered @param {number} since
+   */
+  took(connection, since) {
+    const ms = connection.heardAt - since;
+    if (ms < this.#roundTripMs) {
+      this.#roundTripMs = ms;
+    } else if (ms > LATE_LOOKS * LOOK_MS + ROUND_TRIPS * this.#roundTripMs) {
+      connection.node.health.late = true;
+      this.#alertUntil = connection.heardAt + ALERT_MS;
+      this.dueAt = 0;
+      this.lookSoon();
+    }
+  }
+
+  /** @param {number} time */
+  onRequest(time) {
+    if (time >= this.#pingAt) this.#pingAvoided(time);
+    if (time < this.#alertUntil) this.lookSoon();
+    else this.dueAt = this.#pingAt;
+  }
+
+  lookSoon() {
+    // After a pause of this process, timers run before the sockets are read, but immediates afterwards.
+    if (!this.#looking) setTimeout(() => setImmediate(() => this.#look()), LOOK_MS).unref();
+    this.#looking = true;
+  }
+
+  /**
+   * Pings a node that is late, and finds it slow if that ping is late too. The ping's age is counted in
+   * looks, so that a pause of this process is not blamed on the node.
+   */
+  #look() {
+    const [time, farMs] = [now(), ROUND_TRIPS * this.#roundTripMs];
+    this.#looking = false;
+    for (const node of this.#nodes()) {
+      const { connection, health } = node;
+      if (!connection || health.slow) {
+        [health.late, health.checkLooks] = [false, undefined];
+        continue;
+      }
+      const owes = !connection.idleSince(Infinity) && time >= connection.waitsUntil;
+      const silent = owes && time >= connection.heardAt + LOOK_MS + farMs;
+      if (time < connection.busyUntil) {
+        health.late = false;
+      } else if (health.checkLooks !== undefined) {
+        if (++health.checkLooks >= LATE_LOOKS + Math.floor(farMs / LOOK_MS)) this.avoid(node);
+      } else if ((silent || health.late) && time >= health.checkAt) {
+        [health.late, health.checkLooks, health.checkAt] = [false, 0, time + PING_MS];
+        connection.call('ping', []).catch(() => {}).then(() => { health.checkLooks = undefined; });
+      }
+      if (silent || health.late || health.checkLooks !== undefined || (owes && time < this.#alertUntil)) this.lookSoon();
+    }
+  }
+
+  /** Pings, and not the users' requests, find out whether a node has recovered. @param {number} time */
+  #pingAvoided(time) {
+    this.#pingAt = Infinity;
+    for (const node of this.#nodes()) {
+      const { connection, health } = node;
+      if (!health.avoided) continue;
+      if (time >= health.pingAt) {
+        health.pingAt = time + (health.unfit ? UNFIT_PING_MS : PING_MS);
+        if (!connection) this.#dial(node);
+        else if (connection.responsive && !health.recoveryAsked) this.#askRecovery(connection, time);
+      }
+      this.#pingAt = Math.min(this.#pingAt, health.pingAt);
+    }
+  }
+
+  /** Never rejects. @param {Connection} connection @param {number} asked */
+  async #askRecovery(connection, asked) {
+    const { health, label } = connection.node;
+    health.recoveryAsked = true;
+    const answer = await connection.call('ping', []).catch(() => undefined);
+    const quick = connection.heardAt - asked <= LOOK_MS + ROUND_TRIPS * this.#roundTripMs;
+    health.recoveryAsked = false;
+    if (answer && health.noteAnswer(Boolean(answer.unfit), quick, now())) this.#log('info', `${label} has recovered`);
+  }
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Lets test_client_choices.py call the Node.js client.
+import { createInterface } from 'node:readline';
+import { Client } from '../../../../proto/client/node/lib/client.js';
+
+let db;
+const requests = {
+  open(seeds, zone) {
+    db?.close();
+    db = new Client(seeds, { zone: zone === '-' ? '' : zone });
+  },
+  get: () => db.get('b', 'k', { r: 1 }),
+  put: () => db.put('b', 'k', 'v'),
+  add: () => db.add('b', 'k'),
+  register: () => db.registers.put('b', 'k', 'v'),
+  scan: () => db.scan('b').next(),
+  get_many: () => db.getMany('b', ['k', 'l']),
+  put_many: () => db.putMany('b', [['k', 'v'], ['l', 'v']]),
+  async watch() {
+    const changes = db.watch('b', 'k');
+    await changes.next();
+    await changes.next();
+    await changes.return();
+  },
+};
+
+for await (const line of createInterface(process.stdin)) {
+  const [name, ...words] = line.split(' ');
+  try {
+    await requests[name](...words);
+    console.log('ok');
+  } catch (error) {
+    console.log(error.code ?? error.stack);
+  }
+}

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Lets test_client_choices.py call the Python client, or with an argument its AsyncClient."""
+import asyncio
+import inspect
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).parents[4] / 'proto/client/python'))
+import shoal  # noqa: E402
+
+REQUESTS = {
+    'get': lambda db: db.get('b', 'k', r=1), 'put': lambda db: db.put('b', 'k', 'v'),
+    'add': lambda db: db.add('b', 'k'), 'register': lambda db: db.registers.put('b', 'k', 'v'),
+    'scan': lambda db: db.scan('b'), 'watch': lambda db: db.watch('b', 'k'),
+    'get_many': lambda db: db.get_many('b', ['k', 'l']),
+    'put_many': lambda db: db.put_many('b', {'k': 'v', 'l': 'v'})}
+
+
+async def finish(call):
+    """Takes up to two items of a scan or a watch."""
+    if inspect.isawaitable(call):
+        await call
+    for _ in range(2):
+        if hasattr(call, '__anext__'):
+            await anext(call, None)
+        elif hasattr(call, '__next__'):
+            next(call, None)
+
+
+async def main():
+    lines, db = asyncio.StreamReader(), None
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
+    async for line in lines:
+        name, *words = line.decode().split()
+        try:
+            if name == 'open':
+                await finish(db and db.close())
+                db = (shoal.AsyncClient if sys.argv[1:] else shoal.Client)(words[0], zone=words[1].strip('-'))
+            else:
+                await finish(REQUESTS[name](db))
+            print('ok', flush=True)
+        except shoal.ShoalError as error:
+            print(error.code, flush=True)
+
+
+asyncio.run(main())

@@ -1,0 +1,132 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Four mock nodes for client_choices.txt, which describes their layout and their states. They run in the
+caller's thread, while it calls `serve`."""
+import contextlib
+import heapq
+import itertools
+import selectors
+import socket
+import time
+
+import msgpack
+
+ZONES = {'a': 'x', 'b': 'y', 'c': 'z', 'd': 'x'}
+UPKEEP = 'hello', 'ping', 'layout'
+METHODS = [*UPKEEP, 'get', 'put', 'change', 'scan', 'register_put', 'get_many', 'put_many']
+UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link', 'stranded': 'cut_off'}
+STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', *UNFIT}
+STEP_S = 0.004
+
+
+def delay_s(state, method, options):
+    if state == 'stuttering':
+        return max(0.4 - time.monotonic() % 0.5, 0)
+    if state == 'slow' or state == 'busy' and method not in UPKEEP:
+        return 0.15
+    if state == 'far' or state == 'sleepy' and method == 'hello':
+        return 0.06
+    return 0.2 if options.get('wait_ms') and options.get('version') else 0
+
+
+class MockNodes:
+    def __init__(self):
+        self.states = dict.fromkeys(ZONES, 'well')
+        self.greeted = set()
+        self.requests = []  # the names of the nodes that got them, with ! for a retry
+        self.longest_stall_s = 0  # of this process, which makes all nodes really slow
+        self.on_request = None
+        self._selector = selectors.DefaultSelector()
+        self._answers = []  # a heap, by the time at which they are due
+        self._serials = itertools.count(1)
+        self._served_at = time.monotonic()
+        self.addresses = {}
+        for name in ZONES:
+            listener = socket.create_server(('127.0.0.1', 0))
+            self.addresses[name] = f'127.0.0.1:{listener.getsockname()[1]}'
+            self._selector.register(listener, selectors.EVENT_READ, (name, None))
+
+    def close(self):
+        for key in list(self._selector.get_map().values()):
+            key.fileobj.close()
+        self._selector.close()
+
+    def serve(self, pipe=None):
+        """Takes one short step. Returns whether the pipe is readable."""
+        if pipe:
+            self._selector.register(pipe, selectors.EVENT_READ)
+        ready = self._selector.select(STEP_S)
+        if pipe:
+            self._selector.unregister(pipe)
+        for key, _ in ready:
+            if key.data:
+                self._read(key.fileobj, *key.data)
+        now = time.monotonic()
+        while self._answers and self._answers[0][0] <= now:
+            _, _, connection, packed = heapq.heappop(self._answers)
+            with contextlib.suppress(OSError):
+                connection.sendall(packed)
+        self.longest_stall_s, self._served_at = max(self.longest_stall_s, now - self._served_at), now
+        return any(key.fileobj is pipe for key, _ in ready)
+
+    def set_state(self, name, state):
+        assert state in STATES
+        self.states[name] = state
+        for key in list(self._selector.get_map().values()):
+            if state == 'down' and key.data[0] == name and key.data[1]:
+                self._hang_up(key.fileobj)
+
+    def _hang_up(self, connection):
+        self._selector.unregister(connection)
+        connection.close()
+
+    def _read(self, connection, name, unpacker):
+        if not unpacker:
+            accepted = connection.accept()[0]
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._selector.register(accepted, selectors.EVENT_READ, (name, msgpack.Unpacker()))
+            return
+        data = b''
+        with contextlib.suppress(OSError):
+            data = connection.recv(1 << 16)
+        if not data or self.states[name] == 'down':
+            self._hang_up(connection)
+            return
+        unpacker.feed(data)
+        for _, msgid, method, params in unpacker:
+            self._take(connection, name, msgid, method, params)
+
+    def _take(self, connection, name, msgid, method, params):
+        state = self.states[name]
+        options = params[-1] if params and isinstance(params[-1], dict) else {}
+        unfit = {'unfit': UNFIT[state]} if state in UNFIT else {}
+        error, result = None, self._result(name, method, params) | unfit
+        if method == 'hello':
+            self.greeted.add(name)
+        elif method not in UPKEEP:
+            of_key = params[1][0][-1] if method == 'put_many' else {}
+            self.requests.append(name + '!' * bool(options.get('retry') or of_key.get('retry')))
+            if self.on_request:
+                self.on_request()
+            if state == 'refusing':
+                error, result = ['unavailable', 'as the case says', {'may_apply': False}], None
+        due = time.monotonic() + delay_s(state, method, options)
+        packed = msgpack.packb([1, msgid, error, result])
+        heapq.heappush(self._answers, (due, next(self._serials), connection, packed))
+
+    def _result(self, name, method, params):
+        digest = 2 if self.states[name] == 'stranded' else 1
+        if method == 'hello':
+            return {'cluster_id': '1' * 16, 'region': 'default', 'regions': ['default'], 'methods': METHODS,
+                    'limits': {'wait_ms': 60000}, 'defaults': {'buckets': {}}}
+        if method == 'layout':
+            members, owners = (name, b'\0\0') if digest == 2 else (ZONES, b'\0\0\0\1\0\2')
+            return {'region': 'default', 'version': 1, 'digest': digest, 'seed': bytes(16), 'partitions': 1,
+                    'owner_count': len(owners) // 2, 'owners': owners,
+                    'members': [{'address': self.addresses[each], 'zone': ZONES[each]} for each in members]}
+        if method.endswith('_many'):
+            return {'results': [self._result(name, method.removesuffix('_many'), ())] * len(params[1])}
+        serial = next(self._serials)
+        return {'ping': {}, 'scan': {'entries': [], 'cursor': None}, 'register_put': {'version': 1},
+                'get': {'values': [b'%d' % serial], 'context': b'c', 'version': serial},
+                'put': {'siblings': 1, 'context': b'c'},
+                'change': {'type': 'counter', 'value': 1}}[method] | {'layout': digest}
