@@ -376,13 +376,28 @@ static void judge(struct erasure *erasure, const struct compact_lead *lead)
            erasure->overridden, erasure->records, (unsigned long long)kept_values);
 }
 
-/* A run may fail for a cause that the manual names, but not if the cluster never had such a fault.
- */
+/* Full and failing disks are well again when the faults end. Only damage can last longer, namely
+ * until repair has replaced the records. */
+static bool damage_lasts(const struct machine *machine)
+{
+    for (unsigned loop = 0; machine->damaged_life > 0 && loop < machine->loops; loop++) {
+        struct store_status store;
+
+        store_status(machine->parts[MACHINE_LOOP + loop].node->replica.store, &store);
+        if (store.unreadable > 0 || store.lost_keys)
+            return true;
+    }
+    return false;
+}
+
+/* A run may fail for a cause that the manual names, but only while that cause lasts. */
 static bool may_fail(const struct sim_cluster *cluster)
 {
-    return cluster->membership.epoch->given_up.count > 0 ||
-           (cluster->faults.enabled &
-            (FAULT_FULL | FAULT_READ_ONLY | FAULT_DAMAGE | FAULT_BAD_DISK));
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        if (driver_is_member(&cluster->driver, i) && damage_lasts(&cluster->driver.machines[i]))
+            return true;
+    }
+    return cluster->membership.epoch->given_up.count > 0;
 }
 
 bool cluster_erase(struct sim_cluster *cluster)
