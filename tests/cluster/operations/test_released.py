@@ -9,7 +9,8 @@ there is one, is that version's export from before node3 went down.
 From 7520a05 on, there are also registers and data types, and node4 with the only copy in the region `far`.
 8311efd adds keys that expire as a whole, saved sorted indexes, and a directory of backups.
 3a33c82 adds a second cluster with a member that was given up, which faults/test_old_stores.py opens.
-2efc47d adds a bucket with groups, and a follower's saved cursor."""
+2efc47d adds a bucket with groups, and a follower's saved cursor.
+4287676 adds the spare slots of the small files, and the cursor of a follower that began at the present."""
 import base64
 import json
 import operator
