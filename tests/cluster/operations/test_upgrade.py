@@ -23,7 +23,7 @@ from harness.c_programs import CC, FLAGS, run_program
 from harness.changes import command, filled, repeating
 from harness.cluster import SHOALD, Skipped, refused, shoal as tool, wait_until, wait_voting, wait_whole
 from harness.gateway import uuid7
-from harness.last_release import LAST, V0_1, V0_2, V0_3, V0_4, V0_5
+from harness.last_release import LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6
 from harness.node_client import NodeClient
 from harness.python_client import shoal
 from harness.regions import found, lag_ms
@@ -173,7 +173,7 @@ def roll(nodes, wait_rounds):
     wait_rounds()
 
 
-@releases(V0_5)
+@releases(V0_6, V0_5)
 def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster, release):
     def connect(client, region):
         return stack.enter_context(client(','.join(node.address for node in region), timeout_ms=TIMEOUT_MS))
@@ -231,7 +231,7 @@ def check_reads(node, reads, **options):
         assert answer[name] == value, (node.name, bucket, key, answer)
 
 
-@releases(V0_5, V0_4, V0_3)
+@releases(V0_6, V0_5, V0_4, V0_3)
 def test_each_version_repairs_itself_from_the_other(cluster, release):
     """Between regions there are no hints, and each has one node. So only repair can bring the data."""
     (old,), (new,) = start_regions(cluster, 'eu', 'us', count=1, new=['us1'], old=release)
@@ -352,7 +352,7 @@ def test_groups_wait_for_all_members_and_keep_old_clients_working(cluster):
     backups.json('backups', '--verify')
 
 
-@releases(V0_5)
+@releases(V0_6, V0_5)
 def test_a_wiped_node_catches_up_from_the_other_version(cluster, release):
     for new in ['eu1'], ['us2', 'us3']:
         (wiped, *others), = start_regions(cluster, new[0][:2], new=new, old=release)
@@ -417,12 +417,13 @@ def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluste
 def start_release_6(cluster, **settings):
     nodes = cluster.add_group('abc', partitions=16, loops=1, **settings)
     for node in nodes:
-        node.program = old_tree(last_release.V0_6) / 'build' / last_release.SHOALD
+        node.program = old_tree(V0_6) / 'build' / last_release.SHOALD
         node.start()
     wait_voting(nodes)
     return nodes
 
 
+@pytest.mark.old_releases
 def test_every_client_says_to_upgrade_a_node_that_has_no_levels(cluster):
     node, *_ = start_release_6(cluster)
     node.call('put', 'b', 'k', 'old', {'w': 'all'})
@@ -439,6 +440,7 @@ def test_every_client_says_to_upgrade_a_node_that_has_no_levels(cluster):
     assert node.call('get', 'b', 'k', {'r': 'all'})['values'] == [b'old']
 
 
+@pytest.mark.old_releases
 def test_no_client_lets_an_old_node_drop_without_the_quorum(cluster):
     """Such a node answers with an error if the first partition fails, and later with `uncounted`. Either
     way, its next page would pass the tombstones by and succeed."""
@@ -461,7 +463,7 @@ def test_no_client_lets_an_old_node_drop_without_the_quorum(cluster):
             assert outcome.code == code, (name, first_partition, bucket, options, outcome)
 
 
-@releases(V0_5)
+@releases(V0_6, V0_5)
 def test_an_old_c_program_works_with_both_libraries_and_both_nodes(cluster, release):
     """It is compiled once, with the old headers. The loader takes the library by its soname."""
     headers, program = old_tree(release) / 'proto/client', cluster.directory / 'program'
@@ -498,10 +500,11 @@ def test_both_releases_read_each_others_figures_and_defaults(cluster):
     wait_until('both see other defaults', lambda: differing(old) and differing(new))
 
 
+@pytest.mark.old_releases
 def test_a_node_without_consistency_levels_never_serves_a_weaker_one(cluster):
     new, *old = nodes = cluster.add_group('abc', n_max=2, partitions=16)
     for node in old:
-        node.program = old_tree(last_release.V0_6) / 'build' / last_release.SHOALD
+        node.program = old_tree(V0_6) / 'build' / last_release.SHOALD
     for node in nodes:
         node.start()
     wait_features(nodes)
@@ -517,7 +520,8 @@ def test_a_node_without_consistency_levels_never_serves_a_weaker_one(cluster):
     assert (read['values'], read['answers']['owners']) == ([], 2)
 
 
-def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(cluster):
+@releases(V0_6)
+def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(cluster, release):
     """Each step takes a few pages, so the cursors go back and forth between old and new nodes."""
     def take(pages):
         for client, copy, cursors in followers:
@@ -530,13 +534,13 @@ def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(c
 
     nodes = cluster.add_group('abc', partitions=16)
     for node in nodes:
-        node.program = old_tree(LAST) / 'build' / last_release.SHOALD
+        node.program = old_tree(release) / 'build' / last_release.SHOALD
         node.start()
     wait_whole(nodes)
     wait_until('followers work', lambda: all('follow' in node.call('hello')['features'] for node in nodes))
     stored = {b'%d' % number: [b'v'] for number in range(200)}
     nodes[0].call('put_many', 'b', [[key, 'v'] for key in stored], {'w': 'all'})
-    followers = [(client, {}, [None]) for client in (shoal.Client, old_python(LAST))]
+    followers = [(client, {}, [None]) for client in (shoal.Client, old_python(release))]
     for node in nodes:
         take(2)
         node.stop()
@@ -552,9 +556,10 @@ def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(c
         assert {key: values for key, values in copy.items() if values} == stored
 
 
+@pytest.mark.old_releases
 def test_compact_says_that_an_old_member_keeps_the_losers(cluster):
     new, old = nodes = cluster.add_group('ab', partitions=16, segment_bytes='1 MiB', loops=1)
-    old.program = old_tree(last_release.V0_6) / 'build' / last_release.SHOALD
+    old.program = old_tree(V0_6) / 'build' / last_release.SHOALD
     wait_whole([node.start() for node in nodes])
     assert 'node b runs release 0.6' in command(new, 'compact --wait', code=3)
     assert f'node {old.address} runs release 0.6' in command(old, 'compact --wait', code=3)
