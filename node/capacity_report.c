@@ -108,15 +108,17 @@ static void count_compression(const struct store *store, struct capacity *capaci
 void capacity_report(struct node *node)
 {
     const struct store *store = node->replica.store;
+    /* A returning node deletes its old store before it refills. */
+    const uint64_t freed =
+        node->background.rescue.stage != RESCUE_DONE ? node->env.config.old_store_bytes : 0;
     struct capacity capacity = {.known = true, .compresses = node->env.config.store.compression};
 
     if (!store)
         return;
     capacity.memory = memory_of(node);
-    capacity.free_bytes = MIN(store_room_bytes(store), CAPACITY_UNLIMITED);
-    capacity.spare_bytes = MIN(store_spare_bytes(store), CAPACITY_UNLIMITED) - capacity.free_bytes;
-    if (node->background.rescue.stage != RESCUE_DONE) /* it goes before the loop refills */
-        capacity.free_bytes += node->env.config.old_store_bytes;
+    capacity.free_bytes = MIN(store_room_bytes(store, freed), CAPACITY_UNLIMITED);
+    capacity.spare_bytes =
+        MIN(store_spare_bytes(store, freed), CAPACITY_UNLIMITED) - capacity.free_bytes;
     if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
         const uint64_t moved_keys = count_partitions(node, &capacity);
 

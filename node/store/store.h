@@ -366,10 +366,11 @@ bool store_may_copy(const struct store *store);
 bool store_may_hint(const struct store *store);
 /* Whether missing keys of the node's own partitions may be stored. */
 bool store_may_repair(const struct store *store);
-/* This loop's share of what can be copied, with what compaction can free. UINT64_MAX: unknown. */
-uint64_t store_room_bytes(const struct store *store);
+/* This loop's share of what can be copied, with what compaction can free, once the caller has
+ * deleted files of `freed_bytes`. UINT64_MAX: unknown. */
+uint64_t store_room_bytes(const struct store *store, uint64_t freed_bytes);
 /* The same if all that is copied are tombstones, which may go beyond the usual limit. */
-uint64_t store_spare_bytes(const struct store *store);
+uint64_t store_spare_bytes(const struct store *store, uint64_t freed_bytes);
 /* The same for the puts of clients. */
 uint64_t store_client_room_bytes(const struct store *store);
 /* Whether clients' puts would find room if all tombstones were purged. */

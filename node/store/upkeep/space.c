@@ -149,11 +149,11 @@ uint64_t store_space_dead_min(const struct store *store, uint64_t room)
 
 /* On a disk that is short of space, compaction leaves the open segment, and a tenth of the others
  * dead. */
-static uint64_t room_above(const struct store *store, uint64_t disk_limit)
+static uint64_t room_above(const struct store *store, uint64_t disk_limit, uint64_t freed_bytes)
 {
     const uint64_t live = store->segments.live, space_limit = disk_limit / store->options.loops;
     const uint64_t kept = live + live / 9 + store->writer.segment_bytes;
-    uint64_t bytes = store->free_bytes / store->options.loops;
+    uint64_t bytes = store->free_bytes / store->options.loops + freed_bytes;
 
     if (store_stalled(store))
         return 0;
@@ -165,27 +165,27 @@ static uint64_t room_above(const struct store *store, uint64_t disk_limit)
     return bytes < space_limit + store->writer.segment_bytes / 4 ? 0 : bytes - space_limit;
 }
 
-uint64_t store_room_bytes(const struct store *store)
+uint64_t store_room_bytes(const struct store *store, uint64_t freed_bytes)
 {
-    return room_above(store, without_tombstones(store, copy_space_limit(store)));
+    return room_above(store, without_tombstones(store, copy_space_limit(store)), freed_bytes);
 }
 
-uint64_t store_spare_bytes(const struct store *store)
+uint64_t store_spare_bytes(const struct store *store, uint64_t freed_bytes)
 {
-    return room_above(store, spare_space_limit(store));
+    return room_above(store, spare_space_limit(store), freed_bytes);
 }
 
 uint64_t store_client_room_bytes(const struct store *store)
 {
-    return room_above(store, MAX(margin_of(store), reserve_of(store)));
+    return room_above(store, MAX(margin_of(store), reserve_of(store)), 0);
 }
 
 bool store_has_room_after_purge(const struct store *store)
 {
     const uint64_t limit = MAX(margin_of(store), reserve_of(store));
 
-    return room_above(store, limit - MIN(limit, store_dead_bytes(store) * store->options.loops)) >
-           0;
+    return room_above(store, limit - MIN(limit, store_dead_bytes(store) * store->options.loops),
+                      0) > 0;
 }
 
 uint64_t store_usable_bytes(const struct store *store)

@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import random
 import re
+import shutil
 
 import pytest
 
@@ -12,6 +13,7 @@ from harness.changes import LEAST_MEMORY, command, newcomers, paste_advice, wait
 from harness.cluster import SLOW_S, Refused, shoal, wait_until, wait_whole
 from harness.faults import Faults
 from harness.full_disks import SETTINGS, VALUE, assert_too_large, disk, failures
+from harness.soak_absences import wait_given_up, wait_returned
 from harness.soak_faults import in_bursts
 
 PURGING = {'epoch_ms': 200, 'purge_delay': '500 ms', 'give_up_after': 'never'}
@@ -77,6 +79,28 @@ def fill_with_tombstones(node, code, key_size):
                                    for number, key in enumerate(keys)])
         return next((each for each in answers if isinstance(each, Refused) and each.code == code), None)
     return wait_until('the nodes are full', burst, 4 * SLOW_S, steady=True)
+
+
+@pytest.mark.slow
+def test_a_node_returns_only_when_its_disk_has_room(cluster):
+    """Its old store is larger than what it must fetch. But other files have filled the disk so far that
+    deleting that store would not let it copy."""
+    with contextlib.ExitStack() as stack:
+        settings = {**PURGING, 'give_up_after': '1 s', 'loops': 1}
+        *others, away = nodes = small_cluster(stack, cluster, 'abcd', **settings)
+        assert failures(others[0], 'data', 100, VALUE, 'all') == 0
+        away.stop()
+        for number in range(50):
+            others[0].call('delete', 'data', str(number))
+        filler = away.settings['data_dir'].with_name('filler')
+        filler.write_bytes(bytes(shutil.disk_usage(filler.parent).free - (2 << 20)))
+        wait_given_up(away, others)
+        away.start()
+        log = wait_until('the members decide', lambda: re.search(
+            'join-refused name=d|method=return', ''.join(node.log() for node in others)))
+        assert log[0] == 'join-refused name=d'
+        filler.unlink()
+        wait_returned(away, nodes)
 
 
 @pytest.mark.slow
