@@ -20,7 +20,7 @@ import pytest
 
 from harness import python_client
 from harness.backups import Backups
-from harness.cluster import free_block, refused, shoal, shoald, wait_until, wait_whole
+from harness.cluster import free_block, refused, shoal, shoald, wait_until, wait_voting, wait_whole
 from harness.compression import put_documents, wait_compressed
 from harness.corpus import (FIRST_WITH_EXPORT, RELEASES, WITH_REGIONS, check_values, expected, start_unpacked,
                             unpacked)
@@ -117,6 +117,7 @@ def test_registers_and_data_types_of_two_regions_are_found_and_changed(cluster):
 def find_and_change_registers_and_data_types(cluster, release):
     nodes = first, *_, far = unpacked(cluster, release)
     start_unpacked(nodes)
+    wait_voting(nodes)
     assert {each['name']: each['copies'] for each in far.status()['regions']} == {'default': 3, 'far': 1}
     for node in nodes:
         check_registers(node, operator.eq, release)
