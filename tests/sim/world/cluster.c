@@ -32,13 +32,8 @@ static bool on_frame(void *context, unsigned from, unsigned to, network_stream s
 
 static void on_step(void *context, const struct driver_part *part)
 {
-    enum { FIXED_SEEDS_END = 200000000 };
     struct sim_cluster *cluster = context;
 
-    /* A removed node's rewriting draws random numbers. The fixed seeds of the tests were chosen
-     * without it, and might no longer catch their mutants. */
-    if (!cluster->options.erasing && cluster->options.seed < FIXED_SEEDS_END)
-        part->node->background.compact_steps.remains = REMAINS_GONE;
     cluster_on_step(context, part);
     solo_puts_stepped(cluster, part);
     checker_sorted_indexes(&cluster->checker, part->node);
