@@ -3,11 +3,13 @@
 """Plants known faults, one at a time, in a copy of the tree: a named test must find each.
 
     tests/mutants.py BUILD [NAME...] [--resume]
+    tests/mutants.py BUILD [NAME...] [--resume] --reseed [--search-seconds S]
     tests/mutants.py BUILD --check
 
-BUILD is a directory for the copy and its build, kept for the next run. Mutants are read from
-tests/mutants/*.txt: blocks of `key: value` lines, separated by empty lines; `#` begins a comment
-line. Indentation after the one space that follows the colon counts.
+BUILD is a directory for the copy and its build, kept for the next run. A NAME selects one mutant, or
+all in a file such as store.txt. Mutants are read from tests/mutants/*.txt: blocks of `key: value`
+lines, separated by empty lines; `#` begins a comment line. Indentation after the one space that
+follows the colon counts.
 
     mutant: a fallback counts for pw
     file: node/requests/write_quorum.c
@@ -24,13 +26,21 @@ because all that includes it is compiled twice.
 
 A mutant is caught if a case fails with it and passes without it. A timeout does not count.
 
-BUILD/found gets a line for each mutant that was caught, and --resume leaves those out. The output ends
-with `N passed, N failed`.
+For a test of sim_cluster, `seed` names the one seed to try first, with the test's flags. Any change to
+what the simulator draws can make such a mutant escape, also in a scenario. --reseed mends that. It builds
+only the simulator, and plants only these mutants. If one is not caught by its `case` and `seed`, it tries
+further seeds, for 60 seconds of processor time or for --search-seconds, and writes the first that catches
+the mutant into the mutant's file. A seed that also fails without the mutant is reported as a failure.
+
+BUILD/found gets a line for each mutant that was caught, and --resume leaves those out. With --reseed,
+that file is BUILD/reseeded. The output ends with `N passed, N failed`.
 
 Trying all mutants takes half an hour. --check takes a second, because it plants nothing: it only checks that
 each mutant still applies, and that its test exists. BUILD is then any configured build directory.
 """
 import argparse
+import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -39,11 +49,13 @@ import shutil
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
 REQUIRED = {'mutant', 'file', 'from', 'to', 'fails'}
-KEYS = REQUIRED | {'case'}
+KEYS = REQUIRED | {'case', 'seed'}
+SIMULATOR = 'tests/sim/sim_cluster'
 # A busy machine stretches the seconds of a test, but not its processor time.
 LIMITS = ['timeout', '--kill-after=10', '600', 'prlimit', '--cpu=120:130', '--core=0']
 TIMED_OUT = {124, -signal.SIGKILL, -signal.SIGXCPU, 128 + signal.SIGKILL, 128 + signal.SIGXCPU}
@@ -77,7 +89,7 @@ def read_mutants(path):
 
 
 def parse(path, block):
-    mutant = {}
+    mutant = {'listed in': path.name}
     for number, line in block:
         key, colon, value = line.partition(':')
         if not colon or key not in KEYS:
@@ -88,6 +100,17 @@ def parse(path, block):
     if missing:
         sys.exit(f'{path}:{block[0][0]}: no {", ".join(sorted(missing))}')
     return mutant
+
+
+def record(mutant: Mutant, case: str, seed: str) -> None:
+    """Replaces the `case` and the `seed` in the mutant's file."""
+    path = ROOT / 'tests/mutants' / mutant['listed in']
+    blocks = re.split(r'(\n\s*\n)', path.read_text())
+    index, = (i for i, block in enumerate(blocks) if f'mutant: {mutant["mutant"]}' in block.splitlines())
+    lines = ''.join(f'\n{key}: {value}' for key, value in (('case', case), ('seed', seed)) if value)
+    rest = re.sub(r'\n(case|seed):.*', '', blocks[index])
+    blocks[index] = re.sub(r'(?m)^fails:.*', lambda fails: fails[0] + lines, rest)
+    path.write_text(''.join(blocks))
 
 
 def copy_tree(to):
@@ -108,13 +131,13 @@ def copy_tree(to):
 class Copy:
     """The copy of the tree, built without optimisation and sanitizers."""
 
-    def __init__(self, directory: pathlib.Path):
+    def __init__(self, directory: pathlib.Path, only_simulator: bool):
         self.tree = directory / 'tree'
         self.build = directory / 'build'
-        self.healthy: set[tuple[str, str]] = set()
+        self.healthy: set[tuple[str, str, str]] = set()
         self.tree.mkdir(parents=True, exist_ok=True)
         copy_tree(self.tree)
-        linker = {'CC_LD': 'gold'} if shutil.which('ld.gold') else {}
+        linker = next(({'CC_LD': name} for name in ('lld', 'gold') if shutil.which(f'ld.{name}')), {})
         # gcc compiles faster than clang. A mutant may leave things unused.
         setup = run([self.tree / 'deploy/configure', self.build, '-Doptimization=0',
                      '-Ddebug=false', '-Dwerror=true', '-Dc_args=-Wno-unused'], self.tree,
@@ -122,9 +145,10 @@ class Copy:
         if setup.returncode != 0:
             sys.exit(setup.stdout)
         try:
-            self.compile([])
+            self.compile([SIMULATOR] if only_simulator else [])
         except Broken as broken:
             sys.exit(f'the unchanged tree {broken}')
+        self.healthy_simulator = shutil.copy(self.build / SIMULATOR, directory)
         self.tests = {test['name']: test for test in self.introspect('tests')}
         self.targets = {target['id']: os.path.relpath(target['filename'][0], self.build)
                         for target in self.introspect('targets')}
@@ -147,39 +171,64 @@ class Copy:
                'TESTS_HISTORY': str(ROOT / '.git')}
         return run([*LIMITS, 'pytest-3', '--quiet', '--exitfirst', *chosen], self.tree, env)
 
-    def run_meson_test(self, name: str, case: str) -> subprocess.CompletedProcess:
+    def test_called(self, name: str) -> dict:
         if name not in self.tests:
             raise Broken(f'no test is called {name}')
-        test = self.tests[name]
+        return self.tests[name]
+
+    def run_meson_test(self, name: str, case: str) -> subprocess.CompletedProcess:
+        test = self.test_called(name)
         self.compile([self.targets[target] for target in test['depends']])
         command = [*LIMITS, *test['cmd']]
         env = {**os.environ, **test['env'], 'TESTS_QUICK': '1', 'CMOCKA_TEST_ABORT': '1'}
         if case and any(suite.endswith(':unit') for suite in test['suite']):
             env['TESTS_CASE'] = case
         elif case:
-            command += ['--scenario', case] if '--scenario' in command else [case]
+            command.append(case)
         return run(command, test['workdir'] or self.build, env)
 
-    def run_test(self, name: str, case: str) -> subprocess.CompletedProcess:
+    def simulate(self, program: str | pathlib.Path, name: str, case: str,
+                 seed: str) -> subprocess.CompletedProcess:
+        """Runs a test of the simulator. A later argument overrides those of the test."""
+        command = [*LIMITS, program, *self.test_called(name)['cmd'][1:]]
+        command += ['--scenario', case] if case else []
+        command += ['--seed', seed, '--seeds', '1'] if seed else []
+        return run(command, self.build, {**os.environ, 'TESTS_QUICK': '1'})
+
+    def run_test(self, name: str, case: str, seed: str, planted: bool) -> subprocess.CompletedProcess:
         """Builds what the test needs, and runs one case of it, or all if `case` is empty."""
-        result = (self.run_cluster_test if name.endswith('.py') else self.run_meson_test)(name, case)
+        if is_simulated(name) and planted:
+            self.compile([SIMULATOR])
+            result = self.simulate(self.build / SIMULATOR, name, case, seed)
+        elif is_simulated(name):
+            result = self.simulate(self.healthy_simulator, name, case, seed)
+        else:
+            result = (self.run_cluster_test if name.endswith('.py') else self.run_meson_test)(name, case)
         if result.returncode in TIMED_OUT:
             raise Broken(f'test {name} does not end:\n{last_lines(result)}')
         return result
 
-    def run_planted(self, mutant: Mutant, case: str) -> subprocess.CompletedProcess:
+    @contextlib.contextmanager
+    def planted(self, mutant: Mutant) -> Iterator[None]:
+        if (count := places(mutant, self.tree)) != 1:
+            raise Broken(f'`from` occurs {count} times in {mutant["file"]}')
         path = self.tree / mutant['file']
         original = path.read_text()
         path.write_text(original.replace(mutant['from'], mutant['to']))
         try:
-            return self.run_test(mutant['fails'], case)
+            yield
         finally:
             path.write_text(original)
 
-    def passes(self, name: str, case: str) -> bool:
-        if (name, case) not in self.healthy and self.run_test(name, case).returncode == 0:
-            self.healthy.add((name, case))
-        return (name, case) in self.healthy
+    def passes(self, name: str, case: str, seed: str) -> bool:
+        key = name, case, seed
+        if key not in self.healthy and self.run_test(*key, planted=False).returncode == 0:
+            self.healthy.add(key)
+        return key in self.healthy
+
+
+def is_simulated(test: str) -> bool:
+    return test.startswith('sim_cluster')
 
 
 def places(mutant: Mutant, tree: pathlib.Path = ROOT) -> int:
@@ -194,26 +243,69 @@ def last_case(output: str) -> str:
 
 
 def catch(copy: Copy, mutant: Mutant) -> str:
-    """Returns the case that catches the mutant; empty if its test names no cases."""
-    if (count := places(mutant, copy.tree)) != 1:
-        raise Broken(f'`from` occurs {count} times in {mutant["file"]}')
-    for first in dict.fromkeys([mutant.get('case', ''), '']):
-        result = copy.run_planted(mutant, first)
+    """Returns advice if the mutant's `case` and `seed` are not what catches it."""
+    name, named = mutant['fails'], (mutant.get('case', ''), mutant.get('seed', ''))
+    for first, seed in dict.fromkeys([named, ('', '')]):
+        with copy.planted(mutant):
+            result = copy.run_test(name, first, seed, planted=True)
         case = first or last_case(result.stdout)
-        if result.returncode != 0 and copy.passes(mutant['fails'], case):
-            return case
+        if result.returncode != 0 and copy.passes(name, case, seed):
+            if (case, seed) == named:
+                return ''
+            return 'is caught sooner ' + ('after --reseed' if is_simulated(name) else f'with case: {case}')
     if result.returncode == 0:
-        raise Broken(f'test {mutant["fails"]} does not notice:\n{last_lines(result)}')
-    raise Broken(f'test {mutant["fails"]} fails without it, too, in {case or "some case"}')
+        hint = ' (--reseed may find a seed that does)' if is_simulated(name) else ''
+        raise Broken(f'test {name} does not notice{hint}:\n{last_lines(result)}')
+    raise Broken(f'test {name} fails without it, too, in {case or "some case"}')
+
+
+def candidates(mutant: Mutant, arguments: list[str]) -> Iterator[tuple[str, str]]:
+    """The cases and seeds that may catch a mutant, the likeliest first. They never end."""
+    case, seed = mutant.get('case', ''), mutant.get('seed', '')
+    first = int(arguments[arguments.index('--seed') + 1]) if '--seed' in arguments else 1
+    if seed or '--scenario' in arguments:
+        yield case, seed
+    for number in itertools.count(first):
+        yield case, str(number)
+        if case and number == first + 20:  # The scenario may have changed, and another one may do.
+            yield '', ''
+
+
+def processor_seconds() -> float:
+    return os.times().children_user + os.times().children_system
+
+
+def reseed(copy: Copy, mutant: Mutant, search_s: float) -> str:
+    """Finds a run of the simulator that catches the mutant, and records it. Returns what has changed."""
+    name = mutant['fails']
+    with copy.planted(mutant):
+        copy.compile([SIMULATOR])
+        end_s = processor_seconds() + search_s
+        for tries, (first, seed) in enumerate(candidates(mutant, copy.test_called(name)['cmd']), 1):
+            result = copy.simulate(copy.build / SIMULATOR, name, first, seed)
+            if result.returncode not in {0, *TIMED_OUT}:
+                break
+            if processor_seconds() > end_s:
+                raise Broken(f'none of {tries} runs of {name} notices; search longer, or write a scenario')
+    case = first or last_case(result.stdout)
+    if not copy.passes(name, case, seed):
+        healthy = copy.simulate(copy.healthy_simulator, name, case, seed)
+        raise Broken(f'this run fails without it, too:\n{last_lines(healthy)}')
+    if (case, seed) == (mutant.get('case', ''), mutant.get('seed', '')):
+        return ''
+    record(mutant, case, seed)
+    return f'is now caught by {case or name}, seed {seed or 1} (run {tries})'
 
 
 def choose(options: argparse.Namespace, found: list[str]) -> list[Mutant]:
     files = sorted((ROOT / 'tests' / 'mutants').glob('*.txt'))
     mutants = [mutant for path in files for mutant in read_mutants(path)]
-    if unknown := set(options.names) - {mutant['mutant'] for mutant in mutants}:
+    if unknown := set(options.names) - {mutant[key] for mutant in mutants for key in ('mutant', 'listed in')}:
         sys.exit(f'no mutant is called "{min(unknown)}"')
     if options.names:
-        mutants = [mutant for mutant in mutants if mutant['mutant'] in options.names]
+        mutants = [mutant for mutant in mutants if {mutant['mutant'], mutant['listed in']} & {*options.names}]
+    if options.reseed:
+        mutants = [mutant for mutant in mutants if is_simulated(mutant['fails'])]
     if options.resume:
         mutants = [mutant for mutant in mutants if mutant['mutant'] not in found]
     # Mutants of one file and test share work.
@@ -229,6 +321,8 @@ def check(build: pathlib.Path, mutants: list[Mutant]) -> bool:
             findings.append(f'mutant "{mutant["mutant"]}": `from` occurs {count} times in {mutant["file"]}')
         if mutant['fails'] not in tests and not (ROOT / 'tests/cluster' / mutant['fails']).is_file():
             findings.append(f'mutant "{mutant["mutant"]}": no test is called {mutant["fails"]}')
+        if 'seed' in mutant and not (is_simulated(mutant['fails']) and mutant['seed'].isdecimal()):
+            findings.append(f'mutant "{mutant["mutant"]}": `seed` takes a number, and a test of sim_cluster')
     print('\n'.join(findings) or f'all {len(mutants)} mutants apply')
     return bool(findings)
 
@@ -238,25 +332,27 @@ def main() -> bool:
     parser.add_argument('build', type=pathlib.Path)
     parser.add_argument('--check', action='store_true')
     parser.add_argument('--resume', action='store_true')
+    parser.add_argument('--reseed', action='store_true')
+    parser.add_argument('--search-seconds', type=float, default=60)
     parser.add_argument('names', nargs='*')
     options = parser.parse_intermixed_args()
-    found = options.build / 'found'
+    found = options.build / ('reseeded' if options.reseed else 'found')
     mutants = choose(options, found.read_text().splitlines() if found.exists() else [])
     if options.check:
         return check(options.build, mutants)
-    copy = Copy(options.build.resolve())
+    copy = Copy(options.build.resolve(), only_simulator=options.reseed)
     failed = 0
     for mutant in mutants:
         try:
-            case = catch(copy, mutant)
+            news = reseed(copy, mutant, options.search_seconds) if options.reseed else catch(copy, mutant)
         except Broken as broken:
             failed += 1
             print(f'mutant "{mutant["mutant"]}": {broken}', flush=True)
             continue
         with found.open('a') as file:
             print(mutant['mutant'], file=file)
-        if case != mutant.get('case', ''):
-            print(f'mutant "{mutant["mutant"]}" is caught sooner with case: {case}', flush=True)
+        if news:
+            print(f'mutant "{mutant["mutant"]}" {news}', flush=True)
     print(f'{len(mutants) - failed} passed, {failed} failed')
     return failed != 0
 
