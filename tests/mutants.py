@@ -283,7 +283,8 @@ def reseed(copy: Copy, mutant: Mutant, search_s: float) -> str:
         end_s = processor_seconds() + search_s
         for tries, (first, seed) in enumerate(candidates(mutant, copy.test_called(name)['cmd']), 1):
             result = copy.simulate(copy.build / SIMULATOR, name, first, seed)
-            if result.returncode not in {0, *TIMED_OUT}:
+            # A run that has checked too little fails too, but only a broken promise or a crash counts.
+            if result.returncode not in {0, *TIMED_OUT} and 'FAILED: ' not in result.stdout:
                 break
             if processor_seconds() > end_s:
                 raise Broken(f'none of {tries} runs of {name} notices; search longer, or write a scenario')
