@@ -8,8 +8,9 @@ BUILD is a meson build directory, which has the compile commands. Exits with 1 i
 with 77 if a linter is missing.
 
 clang-tidy's static analyser takes many times as long as all its other checks. So it sees only the
-changed files, which are those that differ from the commit before the last, unless you pass
---analyse-all. With --changed, the other checks are limited to those files too.
+changed files, unless you pass --analyse-all. With --changed, the other checks are limited to those files
+too. A file counts as changed if your working tree or the last commit has changed it. To include all
+commits since a base, name that base in TESTS_BASE, such as TESTS_BASE=origin/main.
 
 ~/.cache/shoal-lint records which files have passed clang-tidy, for all clones. A file is checked again
 when it, a header that it includes, its flags, .clang-tidy or this script has changed.
@@ -130,9 +131,21 @@ def compile_commands(build):
     return commands
 
 
+def bases() -> list[str]:
+    """The commits to compare with, of which the first that exists counts."""
+    named = os.environ.get('TESTS_BASE')
+    if not named:
+        return ['HEAD^', 'HEAD']
+    # The base may be a branch that has moved on. Its own changes are not ours.
+    fork = run([*GIT, 'merge-base', '--end-of-options', named, 'HEAD']).stdout.strip()
+    if not fork:
+        sys.exit(f"TESTS_BASE is '{named}', but this clone has no such commit that shares history with HEAD")
+    return [fork]
+
+
 def changed_files():
     listed = run([*GIT, 'ls-files', '--others', '--exclude-standard']).stdout
-    for base in ('HEAD^', 'HEAD'):
+    for base in bases():
         result = run([*GIT, 'diff', '--name-only', base, '--'])
         if result.returncode == 0:
             return set((result.stdout + listed).splitlines())

@@ -34,6 +34,10 @@ jobs:
     env:
       SUITES: ${{ matrix.suites }}
       TESTS_ENGINE: install
+      # The static analyser sees all commits since this one. A first or forced push has no usable base.
+      TESTS_BASE: >-
+        ${{ github.event.pull_request.base.sha
+        || (!github.event.created && !github.event.forced && github.event.before) || '' }}
       CCACHE_MAXSIZE: 500M
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git zstd
