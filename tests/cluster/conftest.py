@@ -51,7 +51,7 @@ def describe_build():
 describe_build()
 os.environ.setdefault('PYTHONHASHSEED', '0')  # the order of sets in workers, and in programs that tests start
 pytest.register_assert_rewrite('harness')
-from harness import call_filter  # noqa: E402
+from harness import call_filter, package_lists  # noqa: E402
 from harness.cluster import SEED, Cluster  # noqa: E402  It reads the variables that were just set.
 
 
@@ -84,6 +84,15 @@ def socket_paths(test_name):
 def seeded(request):
     """The module `random` gives a test the same numbers, whichever tests have run before it."""
     random.seed(f'{SEED} {request.node.name}')
+
+
+@pytest.fixture(autouse=True)
+def only_listed_packages(request):
+    """A test fails if it uses a module or a program that tests/run would not have installed for it."""
+    yield
+    list_name = package_lists.list_for({mark.name for mark in request.node.iter_markers()})
+    if findings := package_lists.findings(request.path, package_lists.take_started_programs(), list_name):
+        pytest.fail('\n'.join(findings), pytrace=False)
 
 
 @pytest.fixture
