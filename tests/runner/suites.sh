@@ -147,6 +147,13 @@ suite_release()
     quietly deploy/build && quietly suite_demo && BUILD=build/release pytest_marked memory
 }
 
+suite_bare()
+{
+    local status=0
+    tests/bare bookworm || status=1
+    tests/bare trixie && return "$status"
+}
+
 suite_new_soak()
 {
     TESTS_SEED=$new_seed suite_soak
