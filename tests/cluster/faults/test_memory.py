@@ -92,8 +92,9 @@ def test_a_paused_peer_hints_a_refill_and_a_listing_fit(cluster):
         wait_whole(nodes)
         wait_until('every key has three copies',
                    lambda: sum(node.status()['keys'] for node in nodes) == 90, 2 * SLOW_S)
+        # The memory does not suffice for ten pages at once, so replicas refuse some as overloaded.
         pages = at_once(first, 10, lambda client, _: patiently(
-            client.call, 'list', BUCKET, {'return_body': True}))
+            client.call, 'list', BUCKET, {'return_body': True}, despite='unavailable'))
         assert any(page['entries'] for page in pages)
 
 
