@@ -114,6 +114,7 @@ enum rpc_error rpc_error_of(struct bytes text);
     X(DIFFERS, "differs")                                                                          \
     X(RATE_LIMIT, "rate_limit")                                                                    \
     X(BAD_CURSOR, "bad_cursor")                                                                    \
+    X(ID_AHEAD, "id_ahead")                                                                        \
     X(TLS, "tls")                                                                                  \
     X(CERTIFICATE, "certificate") /* only libshoal gives this and those below */                   \
     X(OTHER_CLUSTER, "other_cluster")                                                              \

@@ -92,6 +92,7 @@ static enum request_next fail_for_id(struct requests *requests, struct request *
     struct rpc_details details = RPC_NOT_APPLIED;
 
     if (request->proposing.outcome.verdict == REGISTER_ID_AHEAD) {
+        details.reason = REASON_ID_AHEAD;
         return request_fail(
             requests, request, RPC_BAD_REQUEST, &details,
             "`request_id` must begin with the Unix time in milliseconds; its time is "

@@ -267,6 +267,7 @@ static enum rpc_reason reason_of_words(const struct rpc_response *response)
         {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'whole' is "},
         {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'plan' has no meaning for put"},
         {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'registers' is "},
+        {RPC_BAD_REQUEST, REASON_ID_AHEAD, "`request_id` must begin"},
         {RPC_REFUSED, REASON_LACKS_FEATURE, "work once all members have them"},
         {RPC_REFUSED, REASON_NODE_NOT_FOUND, "no new node called"},
         {RPC_REFUSED, REASON_NODE_RUNNING, "If it has just crashed"},

@@ -112,8 +112,7 @@ bool http_explain_key(const struct http_request *request, const struct shoal_rep
                       char ret_message[static HTTP_MESSAGE_SIZE])
 {
     const bool too_old = strcmp(reply->code, "unknown") == 0 && has_detail(reply, "after_ms");
-    const bool ahead =
-        strcmp(reply->code, "bad_request") == 0 && strstr(reply->message, "`request_id`");
+    const bool ahead = reply_has_reason(reply, REASON_ID_AHEAD);
     int64_t age_ms;
 
     if (!http_is_named(request) || !(too_old || ahead))
