@@ -5,12 +5,14 @@
 // know which keys came again before, so its remaining keys are read, in their byte order. It does no I/O.
 import { createHash } from 'node:crypto';
 import { errorOf } from '../errors.js';
+import { KeyLog, LargeMap } from './key_tables.js';
 
 /** @import { Answer } from '../connection.js' */
 
 const FIRST_KEY = '\0';
 const IN_RESET = 0x80; // No cursor of a node begins with this byte.
 const CHECK_SIZE = 4;
+const REMEMBERED_MAX = 1_000_000;
 
 /** @param {Buffer} head */
 function checkOf(head) {
@@ -23,14 +25,16 @@ export class Doubts {
   /** If set, the program's keys from this one on are yet to be doubted. */
   unlistedFrom = '';
   #hasKnown;
+  /** Without `known`: the program's keys, by their partition. @type {Map<number, KeyLog>} */
+  #copy = new Map();
   /**
-   * The partition of each key that has come. With `known` it is kept only during a reset, so that a large copy
-   * takes no memory here.
+   * With `known`: the partition of each key that has come during a reset. That only saves some reads, so it is
+   * limited.
    * @type {Map<string, number>}
    */
   #partitions = new Map();
-  /** True: it is certainly gone unless it comes again. @type {Map<string, boolean>} */
-  #keys = new Map();
+  /** True: it is certainly gone unless it comes again. @type {LargeMap<boolean>} */
+  #keys = new LargeMap();
   /** The same keys, the lowest last, once they are being settled. @type {string[] | undefined} */
   #queue;
 
@@ -46,7 +50,13 @@ export class Doubts {
   /** `known` is needed only for a reset of all partitions. @param {Answer} page @param {string[]} known */
   reset(page, known) {
     const partitions = new Set(page.reset);
-    for (const key of page.reset_all ? [...known, ...this.#keys.keys()] : []) this.#keys.set(key, true);
+    for (const keys of page.reset_all ? [this.#keys.keys(), known] : []) {
+      for (const key of keys) this.#keys.set(key, true);
+    }
+    for (const partition of partitions) {
+      for (const key of this.#copy.get(partition)?.keys() ?? []) this.#keys.set(key, true);
+      this.#copy.delete(partition);
+    }
     for (const [key, partition] of this.#partitions) {
       if (!page.reset_all && !partitions.has(partition)) continue;
       this.#partitions.delete(key);
@@ -60,8 +70,15 @@ export class Doubts {
   note(entry) {
     const key = entry.key.toString('latin1');
     this.#keys.delete(key);
-    if (entry.deleted) this.#partitions.delete(key);
-    else if (this.inReset || !this.#hasKnown) this.#partitions.set(key, entry.partition);
+    if (!this.#hasKnown) {
+      const log = this.#copy.get(entry.partition) ?? new KeyLog();
+      this.#copy.set(entry.partition, log);
+      log.note(key, Boolean(entry.deleted));
+    } else if (entry.deleted) {
+      this.#partitions.delete(key);
+    } else if (this.inReset && this.#partitions.size < REMEMBERED_MAX) {
+      this.#partitions.set(key, entry.partition);
+    }
   }
 
   /** @param {string[]} known */
@@ -88,7 +105,7 @@ export class Doubts {
 
   endReset() {
     [this.inReset, this.#queue] = [false, undefined];
-    if (this.#hasKnown) this.#partitions.clear();
+    this.#partitions.clear();
   }
 
   /** The cursor for the program. During a reset it also has the lowest key that may be doubtful. @param {Buffer} cursor */

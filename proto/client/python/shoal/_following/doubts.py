@@ -12,6 +12,7 @@ from .._types import Answer
 _FIRST_KEY = b'\0'
 _IN_RESET = b'\x80'  # No cursor of a node begins with this byte.
 _CHECK_SIZE = 4
+_REMEMBERED_MAX = 1_000_000
 
 
 class Doubts:
@@ -19,8 +20,8 @@ class Doubts:
         self.in_reset = False
         self.unlisted_from = b''  # If set, the program's keys from this one on are yet to be doubted.
         self._has_known = has_known
-        # The partition of each key that has come. With `known` it is kept only during a reset, so that a
-        # large copy takes no memory here.
+        # The partition of each key that has come. With `known` that only saves some reads, so it is kept
+        # only during a reset, and only up to a limit.
         self._partitions: dict[bytes, int] = {}
         self._keys: dict[bytes, bool] = {}  # True: it is certainly gone unless it comes again.
         self._queue: list[bytes] | None = None  # the same keys, the lowest last, once they are being settled
@@ -42,7 +43,7 @@ class Doubts:
         self._keys.pop(entry['key'], None)
         if entry.get('deleted'):
             self._partitions.pop(entry['key'], None)
-        elif self.in_reset or not self._has_known:
+        elif not self._has_known or (self.in_reset and len(self._partitions) < _REMEMBERED_MAX):
             self._partitions[entry['key']] = entry['partition']
 
     def add_unlisted(self, known: Iterable[bytes]) -> None:
