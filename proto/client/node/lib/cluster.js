@@ -282,13 +282,16 @@ export class Cluster {
     const slow = [...this.#hosts.values()].find((host) => host.lookingUp && host.nodes.length === 0);
     const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#failure.message;
     const code = this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable';
+    // A node that is `overloaded` gives the reason `tls` too, but that passes.
+    const cause = !slow && this.#failure.code !== 'overloaded' && this.#failure.details.reason;
+    const details = cause ? { reason: cause } : {};
     const { active, problem, hasFailover } = this.regions;
     if (code === 'unreachable' && active && !problem &&
         [...this.#hosts.values()].some(({ nodes }) => nodes.some(({ region }) => region && region !== active))) {
       const advice = hasFailover ? '' : ' (the setting `failover` allows another region)';
-      return errorOf(code, `no node of region ${active} answers${advice}: ${reason}`);
+      return errorOf(code, `no node of region ${active} answers${advice}: ${reason}`, details);
     }
-    return errorOf(code, `no node can be used: ${reason}${problem && '; '}${problem}`);
+    return errorOf(code, `no node can be used: ${reason}${problem && '; '}${problem}`, details);
   }
 
   /** Waits until a dial or a lookup has ended. @param {number} ms @returns {Promise<void>} */

@@ -75,14 +75,14 @@ export class Connection {
     this.#cluster = cluster;
     const [address, { tls }] = [splitAddress(node.address), cluster];
     // Without TLS, reads bypass the stream. The Framer may keep a chunk, so it gets a copy.
-    const onread = { buffer: received, callback: (/** @type {number} */ size) => {
-      this.#receive(Buffer.from(received.subarray(0, size)));
+    const onread = { buffer: received, callback: (/** @type {number} */ size, /** @type {Uint8Array} */ bytes) => {
+      this.#receive(Buffer.from(bytes.subarray(0, size))); // Bun passes a buffer of its own.
       return true;
     } };
     this.#socket = (tls ? tls.connect(address, node.name) : connect({ ...address, noDelay: true, onread }))
       .on('data', (chunk) => this.#receive(chunk))
       .on('error', (/** @type {NodeJS.ErrnoException} */ error) =>
-        this.close(tls ? tls.failure(error, node.name) : `failed: ${error.code}`))
+        tls ? this.close(...tls.failure(error, node.name)) : this.close(`failed: ${error.code}`))
       .on('close', () => this.close('closed the connection'))
       .unref();
     this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();
@@ -148,17 +148,17 @@ export class Connection {
     if (this.#clock) this.#clock.asked -= CLOCK_AGE_MAX_MS;
   }
 
-  /** @param {string} reason */
-  close(reason) {
+  /** @param {string} reason @param {{reason?: string}} [details] for programs */
+  close(reason, details) {
     if (this.#lost) return;
     this.#lost = `${this.node.label} ${reason}`;
     this.#socket.destroy();
     clearInterval(this.#timer);
     this.spare?.connection.close(reason);
-    for (const call of this.#calls.all()) call.reject(errorOf('unreachable', this.#lost));
+    for (const call of this.#calls.all()) call.reject(errorOf('unreachable', this.#lost, details));
     this.#calls = new Slots();
     this.#gatherer?.flush(); // fails its requests
-    this.onLost?.(errorOf('unreachable', this.#lost));
+    this.onLost?.(errorOf('unreachable', this.#lost, details));
   }
 
   /** @param {string} method @param {object} options */

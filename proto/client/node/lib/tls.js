@@ -12,9 +12,11 @@ const IS_PKCS7 = "is PKCS #7 (.p7b): convert it with 'openssl pkcs7 -print_certs
 const TRUSTED_FOR_SERVERS = Buffer.from('300c300a06082b06010505070301', 'hex'); // as `openssl x509 -addtrust`
 const UNKNOWN_AUTHORITY =
   'has a certificate from an unknown authority: no CA file was given for it, or the chain is incomplete';
+const BROKEN_OFF = 'before secure TLS connection'; // Node.js's words for it
+const HIDES_ALERTS = 'bun' in process.versions || 'deno' in process.versions;
 const REFUSED = 'refused our certificate: check its dates, names and authority';
 /** By the code, without the prefixes that differ between versions. @type {Record<string, string>} */
-const FAULTS = {
+const CERTIFICATE_FAULTS = {
   CERT_HAS_EXPIRED: 'has a certificate that has expired, or whose authority has',
   INVALID_PURPOSE: 'has a certificate for another purpose: check its extended key usage',
   CERT_NOT_YET_VALID: 'has a certificate that is not valid yet: compare the clocks',
@@ -23,16 +25,20 @@ const FAULTS = {
   UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_AUTHORITY,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_AUTHORITY,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_AUTHORITY,
-  WRONG_VERSION_NUMBER: 'does not use TLS: it sent plain text',
-  PACKET_LENGTH_TOO_LONG: 'does not use TLS: it sent plain text',
-  UNSUPPORTED_PROTOCOL: 'supports neither TLS 1.3 nor TLS 1.2',
-  PROTOCOL_VERSION: 'supports neither TLS 1.3 nor TLS 1.2',
   CERTIFICATE_REQUIRED: 'requires a client certificate',
   UNKNOWN_CA: 'refused our certificate: it is from an unknown authority',
   CERTIFICATE_EXPIRED: 'refused our certificate: it has expired',
   UNSUPPORTED_CERTIFICATE: 'refused our certificate: it is for another purpose',
+  CLOSED_AFTER_HANDSHAKE: 'closed the connection after the handshake: does it require another client certificate?',
   BAD_CERTIFICATE: REFUSED,
   CERTIFICATE_UNKNOWN: REFUSED,
+};
+/** @type {Record<string, string>} */
+const PROTOCOL_FAULTS = {
+  WRONG_VERSION_NUMBER: 'does not use TLS: it sent plain text',
+  PACKET_LENGTH_TOO_LONG: 'does not use TLS: it sent plain text',
+  UNSUPPORTED_PROTOCOL: 'supports neither TLS 1.3 nor TLS 1.2',
+  PROTOCOL_VERSION: 'supports neither TLS 1.3 nor TLS 1.2',
 };
 
 /** @param {string} path */
@@ -83,9 +89,13 @@ function certificatesOf(path, text) {
   throw new TypeError(`${path} ${fault}`);
 }
 
-/** Node.js 18 trusts an intermediate authority without its root only if it is marked. @param {string} block */
+/**
+ * Node.js 18 trusts an intermediate authority without its root only if it is marked. Bun cannot read that mark.
+ * @param {string} block
+ */
 function trusted(block) {
   const certificate = new X509Certificate(block);
+  if ('bun' in process.versions) return block;
   if (block.startsWith('-----BEGIN TRUSTED') || certificate.checkIssued(certificate)) return block;
   const text = Buffer.concat([certificate.raw, TRUSTED_FOR_SERVERS]).toString('base64').replace(/.{1,64}/g, '$&\n');
   return `-----BEGIN TRUSTED CERTIFICATE-----\n${text}-----END TRUSTED CERTIFICATE-----\n`;
@@ -137,17 +147,36 @@ function stampOf(paths) {
   return facts.every(Boolean) ? JSON.stringify(facts) : undefined;
 }
 
-/** A phrase whose subject is the node. @param {NodeJS.ErrnoException} error @param {string} name */
-function phraseOf({ code = '', message }, name) {
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `has a certificate for another name than ${name}`;
-  if (message.includes('before secure TLS connection')) {
-    return 'broke off the TLS handshake: is TLS on there, and is it not overloaded?';
+/**
+ * A phrase whose subject is the node, and the error's `reason` if waiting will not help.
+ * @param {NodeJS.ErrnoException} error @param {string} name @returns {[string, string?]}
+ */
+function faultOf({ code = '', message }, name) {
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return [`has a certificate for another name than ${name}`, 'certificate'];
+  if (message.includes(BROKEN_OFF)) {
+    return ['broke off the TLS handshake: is TLS on there, and is it not overloaded?'];
   }
   // An error of a write has OpenSSL's reason only in its message.
-  const reason = /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1];
-  const known = FAULTS[reason?.replace(/.* alert /, '').toUpperCase().replaceAll(' ', '_') ?? code];
-  if (known || reason) return known ?? `failed in TLS: ${reason}`;
-  return /^E[A-Z]+$|^ERR_|^$/.test(code) ? `failed: ${message}` : `has an unusable certificate: ${message}`;
+  const words = /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1];
+  const fault = words?.replace(/.* alert /, '').toUpperCase().replaceAll(' ', '_') ?? code;
+  if (fault in CERTIFICATE_FAULTS) return [CERTIFICATE_FAULTS[fault], 'certificate'];
+  if (fault in PROTOCOL_FAULTS) return [PROTOCOL_FAULTS[fault], 'tls'];
+  if (words) return [`failed in TLS: ${words}`];
+  return /^E[A-Z]+$|^ERR_|^$/.test(code) ? [`failed: ${message}`] : [`has an unusable certificate: ${message}`, 'certificate'];
+}
+
+/**
+ * Bun 1.3 never calls `checkServerIdentity`, and reports even a failed handshake as complete. This runs before the
+ * node's first answer is read, and the token is sent only after that answer.
+ * @param {import('node:tls').TLSSocket} socket @param {string} name
+ */
+function checkPeer(socket, name) {
+  const certificate = socket.getPeerCertificate();
+  const error = certificate?.raw ? checkServerIdentity(name, certificate) : new Error(BROKEN_OFF);
+  if (error) socket.emit('error', error);
+  if (error || !HIDES_ALERTS) return;
+  const onEnd = () => socket.emit('error', Object.assign(new Error(), { code: 'CLOSED_AFTER_HANDSHAKE' }));
+  socket.once('end', onEnd).once('data', () => socket.off('end', onEnd));
 }
 
 export class Tls {
@@ -189,19 +218,23 @@ export class Tls {
   /** @param {{host: string, port: number}} address @param {string} name */
   connect(address, name) {
     this.#renew();
-    return connect({
+    const socket = connect({
       ...address,
       secureContext: this.#context,
       servername: isIP(name) ? undefined : name,
       rejectUnauthorized: true, // also if NODE_TLS_REJECT_UNAUTHORIZED says otherwise
       checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
     }).setNoDelay(true);
+    return socket.once('secureConnect', () => checkPeer(socket, name));
   }
 
-  /** A phrase whose subject is the node. @param {NodeJS.ErrnoException} error @param {string} name */
+  /**
+   * A phrase whose subject is the node, and the details for programs.
+   * @param {NodeJS.ErrnoException} error @param {string} name @returns {[string, {reason?: string}]}
+   */
   failure(error, name) {
-    const phrase = phraseOf(error, name);
-    const stale = this.#unusable && phrase.includes('certificate');
-    return stale ? `${phrase}; our changed files cannot be used: ${this.#unusable}` : phrase;
+    const [phrase, reason] = faultOf(error, name);
+    const stale = this.#unusable && reason === 'certificate';
+    return [stale ? `${phrase}; our changed files cannot be used: ${this.#unusable}` : phrase, reason ? { reason } : {}];
   }
 }

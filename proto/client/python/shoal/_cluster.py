@@ -278,12 +278,15 @@ class Cluster:
         slow = [host.name for host in self.hosts.values()
                 if host.lookup_begun is not None and not host.nodes]
         reason = f'the lookup of {slow[0]} has not ended' if slow else self.failure.message
+        # A node that is `overloaded` gives the reason `tls` too, but that passes.
+        cause = not slow and self.failure.code != 'overloaded' and self.failure.details.get('reason')
+        details = {'reason': cause} if cause else {}
         problem, active = self.regions.problem, self.regions.active
         if code == 'unreachable' and active and not problem and any(
                 node.region not in ('', active) for node in nodes):
             advice = '' if self.regions.failover else ' (the setting `failover` allows another region)'
-            return error_of(code, f'no node of region {active} answers{advice}: {reason}')
-        return error_of(code, f'no node can be used: {reason}{problem and "; "}{problem}')
+            return error_of(code, f'no node of region {active} answers{advice}: {reason}', details)
+        return error_of(code, f'no node can be used: {reason}{problem and "; "}{problem}', details)
 
     def shun(self, node: Node, reads_too: bool, now: float) -> None:
         """For a while, requests prefer other nodes."""

@@ -134,9 +134,9 @@ class Engine:
             self.router.fail(link, fault)
         self._settle()
 
-    def lost(self, link: Link, reason: str, now: float) -> None:
+    def lost(self, link: Link, reason: str, now: float, cause: str = '') -> None:
         self.router.now = now
-        self.router.fail(link, reason)
+        self.router.fail(link, reason, cause)
         self._settle()
 
     def wake(self, now: float) -> None:

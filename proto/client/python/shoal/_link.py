@@ -34,7 +34,8 @@ _PROTOCOL_FAULTS = {
     **dict.fromkeys(('WRONG_VERSION_NUMBER', 'PACKET_LENGTH_TOO_LONG'),
                     'does not use TLS: it sent plain text'),
     **dict.fromkeys(('UNSUPPORTED_PROTOCOL', 'TLSV1_ALERT_PROTOCOL_VERSION'),
-                    'supports neither TLS 1.3 nor TLS 1.2'),
+                    'supports neither TLS 1.3 nor TLS 1.2')}
+_REFUSALS = {  # of our certificate
     'TLSV13_ALERT_CERTIFICATE_REQUIRED': 'requires a client certificate',
     'TLSV1_ALERT_UNKNOWN_CA': 'refused our certificate: it is from an unknown authority',
     'SSLV3_ALERT_CERTIFICATE_EXPIRED': 'refused our certificate: it has expired',
@@ -167,13 +168,14 @@ class Stream:
         self.wire = bytearray()
         self.shaking = True
         self.failure = ''
+        self.cause = ''  # The failure's `reason` for programs, if waiting will not help.
         self._name = (tls.server_name or host).partition('%')[0].removesuffix('.')
         context, self._unusable = tls.current()
         self._arrived, self._sealed = ssl.MemoryBIO(), ssl.MemoryBIO()
         try:
             self._ssl = context.wrap_bio(self._arrived, self._sealed, server_hostname=self._name)
         except ValueError:
-            self.failure = 'has a name that no certificate can have'
+            self.failure, self.cause = 'has a name that no certificate can have', 'certificate'
         else:
             self.open(b'')
 
@@ -210,11 +212,15 @@ class Stream:
         return b''.join(parts)
 
     def _fail(self, error: ssl.SSLError) -> None:
-        if not isinstance(error, ssl.SSLCertVerificationError):
-            self.failure = _PROTOCOL_FAULTS.get(error.reason, f'failed in TLS: {in_words(error)}')
-        elif known := _CERTIFICATE_FAULTS.get(error.verify_code):
-            self.failure = known.format(name=self._name)
+        if isinstance(error, ssl.SSLCertVerificationError):
+            known, self.cause = _CERTIFICATE_FAULTS.get(error.verify_code), 'certificate'
+            self.failure = (known.format(name=self._name) if known else
+                            f'has an unusable certificate: {error.verify_message}')
+        elif error.reason in _REFUSALS:
+            self.failure, self.cause = _REFUSALS[error.reason], 'certificate'
+        elif error.reason in _PROTOCOL_FAULTS:
+            self.failure, self.cause = _PROTOCOL_FAULTS[error.reason], 'tls'
         else:
-            self.failure = f'has an unusable certificate: {error.verify_message}'
-        if self._unusable and 'certificate' in self.failure:
+            self.failure = f'failed in TLS: {in_words(error)}'
+        if self._unusable and self.cause == 'certificate':
             self.failure += f'; our changed files cannot be used: {self._unusable}'

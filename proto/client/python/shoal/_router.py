@@ -243,8 +243,9 @@ class Router:
                 for callback in link.abandon_impatient():
                     callback(error_of('unreachable', f'{link.node.label} did not answer'))
 
-    def fail(self, link: Link, reason: str) -> None:
-        self._fail(link, error_of('unreachable', f'{link.node.label} {reason}'))
+    def fail(self, link: Link, reason: str, cause: str = '') -> None:
+        details = {'reason': cause} if cause else {}
+        self._fail(link, error_of('unreachable', f'{link.node.label} {reason}', details))
 
     def close(self) -> None:
         """Closes all links, and forgets their calls."""

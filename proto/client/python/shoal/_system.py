@@ -250,7 +250,7 @@ class Sockets:
             if error.errno is None:
                 raise
         if tls.failure:
-            self._engine.lost(link, tls.failure, now())
+            self._engine.lost(link, tls.failure, now(), tls.cause)
         elif known.blocked != bool(tls.wire):
             self._watch(known, not known.blocked)
 
