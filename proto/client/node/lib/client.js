@@ -225,6 +225,7 @@ export class Client {
     return waiting((sent, onOutage) => new Follower({
       request: (names, more) => this.#request(names, more),
       log: (level, message) => this.#cluster.log(level, message),
+      hasLogger: Boolean(this.#cluster.logger),
       onOutage,
       decode: /** @type {Options} */ (options)?.[DECODE],
     }, toBytes('bucket', bucket, 1, 255), sent), () => protocolOptions('follow', options), (batch) => /** @type {any} */ (batch));

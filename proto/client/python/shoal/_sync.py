@@ -146,7 +146,8 @@ class Client(BaseClient):
 
     def declare_groups(self, bucket: Data, separator: Data, *, timeout_ms: int | None = None) -> None:
         """Keeps the keys that are equal up to the separator on the same nodes. The bucket must be empty,
-        or have these groups already. It cannot be undone, and needs a token for `operate` or `admin`."""
+        or have these groups already. A new declaration cannot be undone, and needs a token for `operate`
+        or `admin`."""
         follow(declare_groups(self, bucket, separator, timeout_ms), self._run)
 
     def watch(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[Read]:

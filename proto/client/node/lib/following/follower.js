@@ -19,6 +19,7 @@ import { Doubts } from './doubts.js';
  * @typedef {object} Host what a follower needs of its client
  * @property {(names: [Data, Data]?, options: Options) => Request} request
  * @property {(level: 'warn' | 'info', message: string) => void} log
+ * @property {boolean} hasLogger
  * @property {((error: ShoalError?) => unknown)} [onOutage]
  * @property {(bytes: Buffer) => any} [decode]
  */
@@ -32,7 +33,8 @@ const SLOW_BATCH_MS = 1000;
 const NO_BYTES = Buffer.alloc(0);
 const NOW = Buffer.from('now');
 const STRICT_READ = { head: true, r: 'quorum', pr: 'quorum', sloppy: false, notfoundOk: false };
-const BAD_CERTIFICATE = / certificate(?![\w.-]|:\d)/; // the word, and not the name of a host
+const SILENT_MS = 5000; // A shorter outage is only logged.
+const MISTAKES = ['certificate', 'tls']; // reasons that waiting cannot cure, if they are there from the start
 
 /** Makes the pages smaller if the program needs so long for one that a purge overtakes it. */
 class Pace {
@@ -78,6 +80,8 @@ export class Follower {
   #hasPage = false;
   #caughtUp = false;
   #cutOff = false;
+  /** After an outage, a batch tells the program that it has caught up again. */
+  #owesBatch = false;
 
   /** @param {Host} host @param {Buffer} bucket @param {Options} options */
   constructor(host, bucket, { cursor, known, values = true, from_now: fromNow, limit = 1000, ...sent }) {
@@ -136,8 +140,9 @@ export class Follower {
     this.#caughtUp = page.caught_up && !doubts.remain;
     if (this.#caughtUp) doubts.endReset();
     else this.#changedAt = now();
-    const isNews = this.#caughtUp ? !wasCaughtUp || !cursor.equals(page.cursor)
+    const isNews = this.#caughtUp ? !wasCaughtUp || this.#owesBatch || !cursor.equals(page.cursor)
       : settles || (this.#fromNow && inReset) || now() >= this.#given.at + PROGRESS_MS;
+    this.#owesBatch &&= !this.#caughtUp;
     if (changes.length > 0 || isNews) this.#handOut(changes, before, inReset);
   }
 
@@ -150,8 +155,12 @@ export class Follower {
       return /** @type {Answer} */ (
         await this.#host.request(null, options).inBucket(this.#bucket).wait('follow', waits ? leftMs : 0, 0n, signal));
     } catch (error) {
-      if (this.#cursor !== NOW || asShoalError(error).details.reason !== 'bad_cursor') throw error;
-      throw errorOf('bad_request', "'fromNow' needs Shoal 0.7 on all members");
+      const { details, message } = asShoalError(error);
+      // A node of 0.6 calls such cursors bad, and only its words say why.
+      const isTooOld = this.#cursor === NOW || (this.#fromNow && message.includes('a later version'));
+      if (!isTooOld || details.reason !== 'bad_cursor') throw error;
+      throw errorOf('bad_request', "'fromNow' needs Shoal 0.7 on all members; upgrade them, and then try again",
+        { reason: 'lacks_feature' });
     }
   }
 
@@ -220,6 +229,7 @@ export class Follower {
 
   /** @template T @param {() => Promise<T>} attempt @param {number} waitMs @param {AbortSignal} signal */
   async #outlast(attempt, waitMs, signal) {
+    let [failingSince, isTold] = [Infinity, this.#host.hasLogger || Boolean(this.#host.onOutage)];
     for (let round = 1; ; round++) {
       signal.throwIfAborted();
       let result;
@@ -227,9 +237,14 @@ export class Follower {
         result = await attempt();
       } catch (cause) {
         const [error, leftMs] = [asShoalError(cause), this.#changedAt + waitMs - now()];
-        const isMistake = !this.#hasPage && BAD_CERTIFICATE.test(error.message);
+        const isMistake = !this.#hasPage && MISTAKES.includes(String(error.details.reason));
         if (isMistake || !isTemporary(error) || leftMs <= 0) throw error;
         this.#report(error);
+        failingSince = Math.min(failingSince, now());
+        if (!isTold && now() >= failingSince + SILENT_MS) {
+          isTold = true;
+          warn(`${this.#subject} is cut off, and keeps trying: ${error.code}: ${error.message}`);
+        }
         await pause(Math.min(backoffMs(round) + Number(error.details.retry_after_ms ?? 0), leftMs), signal);
         continue;
       }
@@ -243,6 +258,7 @@ export class Follower {
   #report(error) {
     if (this.#cutOff === Boolean(error)) return;
     this.#cutOff = Boolean(error);
+    this.#owesBatch = true;
     if (error) this.#log('warn', `is cut off, and keeps trying: ${error.code}: ${error.message}`);
     else this.#log('info', 'works again');
     (async () => this.#host.onOutage?.(error))().catch((cause) => warn(`onOutage failed: ${cause}`));
@@ -250,6 +266,10 @@ export class Follower {
 
   /** @param {'warn' | 'info'} level @param {string} words */
   #log(level, words) {
-    this.#host.log(level, `the follower of ${JSON.stringify(String(this.#bucket))} ${words}`);
+    this.#host.log(level, `${this.#subject} ${words}`);
+  }
+
+  get #subject() {
+    return `the follower of ${JSON.stringify(String(this.#bucket))}`;
   }
 }

@@ -3,8 +3,8 @@
 
 Any step that waits or calls the program's code may raise, and the program may then go on with the same
 iterator. So such steps come first, and the cursor moves only when nothing can fail any more."""
+import logging
 import math
-import re
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
@@ -30,7 +30,16 @@ _PROGRESS_S = 1  # After so long, even a page without changes gives the program 
 _SLOW_BATCH_S = 1
 _NOW = b'now'
 _STRICT_READ = {'head': True, 'r': 'quorum', 'pr': 'quorum', 'sloppy': False, 'notfound_ok': False}
-_BAD_CERTIFICATE = re.compile(r' certificate(?![\w.-]|:\d)')  # the word, and not the name of a host
+_SILENT_S = 5  # A shorter outage is only logged.
+_MISTAKES = 'certificate', 'tls'  # reasons that waiting cannot cure, if they are there from the start
+
+
+def _show(message: str) -> None:
+    """Prints the message on standard error, unless the program has set up logging."""
+    handlers = [*log.handlers, *logging.getLogger().handlers]
+    if log.propagate and log.isEnabledFor(logging.WARNING) and logging.lastResort and all(
+            isinstance(handler, logging.NullHandler) for handler in handlers):
+        logging.lastResort.handle(logging.makeLogRecord({'msg': f'shoal: {message}'}))
 
 
 class _Pace:
@@ -76,7 +85,8 @@ class Follower:
             raise error_of('bad_request', 'wait_ms must not be negative')
         self._client, self._known, self._values, self._decode = client, known, bool(values), decode
         self._subject = f'the follower of {bucket!r}'
-        self._report = outage_reporter(self._subject, options.pop('on_outage', None))
+        on_outage = options.pop('on_outage', None)
+        self._report, self._shows_outages = outage_reporter(self._subject, on_outage), on_outage is None
         self._pace = _Pace(options.pop('limit', 1000))
         self._saved = to_bytes('cursor', cursor or b'', 0, 4 << 20)
         self._doubts = Doubts(known is not None)
@@ -88,6 +98,7 @@ class Follower:
         # The changes of a page that has caught up, and the cursor before it, while doubts remain.
         self._held: tuple[list[KeyChange], bytes] | None = None
         self._has_page = self._caught_up = self._cut_off = False
+        self._owes_batch = False  # After an outage, a batch tells the program that it has caught up again.
 
     def batches(self, run: Callable[[Request], Any]) -> Iterator[ChangeBatch]:
         return iter(lambda: follow(self._next(), run), None)
@@ -127,7 +138,8 @@ class Follower:
         self._caught_up = page['caught_up'] and not doubts
         if self._caught_up:
             doubts.end_reset()
-            is_news = not was_caught_up or cursor != self._cursor
+            is_news = not was_caught_up or cursor != self._cursor or self._owes_batch
+            self._owes_batch = False
         else:
             self._until = now() + self._wait_s
             is_news = (self._from_now and in_reset) or now() >= self._given_at + _PROGRESS_S
@@ -144,8 +156,11 @@ class Follower:
             page: Answer = yield request.waiting(min(max(self._until - now(), 0), _WAIT_S) if waits else 0,
                                                  0 if self._has_page else None)
         except ShoalError as error:
-            if cursor == _NOW and error.details.get('reason') == 'bad_cursor':
-                raise error_of('bad_request', 'from_now needs Shoal 0.7 on all members') from None
+            # A node of 0.6 calls such cursors bad, and only its words say why.
+            if self._from_now and error.details.get('reason') == 'bad_cursor' and (
+                    cursor == _NOW or 'a later version' in error.message):
+                raise error_of('bad_request', 'from_now needs Shoal 0.7 on all members; upgrade them, and '
+                                              'then try again', {'reason': 'lacks_feature'}) from None
             raise
         return page
 
@@ -197,20 +212,26 @@ class Follower:
                 self._caught_up and is_last, in_reset and (number == 1 or not self._from_now)))
 
     def _outlast(self, attempt: Callable[[], Steps[T]]) -> Steps[T]:
-        waits = pauses()
+        waits, failing_since, has_shown = pauses(), math.inf, False
         while True:
             try:
                 result = yield from attempt()
             except ShoalError as error:
-                is_mistake = not self._has_page and _BAD_CERTIFICATE.search(error.message)
+                is_mistake = not self._has_page and error.details.get('reason') in _MISTAKES
                 if is_mistake or not is_temporary(error) or now() >= self._until:
                     raise
                 if not self._cut_off:
-                    self._cut_off = True
+                    self._cut_off = self._owes_batch = True
                     yield Returned(self._report(error))
+                failing_since = min(failing_since, now())
+                if self._shows_outages and not has_shown and now() >= failing_since + _SILENT_S:
+                    has_shown = True
+                    _show(f'{self._subject} is cut off, and keeps trying: {error}')
                 pause = next(waits) + error.details.get('retry_after_ms', 0) / 1000
                 yield max(min(pause, self._until - now()), 0)
             else:
+                if has_shown:
+                    _show(f'{self._subject} works again')
                 if self._cut_off:
                     self._cut_off = False
                     yield Returned(self._report(None))
