@@ -52,12 +52,14 @@ def check_groups(node, release):
 
 
 def check_cursor(node, release):
-    """The follower goes on without a reset, and gets the put that the test has just made."""
-    if cursor := expected(release).get('cursor_of_plain'):
-        with python_client.shoal.Client(node.address) as db:
-            batches = list(db.follow('plain', cursor=base64.b64decode(cursor), known=list, wait_ms=0))
-        assert not any(batch.reset for batch in batches)
-        assert {each.key: each.values for batch in batches for each in batch.changes}[b'k0'] == [b'new']
+    """The followers go on without a reset, and get the put that the test has just made."""
+    kinds = {'cursor_of_plain': {'known': list}, 'cursor_from_now_of_plain': {'from_now': True}}
+    for name, options in kinds.items():
+        if cursor := expected(release).get(name):
+            with python_client.shoal.Client(node.address) as db:
+                batches = list(db.follow('plain', cursor=base64.b64decode(cursor), wait_ms=0, **options))
+            assert not any(batch.reset for batch in batches)
+            assert {each.key: each.values for batch in batches for each in batch.changes}[b'k0'] == [b'new']
 
 
 def test_clients_find_every_value_and_an_old_context_still_works(cluster):
