@@ -8,6 +8,8 @@
 enum {
     SILENCE_MS = 5000, /* without a byte of the answer */
     AWAY_MS = 1000,    /* after such a stall peers have routed around this node */
+    HURRY_MS = 1000,   /* between comparisons while this node may be left out of writes */
+    LINKING_MS = 3000, /* after a restart, the others have dialled this node by then */
     ANSWER_SIZE_MAX = FRAME_SIZE_MAX - (32 << 10), /* the largest object fits */
     PASSED_ON = REPAIR_QUESTIONS_MAX, /* as a number: no question has asked for these records */
 };
@@ -513,6 +515,22 @@ static void time_out_question(struct background *background, unsigned number)
     }
 }
 
+/* A member that has no link to this node leaves it out of its writes. That is so for a moment after
+ * a restart, and for as long as a link is broken. */
+static bool may_be_left_out(const struct background *background)
+{
+    const struct cluster *cluster = background->cluster;
+    const struct peers *peers = background->peers;
+    bool broken = false;
+
+    for (unsigned i = 0; i < cluster->layout->member_count && !broken; i++) {
+        broken = connectivity_link_is_broken(cluster, background->env->config.node_id,
+                                             cluster->layout->members[i].id);
+    }
+    return broken || (background->replica->files.has_state &&
+                      peers->awake_ms < peers->connectivity.serves_awake_ms + LINKING_MS);
+}
+
 void anti_entropy_tick(struct background *background, uint64_t gap_ms)
 {
     if (!background_works(background) || background->cluster->self_member < 0)
@@ -521,6 +539,8 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
         votes_start(background->replica);
     else if (gap_ms >= AWAY_MS)
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_AWAY});
+    else if (background->env->now_ms % HURRY_MS < gap_ms && may_be_left_out(background))
+        votes_note(background->replica, (struct repair_event){.kind = REPAIR_HURRY});
     if (cluster_settled(background->cluster))
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_SETTLED});
     for (unsigned member = 0; member < background->cluster->layout->member_count; member++) {
