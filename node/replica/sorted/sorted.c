@@ -379,7 +379,8 @@ void sorted_tick(struct replica *replica)
         else
             check_index(replica, index, sweeps);
     }
-    if (sorted->unsaved && env->now_ms >= sorted->save_ms) {
+    /* The loop waits for a save, so on a disk that hangs it would stop answering altogether. */
+    if (sorted->unsaved && env->now_ms >= sorted->save_ms && replica->disk.health == DISK_WELL) {
         sorted->save_ms = env->now_ms + SAVE_PAUSE_MS;
         replica_save_state(replica, false);
     }
