@@ -15,7 +15,7 @@ enum {
     UNREACHED_MS = 1000, /* By then gossip usually suspects a member that has crashed. */
     CUT_OFF_MS = 1000,   /* A lost connection is dialled again much sooner. */
     BLAMED_MS = 2000,    /* By then all members have said which end they cannot reach. */
-    STARTING_MS = 3000,  /* A node that has just started is still finding the members. */
+    STARTING_MS = 2000,  /* A node that has just started is still finding the members. */
 };
 
 /* Another member of this node's region, which has not been given up. */
