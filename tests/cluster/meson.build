@@ -8,6 +8,8 @@ print_keys = executable('print_keys', 'harness/print_keys.c', dependencies: tool
   build_by_default: dep_cmocka.found())
 print_quorums = executable('print_quorums', 'harness/print_quorums.c', dependencies: env_dep,
   build_by_default: dep_cmocka.found())
+caller = executable('caller', 'harness/callers/caller.c', link_with: libshoal,
+  include_directories: include_directories('../../proto/client'), build_by_default: dep_cmocka.found())
 if not dep_cmocka.found()
   subdir_done()
 endif
@@ -25,4 +27,4 @@ choices = executable('libshoal_choices', 'clients/choices/libshoal.c', link_with
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 # What the tests in these folders run. pytest finds the tests themselves.
 alias_target('cluster_programs', shoald, shoal, faults, packet_relay, wan, libshoal, libshoal_a, mistakes,
-  many_registers, levels, choices, print_keys, print_quorums, compare_load)
+  many_registers, levels, choices, print_keys, print_quorums, caller, compare_load)

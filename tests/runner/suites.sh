@@ -25,7 +25,7 @@ yielding=(--timeout-multiplier 0 --wrapper "\"$PWD/tests/yielding\"")
 side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" --dist loadfile)
 
 # The marks of the files that have suites of their own, also for their slow and timed tests.
-elsewhere='soak or upgrade or compose or kubernetes or manifests or debian or redis'
+elsewhere='ailments or soak or upgrade or compose or kubernetes or manifests or debian or redis'
 slow_cases="slow and not (timed or $elsewhere)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
@@ -134,6 +134,11 @@ suite_memory()
 suite_demo()
 {
     timeout --kill-after=10 900 deploy/cluster demo && echo "1 passed, 0 failed"
+}
+
+suite_ailments()
+{
+    BUILD=build/quick pytest_marked ailments
 }
 
 suite_old_releases()

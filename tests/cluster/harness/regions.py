@@ -92,6 +92,15 @@ class Wan:
     def host(self, site: str) -> str:
         return f'127.1.{self._number(site)}.1'
 
+    def host_for(self, caller: str, site: str) -> str:
+        """A second address of the site. A program that connects to it counts as one at the site `caller`."""
+        host = f'127.1.{self._number(site)}.2'
+        subprocess.run([ip(), *f'route add local {host} dev lo src {self.host(caller)}'.split()], check=True)
+        return host
+
+    def line(self, source: str, target: str) -> Line:
+        return self._lines[self._number(source)][self._number(target)]
+
     def add(self, region: str, name: str, site: str | None = None, **settings: Any) -> Node:
         """A node that is not started yet."""
         address = f'{self.host(site or region)}:{free_port()}'
@@ -120,11 +129,14 @@ def wait_voting(nodes: list[Node]) -> None:
                                            for status in map(Node.status, nodes)))
 
 
+def ip() -> str | None:
+    return shutil.which('ip', path=f'{os.environ["PATH"]}:/usr/sbin:/sbin')
+
+
 @contextlib.contextmanager
 def own_network() -> Iterator[int]:
     """It holds for this thread, and for the threads and processes that it starts. Yields the TUN device."""
-    ip = shutil.which('ip', path=f'{os.environ["PATH"]}:/usr/sbin:/sbin')
-    if not ip or not os.access('/dev/net/tun', os.R_OK | os.W_OK):
+    if not ip() or not os.access('/dev/net/tun', os.R_OK | os.W_OK):
         raise Skipped('the packet relay needs root, /dev/net/tun and iproute2')
     with open('/proc/thread-self/ns/net', 'rb') as home:
         if _libc.unshare(CLONE_NEWNET):
@@ -137,7 +149,7 @@ def own_network() -> Iterator[int]:
                 for name, value in ('wan/route_localnet', 1), ('wan/accept_local', 1), \
                         ('wan/rp_filter', 0), ('all/rp_filter', 0):
                     pathlib.Path('/proc/sys/net/ipv4/conf', name).write_text(str(value))
-                subprocess.run([ip, '-batch', '-'], input=ROUTES, text=True, timeout=SLOW_S, check=True)
+                subprocess.run([ip(), '-batch', '-'], input=ROUTES, text=True, timeout=SLOW_S, check=True)
                 yield device.fileno()
         finally:
             if _libc.setns(home.fileno(), CLONE_NEWNET):
