@@ -101,8 +101,11 @@ unsigned trust_waiting(const struct replica *replica, enum distrust *ret_why)
     const struct cluster *cluster = replica->cluster;
     const bool is_asked =
         replica->votes.repair && cluster->layout->members[cluster->self_member].weight;
-    const unsigned count = is_asked ? repair_is_untrusted(replica->votes.repair) : 0;
+    unsigned count = 0;
 
+    /* This includes partitions that were compared, but whose fetched records are not synced yet. */
+    for (unsigned p = 0; is_asked && p < cluster->layout->parameters.partitions; p++)
+        count += !repair_trusts(replica->votes.repair, p, replica->synced);
     *ret_why = count == 0                   ? DISTRUST_NONE
                : replica->votes.catching_up ? DISTRUST_LOST
                                             : replica->trust.distrust;

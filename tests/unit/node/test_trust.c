@@ -176,7 +176,6 @@ static void test_the_operator_can_vouch_for_one_start_but_not_for_a_wiped_store(
 static void test_fetched_records_are_synced_before_the_vote(void **state)
 {
     struct fixture *f = *state;
-    enum distrust why;
 
     form(f, 3, 3);
     f->rig.no_exchange = true;
@@ -186,13 +185,15 @@ static void test_fetched_records_are_synced_before_the_vote(void **state)
     f->rig.machines[B].writes_stall = true;
     f->rig.no_exchange = false;
     (void)node_rig_put(&f->rig, A, "l", text("v"), NULL);
-    for (unsigned i = 0; i < 200 && trust_waiting(replica_of(f, B), &why) > 0; i++)
+    for (unsigned i = 0; i < 200 && repair_is_untrusted(replica_of(f, B)->votes.repair) > 0; i++)
         node_rig_run(&f->rig, 100);
-    assert_int_equal(distrust_of(f, B), DISTRUST_NONE);
+    assert_int_equal(repair_is_untrusted(replica_of(f, B)->votes.repair), 0);
     assert_false(votes(f, B));
+    assert_int_equal(distrust_of(f, B), DISTRUST_COPIED); /* the status must not claim a vote */
     f->rig.machines[B].writes_stall = false;
     node_rig_release(&f->rig);
     assert_true(votes(f, B));
+    assert_int_equal(distrust_of(f, B), DISTRUST_NONE);
 }
 
 static void test_the_removal_of_a_lost_owner_ends_the_wait(void **state)
