@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import time
 
-from harness.cluster import SLOW_S, Refused, free_block, shoal, wait_until, wait_whole
+from harness.cluster import SLOW_S, Refused, free_block, patiently, shoal, wait_until, wait_whole
 
 
 def wait_compared(node):
@@ -22,10 +22,13 @@ def copy(source, target, *flags):
     subprocess.run(['cp', '-r', *flags, f'{source}/.', target], check=True, timeout=SLOW_S)
 
 
-def add(node, key):
+def add(node, key, after_restart=False):
     request_id = (time.time_ns() // 1_000_000).to_bytes(6, 'big') + random.randbytes(10)
     options = {'request_id': request_id, 'retry': True}
-    return node.call('register_add', 'b', key, 1, options)['value']
+    # A restarted owner serves a moment before the others have links to it. With another owner down, the
+    # register has no majority meanwhile.
+    despite = 'unavailable' if after_restart else ''
+    return patiently(node.call, 'register_add', 'b', key, 1, options, despite=despite)['value']
 
 
 def test_registers_go_on_in_a_rolling_restart_with_an_owner_down(cluster):
@@ -42,7 +45,7 @@ def test_registers_go_on_in_a_rolling_restart_with_an_owner_down(cluster):
             getattr(node, end)()
         for node in nodes:
             wait_until(f'{node.name} serves', node.start().serves)
-        assert [add(b, f'k{i}') for i in range(8)] == [count] * 8
+        assert [add(b, f'k{i}', after_restart=True) for i in range(8)] == [count] * 8
 
     b.kill()
     log = max((path for path in b.data.rglob('*.log') if path.read_bytes().strip(b'\0')))
@@ -58,7 +61,7 @@ def test_registers_go_on_in_a_rolling_restart_with_an_owner_down(cluster):
     assert 'change of loops' in wait_compared(c.start())
     c.stop()
     wait_until('c serves', c.start('--trust-store').serves)
-    assert add(c, 'k0') == len(steps) + 1
+    assert add(c, 'k0', after_restart=True) == len(steps) + 1
 
 
 def assert_waits_for_b(node, key):

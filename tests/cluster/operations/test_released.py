@@ -181,6 +181,7 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
              'follow']
     wait_until('all have the feature', lambda: all(features(n) == known for n in nodes))
     assert 'features' not in (first.data / 'store/FORMAT').read_text()
+    wait_voting(nodes)
     first.call('register_put', 'jobs', 'lock', b'ann')
     assert second.call('register_get', 'jobs', 'lock')['value'] == b'ann'
     wait_until('FORMAT names registers',
