@@ -239,7 +239,8 @@ import { Client } from 'shoal-client';
 const db = new Client(process.argv[1], { timeoutMs: 60000 });
 await db.ping();
 for (let i = 0; i < 20; i++) {
-  performance.now = () => 60000 + i / 7; // often, adding 60000 and subtracting this leaves a little more
+  // Often, adding 60000 and subtracting this time leaves a little more.
+  Object.defineProperty(performance, 'now', { value: () => 60000 + i / 7, configurable: true });
   await db.get('b', 'k');
   await db.put('b', 'k', 'v', { overwrite: true });
 }

@@ -2,6 +2,7 @@
 """Crowds of clients that misbehave: they read nothing, send a byte now and then, come and go, or
 are too many. A node bounds what it spends on them, says so, and serves the others."""
 import random
+import resource
 import socket
 import struct
 import time
@@ -128,6 +129,8 @@ def test_who_takes_all_connections_leaves_the_store_its_files(cluster):
     node.files_max = 600
     node.start()
     wait_until('it serves', node.serves)
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))  # the usual 1,024 are too few for this crowd
     crowd = [dialled(port + loop) for _ in range(150) for loop in range(LOOPS_MAX)
              for port in (node.client_port, node.node_port)]
     for number in range(30):  # more segments than there are descriptors left
