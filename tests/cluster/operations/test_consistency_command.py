@@ -150,6 +150,7 @@ def test_it_reads_in_other_regions(cluster):
 
 
 @pytest.mark.upgrade
+@pytest.mark.old_releases
 def test_a_node_without_levels_is_named_by_the_command_and_by_the_dashboard(cluster):
     tree = last_release.built(os.environ['BUILD'], last_release.V0_6)
     if not tree:
