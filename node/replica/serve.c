@@ -79,7 +79,8 @@ static bool hash_is_enough(void *owner, struct replica_op *op)
     const struct peer_op *asked = CONTAINER_OF(op, struct peer_op, op);
 
     if (!op->exclusive)
-        return (asked->flags & (MESSAGE_DIGEST | MESSAGE_REQUEST_ID)) == MESSAGE_DIGEST;
+        return (asked->flags & (MESSAGE_DIGEST | MESSAGE_REQUEST_ID)) == MESSAGE_DIGEST &&
+               (asked->predecessor == 0 || op->item_hash == asked->predecessor);
     return op->item_hash == asked->predecessor && replica_may_replace(owner, asked->object);
 }
 
@@ -224,9 +225,10 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
         .kind = MESSAGE_READ_REPLY, .id = read->id, .store_id = replica->env->store_id};
     struct object *object = &replica->local;
     bool ask_request = read->flags & MESSAGE_REQUEST_ID;
-    bool digest = (read->flags & MESSAGE_DIGEST) && record &&
-                  record->object.size > DIGEST_NOT_WORTH_SIZE &&
-                  !is_register_bucket(op->key.bucket);
+    bool digest =
+        (read->flags & MESSAGE_DIGEST) && record && record->object.size > DIGEST_NOT_WORTH_SIZE &&
+        !is_register_bucket(op->key.bucket) &&
+        (read->predecessor == 0 || store_record_hash(replica->store, record) == read->predecessor);
 
     assert(!op->exclusive);
     if (replica->disk_failed || replica->env->now_ms >= op->deadline_ms) {
@@ -348,7 +350,7 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
         .predecessor = message->predecessor,
         .request_id = message->request_id,
     };
-    if (message->predecessor || (message->flags & MESSAGE_ITEM_HASH))
+    if ((apply && message->predecessor) || (message->flags & MESSAGE_ITEM_HASH))
         op->op.skips_read = hash_is_enough;
     if (message->kind == MESSAGE_JOIN) {
         op->op.exclusive = true;
@@ -361,7 +363,7 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
                           replica_took(replica, key, &message->request_id);
         op->asked_in = cluster_stamp_number(message->epoch);
         op->horizon = message->flags & MESSAGE_HORIZON ? replica->horizon.epoch : 0;
-        op->op.link = message->flags & MESSAGE_DIGEST ? 0 : link;
+        op->op.link = message->flags & MESSAGE_DIGEST && !message->predecessor ? 0 : link;
     }
     op->op.key.bucket = bytes_copy_to(&at, message->bucket);
     op->op.key.key = bytes_copy_to(&at, message->key);

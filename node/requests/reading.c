@@ -32,18 +32,37 @@ static void read_here(struct requests *requests, struct request *request, unsign
     replica_begin(requests->replica, &read->op);
 }
 
+/* A peer that is told the hash of the own copy sends its object at once if that differs, which
+ * saves the round trip for fetching it. Without an own record, any object of the peer differs. */
+static void ask_for_digest(const struct requests *requests, const struct request *request,
+                           struct message *message)
+{
+    const int self = request->preflist.self;
+
+    if (preflist_is_own(&request->preflist) &&
+        request->read_quorum.targets[self].state != READ_UNASKED) {
+        const struct store_key key = replica_key(&request->preflist, request->bucket, request->key);
+
+        message->predecessor = store_item_hash(requests->replica->store, &key);
+        if (message->predecessor == 0)
+            return;
+    }
+    message->flags |= MESSAGE_DIGEST;
+    if (request->r < request->preflist.list.owner_count) /* `r: all` checks every copy */
+        message->flags |= MESSAGE_ITEM_HASH;
+}
+
 static bool read_there(struct requests *requests, struct request *request, unsigned target,
                        bool digest)
 {
     struct message message = {.kind = MESSAGE_READ,
                               .bucket = request->bucket,
                               .key = request->key,
-                              .flags = digest ? MESSAGE_DIGEST : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
     assert((int)target != request->preflist.self);
-    if (digest && request->r < request->preflist.list.owner_count) /* `r: all` checks every copy */
-        message.flags |= MESSAGE_ITEM_HASH;
+    if (digest)
+        ask_for_digest(requests, request, &message);
     if (request->read_quorum.options.context)
         message.flags |= MESSAGE_HORIZON;
     if (request->options.retry) {

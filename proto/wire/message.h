@@ -41,7 +41,7 @@ enum {
     /* A reply that is DONE has the object or its digest. */                                       \
     ROW(read, INTERACTIVE, 0,                                                                      \
         (READ, 7, F(id) | F(cluster_id) | F(key),                                                  \
-         F(bucket) | F(flags) | F(timeout_ms) | F(request_id) | F(epoch)),                         \
+         F(bucket) | F(flags) | F(timeout_ms) | F(request_id) | F(epoch) | F(predecessor)),        \
         (READ_REPLY, 8, F(id) | F(outcome),                                                        \
          F(flags) | F(cluster_id) | F(store_id) | F(object) | F(digest) | F(epoch)))               \
     /* The payloads are a client's request and, if the reply is DONE, the answer to it. */         \
@@ -222,7 +222,9 @@ struct message {
                                   is the size that the answer should have */
     struct bytes bucket, key;  /* without a bucket, the key is the name of a register */
     struct bytes object;       /* encoded */
-    uint64_t predecessor; /* APPLY: item hash of the object that this one was made from; 0: none */
+    /* An item hash, or 0. APPLY: of the object that this one was made from. READ: of the asker's
+     * own copy, so that a receiver with another one sends that in place of a digest. */
+    uint64_t predecessor;
     struct bytes payload;
     struct hash128 digest;
     struct request_id request_id;
